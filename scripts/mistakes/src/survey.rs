@@ -48,7 +48,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> bool {
         start.elapsed().as_secs_f32()
     );
     let cores = std::thread::available_parallelism().map_or(2, usize::from);
-    let known = suites::look(&programs, board.folder(), 2 * cores);
+    let known = suites::look(&programs, board.folder(), 3 * cores);
     println!("{} tests looked at ({:.0} s)", known.len(), start.elapsed().as_secs_f32());
 
     let numbers: Vec<usize> =
@@ -70,11 +70,15 @@ pub(crate) fn run(root: &Path, options: &Options) -> bool {
 
     let path = root.join(SURVIVORS);
     let mut recorded = recorded::read(&path);
-    let fates = suites::each(options.at_once.unwrap_or(2 * cores), &numbers, |index, &number| {
-        if index % 200 == 0 {
+    let fates = suites::each(options.at_once.unwrap_or(6 * cores), &numbers, |index, &number| {
+        if index % 100 == 0 {
             println!("{index} tried ({:.0} s)", start.elapsed().as_secs_f32());
         }
-        let (fate, change) = (jury.fate(number), &board.changes[number - 1]);
+        let change = &board.changes[number - 1];
+        let is_explained = recorded.get(&change.name).is_some_and(|reason| !reason.is_empty());
+        // A survivor costs the most, because all tests run.
+        let fate =
+            if is_explained && !options.explained { Fate::Survived } else { jury.fate(number) };
         if fate != Fate::Noticed && !recorded.contains_key(&change.name) {
             let more = if fate == Fate::Unreached { " (no fast test comes there)" } else { "" };
             println!("survived: line {}, {}{more}", change.line, change.name);
@@ -182,10 +186,10 @@ struct Jury<'a> {
     board: &'a Switchboard,
     programs: &'a [Program],
     known: &'a [Known],
-    /// The tests, with their durations.
+    /// The models, with their duration.
     models: Option<(Program, Duration)>,
-    /// How many changes each test has noticed. The most successful tests run first.
-    noticed: Mutex<HashMap<String, usize>>,
+    /// The changes so far, with the tests that noticed them. The tests of the nearest ones run first.
+    noticed: Mutex<Vec<(usize, &'a Known)>>,
 }
 
 impl Jury<'_> {
@@ -213,64 +217,33 @@ impl Jury<'_> {
         if tests.is_empty() {
             return Fate::Unreached;
         }
-        {
-            let noticed = self.noticed.lock().expect("nobody panics");
-            let rank = |test: &&Known| {
-                (std::cmp::Reverse(noticed.get(&test.name).copied().unwrap_or(0)), test.took)
-            };
-            tests.sort_by_key(rank);
-        }
-        for (suite, threads, first) in [("lib", 2, 40), ("offline", 6, 8)] {
-            let tests: Vec<&Known> =
-                tests.iter().filter(|test| test.suite == suite).copied().collect();
-            let (first, rest) = tests.split_at(first.min(tests.len()));
-            for batch in [first, rest] {
-                if !batch.is_empty() && self.notices(suite, number, batch, threads) {
-                    return Fate::Noticed;
-                }
+        let change = &self.board.changes[number - 1];
+        let mut nearest = HashMap::new();
+        for &(other, test) in self.noticed.lock().expect("nobody panics").iter() {
+            let other = &self.board.changes[other - 1];
+            if other.file == change.file {
+                let distance = nearest.entry(&test.name).or_insert(usize::MAX);
+                *distance = other.line.abs_diff(change.line).min(*distance);
             }
         }
-        Fate::Survived
+        tests.sort_by_key(|test| (*nearest.get(&test.name).unwrap_or(&usize::MAX), test.took));
+        let Some(by) = tests.into_iter().find(|test| self.notices(test, number)) else {
+            return Fate::Survived;
+        };
+        self.noticed.lock().expect("nobody panics").push((number, by));
+        Fate::Noticed
     }
 
-    /// A test that fails is repeated twice, alone, since a busy machine may be the cause.
-    fn notices(&self, suite: &str, number: usize, tests: &[&Known], threads: usize) -> bool {
-        let mut tests = tests.to_vec();
-        while !tests.is_empty() {
-            match self.ask(suite, number, &tests, threads, 1) {
-                Verdict::Passed => return false,
-                Verdict::Failed(by) => {
-                    let Some(at) = tests.iter().position(|test| test.name == by) else {
-                        return self.ask(suite, number, &tests, threads, 1) != Verdict::Passed;
-                    };
-                    let alone = [tests.swap_remove(at)];
-                    if (0..2).all(|_| self.ask(suite, number, &alone, 1, 1) != Verdict::Passed) {
-                        *self.noticed.lock().expect("nobody panics").entry(by).or_default() += 1;
-                        return true;
-                    }
-                }
-                Verdict::Hung => {
-                    return self.ask(suite, number, &tests, threads, 2) != Verdict::Passed;
-                }
-            }
-        }
-        false
-    }
-
-    /// Runs these tests with the mistake. They may take `patience` times their usual duration.
-    fn ask(
-        &self,
-        suite: &str,
-        number: usize,
-        tests: &[&Known],
-        threads: usize,
-        patience: u32,
-    ) -> Verdict {
-        let program =
-            self.programs.iter().find(|program| program.suite == suite).expect("both were built");
-        let names: Vec<&str> = tests.iter().map(|test| test.name.as_str()).collect();
-        let usual: Duration = tests.iter().map(|test| test.took).sum();
-        let limit = patience * (Duration::from_secs(10) + 2 * usual / threads as u32);
-        suites::run(program, self.board.folder(), number, &names, threads, limit)
+    /// A busy machine makes tests fail too. So the test has to fail three times with the mistake,
+    /// and to pass without it in between.
+    fn notices(&self, test: &Known, number: usize) -> bool {
+        let program = self.programs.iter().find(|program| program.suite == test.suite);
+        let program = program.expect("both were built");
+        let passes = |number, patience: u32| {
+            let limit = patience * (Duration::from_secs(1) + 2 * test.took);
+            suites::run(program, self.board.folder(), number, &[&test.name], 1, limit)
+                == Verdict::Passed
+        };
+        (1..=2).all(|patience| !passes(number, patience) && passes(0, 1)) && !passes(number, 2)
     }
 }
