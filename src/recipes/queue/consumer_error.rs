@@ -13,6 +13,9 @@ pub enum ErrorMode {
     Delete,
     /// The item goes to the end of the queue, or of its priority, under a new name; see
     /// [`HeldItem::requeue`](super::HeldItem::requeue). This is the default, as in Curator.
+    ///
+    /// In a [delay queue](super::QueueKind::Delay), it goes behind the items that are due: its new
+    /// time is that of the failure. An item that always fails holds up those of later priorities.
     #[default]
     Requeue,
 }

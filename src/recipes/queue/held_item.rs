@@ -10,10 +10,11 @@ use crate::io::session_lease::Loss;
 use crate::path;
 use crate::proto::code::Code;
 use crate::recipes::common::call::Call;
+use crate::recipes::common::clock;
 use crate::recipes::common::named_node::{NamedNode, WRITTEN_TWICE};
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::item::Item;
-use crate::recipes::queue::kind::{Entry, QueueKind};
+use crate::recipes::queue::kind::{Entry, QueueKind, due_prefix};
 use crate::recipes::queue::renewal::renew_if_due;
 
 /// An item of a [`LockingQueue`](super::LockingQueue) that this process holds.
@@ -187,12 +188,23 @@ impl HeldItem {
     /// # Errors
     /// See [`consume`](Self::consume).
     pub fn requeue(self) -> Result<()> {
-        self.move_to_end().map(drop)
+        let prefix = self.entry.prefix().to_owned();
+        self.move_to(&prefix).map(drop)
     }
 
-    /// As [`requeue`](Self::requeue). Returns the path of the item's new node, if it is known.
+    /// As [`requeue`](Self::requeue), but an item of a delay queue is due from now on: with its old
+    /// time it would be the first again.
     pub(crate) fn move_to_end(self) -> Result<Option<String>> {
-        let prefix = path::join(path::parent(&self.path).unwrap_or("/"), self.entry.prefix());
+        let prefix = match self.kind {
+            QueueKind::Delay => due_prefix(clock::now_ms()),
+            _ => self.entry.prefix().to_owned(),
+        };
+        self.move_to(&prefix)
+    }
+
+    /// Gives the item a new node whose name begins with `prefix`. Returns its path, if it is known.
+    fn move_to(self, prefix: &str) -> Result<Option<String>> {
+        let prefix = path::join(path::parent(&self.path).unwrap_or("/"), prefix);
         let create = op::Create::new(prefix).mode(CreateMode::PersistentSequential);
         let create = create.data(self.kind.pack(&self.item.data).into_owned());
         let create = create.acl(self.target.acl.iter().cloned());

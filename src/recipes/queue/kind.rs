@@ -203,7 +203,7 @@ impl Entry {
     }
 }
 
-fn due_prefix(ms: i64) -> String {
+pub(super) fn due_prefix(ms: i64) -> String {
     format!("queue-|{ms:08X}|")
 }
 

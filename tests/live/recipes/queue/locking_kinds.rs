@@ -303,3 +303,16 @@ fn holds_are_not_to_lie_among_the_items() {
     let queue = LockingQueue::with_lock_path(&client, "/queue", "/queue", QueueKind::Id).map(drop);
     assert!(matches!(queue, Err(Error::Invalid { .. })), "{queue:?}");
 }
+
+#[test]
+fn delayed_item_whose_handler_always_fails_does_not_hold_up_the_others() {
+    let env = TestEnv::new();
+    let queue = delays(&env.client());
+    queue.put(Item::new("bad").due(SystemTime::now() - ms(2_000))).expect("put");
+    queue.put(Item::new("good").due(SystemTime::now() - ms(1_000))).expect("put");
+    let consumer = queue.consumer(|item| if item.data() == b"bad" { Err("bad") } else { Ok(()) });
+    let consumer = consumer.start().expect("a thread");
+    eventually("the good one is consumed", patience(), || queue.count().expect("answered") == 1);
+    consumer.close().expect("ran");
+    assert_eq!(queue.get().expect("still there").data(), b"bad");
+}
