@@ -13,7 +13,7 @@ pub(crate) enum Value<'t> {
 
 /// Reads an object and nothing else.
 pub(crate) fn object(text: &str) -> Option<Vec<(String, Value<'_>)>> {
-    let mut reader = Reader { text };
+    let mut reader = Reader { text, is_strict: false };
     let mut members = Vec::new();
     reader.expect("{")?;
     if !reader.skip("}") {
@@ -34,7 +34,7 @@ pub(crate) fn object(text: &str) -> Option<Vec<(String, Value<'_>)>> {
 
 /// Whether this is a value of any kind, and nothing else.
 pub(crate) fn is_value(text: &str) -> bool {
-    let mut reader = Reader { text };
+    let mut reader = Reader { text, is_strict: true };
     let passed = reader.pass(DEPTH).is_some();
     reader.space();
     passed && reader.text.is_empty()
@@ -67,6 +67,8 @@ pub(crate) fn write_text(text: &str, to: &mut String) {
 /// What is left to read.
 struct Reader<'t> {
     text: &'t str,
+    /// Whether words that JSON does not have are refused. Others write some: Python has `NaN`.
+    is_strict: bool,
 }
 
 impl<'t> Reader<'t> {
@@ -125,7 +127,8 @@ impl<'t> Reader<'t> {
         }
         let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '+' | '-' | '.');
         let rest = self.text.trim_start_matches(is_part);
-        let read = rest.len() < self.text.len();
+        let word = self.text.strip_suffix(rest)?;
+        let read = if self.is_strict { is_literal(word) } else { !word.is_empty() };
         self.text = rest;
         read.then_some(())
     }
@@ -162,6 +165,18 @@ impl<'t> Reader<'t> {
         self.text = chars.as_str();
         String::from_utf16(&units).ok()
     }
+}
+
+/// Whether this is a number, `true`, `false` or `null`. Source: RFC 8259, sections 3 and 6.
+fn is_literal(word: &str) -> bool {
+    let number = word.strip_prefix('-').unwrap_or(word);
+    let (number, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let exponent = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
+    let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
+    let is_padded = whole.len() > 1 && whole.starts_with('0');
+    let is_number = [whole, fraction, exponent].into_iter().all(is_digits) && !is_padded;
+    is_number || matches!(word, "true" | "false" | "null")
 }
 
 /// How deep lists and objects may be within each other; the stack has an end.

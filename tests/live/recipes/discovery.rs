@@ -330,3 +330,16 @@ fn registration_whose_update_is_refused_is_as_before() {
     assert_eq!(registration.instance(), &instance);
     assert_eq!(discovery.instance("mail", "one").expect("answered"), Some(instance));
 }
+
+/// Curator cannot list a service if one of its records is not JSON.
+#[test]
+fn payload_that_is_a_bare_word_is_refused() {
+    let env = TestEnv::new();
+    let discovery = discovery(&env.client());
+    for word in ["eu-west-1", "1.2.3", "{\"zone\":west}", "True", "NaN", "007", "+1", "1.", "1e"] {
+        let refused = discovery.register(&mail("a").payload(word));
+        assert!(matches!(refused, Err(Error::Invalid { .. })), "{word}: {refused:?}");
+    }
+    let sound = mail("a").payload("[true, false, null, 0, -0.5, 10, 1e9, 2.5E-3, 1e+02]");
+    discovery.register(&sound).expect("JSON").unregister().expect("registered");
+}
