@@ -423,9 +423,10 @@ impl Inside {
             // Members that arrived for the next round. They may be waiting for this one to leave.
             let mut later: Vec<String> = Vec::new();
             loop {
-                let names = match call.ask(&session, || op::GetChildren::new(&*target.path)) {
+                let list = || op::GetChildrenWithStat::new(&*target.path);
+                let (names, node) = match call.ask(&session, list) {
                     Err(error) if error.code() == Some(Code::NoNode) => return Ok(()),
-                    names => names?,
+                    listed => listed?,
                 };
                 let mut members: Vec<&str> =
                     members(&names).filter(|name| !later.iter().any(|l| l == name)).collect();
@@ -436,7 +437,7 @@ impl Inside {
                 let awaited = if lowest != own { lowest } else { highest };
                 if awaited == own {
                     return if later.is_empty() {
-                        self.go_last(&session, &target.below(READY), call)
+                        self.go_last(&session, node.version, call)
                     } else {
                         self.go(call)
                     };
@@ -460,16 +461,20 @@ impl Inside {
     }
 
     /// Deletes the own node and `ready`. Only the last member does so: slower ones may not have
-    /// seen `ready` before.
-    fn go_last(&mut self, session: &Session, ready: &str, call: &Call<'_>) -> Result<()> {
-        let both =
-            Transaction::new().delete(ready, Version::Any).delete(self.hold.path(), Version::Any);
+    /// seen `ready` before. `version` is that of the barrier's node when this member was alone.
+    fn go_last(&mut self, session: &Session, version: i32, call: &Call<'_>) -> Result<()> {
+        let both = Transaction::new()
+            .check(&*self.target.path, version)
+            .delete(self.target.below(READY), Version::Any)
+            .delete(self.hold.path(), Version::Any);
         let pending = call.submit(session, both)?;
         match call.wait(pending)? {
             Ok(_) => {
                 self.hold.disarm();
                 Ok(())
             }
+            // The barrier was completed again: `ready` is that of the next round.
+            Err(error) if error.code() == Some(Code::BadVersion) => self.go(call),
             // There is no `ready`, because Kazoo deletes it earlier; or the answer was lost.
             Err(error) if error.is_transient() || error.code() == Some(Code::NoNode) => {
                 self.go(call)

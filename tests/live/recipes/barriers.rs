@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
+use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Instant;
 
@@ -473,4 +474,33 @@ fn member_that_waits_long_looks_seldom() {
     barrier.cancel();
     let _ = waiting.join();
     assert!(looks <= Some(2), "{looks:?} in 7 s");
+}
+
+/// The barrier opens again between the last member's look and its deletion of `ready`.
+#[test]
+fn last_member_that_leaves_keeps_the_ready_node_of_the_next_round() {
+    let env = TestEnv::new();
+    let (proxy, far) = (env.proxy(), env.proxy());
+    let last = enter(&double(&env.through(&proxy).connect().expect("serves"), 3));
+    let slow = env.through(&far).connect().expect("serves");
+    let fast = double(&env.client(), 3);
+    drop([enter(&fast), enter(&fast)].map(|other| other.join().expect("inside")));
+    let last = last.join().expect("inside");
+    await_members(&env, 1);
+    let ((reached, has_looked), (go_on, may_go_on)) = (channel(), channel());
+    proxy.before(Way::ToServer, Pick::Op(op::MULTI), 1, move || {
+        reached.send(()).expect("awaited");
+        may_go_on.recv_timeout(patience()).expect("in time");
+    });
+    let leaving = thread::spawn(move || last.leave());
+    has_looked.recv_timeout(patience()).expect("alone");
+    let barrier = double(&slow, 3);
+    let waiting = thread::spawn(move || barrier.enter_timeout(patience()));
+    await_watching(&slow, 2);
+    far.hold(Way::ToServer);
+    let _inside = fast.enter().expect("the third");
+    go_on.send(()).expect("awaited");
+    leaving.join().expect("no panic").expect("left");
+    far.release(Way::ToServer);
+    drop(waiting.join().expect("no panic").expect("it was counted, so it is inside"));
 }
