@@ -17,6 +17,7 @@ use crate::recipes::common::worker::{Work, Worker};
 use crate::recipes::election::Leadership;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::queue::LockQueue;
+use crate::session::state::SessionState;
 
 /// A candidate in an [`Election`](crate::recipes::Election) that runs in the background until it is
 /// closed. This is Curator's `LeaderLatch`.
@@ -174,9 +175,13 @@ impl Shared {
             true => withdrawn.set(withdraw(own_node)),
             false => own_node.delete_in_background(),
         };
+        // While a server can answer, a close lets the create finish, so that `leave` gets the node.
+        let gives_up = || work.is_closed() && client.state() != SessionState::Connected;
+        let creating = Call::of_thread(&gives_up, "latch", path);
         while !work.is_closed() {
-            let elected =
-                work.until_closed(client, "latch", path, |call| queue.acquire_or(&leave, call));
+            let elected = work.until_closed(client, "latch", path, |call| {
+                queue.acquire_or(&leave, &creating, call)
+            });
             let leadership = match elected {
                 // Closed while the answer was on its way: the listener must not begin to lead now.
                 Ok(hold) if work.is_closed() => return Leadership(hold).resign(),

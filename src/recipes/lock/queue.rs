@@ -123,26 +123,40 @@ impl LockQueue {
     /// Waits for the turn of a new contender. If the session expires, it lines up again in the next
     /// one.
     pub(crate) fn acquire_by(&self, call: &Call<'_>) -> Result<Hold> {
-        self.acquire_or(&ProtectedNode::delete_in_background, call)
+        self.acquire_or(&ProtectedNode::delete_in_background, call, call)
     }
 
     /// As [`acquire_by`](Self::acquire_by). If the wait ends without success, `leave` deletes the
-    /// contender's node.
-    pub(crate) fn acquire_or(&self, leave: Leave<'_>, call: &Call<'_>) -> Result<Hold> {
-        call.in_a_session(&self.target.client, |session| self.acquire_in_or(session, leave, call))
+    /// contender's node. The node is created within `creating`; if that call ends first, the node
+    /// is deleted in the background.
+    pub(crate) fn acquire_or(
+        &self,
+        leave: Leave<'_>,
+        creating: &Call<'_>,
+        call: &Call<'_>,
+    ) -> Result<Hold> {
+        call.in_a_session(&self.target.client, |session| {
+            self.acquire_in_or(session, leave, creating, call)
+        })
     }
 
     /// Waits for the turn of a new contender in this session.
     pub(crate) fn acquire_in(&self, session: &Session, call: &Call<'_>) -> Result<Hold> {
-        self.acquire_in_or(session, &ProtectedNode::delete_in_background, call)
+        self.acquire_in_or(session, &ProtectedNode::delete_in_background, call, call)
     }
 
-    fn acquire_in_or(&self, session: &Session, leave: Leave<'_>, call: &Call<'_>) -> Result<Hold> {
+    fn acquire_in_or(
+        &self,
+        session: &Session,
+        leave: Leave<'_>,
+        creating: &Call<'_>,
+        call: &Call<'_>,
+    ) -> Result<Hold> {
         loop {
             if call.only_tries() {
                 self.check_free(session, call)?;
             }
-            if let Some(hold) = self.wait_for_turn(session, leave, call)? {
+            if let Some(hold) = self.wait_for_turn(session, leave, creating, call)? {
                 return Ok(hold);
             }
         }
@@ -182,9 +196,10 @@ impl LockQueue {
         &self,
         session: &Session,
         leave: Leave<'_>,
+        creating: &Call<'_>,
         call: &Call<'_>,
     ) -> Result<Option<Hold>> {
-        let (own_node, mut listed) = self.create_node(session, call)?;
+        let (own_node, mut listed) = self.create_node(session, creating)?;
         loop {
             let turn = self.look(&own_node, listed.take(), call);
             let watch = match turn {

@@ -347,3 +347,17 @@ fn listener_of_a_latch_that_was_dropped_does_not_begin_to_lead() {
     assert!(told.recv().is_err(), "it leads, and nobody will tell it to stop");
     env.await_nodes(0);
 }
+
+#[test]
+fn latch_whose_node_is_being_created_has_left_the_line_when_its_close_returns() {
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let held = election(&env.client()).campaign().expect("alone");
+    let client = env.through(&proxy).connect().expect("serves");
+    proxy.delay(Way::ToClient, ms(300));
+    let (starting, _told) = latch(&client);
+    env.await_nodes(2);
+    starting.close(CloseMode::Silent).expect("stood");
+    assert_eq!(env.nodes().len(), 1);
+    held.resign().expect("led");
+}
