@@ -98,7 +98,7 @@ impl Semaphore {
     ///
     /// The semaphore's node is then persistent even where the client [creates parents as
     /// containers](Client::with_container_parents), so that the maximum is not lost with the last
-    /// lease.
+    /// lease. In Curator's layout, acquiring costs one more round trip.
     pub fn follow_max(mut self) -> Self {
         self.target.client = self.target.client.with_persistent_parents();
         self.limit.kept = Kept::OnNodeFollowed;
@@ -298,6 +298,13 @@ impl Semaphore {
     }
 
     fn acquire_by(&self, count: u32, call: &Call<'_>) -> Result<Vec<SemaphoreGuard>> {
+        if self.style == NameStyle::Curator && matches!(self.limit.kept, Kept::OnNodeFollowed) {
+            // Or the node would be created empty, as one above the lock and the leases.
+            let Target { client, path, acl, .. } = &self.target;
+            if self.target.ask(call, || op::Exists::new(&**path))?.is_none() {
+                ensure_parent(client, path, &self.limit.bytes(self.limit.own), acl, call)?;
+            }
+        }
         if call.only_tries() {
             // Before it takes the lock too: its node there would hold up others for nothing.
             let view = call.in_a_session(&self.target.client, |session| {

@@ -657,3 +657,16 @@ fn bad_paths_and_numbers_are_refused_at_once() {
     }
     client.create("/x", "", CreateMode::Persistent).expect("new");
 }
+
+#[test]
+fn first_handle_that_follows_the_maximum_stores_its_own_in_curators_layout() {
+    let env = TestEnv::new();
+    let client = env.client();
+    let [first, second] = [1, 5].map(|max| {
+        let semaphore = Semaphore::new(&client, "/pool", max).expect("legal");
+        semaphore.name_style(NameStyle::Curator).follow_max()
+    });
+    let _lease = first.acquire().expect("free");
+    assert!(second.try_acquire().expect("answered").is_none());
+    assert_eq!(second.get_max().expect("answered"), 1);
+}
