@@ -37,6 +37,8 @@ use crate::recipes::watch::snapshot::NodeData;
 ///   reported with the next change, or after a reconnect.
 /// * That the numbers of children in a node's [`Stat`](crate::Stat) are right: they are as old as
 ///   the last read of its data.
+/// * To continue after a reply that exceeds [`max_reply`](crate::ClientBuilder::max_reply). The cache
+///   logs a warning and keeps its old nodes; [`wait_fresh`](Self::wait_fresh) returns the error.
 ///
 /// Servers before 3.6 have no such watch. There, the cache uses two one-shot watches per node, and
 /// promises the same. A reconnect costs no reads, and a child that is created or deleted costs two

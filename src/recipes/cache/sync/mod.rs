@@ -127,7 +127,13 @@ impl TreeSync {
                     }
                     let _ = self.stop.recv_timeout(UNREPORTED);
                 }
-                Err(error) => return self.tree.change(|tree| tree.end(error)),
+                Err(error) => {
+                    // Those who only read the cache would not notice.
+                    if !is_stopped() && !error.is_terminal() {
+                        log::warn!("the cache of {} gets no more updates: {error}", self.root);
+                    }
+                    return self.tree.change(|tree| tree.end(error));
+                }
             }
             self.tree.change(Tree::session_ended);
         }
