@@ -60,8 +60,8 @@ use crate::recipes::lock::guard::Hold;
 /// Entering costs three round trips. Each waiting member is woken once.
 ///
 /// # What it promises
-/// * [`enter`](Self::enter) does not return before N members have arrived, whatever nodes are left
-///   from earlier rounds.
+/// * [`enter`](Self::enter) does not return before N members have arrived, even if an earlier round
+///   has left its `ready` node.
 /// * [`leave`](Inside::leave) returns when all members that were inside have left. Members that
 ///   have died count as having left.
 /// * Every wait ends at its deadline, and then leaves no node behind.
@@ -72,7 +72,8 @@ use crate::recipes::lock::guard::Hold;
 /// * That a member does not count if its time ends at the very moment when the last one arrives.
 ///   (With [`try_enter`](Self::try_enter), a member is either inside with the others or does not
 ///   count, except that members of Kazoo and Curator may count it.)
-/// * To keep out further members: N is a threshold, not a limit.
+/// * To keep out further members: N is a threshold, not a limit. A member that is still inside
+///   counts for those that arrive, so call [`leave`](Inside::leave) before you enter again.
 /// * That a waiting member notices the open barrier if its connection is lost while the last member
 ///   arrives *and* all leave again. Then its wait ends at its deadline.
 #[derive(Clone)]

@@ -45,7 +45,8 @@ pub enum GlobChange {
         /// Its data and stat.
         node: Arc<NodeData>,
     },
-    /// The data of a node was set.
+    /// The data of a node was set. This may be the first report of a node that was created and then
+    /// written.
     Changed {
         /// Its path.
         path: Arc<str>,

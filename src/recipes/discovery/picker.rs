@@ -87,6 +87,9 @@ impl Picker {
     }
 
     /// Like [`pick`](Self::pick), but only among the instances for which `fit` returns true.
+    ///
+    /// All filters share the turn of a round-robin picker and the choice of a sticky one. Use one
+    /// picker for each filter.
     pub fn pick_where(
         &self,
         fit: impl Fn(&ServiceInstance) -> bool,

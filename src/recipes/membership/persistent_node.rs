@@ -95,7 +95,8 @@ impl PersistentNode {
     /// half of the `ttl`. Dropping the handle does not delete it. This is Curator's
     /// `PersistentTtlNode`.
     ///
-    /// Requires ZooKeeper 3.5.3, and servers that run with `extendedTypesEnabled`.
+    /// Requires ZooKeeper 3.5.3, and servers that run with `extendedTypesEnabled`. On other
+    /// servers, `keep` fails and may leave the empty container.
     #[doc(alias("PersistentTtlNode"))]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.kind = Kind::Ttl(ttl);

@@ -47,8 +47,8 @@ use crate::recipes::queue::take::Items;
 /// item while the handler is still running. The handler can check [`HeldItem::is_held`].
 ///
 /// Nor is there a pause after an item fails for the first time: with [`ErrorMode::Requeue`], the
-/// consumer gets it again as soon as it reaches the front of the queue. Only when every item has
-/// failed since then does the consumer pause before the next one, for 0.1 s at first and up to 30 s
+/// consumer gets it again as soon as it reaches the front of the queue. When all items of the first
+/// priority have failed, the consumer pauses before the next one, for 0.1 s at first and up to 30 s
 /// later.
 ///
 /// # Coming from Curator

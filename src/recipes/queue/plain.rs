@@ -32,7 +32,7 @@ use crate::recipes::queue::take::Items;
 /// * Fairness among consumers: each put wakes all waiting consumers.
 /// * To notice that the queue's node is deleted and created again during a call. Then the names of
 ///   the items start again, and `take` may remove a new item and return the old one of that name.
-/// * Unlimited length: the list of the items must fit into one reply. With tens of thousands of
+/// * Unlimited length: the list of the items must fit into one reply. With millions of
 ///   items, `take` fails with [`Error::TooLarge`](crate::Error::TooLarge), unless the client was
 ///   built with a larger [`max_reply`](crate::ClientBuilder::max_reply).
 ///
