@@ -118,7 +118,7 @@ fn kill_holder(stage: &mut Stage, tour: &Client) -> Result<(), Failure> {
     fences_rise(stage);
     let since = stage.workers[1].holds.map_or(0, |(_, from)| from.saturating_sub(at));
     let since = Duration::from_micros(since);
-    // Heartbeats are sent after a quarter of the timeout, so the last one may be that old.
+    // Heartbeats are sent after an eighth of the timeout, so the last one may be that old.
     stage.claim(
         since > SESSION_TIMEOUT / 2,
         format_args!("but only after her session had expired: {:.1} s later", since.as_secs_f64()),

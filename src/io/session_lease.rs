@@ -93,10 +93,12 @@ impl SessionLease {
 /// server that the client is connected to, which is at most half a tick later. A session timeout is
 /// at least two ticks, unless the servers are configured otherwise (`minSessionTimeout`). If that
 /// server dies before it has reported the requests, the leader therefore starts counting up to a
-/// quarter of the timeout earlier than the client does. This also holds for an idle client, because
-/// it sends a [ping](crate::session::heartbeat) every quarter of the timeout: the leader has learned
-/// of the one before. Measured: with a margin of a twentieth, one killed follower of four led to
-/// sessions that expired 10 to 46 ms before the client's deadline.
+/// quarter of the timeout earlier than the client does. Measured: with a margin of a twentieth, one
+/// killed follower of four led to sessions that expired 10 to 46 ms before the client's deadline.
+///
+/// If the client pauses for longer than half a tick, a report may not mention it. Then the leader is
+/// behind by the pause and by half a tick, which together are less than twice the pause. So the client
+/// sends a [ping](crate::session::heartbeat) after half of the margin.
 ///
 /// Source: `Leader.java` (pings every half tick), `LearnerHandler.java` (the reply contains the
 /// session table).

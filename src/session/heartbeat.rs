@@ -1,7 +1,7 @@
 //! When to send a ping, when to give up on a silent server, and how long the session is certainly
 //! valid.
 //!
-//! T is the negotiated session timeout. A ping is sent after T/4 without a write: the
+//! T is the negotiated session timeout. A ping is sent after T/8 without a write: the
 //! [margin](crate::io::session_lease::margin) of the lease depends on that. The connection counts as
 //! dead after 2T/3 without a received byte, busy or idle. The last third is left to reach another
 //! server before the session expires.
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 /// The timers of one connection. They only calculate with the `now` of the caller.
 #[derive(Clone, Debug)]
 pub(crate) struct Heartbeat {
-    /// T/4, 2T/3 and 2T. They are needed in every turn, so they are calculated once.
+    /// T/8, 2T/3 and 2T. They are needed in every turn, so they are calculated once.
     ping_after: Duration,
     dead_after: Duration,
     broken_after: Duration,
@@ -31,7 +31,7 @@ pub(crate) struct Heartbeat {
 impl Heartbeat {
     pub(crate) fn new(timeout: Duration, now: Instant) -> Self {
         Self {
-            ping_after: timeout / 4,
+            ping_after: timeout / 8,
             dead_after: timeout * 2 / 3,
             broken_after: timeout * 2,
             last_read: now,
@@ -115,11 +115,11 @@ mod tests {
     fn a16_silence_of_two_thirds_is_death_for_the_idle() {
         let start = Instant::now();
         let mut beat = Heartbeat::new(T, start);
-        assert!(!beat.ping_due(start + ms(749)));
-        assert!(beat.ping_due(start + ms(750)));
-        beat.pinged(start + ms(750));
-        assert!(!beat.ping_due(start + ms(1_499)), "one ping at a time");
-        beat.pinged(start + ms(1_500));
+        assert!(!beat.ping_due(start + ms(374)));
+        assert!(beat.ping_due(start + ms(375)));
+        beat.pinged(start + ms(375));
+        assert!(!beat.ping_due(start + ms(749)), "one ping at a time");
+        beat.pinged(start + ms(1_875));
         assert!(!beat.dead(start + ms(1_999)));
         assert!(beat.dead(start + ms(2_000)));
         assert_eq!(beat.deadline(), start + ms(2_000));
@@ -174,13 +174,25 @@ mod tests {
         assert!(beat.dead(start + ms(6_000)), "12 bytes in two timeouts");
     }
 
+    /// The worst case: the server reports a request to the leader at once, and dies just before its
+    /// report of the next ping, right after it has answered another request.
+    #[test]
+    fn leader_is_at_most_a_quarter_of_the_timeout_behind_whatever_its_tick() {
+        let start = Instant::now();
+        let ping = Heartbeat::new(T, start).deadline() - start;
+        for half_tick in (1..=750).map(ms) {
+            let death = (1..).map(|n| half_tick * n).find(|report| *report > ping).unwrap();
+            assert!(death <= T / 4, "{death:?} with a report every {half_tick:?}");
+        }
+    }
+
     #[test]
     fn a_write_puts_the_next_ping_off() {
         let start = Instant::now();
         let mut beat = Heartbeat::new(T, start);
         beat.wrote(start + ms(900));
-        assert!(!beat.ping_due(start + ms(1_649)));
-        assert!(beat.ping_due(start + ms(1_650)));
+        assert!(!beat.ping_due(start + ms(1_274)));
+        assert!(beat.ping_due(start + ms(1_275)));
     }
 
     #[test]
@@ -188,7 +200,7 @@ mod tests {
         let start = Instant::now();
         let mut beat = Heartbeat::new(T, start);
         for n in 1..10 {
-            let now = start + ms(750 * n);
+            let now = start + ms(375 * n);
             beat.read(1, now);
             beat.framed(now);
             assert_eq!(beat.deadline(), now);
@@ -196,7 +208,7 @@ mod tests {
             beat.pinged(now);
         }
         for n in 1..10 {
-            assert_eq!(beat.ponged(), Some(start + ms(750 * n)));
+            assert_eq!(beat.ponged(), Some(start + ms(375 * n)));
         }
         assert_eq!(beat.ponged(), None);
     }

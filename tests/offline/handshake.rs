@@ -379,7 +379,7 @@ fn a13_granted_timeout_rules_not_the_one_asked_for() {
         assert_eq!(client.session_timeout(), granted);
         let pings = server.wait_for(op::PING, 3);
         let gap = pings[2].at - pings[1].at;
-        assert!(gap >= granted / 5 && gap <= granted * 2 / 3, "{gap:?}");
+        assert!(gap >= granted / 10 && gap <= granted * 2 / 3, "{gap:?}");
         let session = client.session().expect("a session");
         assert!(session.deadline().expect("alive") <= Instant::now() + granted);
     });

@@ -25,7 +25,7 @@ fn s25_only_the_exchange_is_sent_until_it_is_through() {
         peer.handshake();
         let first = peer.expect(op::SASL);
         assert_eq!(In(&first.body).buffer(), Some(&[][..]), "an empty token, no null one");
-        // Half the session timeout: a ping would be due after a quarter.
+        // Half the session timeout: a ping would be due after an eighth.
         thread::sleep(scaled(Duration::from_secs(1)));
         peer.reply(&first, 0, &Out::new().buffer(CHALLENGE).0);
         peer.expect(op::SASL);

@@ -166,7 +166,7 @@ fn sasl_exchange_does_not_prolong_the_session() {
     bench.reply(second[0].xid, 0, 0, &token(b"done")).unwrap();
     assert_eq!(bench.machine.state(), Connected);
     assert_eq!(bench.machine.lease_until(), Some(greeted + T));
-    assert_eq!(bench.machine.deadline(), Some(greeted + T / 4), "a ping is overdue");
+    assert_eq!(bench.machine.deadline(), Some(greeted + T / 8), "a ping is overdue");
 }
 
 #[test]

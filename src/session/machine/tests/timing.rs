@@ -12,7 +12,7 @@ fn a13_clocks_run_by_the_negotiated_timeout() {
         let granted = Duration::from_millis(granted as u64);
         assert_eq!(bench.machine.timeout(), granted);
         assert_eq!(bench.machine.lease_until(), Some(bench.now + granted));
-        assert_eq!(bench.machine.deadline(), Some(bench.now + granted / 4));
+        assert_eq!(bench.machine.deadline(), Some(bench.now + granted / 8));
     }
 }
 
@@ -30,10 +30,10 @@ fn a17_silent_greeting_is_given_up_in_time() {
 }
 
 #[test]
-fn ping_goes_out_after_a_quarter_and_silence_is_death_after_two_thirds() {
+fn ping_goes_out_after_an_eighth_and_silence_is_death_after_two_thirds() {
     let mut bench = Bench::serving();
-    for _ in 0..2 {
-        bench.pass(1_499);
+    for _ in 0..5 {
+        bench.pass(749);
         bench.machine.tick(bench.now).unwrap();
         assert_eq!(bench.wrote(), [], "one ping at a time");
         bench.pass(1);
@@ -41,7 +41,7 @@ fn ping_goes_out_after_a_quarter_and_silence_is_death_after_two_thirds() {
         let ping = bench.wrote();
         assert_eq!((ping[0].xid, ping[0].op), (XID_PING, OpCode::Ping.raw()));
     }
-    bench.pass(999);
+    bench.pass(249);
     bench.machine.tick(bench.now).unwrap();
     bench.pass(1);
     assert!(bench.machine.tick(bench.now).is_err());
@@ -51,19 +51,19 @@ fn ping_goes_out_after_a_quarter_and_silence_is_death_after_two_thirds() {
 fn credentials_put_no_ping_off_because_they_do_not_keep_the_session_alive() {
     let mut bench = Bench::serving();
     let add = |bench: &mut Bench| bench.machine.add_auth("digest".into(), b"a:b".into(), None);
-    bench.pass(1_400);
+    bench.pass(650);
     add(&mut bench);
     assert_eq!(bench.wrote_ops(), [OpCode::Auth.raw()]);
     bench.pass(100);
     bench.machine.tick(bench.now).unwrap();
     assert_eq!(bench.wrote_ops(), [OpCode::Ping.raw()]);
     // A request does, also one that is written together with them.
-    bench.pass(1_000);
+    bench.pass(500);
     add(&mut bench);
     bench.get(1);
     assert_eq!(bench.wrote_ops(), [OpCode::Auth, OpCode::GetData].map(OpCode::raw));
     bench.machine.heard(1, bench.now);
-    bench.pass(1_499);
+    bench.pass(749);
     bench.machine.tick(bench.now).unwrap();
     assert_eq!(bench.wrote(), []);
 }
@@ -259,11 +259,11 @@ fn timeout_of_the_next_session_is_the_one_that_was_asked_for() {
 #[test]
 fn requests_put_the_next_ping_off() {
     let mut bench = Bench::serving();
-    bench.pass(1_400);
+    bench.pass(650);
     bench.get(1);
     bench.wrote();
     bench.reply(1, 1, 0, &[]).unwrap();
-    bench.pass(1_499);
+    bench.pass(749);
     bench.machine.tick(bench.now).unwrap();
     assert_eq!(bench.wrote(), []);
     bench.pass(1);
