@@ -314,8 +314,14 @@ impl Search {
     pub(crate) fn connected(&mut self, id: usize, now: Instant) -> Option<Host> {
         let at = self.dials.iter().position(|dial| dial.id == id)?;
         let Dial { host, address, .. } = self.dials.swap_remove(at);
-        let slower = self.dials.drain(..).map(|dial| (dial.host, dial.address));
-        self.round.overtaken.extend(slower);
+        while !self.dials.is_empty() {
+            let slower = self.dials.remove(0);
+            // It would never reach its time limit if a server without a quorum ended it in each round.
+            if slower.awaited.is_none() {
+                self.timed_out(&slower);
+            }
+            self.round.overtaken.push_back((slower.host, slower.address));
+        }
         self.stage =
             Stage::Greeting(Server { host: host.clone(), address, since: now, answer_by: now });
         Some(host)

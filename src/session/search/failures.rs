@@ -1,6 +1,7 @@
 //! Why the hosts have failed, and what follows from it for the client.
 
-use std::net::IpAddr;
+use std::collections::HashSet;
+use std::net::{IpAddr, SocketAddr};
 
 use crate::error::{FailedHost, Reason};
 use crate::session::hosts::Host;
@@ -13,6 +14,8 @@ pub(super) struct Failures {
     last: Vec<(Host, Reason)>,
     /// The hosts that may still be found to work before [`Step::EachFailed`].
     untried: Vec<Host>,
+    /// The addresses at which an attempt has timed out since the hosts were last expected to work.
+    silent: HashSet<SocketAddr>,
     /// The number of rounds up to now after which waiting was in vain.
     vain_rounds: u32,
     /// The kinds of failures in this round.
@@ -32,7 +35,7 @@ struct Kinds {
 impl Failures {
     pub(super) fn new(hosts: &[Host]) -> Self {
         let (last, untried) = (Vec::new(), hosts.to_vec());
-        Self { last, untried, vain_rounds: 0, kinds: Kinds::default() }
+        Self { last, untried, silent: HashSet::new(), vain_rounds: 0, kinds: Kinds::default() }
     }
 
     /// Records a failure. `is_last` is whether the host has no other address to try in this round.
@@ -50,6 +53,14 @@ impl Failures {
         }
     }
 
+    pub(super) fn note_silent(&mut self, address: SocketAddr) {
+        self.silent.insert(address);
+    }
+
+    pub(super) fn was_silent(&self, address: SocketAddr) -> bool {
+        self.silent.contains(&address)
+    }
+
     /// Whether each host has failed since it was last [expected](Self::expect) to work.
     pub(super) fn are_complete(&self) -> bool {
         self.untried.is_empty()
@@ -58,6 +69,7 @@ impl Failures {
     /// Expects the hosts to work until they fail again.
     pub(super) fn expect(&mut self, hosts: &[Host]) {
         self.untried = hosts.to_vec();
+        self.silent.clear();
     }
 
     /// Records that a server has accepted the client.

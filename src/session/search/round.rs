@@ -93,8 +93,8 @@ impl Search {
     /// Ends connection attempts that take too long, and the round's waits for attempts and lookups.
     pub(super) fn give_up_late(&mut self, now: Instant) {
         while let Some(at) = self.dials.iter().position(|dial| now >= dial.give_up) {
-            let host = self.dials.swap_remove(at).host;
-            self.note(&host, "the connection attempt timed out".into());
+            let dial = self.dials.swap_remove(at);
+            self.timed_out(&dial);
         }
         for dial in &mut self.dials {
             dial.awaited = dial.awaited.filter(|until| now < *until);
@@ -105,6 +105,12 @@ impl Search {
             let host = lookup.host.clone();
             self.use_known(&host, STILL_LOOKED_UP, now);
         }
+    }
+
+    /// Records that an attempt has ended without an answer.
+    pub(super) fn timed_out(&mut self, dial: &Dial) {
+        self.failures.note_silent(dial.address);
+        self.note(&dial.host, "the connection attempt timed out".into());
     }
 
     /// Uses the last known addresses of a name. If there are none, `why` is the reason of the
@@ -134,13 +140,16 @@ impl Search {
         }
     }
 
-    /// Whether another address of the host is being tried in this round, or will be.
+    /// Whether another address of the host is being tried in this round, or will be. Those that have
+    /// timed out before do not count, since one of them may be running at any time.
     pub(super) fn is_tried(&self, host: &Host) -> bool {
         let Round { addresses, overtaken, left, is_first, .. } = &self.round;
         // In the first round, the address of the lost connection comes before its host's turn.
         let (mut turns, left) = (self.hosts.clone(), if *is_first { *left } else { 0 });
-        addresses.iter().chain(overtaken).any(|(other, _)| other == host)
-            || self.count_addresses() > 1 && self.dials.iter().any(|dial| dial.host == *host)
+        let counts = |other: &Host, address| other == host && !self.failures.was_silent(address);
+        addresses.iter().chain(overtaken).any(|(other, address)| counts(other, *address))
+            || self.count_addresses() > 1
+                && self.dials.iter().any(|dial| counts(&dial.host, dial.address))
             || (0..left).any(|_| turns.next() == *host)
     }
 

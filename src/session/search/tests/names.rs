@@ -223,3 +223,15 @@ fn host_has_not_failed_because_the_server_of_the_lost_connection_has() {
         assert_eq!(net.each_failed, [], "{peer:?}");
     }
 }
+
+#[test]
+fn host_has_failed_though_the_attempts_at_its_silent_addresses_overlap() {
+    for seed in 0..20 {
+        let mut net = Net::seeded(by_name(1), &[Peer::Swallows; 3], ms(10_000), seed);
+        net.addresses.insert("zk1".into(), (1..=3).map(at).collect());
+        net.run_until_connected(ms(120_000));
+        let times = [&[ms(0)], &net.each_failed[..], &[net.took()]].concat();
+        assert!(times[1] >= DIAL_MAX, "{seed}: {times:?}");
+        assert!(times.windows(2).all(|two| two[1] - two[0] < 2 * DIAL_MAX), "{seed}: {times:?}");
+    }
+}

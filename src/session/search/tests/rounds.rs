@@ -500,3 +500,14 @@ fn no_session_is_lost_while_most_servers_are_well() {
         assert!(found.is_some(), "{seed}: {timeout:?}, {cause:?}, {:?}, {failed:?}", net.names);
     }
 }
+
+/// Two machines of three are down, so the third has no quorum.
+#[test]
+fn silent_hosts_have_failed_though_another_one_keeps_ending_their_attempts() {
+    for last in [Peer::HangsUp, Peer::Hangs] {
+        let mut net = Net::new(by_address(3), &[Peer::Swallows, Peer::Swallows, last], ms(10_000));
+        net.run_until_connected(ms(30_000));
+        assert!(net.each_failed.len() >= 2, "{last:?}: {:?}", net.each_failed);
+        assert!(net.each_failed[0] >= ms(1_000), "they had no time: {:?}", net.each_failed);
+    }
+}
