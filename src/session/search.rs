@@ -470,10 +470,12 @@ impl Search {
         let old = std::mem::replace(&mut self.round, Round::new(hosts.len(), now));
         self.round.addresses = old.addresses.into_iter().filter(|(host, _)| stays(host)).collect();
         self.round.is_first = old.is_first;
+        // For a client that is already moving, the rule looks at its next server instead of this one.
+        let is_removed = current.as_ref().is_some_and(|host| !stays(host));
         let moves = self.hosts.replace(hosts, current.as_ref()) && current.is_some();
         self.failures.replace(self.hosts.hosts());
         self.plan_ahead(now);
-        moves
+        moves || is_removed
     }
 
     /// Returns the hosts in the order in which they are tried.

@@ -511,3 +511,14 @@ fn silent_hosts_have_failed_though_another_one_keeps_ending_their_attempts() {
         assert!(net.each_failed[0] >= ms(1_000), "they had no time: {:?}", net.each_failed);
     }
 }
+
+#[test]
+fn server_that_is_removed_during_the_handshake_of_a_moving_client_is_left() {
+    let mut net = Net::connected(by_address(1), ms(10_000));
+    net.peers.extend([(at(2), Peer::Hangs), (at(3), Peer::Serves)]);
+    assert!(net.search.replace(by_address(3).split_off(1), net.now));
+    net.lose(Cause::Left, ms(0));
+    assert_eq!(net.run_until_connected(ms(10)), None);
+    assert_eq!(net.greeted, Some(at(2)));
+    assert!(net.search.replace(by_address(3).split_off(2), net.now));
+}
