@@ -308,6 +308,11 @@ impl ClientBuilder {
     /// Continues an existing session instead of opening a new one. The credentials come from
     /// [`Client::detach`] or [`Client::session_credentials`], possibly of another process. If the
     /// session has expired, [`connect`](Self::connect) fails with [`Error::SessionExpired`].
+    ///
+    /// **Do not request a longer [session timeout](Self::session_timeout) than the session was
+    /// created with.** The servers grant it, but return to the first one after a restart or the
+    /// election of a leader, until the client has reconnected. They can then expire the session while
+    /// [`Session::is_sure`](crate::Session::is_sure) returns true, and give its locks to others.
     pub fn attach(mut self, session: SessionCredentials) -> Self {
         self.attach = Some(session);
         self
