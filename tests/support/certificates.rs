@@ -1,7 +1,7 @@
 //! Certificates for TLS: good ones, and one for each reason to refuse one.
 //!
-//! `scripts/zk-certificates` creates the good ones, `certificates.sh` the others, once in a process,
-//! in less than a second.
+//! `scripts/zk-certificates` creates the good ones, `certificates.sh` the others, which takes two
+//! seconds. They are kept in `target/tmp` until one of the scripts changes, and each process gets a copy.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -121,7 +121,23 @@ pub(super) fn home() -> &'static Path {
     static HOME: OnceLock<PathBuf> = OnceLock::new();
     HOME.get_or_init(|| {
         let home = temporary_directory();
-        let script = format!("bash tests/support/certificates.sh '{}'", home.display());
+        let script = format!(
+            r#"
+            sum=$(cat scripts/zk-certificates tests/support/certificates.sh | cksum | cut -d' ' -f1)
+            kept='{}'/certificates-$sum
+            mkdir -p "$(dirname "$kept")"
+            exec 9>"$kept.lock"
+            flock 9
+            if [ ! -e "$kept" ]; then
+                rm -rf "$kept.new"
+                bash tests/support/certificates.sh "$kept.new"
+                mv "$kept.new" "$kept"
+            fi
+            cp "$kept"/* '{}'
+            "#,
+            env!("CARGO_TARGET_TMPDIR"),
+            home.display()
+        );
         run(Path::new(env!("CARGO_MANIFEST_DIR")), &script);
         home
     })
