@@ -309,10 +309,11 @@ impl ClientBuilder {
     /// [`Client::detach`] or [`Client::session_credentials`], possibly of another process. If the
     /// session has expired, [`connect`](Self::connect) fails with [`Error::SessionExpired`].
     ///
-    /// **Do not request a longer [session timeout](Self::session_timeout) than the session was
-    /// created with.** The servers grant it, but return to the first one after a restart or the
-    /// election of a leader, until the client has reconnected. They can then expire the session while
-    /// [`Session::is_sure`](crate::Session::is_sure) returns true, and give its locks to others.
+    /// The [session timeout](Self::session_timeout) is at most the one that the session was
+    /// [created with](SessionCredentials::timeout). **If the credentials do not contain it, do not
+    /// request a longer one.** The servers grant it, but return to the first one after a restart. They
+    /// can then give the session's locks to others while
+    /// [`Session::is_sure`](crate::Session::is_sure) returns true.
     pub fn attach(mut self, session: SessionCredentials) -> Self {
         self.attach = Some(session);
         self
@@ -437,6 +438,10 @@ impl ClientBuilder {
         if self.attach.as_ref().is_some_and(|session| session.id() == 0) {
             return Err(invalid("0 is not a valid session id".into()));
         }
+        let first_timeout = self.attach.as_ref().and_then(SessionCredentials::timeout);
+        if first_timeout.is_some_and(|timeout| timeout.as_millis() == 0) {
+            return Err(invalid("the timeout in the session's credentials is below 1 ms".into()));
+        }
         let chroot = Chroot::new(&parsed.chroot);
         self.name_identities(&chroot.identities);
         let security = self.security(parsed.is_secure).map_err(invalid)?;
@@ -458,7 +463,7 @@ impl ClientBuilder {
             unsent_bytes: self.unsent_bytes,
             auths: self.auths,
             security,
-            attach: self.attach.map(SessionCredentials::into_parts),
+            attach: self.attach.map(|session| session.0),
             first,
             listeners: self.listeners,
         };

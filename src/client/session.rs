@@ -14,6 +14,7 @@ use crate::io::io_thread::Command;
 use crate::io::session_lease::{self, Loss, SessionLease};
 use crate::io::shared::Novelty;
 use crate::secret::Secret;
+use crate::session::Handover;
 use crate::session::state::SessionState;
 
 impl Client {
@@ -61,10 +62,10 @@ impl Client {
     #[doc(alias("zoo_client_id", "getSessionPasswd", "client_id"))]
     pub fn session_credentials(&self) -> Result<SessionCredentials> {
         let deadline = self.deadline(Instant::now());
-        let (id, password) = self.ask_io("session_credentials", "", deadline, |pin, answer| {
+        let session = self.ask_io("session_credentials", "", deadline, |pin, answer| {
             Command::Credentials { pin, answer }
         })?;
-        Ok(SessionCredentials::new(id, password))
+        Ok(SessionCredentials(session))
     }
 
     /// Ends the client but not its session, which remains valid for its timeout. Pass the returned
@@ -87,10 +88,10 @@ impl Client {
         self.check_fork("detach", "")?;
         self.shared().wait_background(deadline_after(handle.close_timeout));
         let deadline = deadline_after(handle.close_timeout);
-        let (id, password) = self
+        let session = self
             .ask_io("detach", "", Some(deadline), |pin, answer| Command::Detach { pin, answer })?;
         handle.wait_ended(deadline);
-        Ok(SessionCredentials::new(id, password))
+        Ok(SessionCredentials(session))
     }
 }
 
@@ -248,37 +249,45 @@ impl Deref for Session {
     }
 }
 
-/// The id and password of a session. Anyone who has them can use the session.
+/// The id, password and timeout of a session. Anyone who has them can use the session.
 #[derive(Clone, PartialEq, Eq)]
 #[doc(alias("client_id", "clientid_t"))]
-pub struct SessionCredentials {
-    id: i64,
-    password: Secret,
-}
+pub struct SessionCredentials(pub(crate) Handover);
 
 impl SessionCredentials {
-    /// Creates credentials from their parts, for example those of another client library.
+    /// Creates credentials from their parts, for example those of another client library. Add
+    /// the session's timeout with [`with_timeout`](Self::with_timeout) if you know it.
     pub fn new(id: i64, password: impl Into<Secret>) -> Self {
-        Self { id, password: password.into() }
+        Self(Handover::new(id, password))
+    }
+
+    /// Sets the timeout that the session was created with. A client that
+    /// [continues](crate::ClientBuilder::attach) the session uses no longer one.
+    #[must_use]
+    pub fn with_timeout(mut self, timeout: Duration) -> Self {
+        self.0.timeout = Some(timeout);
+        self
     }
 
     /// Returns the session id.
     pub fn id(&self) -> i64 {
-        self.id
+        self.0.id
     }
 
     /// Returns the session's password, which is a secret.
     pub fn password(&self) -> &[u8] {
-        self.password.expose()
+        self.0.password.expose()
     }
 
-    pub(crate) fn into_parts(self) -> (i64, Secret) {
-        (self.id, self.password)
+    /// Returns the timeout that the session was created with, if it is known. Store it with the id
+    /// and the password.
+    pub fn timeout(&self) -> Option<Duration> {
+        self.0.timeout
     }
 }
 
 impl fmt::Debug for SessionCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SessionCredentials(0x{:x}, …)", self.id)
+        write!(f, "SessionCredentials(0x{:x}, …)", self.id())
     }
 }

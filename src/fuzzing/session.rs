@@ -21,7 +21,7 @@ use crate::proto::opcode::OpCode;
 use crate::proto::request::{AddWatchRequest, RemoveWatchesRequest, WatchedRead};
 use crate::session::state::SessionState;
 use crate::session::watches::{WatchId, WatchKind};
-use crate::session::{Arming, Change, Drop, Machine, Options, Request};
+use crate::session::{Arming, Change, Drop, Handover, Machine, Options, Request};
 
 /// Runs the script. The first byte selects the options, the others are steps.
 ///
@@ -45,7 +45,7 @@ pub fn session(data: &[u8], allow: &dyn Fn(usize)) {
         machine.merge_reads(true);
     }
     if options & 8 != 0 {
-        machine.attach(7, vec![7; 16].into());
+        machine.attach(Handover::new(7, [7; 16]));
     }
     let mut run = Run {
         machine,
@@ -126,7 +126,7 @@ impl Run<'_> {
             n => {
                 let Some(Connection { server, .. }) = &mut self.connection else { return };
                 let said = match n {
-                    14 => server.greeting(script, self.machine.identity().0),
+                    14 => server.greeting(script, self.machine.session_id()),
                     15 | 16 => server.answer(script, self.max_reply),
                     17 => server.notification(script),
                     18 => server.special(script),
@@ -322,7 +322,7 @@ impl Run<'_> {
         self.carry_out();
         if self.machine.state() == SessionState::Expired {
             assert_eq!(self.machine.watch_count(), 0, "a watch outlived its session");
-            assert_eq!((self.machine.identity().0, self.machine.last_zxid()), (0, 0));
+            assert_eq!((self.machine.session_id(), self.machine.last_zxid()), (0, 0));
             self.machine.renew(&mut self.books.effects);
         }
     }

@@ -55,7 +55,7 @@ use crate::session::event::WatchedEvent;
 use crate::session::state::SessionState;
 use crate::session::watches::{WatchId, WatchKind};
 
-pub(crate) use machine::{Machine, Options};
+pub(crate) use machine::{Handover, Machine, Options};
 
 /// A request to be sent, or a batch of them. `T` is returned with the outcome, `W` with the events.
 #[derive(Debug)]

@@ -374,8 +374,10 @@ fn detach_without_a_session_is_an_error_and_the_client_goes_on() {
     client.set_hosts(&server.connect_string()).expect("taken");
     client.get_data("/a").expect("it goes on");
     let nobody = SessionCredentials::new(0, [0; 16]);
-    let refused = hurried(&server.connect_string()).attach(nobody).connect();
-    assert!(matches!(refused, Err(Error::Invalid { .. })), "{refused:?}");
+    for session in [nobody, SessionCredentials::new(7, [0; 16]).with_timeout(Duration::ZERO)] {
+        let refused = hurried(&server.connect_string()).attach(session).connect();
+        assert!(matches!(refused, Err(Error::Invalid { .. })), "{refused:?}");
+    }
 }
 
 #[test]

@@ -254,6 +254,7 @@ fn detached_session_goes_on_in_another_client() {
     assert_eq!(server.received_of(op::CLOSE_SESSION).len(), 0, "the session lives");
 
     let copy = SessionCredentials::new(credentials.id(), credentials.password());
+    assert_eq!(copy.clone().with_timeout(credentials.timeout().expect("known")), credentials);
     let second = hurried(&server.connect_string()).attach(copy).connect().expect("connects");
     assert_eq!(second.session_id(), id);
     second.get_data("/a").expect("works");

@@ -20,7 +20,7 @@ use crate::session::link::Owner;
 use crate::session::probing::Verdict;
 use crate::session::state::SessionState;
 use crate::session::watches::WatchId;
-use crate::session::{Effect, Failure, Outcome, Request};
+use crate::session::{Effect, Failure, Handover, Outcome, Request};
 
 /// A command from a caller.
 #[derive(Debug)]
@@ -66,13 +66,13 @@ pub(crate) enum Command {
     /// Return the session's id and password. Without a session there is no reply.
     Credentials {
         pin: Option<u64>,
-        answer: Question<(i64, Secret)>,
+        answer: Question<Handover>,
     },
     /// End the client but not the session, and return the session's id and password. Without a
     /// session there is no reply, and the client continues.
     Detach {
         pin: Option<u64>,
-        answer: Question<(i64, Secret)>,
+        answer: Question<Handover>,
     },
     /// End the client, but leave its session to the client that had it before.
     Leave,
@@ -177,17 +177,15 @@ impl IoThread {
             }
             Command::Probed(verdict) => self.on_verdict(verdict, now),
             Command::Credentials { pin, answer } if self.is_in_session(pin) => {
-                let (id, password) = self.machine.identity();
-                if id != 0 {
-                    answer.answer(|| (id, password.clone()));
+                if let Some(session) = self.machine.handover() {
+                    answer.answer(|| session);
                 }
             }
             Command::Detach { pin, answer } if self.is_in_session(pin) => {
-                let (id, password) = self.machine.identity();
-                match &mut self.closing {
-                    Some(closing) => closing.detaches.push(answer),
-                    None if id != 0 => self.ended |= answer.answer(|| (id, password.clone())),
-                    None => {}
+                match (&mut self.closing, self.machine.handover()) {
+                    (Some(closing), _) => closing.detaches.push(answer),
+                    (None, Some(session)) => self.ended |= answer.answer(|| session),
+                    (None, None) => {}
                 }
             }
             // Dropped without a reply, because its session has expired.
@@ -308,7 +306,7 @@ impl IoThread {
         self.send_backlog(now);
         // Without a session, there is nothing to close on a server. The session of a server without
         // a quorum has no id here.
-        let has_session = self.machine.identity().0 != 0 || self.machine.is_serving();
+        let has_session = self.machine.session_id() != 0 || self.machine.is_serving();
         let deadline = if has_session { deadline } else { now };
         self.closing = Some(Closing { deadline, asked: false, detaches: Vec::new() });
     }

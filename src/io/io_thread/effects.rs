@@ -78,7 +78,7 @@ impl IoThread {
 
     pub(super) fn on_publish(&mut self, state: SessionState) {
         if state.is_connected() {
-            let (id, granted) = (self.machine.identity().0, self.machine.timeout());
+            let (id, granted) = (self.machine.session_id(), self.machine.timeout());
             if id != self.shared.session_id() && granted != self.requested_timeout {
                 let asked = self.requested_timeout;
                 log::info!("session 0x{id:x}: requested timeout {asked:?}, granted {granted:?}");
@@ -123,7 +123,7 @@ impl IoThread {
             _ => {}
         }
         if !self.is_aborted {
-            log::info!("session 0x{:x}: {state}", self.machine.identity().0);
+            log::info!("session 0x{:x}: {state}", self.machine.session_id());
         }
         self.subscribers.retain(|_, subscriber| subscriber.send(state).is_ok());
         if state.is_connected() || state == SessionState::Disconnected {

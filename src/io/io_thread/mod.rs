@@ -46,7 +46,7 @@ use crate::session::hosts::{Host, HostList};
 use crate::session::merge_policy::OldServers;
 use crate::session::search::Cause;
 use crate::session::state::SessionState;
-use crate::session::{Effect, Machine, Options};
+use crate::session::{Effect, Handover, Machine, Options};
 
 /// Where the events of a watch go.
 #[derive(Clone, Debug)]
@@ -83,7 +83,7 @@ pub(crate) struct Setup {
     pub(crate) unsent_bytes: usize,
     pub(crate) auths: Vec<(String, Secret)>,
     pub(crate) security: Security,
-    pub(crate) attach: Option<(i64, Secret)>,
+    pub(crate) attach: Option<Handover>,
     /// Gets the result of the first connection. `None` if nobody waits for it.
     pub(crate) first: Option<Sender<Result<(), FirstFailure>>>,
     pub(crate) listeners: Vec<StateCallback>,
@@ -116,7 +116,7 @@ struct Closing {
     deadline: Instant,
     asked: bool,
     /// Callers that would detach the session. They are refused once the client is closed.
-    detaches: Vec<Question<(i64, Secret)>>,
+    detaches: Vec<Question<Handover>>,
 }
 
 /// The state of the IO thread.
@@ -184,8 +184,8 @@ impl IoThread {
         for (scheme, credential) in setup.auths {
             machine.add_auth(scheme, credential, None);
         }
-        if let Some((id, password)) = setup.attach {
-            machine.attach(id, password);
+        if let Some(session) = setup.attach {
+            machine.attach(session);
         }
         Self {
             queue,
@@ -312,7 +312,7 @@ impl IoThread {
     }
 
     fn shut_down(&mut self, state: SessionState) {
-        if self.machine.identity().0 == 0 {
+        if self.machine.session_id() == 0 {
             self.shared.publish_session_ended();
         }
         self.connection = None;

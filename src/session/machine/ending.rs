@@ -144,6 +144,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.id = 0;
         self.password = no_password();
         self.last_zxid = 0;
+        self.first_timeout = None;
         self.lease_from = None;
         self.may_have_ended = false;
         self.keeps_watches = false;

@@ -46,6 +46,21 @@ pub(crate) struct Options {
     pub(crate) max_request: usize,
 }
 
+/// What another client needs to continue a session.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Handover {
+    pub(crate) id: i64,
+    pub(crate) password: Secret,
+    /// The timeout that the session was created with, if it is known.
+    pub(crate) timeout: Option<Duration>,
+}
+
+impl Handover {
+    pub(crate) fn new(id: i64, password: impl Into<Secret>) -> Self {
+        Self { id, password: password.into(), timeout: None }
+    }
+}
+
 /// Credentials, which are sent again on each connection.
 struct Auth<T> {
     scheme: String,
@@ -67,6 +82,9 @@ pub(crate) struct Machine<T, W> {
     attached: bool,
     last_zxid: i64,
     negotiated: Duration,
+    /// The timeout that the session was created with. The servers grant a longer one later, but only
+    /// this one is in their log, and they return to it when they start again.
+    first_timeout: Option<Duration>,
     /// The time at which the latest answered request was sent.
     lease_from: Option<Instant>,
     /// Whether the session may have ended before its timeout: a server has reported that, or was
@@ -104,6 +122,7 @@ impl<T, W: Clone> Machine<T, W> {
             attached: false,
             last_zxid: 0,
             negotiated: options.timeout,
+            first_timeout: None,
             lease_from: None,
             may_have_ended: false,
             auths: Vec::new(),
@@ -120,10 +139,17 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Continues a session that another client left open.
-    pub(crate) fn attach(&mut self, id: i64, password: Secret) {
-        self.id = id;
-        self.password = password;
+    pub(crate) fn attach(&mut self, session: Handover) {
+        self.id = session.id;
+        self.password = session.password;
+        self.first_timeout = session.timeout;
         self.attached = true;
+    }
+
+    /// Returns what another client needs to continue the session, if there is one.
+    pub(crate) fn handover(&self) -> Option<Handover> {
+        let (id, timeout) = (self.id, self.first_timeout);
+        (id != 0).then(|| Handover { id, password: self.password.clone(), timeout })
     }
 
     /// Whether the user supplied the session, and no server has accepted it yet.
@@ -139,9 +165,9 @@ impl<T, W: Clone> Machine<T, W> {
         self.epoch
     }
 
-    /// The session's id and password. The id is 0 until a server with a quorum has assigned one.
-    pub(crate) fn identity(&self) -> (i64, &Secret) {
-        (self.id, &self.password)
+    /// The session's id. It is 0 until a server with a quorum has assigned one.
+    pub(crate) fn session_id(&self) -> i64 {
+        self.id
     }
 
     pub(crate) fn last_zxid(&self) -> i64 {
@@ -234,9 +260,10 @@ impl<T, W: Clone> Machine<T, W> {
             false if self.may_need_sasl && link.sasl.is_none() => First::Due(OpCode::Ping),
             false => First::Answered,
         };
+        let timeout = self.options.timeout.min(self.first_timeout.unwrap_or(Duration::MAX));
         let request = ConnectRequest {
             last_zxid: self.last_zxid,
-            timeout_ms: i32::try_from(self.options.timeout.as_millis()).unwrap_or(i32::MAX),
+            timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
             session_id: self.id,
             password: self.password.expose(),
             read_only: self.options.read_only,

@@ -74,12 +74,13 @@ impl<T, W: Clone> Machine<T, W> {
             self.expire(fx);
             return Err(Drop::Expired);
         }
+        let mut granted = Duration::from_millis(u64::try_from(answer.timeout_ms).unwrap_or(0));
         // A server without a quorum assigns ids that no other server knows.
         if !read_only {
             self.id = answer.session_id;
             self.password = answer.password.into();
+            granted = granted.min(*self.first_timeout.get_or_insert(granted));
         }
-        let granted = Duration::from_millis(u64::try_from(answer.timeout_ms).unwrap_or(0));
         // Nor can it change how long the other servers keep a session that they know.
         if !read_only || self.id == 0 {
             self.negotiated = granted;

@@ -419,3 +419,20 @@ fn paused_client(at: &str) {
     await_connected(&client);
     assert_eq!(client.exists("/written").expect("a new session"), None);
 }
+
+#[test]
+fn session_that_is_attached_with_a_longer_timeout_is_lost_before_a_restarted_server_ends_it() {
+    let server = Server::start();
+    let proxy = Proxy::start(server.address());
+    let first = builder(&server.connect_string(), ms(3_000)).connect().expect("serves");
+    first.create("/held", "", CreateMode::Ephemeral).expect("a new node");
+    let next = builder(&proxy.connect_string(), ms(10_000));
+    let next = next.attach(first.detach().expect("a session")).connect().expect("serves");
+    let session = next.session().expect("a session");
+    proxy.refuse();
+    proxy.cut();
+    server.restart();
+    let mut witness = server.raw();
+    eventually("the session expires", ms(20_000), || witness.get("/held").is_err());
+    assert!(!session.is_sure());
+}

@@ -34,7 +34,7 @@ fn whatever_waits_when_the_client_ends_is_told_why() {
 
 #[test]
 fn client_that_never_got_the_session_it_was_to_continue_leaves_it_alone() {
-    let mut bench = Bench::with(|setup| setup.attach = Some((7, vec![9; 16].into())));
+    let mut bench = Bench::with(|setup| setup.attach = Some(Handover::new(7, [9; 16])));
     bench.shared.command(Command::Close { deadline: bench.now + T }).unwrap();
     bench.turn();
     assert!(bench.io.ended, "before a server accepts the session, and is asked to end it");
@@ -61,7 +61,7 @@ fn nothing_behind_a_detach_reaches_the_session() {
     bench.io.shut_down(SessionState::Closed);
     assert_eq!(failure(&late), Some(Failure::Closed { sent: false }));
     let given = detaches.into_iter().filter_map(|detach| detach.join().unwrap());
-    assert_eq!(given.map(|(id, _)| id).collect::<Vec<_>>(), [7], "only one has it");
+    assert_eq!(given.map(|session| session.id).collect::<Vec<_>>(), [7], "only one has it");
 }
 
 #[test]

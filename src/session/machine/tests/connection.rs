@@ -48,7 +48,7 @@ fn step(bench: &mut Bench, to: SessionState) {
         Disconnected => bench.lose(),
         Expired => {
             if bench.machine.state() == Connecting {
-                bench.machine.attach(7, vec![9; 16].into());
+                bench.machine.attach(Handover::new(7, [9; 16]));
             }
             bench.connect();
             assert_eq!(bench.refuse_session(), Err(Drop::Expired));
@@ -148,14 +148,16 @@ fn reconnect_asks_for_the_same_session() {
     bench.connect();
     assert_eq!(bench.greeted(), (0, 6_000, 0));
     bench.grant(7, 4_000, false).unwrap();
-    assert_eq!(bench.machine.identity(), (7, &Secret::from(&[9; 16])));
+    assert_eq!(
+        bench.machine.handover(),
+        Some(Handover { timeout: Some(ms(4_000)), ..Handover::new(7, [9; 16]) })
+    );
     bench.get(1);
     bench.reply(1, 55, 0, &[]).unwrap();
     bench.wrote();
     bench.lose();
     bench.connect();
-    // The timeout is requested again, because another server may grant a longer one.
-    assert_eq!(bench.greeted(), (55, 6_000, 7));
+    assert_eq!(bench.greeted(), (55, 4_000, 7));
 }
 
 #[test]
@@ -167,7 +169,7 @@ fn a6_another_session_on_reconnect_is_an_expiry_and_is_not_taken_over() {
     bench.wrote();
     assert_eq!(bench.grant(8, 6_000, false), Err(Drop::Expired));
     assert_eq!(bench.said(), [Said::Published(Expired), Said::Announced(Expired)]);
-    assert_eq!(bench.machine.identity().0, 0);
+    assert_eq!(bench.machine.session_id(), 0);
     assert_eq!(bench.machine.epoch(), 2);
 }
 
@@ -196,7 +198,7 @@ fn a7_session_refused_is_typed_expired_and_forgets_everything_of_it() {
             Said::Announced(Connected),
         ]
     );
-    assert_eq!(bench.machine.identity().0, 8);
+    assert_eq!(bench.machine.session_id(), 8);
 }
 
 #[test]
@@ -206,7 +208,7 @@ fn a13_new_session_with_no_time_to_live_is_refused_not_divided_by() {
         bench.connect();
         assert!(matches!(bench.grant(7, timeout, false), Err(Drop::Protocol(_))));
         assert_eq!(bench.machine.state(), Connecting);
-        assert_eq!(bench.machine.identity().0, 0);
+        assert_eq!(bench.machine.session_id(), 0);
         assert_eq!(bench.said(), []);
     }
 }
@@ -268,20 +270,20 @@ fn a11_read_only_server_gives_no_session() {
     bench.connect();
     bench.grant(5, 6_000, true).unwrap();
     assert_eq!(bench.said(), [Said::Published(ReadOnly), Said::Announced(ReadOnly)]);
-    assert_eq!(bench.machine.identity().0, 0, "5 means nothing elsewhere");
+    assert_eq!(bench.machine.session_id(), 0, "5 means nothing elsewhere");
     bench.wrote();
     bench.lose();
     bench.connect();
     assert_eq!(bench.greeted().2, 0);
     bench.grant(7, 6_000, false).unwrap();
-    assert_eq!(bench.machine.identity().0, 7);
+    assert_eq!(bench.machine.session_id(), 7);
     // Once there is a session, a read-only server neither accepts nor changes it.
     bench.lose();
     bench.connect();
     bench.wrote();
     bench.grant(9, 6_000, true).unwrap();
     assert_eq!(bench.machine.state(), ReadOnly);
-    assert_eq!(bench.machine.identity().0, 7);
+    assert_eq!(bench.machine.session_id(), 7);
     bench.lose();
     bench.connect();
     assert_eq!(bench.greeted().2, 7);
@@ -302,7 +304,7 @@ fn a11_session_does_not_expire_because_a_read_only_server_does_not_know_it() {
     bench.lose();
     assert_eq!((bench.said(), bench.machine.state()), (vec![], Disconnected));
     bench.serve();
-    assert_eq!((bench.machine.identity().0, bench.machine.epoch()), (7, 1));
+    assert_eq!((bench.machine.session_id(), bench.machine.epoch()), (7, 1));
     // Without a quorum anywhere, the client must be able to read again some time.
     bench.lose();
     bench.pass(6_000);
@@ -310,7 +312,7 @@ fn a11_session_does_not_expire_because_a_read_only_server_does_not_know_it() {
     assert_eq!(bench.grant(0, 0, true), Err(Drop::Expired));
     // Nor one that another client left open, of which nothing is known here.
     let mut attached = Bench::read_only();
-    attached.machine.attach(7, vec![9; 16].into());
+    attached.machine.attach(Handover::new(7, [9; 16]));
     attached.connect();
     assert!(matches!(attached.grant(0, 0, true), Err(Drop::Protocol(_))));
     assert_eq!(attached.grant(0, 0, false), Err(Drop::Expired));
@@ -458,7 +460,7 @@ fn refusal_in_place_of_a_greeting_is_named_and_nothing_else_is_taken_for_one() {
 #[test]
 fn attached_session_is_asked_for_with_its_password() {
     let mut bench = Bench::new();
-    bench.machine.attach(7, vec![5; 16].into());
+    bench.machine.attach(Handover::new(7, [5; 16]));
     bench.connect();
     let greeting = &bench.wrote()[0].body;
     assert!(greeting.windows(16).any(|bytes| bytes == [5; 16]), "{greeting:?}");
@@ -502,7 +504,7 @@ fn next_session_is_asked_for_as_the_first_was_whatever_the_last_one_got() {
 fn session_is_attached_until_a_server_takes_it_or_a_new_one_is_asked_for() {
     let attached = || {
         let mut bench = Bench::new();
-        bench.machine.attach(7, vec![9; 16].into());
+        bench.machine.attach(Handover::new(7, [9; 16]));
         bench.connect();
         assert!(bench.machine.is_attached());
         bench

@@ -161,7 +161,7 @@ fn closing_that_is_refused_leaves_the_session() {
     let mut bench = Bench::serving();
     assert!(bench.machine.close_session(bench.now));
     assert!(matches!(bench.reply(1, 1, -5, &[]), Err(Drop::Protocol(_))));
-    assert_eq!(bench.machine.identity().0, 7);
+    assert_eq!(bench.machine.session_id(), 7);
 }
 
 #[test]

@@ -270,3 +270,19 @@ fn requests_put_the_next_ping_off() {
     bench.machine.tick(bench.now).unwrap();
     assert_eq!(bench.wrote_ops(), [OpCode::Ping.raw()]);
 }
+
+/// The servers' `maxSessionTimeout` or `minSessionTimeout` was raised meanwhile.
+#[test]
+fn timeout_never_exceeds_the_one_that_the_session_was_created_with() {
+    let mut bench = Bench::new();
+    bench.connect();
+    bench.grant(7, 4_000, false).unwrap();
+    for (granted, counts) in [(6_000, 4_000), (2_000, 2_000), (4_000, 4_000)] {
+        bench.lose();
+        bench.connect();
+        assert_eq!(bench.greeted().1, 4_000);
+        bench.grant(7, granted, false).unwrap();
+        assert_eq!(bench.machine.lease_until(), Some(bench.now + ms(counts)));
+        assert_eq!(bench.machine.deadline(), Some(bench.now + ms(counts) / 8));
+    }
+}
