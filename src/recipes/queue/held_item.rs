@@ -243,12 +243,24 @@ impl HeldItem {
                 Err(error) if error.is_transient() => {
                     is_unsure |= error.applied() == Applied::Unknown;
                     call.check()?;
+                    // If it was applied, the next hold may have the same versions.
+                    if is_unsure && !self.has_node(call).map_err(Error::unsure)? {
+                        break;
+                    }
                 }
                 Err(error) => return Err(error),
             }
         }
         self.hold.disarm();
         Ok(())
+    }
+
+    /// Whether the node of this very hold exists, after all earlier requests.
+    fn has_node(&self, call: &Call<'_>) -> Result<bool> {
+        let NamedNode { session, path, czxid, .. } = &self.hold;
+        call.ask(session, || op::Sync::new(&**path))?;
+        let found = call.ask(session, || op::Exists::new(&**path))?;
+        Ok(found.is_some_and(|stat| stat.czxid == *czxid))
     }
 }
 

@@ -254,3 +254,21 @@ fn item_is_held_though_its_consumer_had_waited_through_a_silence() {
         assert!(client.session_id() != session.id() || held.is_held());
     });
 }
+
+/// A large item is not written when it is held, so all its holds have the same versions.
+#[test]
+fn release_whose_reply_is_lost_leaves_the_next_hold_of_a_large_item() {
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let other = queue(&env.client());
+    other.put(vec![0; 70_000]).expect("put");
+    let first = get(&queue(&env.through(&proxy).connect().expect("serves")));
+    proxy.refuse();
+    proxy.drop_reply_to(op::MULTI);
+    let releasing = thread::spawn(move || first.release());
+    let second = get(&other);
+    proxy.accept();
+    releasing.join().expect("no panic").expect("released");
+    assert!(other.try_get().expect("answered").is_none(), "two hold the item");
+    second.consume().expect("still held");
+}
