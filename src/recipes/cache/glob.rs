@@ -98,7 +98,7 @@ impl Glob {
         let alive = TreeSync::start(client, &root, tree.clone(), Some(parsed))?;
         let target = Target::of(client.clone(), root, [].into());
         target.run(target.deadline(), "open", |call| {
-            tree.find(call, |tree| tree.is_fresh.then_some(()))
+            tree.find(call, |tree| tree.is_filled.then_some(()))
         })?;
         Ok(Self { target, tree, pattern: pattern.into(), _alive: alive })
     }

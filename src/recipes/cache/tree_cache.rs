@@ -91,9 +91,10 @@ impl Cache {
         let tree = Arc::new(Monitor::new(Tree::default()));
         let alive = TreeSync::start(client, path, tree.clone(), None)?;
         let target = Target::of(client.clone(), path.into(), [].into());
-        let cache = Self { target, tree, _alive: alive };
-        cache.await_fresh("open", cache.target.deadline())?;
-        Ok(cache)
+        target.run(target.deadline(), "open", |call| {
+            tree.find(call, |tree| tree.is_filled.then_some(()))
+        })?;
+        Ok(Self { target, tree, _alive: alive })
     }
 
     /// Returns the path of the root.
@@ -139,14 +140,17 @@ impl Cache {
         self.tree.lock().is_fresh_for(&self.target.client)
     }
 
-    /// Waits up to `timeout` until the cache [is fresh](Self::is_fresh).
+    /// Waits up to `timeout` until the cache [is fresh](Self::is_fresh). That needs a round trip
+    /// in which none of its nodes changes, so the cache of a very busy tree may never be fresh.
     ///
     /// # Errors
     /// * [`Error::Timeout`].
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
     /// * [`Error::Closed`], [`Code::NoAuth`](crate::Code::NoAuth): the cache has ended.
     pub fn wait_fresh(&self, timeout: Duration) -> Result<()> {
-        self.await_fresh("wait_fresh", Instant::now().checked_add(timeout))
+        self.target.run(Instant::now().checked_add(timeout), "wait_fresh", |call| {
+            self.tree.find(call, |tree| tree.is_fresh_for(&self.target.client).then_some(()))
+        })
     }
 
     /// Returns a queue of all changes from now on. It has no limit. Keep the cache while you use
@@ -200,12 +204,6 @@ impl Cache {
     /// Ends all current waits on this cache, its clones and their events.
     pub fn cancel(&self) {
         self.target.cancel();
-    }
-
-    fn await_fresh(&self, op: &'static str, deadline: Option<Instant>) -> Result<()> {
-        self.target.run(deadline, op, |call| {
-            self.tree.find(call, |tree| tree.is_fresh_for(&self.target.client).then_some(()))
-        })
     }
 }
 

@@ -268,6 +268,7 @@ impl TreeSync {
                 Watches::OneShot(watches) => watches.visit(self, &session, report.changed, call)?,
             }
             self.tree.change(|tree| tree.settled(seen));
+            self.refused.set(Some(false));
         }
     }
 

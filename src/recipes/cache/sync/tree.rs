@@ -48,6 +48,8 @@ pub enum CacheEvent {
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
     pub(crate) nodes: Nodes,
+    /// Everything was read once. A tree that changes all the time gets this far, but is never fresh.
+    pub(crate) is_filled: bool,
     /// Every node was read that was named by an event which is no longer in the queue.
     pub(crate) is_fresh: bool,
     /// The events that have arrived.
@@ -135,8 +137,10 @@ impl Tree {
 
     /// Notes that all nodes changed by transactions up to `zxid` have been read.
     pub(super) fn settled(&mut self, zxid: i64) {
+        self.is_filled = true;
         if let Some(history) = &mut self.history {
             history.settled(zxid);
+            history.filled();
         }
     }
 
@@ -168,9 +172,6 @@ impl Tree {
     pub(super) fn fresh(&mut self, zxid: i64, connection: u64) {
         (self.is_fresh, self.connection) = (true, connection);
         self.settled(zxid);
-        if let Some(history) = &mut self.history {
-            history.filled();
-        }
     }
 }
 

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Instant;
 
-use zookeeper_blocking::recipes::{Cache, DataWatch, cache::CacheEvent, cache::CacheEvents};
+use zookeeper_blocking::recipes::{Cache, DataWatch, Glob, cache::CacheEvent, cache::CacheEvents};
 use zookeeper_blocking::{Acl, Client, Code, CreateMode, Error, RecipeError, Version, op as ops};
 
 use crate::fixtures::clients;
@@ -22,6 +22,7 @@ use crate::fixtures::nodes::{in_callback, we};
 use crate::support::forge::{AUTO, Forge};
 use crate::support::process;
 use crate::support::process::test_name;
+use crate::support::proxy::Way;
 use crate::support::server::Place;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
@@ -450,4 +451,23 @@ fn fresh_cache_shows_what_this_client_has_written() {
         cache.wait_fresh(patience()).expect("soon");
         assert_eq!(cache.get("/a").expect("there").data, n.to_string().into_bytes());
     }
+}
+
+#[test]
+fn tree_that_changes_during_every_round_trip_can_be_opened() {
+    let env = TestEnv::new();
+    let (proxy, writer) = (env.proxy(), env.client());
+    let far = env.through(&proxy).connect().expect("serves").with_timeout(Some(soon() * 2));
+    writer.ensure_path("/tree/busy").expect("created");
+    proxy.delay(Way::ToServer, ms(200));
+    thread::scope(|scope| {
+        let cache = scope.spawn(|| Cache::open(&far, "/tree"));
+        let glob = scope.spawn(|| Glob::open(&far, "/tree/*"));
+        while !(cache.is_finished() && glob.is_finished()) {
+            writer.set_data("/tree/busy", "", Version::Any).expect("set");
+            thread::sleep(ms(5));
+        }
+        assert_eq!(cache.join().expect("no panic").expect("opened").len(), 2);
+        assert!(glob.join().expect("no panic").expect("opened").zxid() > 0);
+    });
 }
