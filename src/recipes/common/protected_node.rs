@@ -52,6 +52,14 @@ impl NodeOptions<'_> {
             .data(self.data)
             .acl(self.acl.iter().cloned())
     }
+
+    /// Sends a delete right behind an abandoned create, if the whole name is known. The search for
+    /// the node needs answers, and until then a double barrier would count it.
+    fn take_back(&self, session: &Session) {
+        if self.mode == CreateMode::Ephemeral {
+            Background::of(session).delete(path::join(self.parent, &self.unique), Version::Any);
+        }
+    }
 }
 
 impl ProtectedNode {
@@ -77,10 +85,11 @@ impl ProtectedNode {
             let created = call.submit(session, create)?;
             // If this fails, the caller asks again.
             let listed = call.submit(session, op::GetChildren::new(options.parent)).ok();
-            match call.wait(created)? {
+            match call.wait(created).inspect_err(|_| options.take_back(session))? {
                 Ok(Created { path, stat: Some(stat), .. }) => {
                     let own_node = Self::of(session, path, &stat, call)?;
-                    let listed = listed.map(|listed| call.wait(listed)).transpose()?;
+                    let listed = listed.map(|listed| call.wait(listed)).transpose();
+                    let listed = listed.inspect_err(|_| options.take_back(session))?;
                     attempts.finish();
                     return Ok((own_node, listed.and_then(Result::ok)));
                 }

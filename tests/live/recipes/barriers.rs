@@ -504,3 +504,15 @@ fn last_member_that_leaves_keeps_the_ready_node_of_the_next_round() {
     far.release(Way::ToServer);
     drop(waiting.join().expect("no panic").expect("it was counted, so it is inside"));
 }
+
+#[test]
+fn member_that_gave_up_before_its_create_was_answered_does_not_count() {
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).connect().expect("serves");
+    client.ensure_path("/a/double").expect("created");
+    proxy.hold(Way::ToClient);
+    assert!(is_late(&double(&client, 2).enter_timeout(ms(200))));
+    eventually("its node is deleted", scaled(ms(3_000)), || members(&env).is_empty());
+    proxy.release(Way::ToClient);
+}
