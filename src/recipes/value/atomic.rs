@@ -231,9 +231,9 @@ impl AtomicValue {
         mut change: impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Change<Vec<u8>>> {
         self.target.run(deadline, (op, "a moment without other writers"), |call| {
-            let (mut lost, mut guard) = (0_u32, None);
+            let (mut lost, mut guard, mut is_synced) = (0_u32, None, false);
             loop {
-                if let Some(change) = self.attempt(call, &mut change)? {
+                if let Some(change) = self.attempt(call, &mut is_synced, &mut change)? {
                     return Ok(Change { lost, ..change });
                 }
                 lost = lost.saturating_add(1);
@@ -253,18 +253,26 @@ impl AtomicValue {
         op: &'static str,
         mut change: impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Option<Change<Vec<u8>>>> {
-        self.target.run(self.target.deadline(), op, |call| self.attempt(call, &mut change))
+        self.target
+            .run(self.target.deadline(), op, |call| self.attempt(call, &mut false, &mut change))
     }
 
     /// Reads, changes and writes once. `None` if somebody else wrote in between, or if the write
     /// was certainly not made.
+    ///
+    /// `is_synced` makes it read up to date. It is set once `change` has left a value as it is.
     fn attempt(
         &self,
         call: &Call<'_>,
+        is_synced: &mut bool,
         change: &mut impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Option<Change<Vec<u8>>>> {
-        let (before, stat) = self.read(call)?;
+        let read = || self.read(call);
+        let (before, stat) = if *is_synced { self.target.up_to_date(call, read)? } else { read()? };
         let Some(after) = change(&before)? else {
+            if std::mem::replace(is_synced, true) {
+                return Ok(Some(Change { after: before.clone(), before, lost: 0 }));
+            }
             // No write finds out whether this value is an old one.
             let (now, _) = self.target.up_to_date(call, || self.read(call))?;
             let is_same = now == before;

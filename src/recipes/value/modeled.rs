@@ -151,9 +151,14 @@ impl<T> Modeled<T> {
     pub fn update(&self, mut change: impl FnMut(T) -> Option<T>) -> Result<Stat> {
         let task = ("update", "a moment without other writers");
         self.target.run(self.target.deadline(), task, |call| {
+            let (read, mut is_synced) = (|| self.read(call), false);
             loop {
-                let (value, stat) = self.read(call)?;
+                let (value, stat) =
+                    if is_synced { self.target.up_to_date(call, read)? } else { read()? };
                 let Some(value) = change(value) else {
+                    if std::mem::replace(&mut is_synced, true) {
+                        return Ok(stat);
+                    }
                     // No write finds out whether this value is an old one.
                     let (_, now) = self.target.up_to_date(call, || self.read(call))?;
                     if (now.czxid, now.mzxid) == (stat.czxid, stat.mzxid) {

@@ -11,7 +11,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::{
-    AtomicValue, Counter, NameStyle, SharedCount, value::BinaryNumber, value::Number,
+    AtomicValue, Counter, Modeled, NameStyle, SharedCount, value::BinaryNumber, value::Codec,
+    value::Number,
 };
 use zookeeper_blocking::{Acl, Applied, Client, Code, CreateMode, Error, RecipeError, Version};
 
@@ -463,4 +464,19 @@ fn shared_count_reports_changes_and_not_lost_connections() {
         proxy.accept();
         assert_eq!(count.recv().expect("connected again"), value);
     }
+}
+
+#[test]
+fn update_that_changes_nothing_does_not_wait_for_other_writers_to_stop() {
+    let env = TestEnv::new();
+    let client = env.client();
+    let counter: Counter = Counter::new(&client, "/busy").expect("legal");
+    let overtaken = |number: i64| {
+        assert!(number < 10, "it starts over again and again");
+        counter.add(1).expect("added");
+        None
+    };
+    counter.update(overtaken).expect("left as it is");
+    let modeled = Modeled::new(&client, "/busy", Codec::text()).expect("legal");
+    modeled.update(overtaken).expect("left as it is");
 }
