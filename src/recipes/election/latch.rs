@@ -47,7 +47,8 @@ use crate::session::state::SessionState;
 ///   still held.
 /// * [`has_leadership`](Self::has_leadership) turns false before another candidate can be elected.
 ///   The only exception: if somebody deletes the leader's node by hand, the latch notices it a
-///   moment later, and starts over at the end of the queue.
+///   moment later, and starts over at the end of the queue. If the listener is running, the latch
+///   notices it only after that has returned.
 /// * It continues after lost connections, expired sessions and refusals, until it or the client is
 ///   closed. If it cannot run, [`failure`](Self::failure) returns the reason.
 /// * Dropping it closes it in the background, without calling the listener.

@@ -50,6 +50,8 @@ impl HeldLease {
     /// Renews the lease, with a new end and a new fence. Returns `None` if another process has
     /// acquired it in the meantime, even with the same identifier.
     ///
+    /// Go on with the returned guard: this one can no longer renew or release the lease.
+    ///
     /// # Errors
     /// See [`Lease::try_acquire`]. If [`Error::applied`](crate::Error::applied) returns
     /// [`Unknown`](crate::Applied::Unknown), the lease may already have a new fence. Then acquire

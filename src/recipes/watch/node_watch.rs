@@ -102,8 +102,9 @@ macro_rules! node_watch {
             /// If several changes happen while the callback runs, it is called once for all of
             /// them. `Err` with [`Code::NoAuth`](crate::Code::NoAuth) means that this client may
             /// not read the node; the callback is called again when it may. Any other `Err` is the
-            /// last call: the client was closed. A callback that panics is called again with the
-            /// next state. The subscription does not keep the client alive.
+            /// last call: the client was closed, for example, or the node of an
+            /// [`existing`](Self::existing) watch is missing. A callback that panics is called again
+            /// with the next state. The subscription does not keep the client alive.
             ///
             /// # Errors
             /// [`Error::Closed`](crate::Error::Closed).

@@ -192,7 +192,7 @@ impl Semaphore {
     ///
     /// # Errors
     /// Those of [`acquire`](Self::acquire), and [`Error::Invalid`] if `count` is 0 or above the
-    /// maximum.
+    /// maximum. A handle that follows a stored maximum waits for that to be raised instead.
     pub fn acquire_many(&self, count: u32) -> Result<Vec<SemaphoreGuard>> {
         self.acquire_until(count, self.target.deadline(), "acquire_many")
     }
