@@ -69,7 +69,9 @@ fn are_behind(host: &Host, addresses: &[SocketAddr], last_zxid: i64, security: &
         match four_letter::ask_at(*address, host, "srvr", deadline, security) {
             Ok(text) => {
                 let is_old = served_zxid(&text).is_some_and(|zxid| zxid < last_zxid);
-                Some(text.contains("\nMode: ") && is_old)
+                // A server without a quorum does not know what the others have.
+                let has_quorum = text.contains("\nMode: ") && !text.contains("\nMode: read-only");
+                Some(has_quorum && is_old)
             }
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => None,
             Err(_) => Some(false),
@@ -127,6 +129,7 @@ mod tests {
         assert!(all_behind(&[BEHIND, BEHIND]));
         assert!(!all_behind(&[BEHIND, LEVEL]));
         assert!(!all_behind(&[BEHIND, NOT_SERVING]));
+        assert!(!all_behind(&["Zxid: 0x9\nMode: read-only\n"]), "it is cut off from the others");
         assert!(!all_behind(&["Mode: follower\n"]));
         assert!(!all_behind(&[]), "nobody was asked");
     }
