@@ -111,6 +111,8 @@ pub(crate) struct Search {
     failures: Failures,
     /// The number of rounds up to now in which a server was too slow for the handshake.
     slow_rounds: u32,
+    /// The addresses that have failed without a timeout, since a server was last too slow.
+    quick: Vec<(Host, SocketAddr)>,
 }
 
 #[derive(Debug)]
@@ -194,6 +196,7 @@ impl Search {
             searching_since: now,
             report_at: now + REPORT_AFTER,
             slow_rounds: 0,
+            quick: Vec::new(),
         }
     }
 
@@ -228,7 +231,9 @@ impl Search {
             if self.is_round_over() {
                 let is_running = !self.dials.is_empty() || !self.lookups.is_empty();
                 let no_hope = self.failures.no_hope(self.hosts.hosts(), is_running);
-                self.begin_round(now, now);
+                // A pause must not add to the time for which a server that hangs keeps the others waiting.
+                let has_waited = self.round.is_slow && !self.quick.is_empty();
+                self.begin_round(if has_waited { self.round.begins } else { now }, now);
                 if no_hope.is_some() {
                     return no_hope;
                 }
@@ -297,8 +302,9 @@ impl Search {
     /// Records a failed connection attempt.
     pub(crate) fn refused(&mut self, id: usize, why: impl Into<Reason>, now: Instant) {
         if let Some(at) = self.dials.iter().position(|dial| dial.id == id) {
-            let host = self.dials.swap_remove(at).host;
+            let Dial { host, address, .. } = self.dials.swap_remove(at);
             self.note(&host, why.into());
+            self.failed_quickly(host, address);
             self.round.next_dial = now;
         }
     }
@@ -380,6 +386,7 @@ impl Search {
         self.plan_ahead(now);
         self.failures.connected();
         self.slow_rounds = 0;
+        self.quick.clear();
         self.probing.stop();
         if read_only {
             self.probing.ask(Question::WhoTakesWrites, now);
@@ -422,9 +429,13 @@ impl Search {
                 self.round.addresses.push_front((host, address));
                 self.round.next_dial = now;
             }
-            Stage::Greeting(Server { host, answer_by, .. }) => {
+            Stage::Greeting(Server { host, address, answer_by, .. }) => {
                 self.note(&host, why);
-                self.round.is_slow |= now >= answer_by;
+                if now >= answer_by {
+                    self.was_too_slow(address);
+                } else {
+                    self.failed_quickly(host, address);
+                }
                 if let Some(over) = self.session_over {
                     self.probing.ask(Question::WhoIsBehind, over.max(now));
                 }

@@ -107,6 +107,33 @@ impl Search {
         }
     }
 
+    /// Records that an attempt has failed before its time limit.
+    pub(super) fn failed_quickly(&mut self, host: Host, address: SocketAddr) {
+        self.forget_quick(address);
+        self.quick.push((host, address));
+    }
+
+    /// Records that a server has not replied to the handshake in time. Those that were down or had no
+    /// quorum are tried again first. They may have been counting the session's time meanwhile, and it
+    /// is not enough for a second such wait.
+    pub(super) fn was_too_slow(&mut self, address: SocketAddr) {
+        self.round.is_slow = true;
+        self.forget_quick(address);
+        while let Some(server) = self.quick.pop() {
+            self.round.addresses.retain(|other| *other != server);
+            self.round.addresses.push_front(server);
+        }
+    }
+
+    /// Forgets the quick failure of this address, and of those that no longer belong to a host.
+    fn forget_quick(&mut self, address: SocketAddr) {
+        self.quick.retain(|(host, other)| {
+            let has_moved =
+                self.known.iter().any(|(name, all)| name == host && !all.contains(other));
+            *other != address && !has_moved && self.hosts.hosts().contains(host)
+        });
+    }
+
     /// Records that an attempt has ended without an answer.
     pub(super) fn timed_out(&mut self, dial: &Dial) {
         self.failures.note_silent(dial.address);

@@ -522,3 +522,29 @@ fn server_that_is_removed_during_the_handshake_of_a_moving_client_is_left() {
     assert_eq!(net.greeted, Some(at(2)));
     assert!(net.search.replace(by_address(3).split_off(2), net.now));
 }
+
+/// A new leader gives each session its whole timeout.
+#[test]
+fn servers_that_hang_cost_no_session_when_the_others_have_a_quorum_again() {
+    let lost = |hosts: Vec<Host>, servers: u8, others: Peer, timeout: Duration| {
+        let is_lost = |seed: &u64| {
+            let mut net = Net::connected_seeded(hosts.clone(), timeout, *seed);
+            net.addresses.insert("zk1".into(), (1..=servers).map(at).collect());
+            let quorum = || (1..=servers / 2 + 1).map(at);
+            net.peers.extend((1..=servers).map(|n| (at(n), Peer::Hangs)));
+            net.peers.extend(quorum().map(|address| (address, others)));
+            net.lose(Cause::Cut, ms(0));
+            assert_eq!(net.run_until_connected(ms(300 * seed)), None);
+            net.peers.extend(quorum().map(|address| (address, Peer::Serves)));
+            net.run_until_connected(timeout).is_none()
+        };
+        (0..200).filter(is_lost).count()
+    };
+    for others in [Peer::HangsUp, Peer::Refuses] {
+        let lost = [ms(10_000), ms(4_000)].map(|timeout| {
+            [(by_address(3), 3), (by_address(5), 5), (by_name(1), 3)]
+                .map(|(hosts, servers)| lost(hosts, servers, others, timeout))
+        });
+        assert_eq!(lost, [[0; 3]; 2], "{others:?}");
+    }
+}
