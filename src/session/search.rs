@@ -100,6 +100,9 @@ pub(crate) struct Search {
     resolve_pause: Duration,
     /// The server to try first after the current connection.
     preferred: Option<(Host, SocketAddr)>,
+    /// The server of the last connection, if it has become useless. It is the last of its name to be
+    /// tried: waiting for it again would take longer than the lease lasts.
+    useless: Option<SocketAddr>,
     /// The time at which the session of the last connection expires, unless a server accepts it
     /// before. `None` without a session.
     session_over: Option<Instant>,
@@ -190,6 +193,7 @@ impl Search {
             resolve_at: None,
             resolve_pause: RESOLVE_AHEAD,
             preferred: None,
+            useless: None,
             session_over: None,
             probing: Probing::new(now),
             next_id: first_id,
@@ -409,6 +413,7 @@ impl Search {
                 self.note(&host, why);
                 self.probing.stop();
                 self.session_over = Some(now + timeout);
+                self.useless = (cause == Cause::Useless).then_some(address);
                 (self.searching_since, self.report_at) = (now, now + REPORT_AFTER);
                 // After a connection that lasted only a moment, there is no reason to hurry.
                 if now.saturating_duration_since(since) >= GOOD_AFTER {

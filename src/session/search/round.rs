@@ -149,7 +149,8 @@ impl Search {
         }
     }
 
-    pub(super) fn queue(&mut self, host: &Host, addresses: Vec<SocketAddr>, now: Instant) {
+    pub(super) fn queue(&mut self, host: &Host, mut addresses: Vec<SocketAddr>, now: Instant) {
+        addresses.sort_by_key(|address| Some(*address) == self.useless);
         if !addresses.is_empty() {
             self.round.addresses.extend(addresses.into_iter().map(|a| (host.clone(), a)));
             self.round.next_dial = now;

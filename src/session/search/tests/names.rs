@@ -235,3 +235,21 @@ fn host_has_failed_though_the_attempts_at_its_silent_addresses_overlap() {
         assert!(times.windows(2).all(|two| two[1] - two[0] < 2 * DIAL_MAX), "{seed}: {times:?}");
     }
 }
+
+/// A twelfth of the session timeout is left until the locks count as lost.
+#[test]
+fn server_that_fell_silent_is_the_last_of_its_name_to_be_tried() {
+    for names in [Names::Answers(ms(1)), Names::Silent] {
+        let is_late = |seed: &u64| {
+            let mut net = Net::seeded(by_name(1), &[Peer::Serves; 3], ms(10_000), *seed);
+            net.addresses.insert("zk1".into(), vec![at(1), at(2), at(3)]);
+            let first = net.run_until_connected(ms(100)).expect("all serve");
+            net.stay_connected(ms(60_000));
+            net.names = names;
+            net.peers.insert(first, Peer::Hangs);
+            net.lose(Cause::Useless, ms(6_667));
+            net.run_until_connected(ms(833)).is_none()
+        };
+        assert_eq!((0..100).filter(is_late).count(), 0, "{names:?}");
+    }
+}
