@@ -231,6 +231,7 @@ impl TreeSync {
             self.begin(&target.session(call)?, call)?
         };
         self.tree.change(|tree| tree.queue = Some(watches.queue()));
+        let mut has_read = false;
         loop {
             // The events of all transactions up to this one are in the queue already.
             let seen = self.seen.get();
@@ -268,7 +269,11 @@ impl TreeSync {
                 Watches::OneShot(watches) => watches.visit(self, &session, report.changed, call)?,
             }
             self.tree.change(|tree| tree.settled(seen));
-            self.refused.set(Some(false));
+            // Only the second pass settles what the first one has read.
+            if std::mem::replace(&mut has_read, true) {
+                self.tree.change(Tree::filled);
+                self.refused.set(Some(false));
+            }
         }
     }
 

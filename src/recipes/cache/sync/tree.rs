@@ -137,9 +137,15 @@ impl Tree {
 
     /// Notes that all nodes changed by transactions up to `zxid` have been read.
     pub(super) fn settled(&mut self, zxid: i64) {
-        self.is_filled = true;
         if let Some(history) = &mut self.history {
             history.settled(zxid);
+        }
+    }
+
+    /// Notes that everything was read, and that the changes up to the newest node are settled.
+    pub(super) fn filled(&mut self) {
+        self.is_filled = true;
+        if let Some(history) = &mut self.history {
             history.filled();
         }
     }
@@ -172,6 +178,7 @@ impl Tree {
     pub(super) fn fresh(&mut self, zxid: i64, connection: u64) {
         (self.is_fresh, self.connection) = (true, connection);
         self.settled(zxid);
+        self.filled();
     }
 }
 
