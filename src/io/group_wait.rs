@@ -209,4 +209,17 @@ mod tests {
         assert!(waits < 10, "woken {waits} times for nothing");
         group.call();
     }
+
+    #[test]
+    fn first_caller_after_a_wake_up_has_the_time_limit() {
+        let group = GroupWait::default();
+        thread::scope(|scope| {
+            scope.spawn(|| group.wait(Duration::from_secs(20), false, || false));
+            while !group.door().watched {
+                thread::yield_now();
+            }
+            group.call();
+        });
+        assert!(!group.door().watched, "the next caller would rely on one that has left");
+    }
 }

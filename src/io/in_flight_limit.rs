@@ -360,4 +360,18 @@ mod tests {
         in_flight_limit.leave(1, 0);
         assert!(in_flight_limit.try_enter(1, 0), "nobody stands in line");
     }
+
+    #[test]
+    fn free_place_wakes_the_first_in_line() {
+        let (limit, turn) = (InFlightLimit::new(1, 1), Arc::new(Condvar::new()));
+        assert!(limit.try_enter(1, 0));
+        // As `enter` waits, but without its regular checks, which would hide a lost wake-up.
+        thread::scope(|scope| {
+            let mut line = limit.line.lock();
+            line.push_back(turn.clone());
+            limit.word.fetch_or(LINE, Ordering::AcqRel);
+            scope.spawn(|| limit.leave(1, 0));
+            assert!(!turn.wait_for(&mut line, Duration::from_secs(20)).timed_out());
+        });
+    }
 }

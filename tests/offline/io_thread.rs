@@ -108,6 +108,21 @@ fn calls_that_timed_out_hold_neither_memory_nor_room() {
 }
 
 #[test]
+fn io_thread_sleeps_between_calls() {
+    process::alone(test_name!("io_thread_sleeps_between_calls"), || {
+        let server = yes_server();
+        let client = hurried(&server.connect_string()).connect().expect("connects");
+        let before = switches("zk-io", SLEPT);
+        for _ in 0..30 {
+            client.get_data("/a").expect("answered");
+            thread::sleep(Duration::from_millis(10));
+        }
+        let slept = switches("zk-io", SLEPT) - before;
+        assert!(slept >= 10, "it slept {slept} times in 30 pauses");
+    });
+}
+
+#[test]
 fn callers_that_wait_for_a_connection_sleep() {
     process::alone(test_name!("callers_that_wait_for_a_connection_sleep"), || {
         let server = server_that_goes_away();

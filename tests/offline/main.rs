@@ -30,5 +30,7 @@ mod support;
 mod support_tests;
 #[cfg(feature = "tls")]
 mod tls;
+#[cfg(feature = "tls")]
+mod tls_certificates;
 mod watching;
 mod wire;

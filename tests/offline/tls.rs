@@ -18,15 +18,15 @@ use zookeeper_blocking::SessionState::{Connected, Disconnected};
 use zookeeper_blocking::{ClientBuilder, Error, Tls, TlsVersion, Version, op as ops};
 
 use crate::answers::{States, hurried, soon};
-use crate::support::certificates::certificates;
+use crate::support::certificates::{Identity, certificates};
 use crate::support::ports::{self, SilentPort};
 use crate::support::scripted::reply;
 use crate::support::wait::scaled;
 use crate::support::wire::{ConnectRequest, ConnectResponse, In, Out, Stat, op, read_frame, xid};
 
 /// The server's end of a connection.
-struct Peer {
-    stream: StreamOwned<ServerConnection, TcpStream>,
+pub(crate) struct Peer {
+    pub(crate) stream: StreamOwned<ServerConnection, TcpStream>,
 }
 
 /// Accepts connections, and runs `script` for each, with its number from 0.
@@ -50,7 +50,10 @@ fn serve(
 }
 
 fn server_config() -> Arc<ServerConfig> {
-    let own = &certificates().server;
+    config_with(&certificates().server)
+}
+
+pub(crate) fn config_with(own: &Identity) -> Arc<ServerConfig> {
     let chain: Result<Vec<_>, _> =
         CertificateDer::pem_file_iter(&own.certificate).expect("a file").collect();
     let key = PrivateKeyDer::from_pem_file(&own.key).expect("a key");
@@ -66,7 +69,7 @@ fn server_config() -> Arc<ServerConfig> {
 }
 
 impl Peer {
-    fn handshake(&mut self) {
+    pub(crate) fn handshake(&mut self) {
         let request = ConnectRequest::decode(&self.read().expect("a connect request"));
         let session = ConnectResponse::new(7, request.timeout_ms).encode();
         self.write(&Out::new().buffer(&session).0);
@@ -86,7 +89,7 @@ impl Peer {
     }
 
     /// Returns the xid of the next request that is no ping.
-    fn request(&mut self) -> Option<i32> {
+    pub(crate) fn request(&mut self) -> Option<i32> {
         loop {
             let frame = self.read()?;
             let mut from = In(&frame);
@@ -109,7 +112,7 @@ fn answer(xid: i32) -> Vec<u8> {
     Out::new().buffer(&Out::new().i32(xid).i64(7).i32(0).0).0
 }
 
-fn tls() -> Tls {
+pub(crate) fn tls() -> Tls {
     Tls::new().ca_file(&certificates().ca)
 }
 
@@ -301,7 +304,7 @@ fn s5_s6_end_is_noticed_at_once_with_and_without_a_goodbye() {
 }
 
 /// A configuration for TLS 1.2, whose keys serve for `records` records instead of 16 million.
-fn short_lived_keys(records: u64) -> ClientConfig {
+pub(crate) fn short_lived_keys(records: u64) -> ClientConfig {
     #[allow(deprecated)]
     let mut provider = rustls::crypto::ring::default_provider();
     let suites = provider.cipher_suites.into_iter().filter_map(|suite| match suite {

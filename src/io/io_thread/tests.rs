@@ -23,6 +23,8 @@ use crate::session::watches::{WatchId, WatchKind};
 use crate::session::{Arming, Change, Failure, Outcome, Request};
 
 mod ending;
+mod publishing;
+mod socket;
 
 struct Bench {
     io: IoThread,

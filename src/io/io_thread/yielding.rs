@@ -197,10 +197,18 @@ mod tests {
         assert!(yields(&mut yielding, 1_000, slice) <= 3);
         assert!(yields(&mut yielding, 100_000, slice) <= 10);
         assert_eq!(looks(&mut yielding, 100, true), 0, "a look needs a yield before it");
+        let kept_for = yielding.kept_for;
+        yielding.after_wakes(|| 1);
+        assert_eq!(yielding.kept_for, kept_for - 1, "nor does it yield after it has woken callers");
         // The other threads have ended. After the current pause, each turn yields again.
         yields(&mut yielding, 20_000, moment);
         assert_eq!(yields(&mut yielding, 1_000, moment), 1_000);
         assert_eq!(yields(&mut yielding, 1 + usize::from(KEEP_FIRST), slice), 1);
         assert_eq!(yields(&mut yielding, 1_000, moment), 1_000, "once may be chance");
+    }
+
+    #[test]
+    fn yields_are_timed() {
+        assert!((0..1_000).any(|_| !timed_yield().is_zero()));
     }
 }

@@ -327,6 +327,7 @@ mod tests {
         assert!(Arc::ptr_eq(&first, &source.config()), "the old one is still used");
         write(format!("{CA}\n").as_bytes());
         assert!(!Arc::ptr_eq(&first, &source.config()));
+        assert!(Arc::ptr_eq(&source.config(), &source.config()), "and only once");
         fs::remove_file(&file).unwrap();
     }
 
@@ -349,5 +350,21 @@ mod tests {
         assert!(name("localhost.").is_ok());
         assert!(name("zk_1").is_ok());
         assert!(name("-").unwrap_err().contains("`-`"));
+    }
+
+    #[test]
+    fn name_with_an_underscore_is_not_sent() {
+        let source = Source::new(Tls::new().ca_pem(CA)).unwrap();
+        for (name, is_sent) in [("zk1", true), ("zk_1", false)] {
+            let host = Host { name: name.into(), port: 1 };
+            assert_eq!(source.session(&host, |config, _| Ok(config.enable_sni)).unwrap(), is_sent);
+        }
+    }
+
+    #[test]
+    fn only_the_listed_ciphers_are_offered() {
+        let only = |name: &str| provider(&Tls { ciphers: vec![name.into()], ..Tls::new() });
+        assert_eq!(only("TLS_AES_128_GCM_SHA256").unwrap().cipher_suites.len(), 1);
+        assert!(only("ROT13").unwrap_err().contains("ROT13"));
     }
 }

@@ -94,3 +94,49 @@ fn client_ends_with_the_confirmation_though_the_server_does_not_hang_up() {
     bench.reply(1, 0, &[]);
     assert!(bench.io.ended && bench.shared.is_session_ended());
 }
+
+#[test]
+fn close_comes_after_the_requests_that_wait_for_a_full_socket() {
+    let mut bench = Bench::connected();
+    bench.wrote();
+    let _slots = [bench.submit(MAX_OUT), bench.submit(5)];
+    bench.shared.command(Command::Close { deadline: bench.now + T }).unwrap();
+    bench.turn();
+    assert_eq!(bench.wrote(), [OpCode::GetData.raw()]);
+    bench.io.send_backlog(bench.now);
+    bench.turn();
+    assert_eq!(bench.wrote(), [OpCode::GetData.raw(), OpCode::CloseSession.raw()]);
+}
+
+#[test]
+fn unusable_hosts_end_a_client_that_is_refused_or_waited_for() {
+    for (refused, is_awaited) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (first, result) = unbounded();
+        let mut bench = Bench::with(|setup| setup.first = is_awaited.then_some(first));
+        bench.io.on_no_hope(refused);
+        assert_eq!(bench.io.ended, refused || is_awaited);
+        assert_eq!(bench.io.machine.state() == SessionState::AuthFailed, refused);
+        let why = if refused { FirstFailure::AuthFailed } else { FirstFailure::NoHope };
+        assert_eq!(result.try_recv().ok(), is_awaited.then(|| Err(why(Vec::new()))));
+    }
+}
+
+#[test]
+fn connect_to_an_expired_session_ends_the_client() {
+    let (first, result) = unbounded();
+    let session = Handover::new(7, [9; 16]);
+    let mut bench = Bench::with(|setup| (setup.first, setup.attach) = (Some(first), Some(session)));
+    bench.connect(0, false);
+    assert_eq!(result.try_recv(), Ok(Err(FirstFailure::SessionExpired)));
+    assert!(bench.io.ended);
+}
+
+#[test]
+fn callback_of_a_request_that_comes_after_the_end_is_not_called() {
+    let bench = Bench::new();
+    let token = Completion::callback(|_| (), None, bench.shared.events.clone());
+    let submit = bench.submit_of(token, 5, None);
+    drop(bench.io);
+    assert!(bench.shared.command(Command::Submit(submit)).is_err());
+    assert!(bench.events.drain().is_empty(), "its caller has the error already");
+}

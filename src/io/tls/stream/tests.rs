@@ -70,6 +70,76 @@ fn short_read_leaves_nothing_even_of_what_came_since_the_last_one() {
     assert_eq!(&all[..1 + n], b"firstlater");
 }
 
+/// Sends data and its end in one piece: a goodbye, or a record that the session has not encrypted.
+fn send_last(server: &mut Server, is_forged: bool) {
+    server.conn.writer().write_all(b"last").unwrap();
+    if !is_forged {
+        server.conn.send_close_notify();
+    }
+    let mut bytes = Vec::new();
+    server.conn.write_tls(&mut bytes).unwrap();
+    if is_forged {
+        bytes.extend([23, 3, 3, 0, 32].iter().chain(&[0; 32]));
+    }
+    server.sock.write_all(&bytes).unwrap();
+}
+
+#[test]
+fn data_comes_before_the_goodbye_or_the_error_behind_it() {
+    for (is_forged, end) in [(false, Ok(0)), (true, Err(ErrorKind::InvalidData))] {
+        let (mut client, mut server) = connected();
+        send_last(&mut server, is_forged);
+        assert_eq!(read(&mut client, &mut [0; 100]), 4);
+        assert_eq!(client.read(&mut [0; 100]).map_err(|error| error.kind()), end);
+    }
+}
+
+#[test]
+fn write_keeps_the_data_that_was_not_read_yet() {
+    let (mut client, mut server) = connected();
+    server.conn.writer().write_all(b"one").unwrap();
+    server.write_all(b"two").unwrap();
+    let mut all = [0; 100];
+    assert_eq!(read(&mut client, &mut all[..1]), 1);
+    client.write(b"request", &mut 0).unwrap();
+    let n = client.read(&mut all[1..]).unwrap();
+    assert_eq!(&all[..1 + n], b"onetwo");
+}
+
+#[test]
+fn full_socket_takes_only_a_part_and_a_closed_one_fails() {
+    let (mut client, _server) = connected();
+    let (bytes, mut taken) = (vec![0; 32 << 20], 0);
+    client.write(&bytes, &mut taken).unwrap();
+    assert!(client.is_behind() && taken < bytes.len());
+    assert!(client.records >= (taken / RECORD) as u64);
+    client.socket.shutdown(std::net::Shutdown::Write).unwrap();
+    assert_eq!(client.write(&[], &mut 0).unwrap_err().kind(), ErrorKind::BrokenPipe);
+}
+
+#[test]
+fn read_takes_everything_that_the_socket_has() {
+    let (mut client, mut server) = connected();
+    let mut all = vec![0; 2 * MIN_READ];
+    server.conn.writer().write_all(&all[..MIN_READ + 1]).unwrap();
+    let sent = server.conn.write_tls(&mut server.sock).unwrap();
+    while client.socket.peek(&mut all).unwrap_or(0) < sent {
+        thread::yield_now();
+    }
+    assert_eq!(client.read(&mut all).unwrap(), MIN_READ + 1);
+}
+
+#[test]
+fn queue_that_is_never_empty_keeps_its_order_and_its_size() {
+    let (mut queue, mut first) = (Queue::default(), [0; 10]);
+    queue.push(&[0; 10]);
+    for n in 1..100 {
+        queue.push(&[n; 10]);
+        assert_eq!((queue.pop(&mut first), first), (10, [n - 1; 10]));
+    }
+    assert_eq!(queue.bytes.len(), 20);
+}
+
 /// A certificate and its key for this test only.
 const FINGERPRINT: &str = "5E:B5:89:1A:06:6C:34:58:10:62:8E:C9:8F:39:31:27:78:0F:E7:FF:FC:7B:09:BB:B4:D3:FE:87:E2:9F:D7:FC";
 const CERTIFICATE: &str = "-----BEGIN CERTIFICATE-----\n\

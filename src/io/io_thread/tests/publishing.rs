@@ -1,0 +1,59 @@
+//! What the IO thread and the callers learn of each other without a request.
+
+use super::*;
+
+#[test]
+fn thread_sleeps_unless_a_command_is_queued() {
+    let bench = Bench::new();
+    assert!(bench.shared.may_sleep(&bench.io.queue));
+    let _slot = bench.submit(5);
+    assert!(!bench.shared.may_sleep(&bench.io.queue));
+}
+
+#[test]
+fn number_of_the_connection_is_published_with_its_state() {
+    let mut bench = Bench::new();
+    bench.io.connections = 3;
+    bench.connect(7, false);
+    assert_eq!(bench.shared.connection(), 3);
+}
+
+#[test]
+fn lease_that_a_caller_found_lost_is_replaced() {
+    let mut bench = Bench::connected();
+    let lease = bench.shared.lease();
+    assert_eq!(lease.wait(Instant::now()), None);
+    lease.lose(Loss::Silence);
+    bench.turn();
+    assert!(lease.ended.try_recv().unwrap_err().is_disconnected());
+    assert_eq!(bench.shared.lease().loss(), None);
+}
+
+#[test]
+fn bytes_of_a_large_request_stop_counting_before_its_reply() {
+    let mut bench = Bench::with(|setup| setup.unsent_bytes = FEW_BYTES);
+    bench.connect(7, false);
+    let _large = bench.submit(2 * FEW_BYTES);
+    assert!(!bench.shared.in_flight_limit.try_enter(1, 5));
+    bench.turn();
+    assert!(bench.shared.in_flight_limit.try_enter(1, 5));
+}
+
+#[test]
+fn background_work_is_waited_for_until_the_deadline() {
+    let (bench, deadline) = (Bench::new(), Instant::now() + ms(20));
+    let _work = bench.shared.background.clone();
+    bench.shared.wait_background(deadline);
+    assert!(Instant::now() >= deadline);
+}
+
+#[test]
+fn event_thread_is_waited_for_only_on_request() {
+    let poll = Poll::new().unwrap();
+    let waker = mio::Waker::new(poll.registry(), IoThread::WAKER).unwrap();
+    let (requests, events, ended) = (unbounded().0, event_queue().0, unbounded().1);
+    let limit = InFlightLimit::new(1, FEW_BYTES);
+    let shared = Shared::new(requests, events, waker, limit, Security::default(), ended, never());
+    assert!(shared.wait_ended(Instant::now(), false));
+    assert!(!shared.wait_ended(Instant::now(), true));
+}

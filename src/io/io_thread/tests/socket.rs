@@ -1,0 +1,94 @@
+//! Turns with a real socket, whose other end the test holds.
+
+use std::io::Write as _;
+use std::net::{Shutdown, TcpListener, TcpStream};
+
+use super::*;
+use crate::io::security::Prepared;
+use crate::io::transport::Progress;
+
+/// A client whose session is established, and the server's end of its connection.
+fn connected() -> (Bench, TcpStream) {
+    let mut bench = Bench::connected();
+    bench.wrote();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (address, token) = (listener.local_addr().unwrap(), Token(1));
+    let registry = bench.io.poll.registry();
+    let mut transport =
+        Transport::dial(address, &mut Prepared::default(), registry, token).unwrap();
+    let (server, _) = listener.accept().unwrap();
+    assert_eq!(transport.advance().unwrap(), Progress::Ready);
+    bench.io.connection = Some(Connection {
+        token,
+        host: Host::default(),
+        transport,
+        frames: FrameBuffer::new(1 << 20),
+        writable: true,
+        readable: false,
+        at_end: false,
+        leaving: None,
+    });
+    (bench, server)
+}
+
+fn socket(bench: &Bench) -> &mio::net::TcpStream {
+    match &bench.io.connection.as_ref().unwrap().transport {
+        Transport::Plain(socket) => socket,
+        #[cfg(feature = "tls")]
+        Transport::Tls(stream) => stream.socket(),
+    }
+}
+
+#[test]
+fn small_requests_do_not_wait_for_each_other() {
+    let (bench, _server) = connected();
+    assert!(socket(&bench).nodelay().unwrap());
+}
+
+#[test]
+fn reply_that_the_poll_has_not_reported_is_read_before_the_connection_is_closed() {
+    let (mut bench, mut server) = connected();
+    let answered = bench.submit(5);
+    bench.turn();
+    bench.io.write(bench.now);
+    // Length, xid, zxid and code.
+    server.write_all([16, 1, 0, 5, 0].map(i32::to_be_bytes).as_flattened()).unwrap();
+    while socket(&bench).peek(&mut [0]).is_err() {
+        std::thread::yield_now();
+    }
+    socket(&bench).shutdown(Shutdown::Write).unwrap();
+    let unsent = bench.submit(5);
+    bench.turn();
+    bench.io.write(bench.now);
+    assert!(bench.io.connection.is_none());
+    assert!(matches!(answered.try_take(), Some(Outcome::Reply(_))));
+    assert!(!unsent.is_done(), "it waits for the next connection");
+}
+
+#[test]
+fn socket_that_accepts_nothing_is_kept_and_left_alone() {
+    let (mut bench, _server) = connected();
+    let _large = bench.submit(16 << 20);
+    bench.turn();
+    for _ in 0..20 {
+        bench.io.write(bench.now);
+        assert!(!std::mem::replace(&mut bench.io.connection.as_mut().unwrap().writable, true));
+    }
+}
+
+#[test]
+fn server_is_left_at_once_or_after_a_second_without_the_replies() {
+    let (mut bench, _server) = connected();
+    bench.io.leave("a test", bench.now);
+    assert!(bench.io.connection.is_none());
+
+    let (mut bench, _server) = connected();
+    let slot = bench.submit(5);
+    bench.turn();
+    bench.io.write(bench.now);
+    bench.io.leave("a test", bench.now);
+    bench.pass(ms(999));
+    assert!(!slot.is_done());
+    bench.pass(ms(1));
+    assert_eq!(failure(&slot), Some(Failure::ConnectionLoss { sent: true }));
+}
