@@ -264,7 +264,10 @@ impl TreeSync {
                     if report.is_incomplete {
                         watch.compare_all(self, &session, call)?;
                     }
-                    watch.read(self, &session, report.changed.into_iter().collect(), call)?;
+                    let changed = Vec::from_iter(report.changed);
+                    let unread = self.unread_by_glob(&changed);
+                    watch.read(self, &session, changed, call)?;
+                    watch.list_above_missing(&unread, self, &session, call)?;
                 }
                 Watches::OneShot(watches) => watches.visit(self, &session, report.changed, call)?,
             }
@@ -275,6 +278,15 @@ impl TreeSync {
                 self.refused.set(Some(false));
             }
         }
+    }
+
+    /// Those of the nodes that a `Glob` which is being opened has not read.
+    fn unread_by_glob(&self, paths: &[Arc<str>]) -> Vec<Arc<str>> {
+        let tree = self.tree.lock();
+        if self.pattern.is_none() || tree.is_filled {
+            return Vec::new();
+        }
+        paths.iter().filter(|path| tree.nodes.get(path).is_none()).cloned().collect()
     }
 
     /// Sets the watches, then reads everything.

@@ -7,6 +7,7 @@
 //! it has changed.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::iter::successors;
 use std::sync::Arc;
 
 use crossbeam_channel::Sender;
@@ -18,6 +19,7 @@ use crate::client::session::Session;
 use crate::client::watch::Watch;
 use crate::error::Result;
 use crate::io::watch_events::WatchEvents;
+use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
@@ -148,6 +150,28 @@ impl PersistentWatch {
         })?;
         self.read_data(sync, session, changed, call)?;
         Ok(below)
+    }
+
+    /// Lists the nodes above those of `paths` that do not exist. A node that was deleted before a
+    /// `Glob` could read it shows only in a later list of its parent.
+    pub(super) fn list_above_missing(
+        &self,
+        paths: &[Arc<str>],
+        sync: &TreeSync,
+        session: &Session,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        let above: BTreeSet<&str> = paths
+            .iter()
+            .filter(|path| sync.tree.lock().nodes.get(path).is_none())
+            .flat_map(|path| successors(path::parent(path), |above| path::parent(above)))
+            .filter(|above| above.len() >= sync.root.len())
+            .collect();
+        if above.is_empty() {
+            return Ok(());
+        }
+        // Children first: if one of them is deleted too, the list of its parent shows that.
+        self.list(above.into_iter().rev().map(Arc::from).collect(), sync, session, call).map(drop)
     }
 
     /// Reads these nodes, and everything below those that were skipped before.

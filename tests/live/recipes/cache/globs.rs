@@ -13,6 +13,7 @@ use crate::fixtures::clients::{doomed, expire, is_late, patience, ran_out};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, assert_recipe, ms};
 use crate::fixtures::nodes::in_callback;
+use crate::support::proxy::{Pick, Way};
 use crate::support::wait::eventually;
 use crate::support::wire::op as ops;
 use crate::support::world;
@@ -340,4 +341,21 @@ fn waits_end_by_a_cancel_by_the_client_and_work_in_callbacks() {
     client.close().expect("acknowledged");
     let closed = glob.wait_timeout(from, patience());
     assert!(matches!(closed, Err(Error::Closed { .. })), "{closed:?}");
+}
+
+/// The list of the parent still has the node, and the `Glob` never gets to read it.
+#[test]
+fn node_that_is_deleted_while_the_glob_opens_is_not_missed() {
+    for lists in 1..=3 {
+        let env = TestEnv::new();
+        let (proxy, other) = (env.proxy(), env.client());
+        let client = env.through(&proxy).connect().expect("serves");
+        put(&other, "/svc/mail/addr", "");
+        let saved = Glob::open(&other, "/svc/*/addr").expect("opened").zxid();
+        proxy.before(Way::ToClient, Pick::Op(ops::GET_CHILDREN2), lists, move || {
+            other.delete("/svc/mail/addr", Version::Any).expect("there");
+        });
+        let glob = Glob::open(&client, "/svc/*/addr").expect("opened");
+        assert_nothing(&glob, next(&glob, saved, &["?/svc/mail"]));
+    }
 }
