@@ -257,6 +257,8 @@ impl TreeSync {
                 call.check()?;
                 continue;
             }
+            // A busy tree never gets to the wait above.
+            call.check()?;
             report.changed.extend(skipped);
             let session = self.client.session()?;
             match &mut watches {

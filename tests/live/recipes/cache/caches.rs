@@ -22,7 +22,7 @@ use crate::fixtures::nodes::{in_callback, we};
 use crate::support::forge::{AUTO, Forge};
 use crate::support::process;
 use crate::support::process::test_name;
-use crate::support::proxy::Way;
+use crate::support::proxy::{Pick, Way};
 use crate::support::server::Place;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
@@ -470,4 +470,24 @@ fn tree_that_changes_during_every_round_trip_can_be_opened() {
         assert_eq!(cache.join().expect("no panic").expect("opened").len(), 2);
         assert!(glob.join().expect("no panic").expect("opened").zxid() > 0);
     });
+}
+
+#[test]
+fn dropped_cache_ends_though_its_tree_changes_during_every_round_trip() {
+    let env = TestEnv::new();
+    let (proxy, writer) = (env.proxy(), env.client());
+    let client = env.through(&proxy).connect().expect("serves");
+    writer.ensure_path("/busy").expect("created");
+    let mut cache = Some(Cache::open(&client, "/busy").expect("opened"));
+    for _ in 0..20 {
+        let (writer, cache) = (writer.clone(), cache.take());
+        proxy.before(Way::ToServer, Pick::Op(op::GET_DATA), 1, move || {
+            writer.set_data("/busy", "", Version::Any).expect("set");
+            drop(cache);
+        });
+    }
+    writer.set_data("/busy", "", Version::Any).expect("set");
+    eventually("it has ended", patience(), || client.watch_count() == 0);
+    proxy.disarm();
+    assert_eq!(proxy.caught().len(), 1, "it went on reading");
 }
