@@ -147,6 +147,9 @@ pub(crate) struct State {
     pub(crate) lost_write: Option<Session>,
     /// A persistent node of ours is on the servers, whatever became of the session that created it.
     pub(crate) outlives: bool,
+    /// The keeper has created the node, or `keep` has returned it. Until then, a persistent node
+    /// is another client's.
+    pub(crate) is_own: bool,
     /// How many times the node was created.
     pub(crate) made: u64,
     /// The node that was created last, by its czxid.
@@ -185,6 +188,7 @@ impl Kept {
                 node: None,
                 lost_write: None,
                 outlives: false,
+                is_own: false,
                 made: 0,
                 last_made: None,
                 is_taken: false,
@@ -202,11 +206,13 @@ impl Kept {
         let (kind, path) = (self.kind, self.path.clone());
         self.state.change(|state| {
             let lost_write = if state.is_ended { state.lost_write.take() } else { None };
+            let may_be_own = state.is_own || lost_write.is_some();
             let czxid = state.last_made.filter(|_| lost_write.is_none());
             let session = state.node.take().map(|node| node.session).or(lost_write);
             let outlives = std::mem::take(&mut state.outlives);
             match kind {
                 Kind::Ephemeral => session.map(|session| Leftover::Ephemeral { session, path }),
+                Kind::Persistent if !may_be_own => None,
                 Kind::Persistent if outlives || session.is_some() => {
                     let node = LastingNode { path, czxid };
                     Some(Leftover::Persistent { client: client.clone(), node })
@@ -373,6 +379,7 @@ impl NodeKeeper {
                     // A persistent node is still the same in the next session.
                     let last_made = state.last_made.replace(stat.czxid);
                     state.made += u64::from(last_made != Some(stat.czxid));
+                    state.is_own |= state.lost_write.is_some();
                     (state.node, state.lost_write, state.outlives) = (Some(node), None, true);
                     (state.is_taken, state.failed) = (false, None);
                     (state.written, state.before) = (Some(plan.given), plan.data.clone());

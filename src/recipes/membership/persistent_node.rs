@@ -316,6 +316,7 @@ impl KeptNode {
     fn await_made(&self, call: &Call<'_>, is_try: bool) -> Result<bool> {
         let made = self.kept.state.wait(call, |state| {
             if state.node.is_some() {
+                state.is_own = true;
                 return Some(Ok(true));
             }
             if state.is_ended {

@@ -532,3 +532,24 @@ fn persistent_node_is_not_written_over_that_of_another_session() {
     assert_eq!((data.as_slice(), stat.ephemeral_owner), (&b"own"[..], 0));
     drop(kept);
 }
+
+/// The thread gets its last reply just after the caller has given up.
+#[test]
+fn persistent_node_of_another_client_stays_if_keep_ends_at_the_last_moment() {
+    let env = TestEnv::new();
+    let (proxy, other) = (env.proxy(), env.client());
+    let client = env.through(&proxy).connect().expect("serves");
+    other.ensure_path("/a/node").expect("created");
+    for _ in 0..3 {
+        let node = node(&client).persistent();
+        let (cancelled, (has_failed, failed)) = (node.clone(), channel::<()>());
+        proxy.before(Way::ToClient, Pick::Op(op::EXISTS), 3, move || {
+            cancelled.cancel();
+            let _ = failed.recv();
+        });
+        assert_eq!(node.keep().expect_err("cancelled").recipe(), Some(&RecipeError::Cancelled));
+        drop(has_failed);
+        thread::sleep(scaled(ms(200)));
+        assert_eq!(children(&env, "/a"), ["node"]);
+    }
+}
