@@ -34,13 +34,15 @@ pub(crate) struct Holding<'a> {
 
 impl Holding<'_> {
     /// Holds the first `most` items that no other consumer gets first. Stops at an item that cannot be read;
-    /// that is an error only if none before it is held.
+    /// that is an error only if none before it is held. Also stops if the list turns out to be old.
     pub(crate) fn hold(&self, free: Vec<Entry>, most: usize) -> Result<Vec<HeldItem>> {
         let most = most.min(MOST_AT_ONCE);
         let mut held = Vec::new();
         let mut free = free.into_iter();
         let mut is_blocked = false;
-        while held.len() < most && !is_blocked {
+        let mut in_vain = 0;
+        while held.len() < most && !is_blocked && in_vain < MOST_IN_VAIN {
+            let before = held.len();
             let count = AT_ONCE.min(most - held.len());
             let wanted: Vec<Entry> = free.by_ref().take(count).collect();
             if wanted.is_empty() {
@@ -72,6 +74,7 @@ impl Holding<'_> {
                 // It may have been lost while this waited for the answer.
                 held.extend(self.finish(attempt)?.filter(HeldItem::is_held));
             }
+            in_vain += usize::from(held.len() == before);
         }
         Ok(held)
     }
@@ -173,6 +176,9 @@ struct Attempt {
 
 /// How many items are read and then held at a time; their data are in memory meanwhile.
 const AT_ONCE: usize = 100;
+
+/// After how many rounds in which others were faster the items have to be listed again.
+const MOST_IN_VAIN: usize = 16;
 
 /// Larger items are not written again when they are held.
 const MOST_REWRITTEN: usize = 64 * 1024;

@@ -13,7 +13,7 @@ use crate::fixtures::clients::{is_late, patience};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::TestEnv;
 use crate::fixtures::nodes::{await_children, await_watching, children};
-use crate::support::proxy::Way;
+use crate::support::proxy::{Pick, Way};
 use crate::support::time_limits::undisturbed;
 use crate::support::wait::eventually;
 use crate::support::wire::op;
@@ -271,4 +271,19 @@ fn release_whose_reply_is_lost_leaves_the_next_hold_of_a_large_item() {
     releasing.join().expect("no panic").expect("released");
     assert!(other.try_get().expect("answered").is_none(), "two hold the item");
     second.consume().expect("still held");
+}
+
+#[test]
+fn consumer_does_not_try_each_item_of_a_batch_that_another_one_got_first() {
+    let env = TestEnv::new();
+    let (proxy, other) = (env.proxy(), queue(&env.client()));
+    let slow = queue(&env.through(&proxy).connect().expect("serves"));
+    other.put_many(vec!["job"; 201]).expect("put");
+    let (keep, _batch) = std::sync::mpsc::channel();
+    proxy.before(Way::ToServer, Pick::Op(op::GET_DATA), 1, move || {
+        keep.send(other.get_many(200).expect("items")).expect("kept");
+    });
+    let _held = get(&slow);
+    let requests = proxy.counts().to_server.requests();
+    assert!(requests < 50, "{requests} requests");
 }
