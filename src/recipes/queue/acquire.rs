@@ -42,6 +42,9 @@ impl Holding<'_> {
         let mut is_blocked = false;
         let mut in_vain = 0;
         while held.len() < most && !is_blocked && in_vain < MOST_IN_VAIN {
+            if held.is_empty() {
+                self.call.check()?;
+            }
             let before = held.len();
             let count = AT_ONCE.min(most - held.len());
             let wanted: Vec<Entry> = free.by_ref().take(count).collect();

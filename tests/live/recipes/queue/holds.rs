@@ -287,3 +287,17 @@ fn consumer_does_not_try_each_item_of_a_batch_that_another_one_got_first() {
     let requests = proxy.counts().to_server.requests();
     assert!(requests < 50, "{requests} requests");
 }
+
+#[test]
+fn cancel_ends_a_consumer_that_loses_its_item_to_another_one() {
+    let env = TestEnv::new();
+    let (proxy, other) = (env.proxy(), queue(&env.client()));
+    let slow = queue(&env.through(&proxy).connect().expect("serves"));
+    other.put_many(["first", "second"]).expect("put");
+    let cancelled = slow.clone();
+    proxy.before(Way::ToServer, Pick::Op(op::GET_DATA), 1, move || {
+        get(&other).consume().expect("held");
+        cancelled.cancel();
+    });
+    assert_eq!(slow.get().expect_err("cancelled").recipe(), Some(&RecipeError::Cancelled));
+}
