@@ -62,7 +62,8 @@ use crate::recipes::common::target::Target;
 /// * To report which nodes were deleted while no `Glob` was open, or in which transaction, because
 ///   no server knows. If the node before the first wildcard does not exist at the start, not even
 ///   `Unclear` is reported.
-/// * To report changes of ACLs.
+/// * To report changes of ACLs, or what is written to a node while this client may not read it.
+///   Once it may, the node is reported with its next write.
 /// * To report deletions correctly if the client accepts
 ///   [read-only](crate::ClientBuilder::read_only) servers. Such a server may lack a node that
 ///   another one had, which is reported as a deletion.

@@ -96,6 +96,8 @@ pub use multi::MultiLease;
 /// * That the clock of the ensemble's leader is right, or agrees with that of the next leader.
 /// * That [`HeldLease::is_held`] is right after the machine was suspended: on some systems its
 ///   clock stands still meanwhile.
+/// * That any time is left when the lease is returned. It runs from the request, and an outage can
+///   delay the reply. So check [`HeldLease::is_held`] before you start.
 /// * First come, first served. For that, use a [`Lock`](crate::recipes::Lock).
 #[derive(Clone)]
 #[doc(alias = "NonBlockingLease")]
