@@ -41,13 +41,16 @@ impl Client {
         let mut tries = 0;
         let mut unsure = None;
         let mut now = started;
+        let (epoch, _) = self.shared().standing();
+        let mut bound = None;
         loop {
             let (frame, encoded, memo) = self.encode(&mut op)?;
             let repeatable = !matches!(encoded.change.as_deref(), Some(Change::Arm(_)));
             let slot = Slot::take();
             let completion = Completion::slot(&slot);
             let limits = Limits::of_call(deadline);
-            let queued = self.enqueue(frame, encoded, completion, limits, O::NAME, op.path());
+            let client = bound.as_ref().unwrap_or(self);
+            let queued = client.enqueue(frame, encoded, completion, limits, O::NAME, op.path());
             let result = queued.and_then(|armed| {
                 let reply = match wait(&slot, deadline, now, self.shared()) {
                     Waited::Outcome(outcome) => {
@@ -80,6 +83,10 @@ impl Client {
                 (Some(pause), _) => {
                     if error.applied() == Applied::Unknown {
                         unsure = Some(error);
+                    }
+                    // The session may expire during the pause, when no request would notice it.
+                    if self.scope.pin.is_none() && self.scope.retry.ends_with_session() {
+                        bound = Some(self.scoped(|scope| scope.pin = Some(epoch)));
                     }
                     // If the client is closed meanwhile, the next attempt fails with that error.
                     self.shared().pause(pause);

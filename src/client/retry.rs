@@ -122,6 +122,11 @@ impl RetryPolicy {
         self
     }
 
+    /// Whether all attempts of a call belong to the session of the first one.
+    pub(crate) fn ends_with_session(&self) -> bool {
+        !self.through_expiry
+    }
+
     /// Returns the policy for a call: if it is a read, it may always be repeated.
     pub(crate) fn for_reads(&self, is_read: bool) -> Self {
         if is_read { self.clone().idempotent() } else { self.clone() }

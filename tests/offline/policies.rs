@@ -405,3 +405,19 @@ fn pinned_handle_does_not_close_the_next_session() {
     client.get_data("/a").expect("the next session works");
     client.session().expect("connected").close().expect("this is the current one");
 }
+
+#[test]
+fn call_is_repeated_in_the_next_session_only_if_its_policy_says_so() {
+    for through_expiry in [false, true] {
+        let server = forgetful();
+        // The client learns of the expiry during this delay.
+        let policy = RetryPolicy::default().base_delay(SECOND / 4).jitter(0.0).max_tries(3);
+        let policy = policy.idempotent().through_expiry(through_expiry);
+        let client = hurried(&server.connect_string()).retry(policy).connect().expect("connects");
+        let result = client.sync("/");
+        assert_eq!(server.received_of(op::SYNC).len() > 1, through_expiry, "{result:?}");
+        if !through_expiry {
+            assert!(matches!(result, Err(Error::SessionExpired { sent: true, .. })), "{result:?}");
+        }
+    }
+}
