@@ -71,3 +71,15 @@ fn session_that_is_being_closed_is_lost_before_a_server_can_end_it() {
     assert_eq!((session.is_sure(), session.loss()), (false, Some(Loss::Closed)));
     closer.join().expect("no panic").expect_err("nobody answered");
 }
+
+/// A client that keeps asking sends no pings, so it may get no other replies.
+#[test]
+fn reply_that_is_too_large_extends_the_lease() {
+    let server = only_once(yes);
+    let client = hurried(&server.connect_string()).max_reply(20).connect().expect("connects");
+    let session = client.session().expect("connected");
+    let before = session.deadline();
+    let error = session.get_data("/a").expect_err("too large");
+    assert!(matches!(error, Error::TooLarge { .. }), "{error}");
+    assert!(session.deadline() > before);
+}

@@ -419,12 +419,15 @@ impl<T, W: Clone> Machine<T, W> {
     /// Handles the reply to the oldest request, which is larger than the client accepts.
     fn on_too_large(
         &mut self,
-        Answered { sent, change, .. }: Answered<T, W>,
+        Answered { sent, change, at }: Answered<T, W>,
         header: &ReplyHeader,
         len: usize,
         now: Instant,
         fx: &mut Effects<T, W>,
     ) -> Result<(), Drop> {
+        if matches!(sent.owner, Owner::User(_) | Owner::LaterOne) {
+            self.prolong_lease(at);
+        }
         let failure = Failure::TooLarge { len, limit: self.options.max_reply };
         let Some(link) = &mut self.link else { return Ok(()) };
         if sent.is_in_batch() {
