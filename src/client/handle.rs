@@ -94,7 +94,7 @@ impl Drop for Handle {
         if self.shared.command(Command::Close { deadline }).is_err() {
             // The client has already ended. Join its threads if that has not been done yet.
             self.wait_ended(Instant::now());
-        } else if thread::current().id() != self.event_thread && !thread::panicking() {
+        } else if thread::current().id() != self.event_thread {
             self.wait_ended(deadline);
         }
     }

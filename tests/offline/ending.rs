@@ -474,3 +474,22 @@ fn callback_of_an_empty_transaction_is_called_though_the_client_closes_at_that_m
         assert_eq!(called.load(Ordering::SeqCst), submitted, "round {round}");
     }
 }
+
+/// After a panic in `main`, the process ends as soon as the drop returns.
+#[test]
+fn drop_during_a_panic_waits_for_the_end_of_the_session() {
+    let server = Scripted::start(|_, peer| {
+        peer.handshake();
+        peer.hang();
+    });
+    let limit = Duration::from_millis(200);
+    let client =
+        hurried(&server.connect_string()).close_timeout(limit).connect().expect("connects");
+    let start = Instant::now();
+    let fails = thread::spawn(move || {
+        let _client = client;
+        std::panic::resume_unwind(Box::new(()));
+    });
+    assert!(fails.join().is_err());
+    assert!(start.elapsed() >= limit, "{:?}", start.elapsed());
+}
