@@ -320,17 +320,29 @@ impl Search {
         }
     }
 
-    /// Records a successful connection attempt. The handshake follows, and all other attempts end.
+    /// Records a successful connection attempt. The handshake follows, and the other attempts end.
+    /// Only those with an [extended](Self::extend) time limit continue until the session is accepted.
+    /// They may take seconds, and a server without a quorum would end them in each round.
     pub(crate) fn connected(&mut self, id: usize, now: Instant) -> Option<Host> {
         let at = self.dials.iter().position(|dial| dial.id == id)?;
         let Dial { host, address, .. } = self.dials.swap_remove(at);
-        while !self.dials.is_empty() {
+        if let Stage::Greeting(_) = self.stage {
+            // It was overtaken, so it is tried again.
+            return None;
+        }
+        for _ in 0..self.dials.len() {
             let slower = self.dials.remove(0);
             // It would never reach its time limit if a server without a quorum ended it in each round.
             if slower.awaited.is_none() {
                 self.timed_out(&slower);
             }
-            self.round.overtaken.push_back((slower.host, slower.address));
+            let server = (slower.host.clone(), slower.address);
+            if !self.round.overtaken.contains(&server) {
+                self.round.overtaken.push_back(server);
+            }
+            if slower.give_up > now + DIAL_MAX {
+                self.dials.push(slower);
+            }
         }
         self.stage =
             Stage::Greeting(Server { host: host.clone(), address, since: now, answer_by: now });
@@ -383,6 +395,7 @@ impl Search {
         match std::mem::replace(&mut self.stage, Stage::Idle) {
             Stage::Greeting(server) => {
                 self.hosts.connected(&server.host);
+                self.dials.clear();
                 self.stage = Stage::Connected(server);
             }
             stage => self.stage = stage,

@@ -27,6 +27,8 @@ enum Peer {
     /// Accepts the connection, and rejects the client or its credentials.
     Rejects(ConnectFailure),
     Serves,
+    /// Serves after a TLS handshake of this duration.
+    ServesAfter(Duration),
 }
 
 /// What happens to a name lookup.
@@ -181,6 +183,10 @@ impl Net {
                     match self.peers.get(&address) {
                         Some(Peer::Refuses) => self.later(ms(1), Event::Refused(id)),
                         Some(Peer::RefusesLate) => self.later(ms(1_010), Event::Refused(id)),
+                        Some(&Peer::ServesAfter(time)) => {
+                            self.search.extend(id, self.now + ms(20_000));
+                            self.later(time, Event::Accepted(id));
+                        }
                         Some(Peer::Swallows) | None => {}
                         Some(_) => self.later(ms(1), Event::Accepted(id)),
                     }
@@ -210,7 +216,9 @@ impl Net {
                 self.greeting_until = Some(self.now + patience);
                 self.greeted = address;
                 match address.and_then(|address| self.peers.get(&address)) {
-                    Some(Peer::Serves) => self.later(ms(1), Event::Established),
+                    Some(Peer::Serves | Peer::ServesAfter(_)) => {
+                        self.later(ms(1), Event::Established);
+                    }
                     Some(Peer::HangsUp) => self.later(ms(1), Event::HungUp),
                     Some(Peer::Rejects(why)) => self.later(ms(1), Event::Rejected(*why)),
                     _ => {}

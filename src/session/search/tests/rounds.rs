@@ -548,3 +548,17 @@ fn servers_that_hang_cost_no_session_when_the_others_have_a_quorum_again() {
         assert_eq!(lost, [[0; 3]; 2], "{others:?}");
     }
 }
+
+#[test]
+fn server_that_turns_the_client_away_ends_no_slow_tls_handshake() {
+    for (third, time) in [(Peer::HangsUp, 2_200), (Peer::HangsUp, 3_500), (Peer::Hangs, 800)] {
+        for seed in 0..50 {
+            let mut net = Net::connected_seeded(by_address(3), ms(10_000), seed);
+            let busy = Peer::ServesAfter(ms(time));
+            net.peers.extend([(at(1), busy), (at(2), busy), (at(3), third)]);
+            net.lose(Cause::Cut, ms(0));
+            assert!(net.run_until_connected(ms(5_000)).is_some(), "{third:?}, {time}, {seed}");
+            assert!(net.search.dials.is_empty());
+        }
+    }
+}
