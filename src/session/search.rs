@@ -100,8 +100,8 @@ pub(crate) struct Search {
     resolve_pause: Duration,
     /// The server to try first after the current connection.
     preferred: Option<(Host, SocketAddr)>,
-    /// The server of the last connection, if it has become useless. It is the last of its name to be
-    /// tried: waiting for it again would take longer than the lease lasts.
+    /// The server of the last connection, if it has become useless, or else the first one that was too
+    /// slow. It is the last of its name to be tried: waiting for it again may outlast the lease.
     useless: Option<SocketAddr>,
     /// The time at which the session of the last connection expires, unless a server accepts it
     /// before. `None` without a session.

@@ -118,6 +118,7 @@ impl Search {
     /// is not enough for a second such wait.
     pub(super) fn was_too_slow(&mut self, address: SocketAddr) {
         self.round.is_slow = true;
+        self.useless.get_or_insert(address);
         self.forget_quick(address);
         while let Some(server) = self.quick.pop() {
             self.round.addresses.retain(|other| *other != server);

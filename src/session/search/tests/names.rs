@@ -253,3 +253,17 @@ fn server_that_fell_silent_is_the_last_of_its_name_to_be_tried() {
         assert_eq!((0..100).filter(is_late).count(), 0, "{names:?}");
     }
 }
+
+#[test]
+fn server_that_hangs_after_a_cut_is_not_waited_for_twice() {
+    let is_late = |seed: &u64| {
+        let mut net = Net::seeded(by_name(1), &[Peer::Serves; 3], ms(10_000), *seed);
+        net.addresses.insert("zk1".into(), vec![at(1), at(2), at(3)]);
+        let first = net.run_until_connected(ms(100)).expect("all serve");
+        net.stay_connected(ms(60_000));
+        net.peers.insert(first, Peer::Hangs);
+        net.lose(Cause::Cut, ms(0));
+        net.run_until_connected(ms(3_500)).is_none()
+    };
+    assert_eq!((0..100).filter(is_late).count(), 0);
+}
