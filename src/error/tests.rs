@@ -130,3 +130,68 @@ fn only_a_client_that_can_never_work_again_is_terminal() {
     ];
     assert!(!others.iter().any(Error::is_terminal));
 }
+
+fn at() -> Box<At> {
+    At::new("create", "/a/b")
+}
+
+fn refused(code: Code) -> Error {
+    Error::Refused { code, at: at() }
+}
+
+#[test]
+fn advice_in_the_message_depends_on_the_code() {
+    assert!(refused(Code::InvalidAcl).to_string().ends_with(INVALID_ACL));
+    assert_eq!(refused(Code::NodeExists).to_string(), "create /a/b: node exists");
+}
+
+#[test]
+fn missing_and_existing_nodes_are_told_apart() {
+    let answers = |code| (refused(code).is_no_node(), refused(code).is_node_exists());
+    assert_eq!(answers(Code::NoNode), (true, false));
+    assert_eq!(answers(Code::NodeExists), (false, true));
+}
+
+#[test]
+fn last_attempt_does_not_hide_that_an_earlier_one_was_sent() {
+    let after = |last: Error| last.after(Some(Error::ConnectionLoss { sent: true, at: at() }));
+    let closed = after(Error::Closed { sent: false, at: at() });
+    assert!(matches!(closed, Error::Closed { sent: true, .. }), "{closed:?}");
+    let throttled = after(refused(Code::ThrottledOp));
+    assert!(matches!(throttled, Error::ConnectionLoss { sent: true, .. }), "{throttled:?}");
+    for code in [Code::OperationTimeout, Code::NoNode] {
+        assert_eq!(after(refused(code)).code(), Some(code));
+    }
+}
+
+#[test]
+fn recipe_says_why_it_gave_up() {
+    let cancelled = Error::Recipe { why: RecipeError::Cancelled, at: at() };
+    assert_eq!(cancelled.recipe(), Some(&RecipeError::Cancelled));
+    assert_eq!(refused(Code::NoNode).recipe(), None);
+}
+
+#[test]
+fn only_what_is_no_longer_held_is_lost() {
+    assert!(Error::Recipe { why: RecipeError::NotHeld, at: at() }.is_lost());
+    assert!(!Error::Recipe { why: RecipeError::Cancelled, at: at() }.is_lost());
+    for is_lost in [false, true] {
+        let error = Error::Transaction { index: 0, code: Code::NoNode, at: at().lost(is_lost) };
+        assert_eq!(error.is_lost(), is_lost);
+    }
+}
+
+#[test]
+fn call_continues_in_the_background_unless_its_session_or_client_has_ended() {
+    let applied = |error: Error| error.continued().applied();
+    assert_eq!(applied(Error::Timeout { sent: false, at: at() }), Applied::Unknown);
+    assert_eq!(applied(Error::SessionExpired { sent: false, at: at() }), Applied::No);
+    assert_eq!(applied(Error::Closed { sent: false, at: at() }), Applied::No);
+}
+
+#[test]
+fn error_that_is_moved_to_another_call_stays_unsure() {
+    let moved = refused(Code::NoNode).unsure().moved_to(At::new("acquire", "/lock"));
+    assert_eq!(moved.to_string(), "acquire /lock: no node");
+    assert_eq!(moved.applied(), Applied::Unknown);
+}

@@ -168,4 +168,14 @@ mod tests {
     fn a_body_is_as_large_as_its_buffer() {
         assert_eq!(size_of::<Body<'_>>(), size_of::<Buffer>());
     }
+
+    #[test]
+    fn only_a_large_reply_gives_its_memory_away() {
+        for (len, is_given) in [(100, false), (5_000, true)] {
+            let body = Body::copy_of(OpCode::GetChildren, &vec![7; len]);
+            let memory = body.as_written().as_ptr();
+            let bytes = body.into_bytes();
+            assert_eq!(bytes.as_ptr() == memory, is_given, "{len}");
+        }
+    }
 }

@@ -338,4 +338,25 @@ mod tests {
             prop_assert_eq!(decode(bytes).map(Vec::from), strings);
         }
     }
+
+    #[test]
+    fn other_names_are_not_equal() {
+        let names = ChildNames::from_iter(["a", "b"]);
+        assert_ne!(names, ChildNames::from_iter(["a", "c"]));
+        assert_ne!(names, ["b", "a"]);
+    }
+
+    #[test]
+    fn first_name_and_size_can_be_asked() {
+        let (some, none) = (ChildNames::from_iter(["bc", "a"]), ChildNames::default());
+        assert_eq!((some.first(), some.is_empty(), some.text_len()), (Some("bc"), false, 3));
+        assert_eq!((none.first(), none.is_empty(), none.text_len()), (None, true, 0));
+    }
+
+    #[test]
+    fn names_are_not_copied_although_a_length_is_no_text() {
+        let bytes = encode(&["x".repeat(200)], &[]);
+        let memory = bytes.as_ptr();
+        assert_eq!(decode(bytes).unwrap().text.as_ptr(), memory);
+    }
 }

@@ -246,4 +246,15 @@ mod tests {
         let watching = [&plain[..plain.len() - 1], &[1]].concat();
         assert!(!is_plain_read(OpCode::GetData, &watching));
     }
+
+    #[test]
+    fn header_that_does_not_fit_is_an_error_although_the_rest_can_be_read() {
+        let encode = |result| multi::tests::encode(&[result], OpCode::Create2);
+        let mut data = encode(MultiResult::Data(Some(Vec::new()), Stat::default()));
+        assert!(Results::new(&data).next(OpCode::GetChildren).is_err());
+        // The flag that ends the list.
+        data[4] = 1;
+        assert!(Results::new(&data).next(OpCode::GetData).is_err());
+        assert!(Results::new(&encode(MultiResult::Error(-101))).end().is_err());
+    }
 }

@@ -345,4 +345,15 @@ mod tests {
             assert!(check_user(user).is_err(), "{user:?}");
         }
     }
+
+    #[test]
+    fn escaped_quote_does_not_end_a_value() {
+        assert_eq!(split_value(r#""a\",b",c=d"#), Ok((r#"a",b"#.into(), "c=d")));
+    }
+
+    #[test]
+    fn other_refusal_of_the_start_does_not_mean_that_the_mechanism_is_missing() {
+        let refused = bob("x").answer(Err(Code::SessionClosedRequireSaslAuth)).unwrap_err();
+        assert_eq!(refused.failure, ConnectFailure::Credentials);
+    }
 }

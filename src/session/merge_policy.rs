@@ -310,4 +310,14 @@ mod tests {
         old.add(&host(3), true, now);
         assert!(!old.contains(&host(3), now));
     }
+
+    #[test]
+    fn node_that_has_grown_is_no_longer_small() {
+        let mut policy = MergePolicy::new();
+        policy.learn();
+        policy.note(ReadId(1), SMALL);
+        assert!(policy.is_small(ReadId(1)));
+        policy.note(ReadId(1), SMALL + 1);
+        assert!(!policy.is_small(ReadId(1)));
+    }
 }

@@ -270,7 +270,31 @@ const LEAST: usize = 256;
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+    use crate::proto::frame;
+    use crate::proto::jute::Writer;
+    use crate::proto::opcode::OpCode;
+
+    fn get(path: &str) -> Vec<u8> {
+        let mut get = Vec::new();
+        frame::request(&mut get, OpCode::GetData, |out| {
+            Writer::new(out).string(path);
+            out.push(0);
+        });
+        get
+    }
+
+    /// Appends a read, and returns how many its frame has now.
+    fn read(out: &mut Outgoing, path: &str, policy: &MergePolicy) -> usize {
+        let get = get(path);
+        out.push_read(&get, 1, ReadId::of(&get), policy).0
+    }
+
+    fn ping(out: &mut Outgoing) {
+        out.write_raw(|out| frame::request(out, OpCode::Ping, |_| {}));
+    }
 
     #[test]
     fn what_was_written_is_given_back_though_more_is_waiting() {
@@ -300,5 +324,93 @@ mod tests {
         out.wrote(100);
         out.write_raw(|out| out.resize(100, 7));
         assert_eq!(out.bytes.as_ptr(), memory, "a small one is used again");
+    }
+
+    #[test]
+    fn read_can_still_be_joined_after_a_large_write_before_it_was_given_back() {
+        let (mut alone, mut behind) = (Outgoing::default(), Outgoing::default());
+        let mut write = Vec::new();
+        frame::request(&mut write, OpCode::SetData, |out| out.extend_from_slice(&vec![7; KEEP]));
+        behind.push(&write, 1);
+        for out in [&mut alone, &mut behind] {
+            read(out, "/a", &MergePolicy::new());
+            out.wrote(out.pending(true).len());
+            read(out, "/b", &MergePolicy::new());
+            assert_eq!(out.open_reads(), 2);
+        }
+        assert!(behind.bytes == alone.bytes);
+    }
+
+    #[test]
+    fn buffer_with_a_secret_never_grows_by_itself() {
+        let appends: [fn(&mut Outgoing); 4] = [
+            |out| out.make_room_for_secret(1),
+            |out| out.push(&get("/b"), 2),
+            |out| _ = read(out, "/b", &MergePolicy::new()),
+            ping,
+        ];
+        for (n, append) in appends.into_iter().enumerate() {
+            let mut out = Outgoing::default();
+            out.make_room_for_secret(1);
+            read(&mut out, "/a", &MergePolicy::new());
+            out.bytes.shrink_to_fit();
+            append(&mut out);
+            // By itself, it would only have doubled.
+            assert!(out.bytes.capacity() > LEAST, "{n}");
+        }
+    }
+
+    #[test]
+    fn secret_is_gone_when_it_is_forgotten() {
+        let mut out = Outgoing::default();
+        out.make_room_for_secret(6);
+        out.write_raw(|out| out.extend_from_slice(b"secret"));
+        out.forget_secret();
+        assert!(out.bytes.iter().all(|byte| *byte == 0));
+    }
+
+    #[test]
+    fn ping_ends_the_merging() {
+        let (mut out, policy) = (Outgoing::default(), MergePolicy::new());
+        read(&mut out, "/a", &policy);
+        ping(&mut out);
+        assert_eq!(read(&mut out, "/b", &policy), 1);
+    }
+
+    #[test]
+    fn frame_has_no_more_reads_than_the_policy_allows_also_if_they_repeat() {
+        for last in [1, 100] {
+            let (mut out, policy) = (Outgoing::default(), MergePolicy::new());
+            let reads = (0..100).map(|n| read(&mut out, &format!("/{}", last.min(n)), &policy));
+            assert_eq!(reads.max(), Some(policy.most()), "{last}");
+        }
+    }
+
+    #[test]
+    fn each_frame_reads_a_small_node_up_to_the_limit() {
+        let (mut out, mut policy) = (Outgoing::default(), MergePolicy::new());
+        policy.learn();
+        (0..100).for_each(|_| policy.replied(1, || Duration::MAX));
+        let paths = ["/a", "/b"];
+        for path in paths {
+            policy.note(ReadId::of(&get(path)), 1);
+        }
+        let most = paths.len() * usize::from(MOST_COPIES);
+        for (n, path) in (0..2 * most).zip(paths.into_iter().cycle()) {
+            assert_eq!(read(&mut out, path, &policy), n % most + 1);
+        }
+    }
+
+    #[test]
+    fn only_a_request_of_which_a_part_is_written_is_begun() {
+        let (mut out, frame) = (Outgoing::default(), get("/a"));
+        // The handshake has 0 in place of an xid.
+        (0..3).for_each(|xid| out.push(&frame, xid));
+        for begun in [None, Some(frame.len()), Some(frame.len())] {
+            assert_eq!(out.begun(), None);
+            out.wrote(1);
+            assert_eq!(out.begun(), begun);
+            out.wrote(frame.len() - 1);
+        }
     }
 }

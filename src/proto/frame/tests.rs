@@ -387,3 +387,22 @@ proptest! {
         prop_assert!(buffer.buf.capacity() <= KEPT + PAGE);
     }
 }
+
+#[test]
+fn tls_alert_is_told_from_the_start_of_a_frame() {
+    for (bytes, is_alert) in [([0x15, 3, 3, 0], true), ([0, 0, 0x15, 3], false)] {
+        let mut buffer = FrameBuffer::new(100);
+        read(&mut buffer, &mut &bytes[..], usize::MAX);
+        assert_eq!(buffer.is_tls_alert(), is_alert);
+    }
+}
+
+#[test]
+fn returned_secret_is_overwritten_and_the_next_frame_is_not() {
+    let mut buffer = FrameBuffer::new(100);
+    read(&mut buffer, &mut &stream(&[b"secret".into(), b"next".into()])[..], usize::MAX);
+    assert_eq!(buffer.next(), Ok(Some(Piece::Frame(b"secret"))));
+    buffer.forget_returned();
+    assert!(!buffer.buf.windows(6).any(|bytes| bytes == b"secret"));
+    assert_eq!(buffer.next(), Ok(Some(Piece::Frame(b"next"))));
+}

@@ -419,3 +419,27 @@ fn a26_million_failed_attempts_go_on_round_and_round() {
         assert_eq!(list.next(), due, "attempt {n}");
     }
 }
+
+#[test]
+fn new_list_is_shuffled_like_the_first() {
+    let mut list = HostList::new(servers(1, 3), true, Rng::with_seed(1));
+    list.replace(servers(1, 20), None);
+    assert_ne!(list.hosts(), servers(1, 20));
+}
+
+#[test]
+fn client_that_stays_finds_its_server_in_the_new_list() {
+    let (mut list, own) = (fixed(servers(1, 4)), host("s2", 2181));
+    list.connected(&own);
+    assert!(!list.replace(servers(2, 4), Some(&own)));
+    assert_eq!(names(&mut list.clone(), 3), "s3 s4 s2");
+    assert!(!list.replace(servers(1, 2), None), "s2 is still its last server");
+}
+
+#[test]
+fn clients_of_removed_servers_fill_up_the_old_ones() {
+    // Of 12 clients, 8 have to move. Each of the two old servers has 2, and needs one more.
+    let mut list = fixed(servers(1, 6));
+    assert!(list.replace(servers(5, 8), Some(&host("s1", 2181))));
+    assert!((list.moving.unwrap().fresh_probability - 6.0 / 8.0).abs() < 1e-9);
+}

@@ -124,3 +124,44 @@ impl Failures {
 
 /// How many rounds in a row must be in vain before hosts with names count as useless.
 const ROUNDS_BY_NAME: u32 = 3;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::error::ConnectFailure;
+
+    fn hosts(name: &str) -> [Host; 1] {
+        [Host { name: name.into(), port: 2181 }]
+    }
+
+    /// Returns after how many rounds of rejections there is no hope.
+    fn rounds_of_hope(failures: &mut Failures, hosts: &[Host]) -> Option<u32> {
+        (1..10).find(|_| {
+            failures.note(&hosts[0], Reason::new(ConnectFailure::Credentials, "rejected"), true);
+            let no_hope = failures.no_hope(hosts, false);
+            failures.begin_round();
+            no_hope.is_some()
+        })
+    }
+
+    #[test]
+    fn address_has_one_round_and_a_name_several_after_each_connection() {
+        for (hosts, rounds) in [(hosts("10.0.0.1"), 1), (hosts("zk"), ROUNDS_BY_NAME)] {
+            let mut failures = Failures::new(&hosts);
+            assert_eq!(rounds_of_hope(&mut failures, &hosts), Some(rounds));
+            failures.connected();
+            assert_eq!(rounds_of_hope(&mut failures, &hosts), Some(rounds));
+        }
+    }
+
+    #[test]
+    fn failures_of_the_old_hosts_do_not_count_for_the_new_ones() {
+        let (old, new) = (hosts("old"), hosts("new"));
+        let mut failures = Failures::new(&old);
+        rounds_of_hope(&mut failures, &old);
+        failures.note(&old[0], "refused".into(), true);
+        failures.replace(&new);
+        assert!(!failures.are_complete());
+        assert_eq!(rounds_of_hope(&mut failures, &new), Some(ROUNDS_BY_NAME));
+    }
+}

@@ -190,3 +190,24 @@ impl<W> Default for Entry<W> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::WatchKind::{Persistent, Recursive};
+    use super::*;
+
+    #[test]
+    fn refused_recursive_watch_matters_only_while_a_request_paired_with_it_is_in_flight() {
+        let mut entry = Entry::<()>::default();
+        for kind in [Persistent, Recursive, Persistent] {
+            entry.arming(kind);
+        }
+        entry.armed(Persistent);
+        assert!(entry.refused(Recursive), "the last request would set it");
+        assert!(!entry.refused(Persistent));
+
+        entry.arming(Recursive);
+        entry.arming(Recursive);
+        assert!(!entry.refused(Recursive));
+    }
+}

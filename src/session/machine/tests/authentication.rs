@@ -80,7 +80,7 @@ fn exchange_has_until_two_thirds_of_the_session_timeout() {
     assert_eq!(bench.machine.tick(bench.now), Ok(()));
     assert_eq!(bench.machine.deadline(), Some(bench.now + ms(1)));
     bench.pass(1);
-    assert!(bench.machine.tick(bench.now).is_err());
+    assert_eq!(bench.machine.tick(bench.now), Err("no reply to the SASL exchange in time"));
 }
 
 #[test]
@@ -198,4 +198,41 @@ fn server_that_was_slow_at_the_handshake_has_time_for_the_exchange() {
     assert_eq!(bench.machine.tick(bench.now), Ok(()));
     bench.pass(1);
     assert!(bench.machine.tick(bench.now).is_err());
+}
+
+#[test]
+fn only_digest_credentials_count_as_a_password() {
+    let mut bench = Bench::new();
+    bench.machine.add_auth("ip".into(), b"".into(), None);
+    assert!(!bench.machine.sends_password());
+    bench.machine.add_auth("digest".into(), b"a:b".into(), None);
+    assert!(bench.machine.sends_password());
+}
+
+#[test]
+fn handshake_tokens_and_credentials_count_as_secrets_until_they_are_written() {
+    let has_secret =
+        |bench: &Bench| format!("{:?}", bench.machine.link).contains("has_secret: true");
+    let write_secret = |bench: &mut Bench, op| {
+        assert!(has_secret(bench), "{op}");
+        assert_eq!(bench.wrote_ops(), [op]);
+        assert!(!has_secret(bench), "{op}");
+    };
+    let mut bench = with_sasl();
+    write_secret(&mut bench, GREETING);
+    bench.grant(7, 6_000, false).unwrap();
+    write_secret(&mut bench, SASL);
+    let mut bench = Bench::serving();
+    bench.machine.add_auth("digest".into(), b"a:b".into(), None);
+    write_secret(&mut bench, AUTH);
+}
+
+#[test]
+fn question_about_merged_reads_finds_out_too_whether_the_server_requires_sasl() {
+    let mut bench = Bench::new();
+    bench.machine.merge_reads(true);
+    bench.serve();
+    let code = Code::SessionClosedRequireSaslAuth.raw();
+    assert!(matches!(bench.reply(1, 0, code, &[]), Err(Drop::Unusable(_))));
+    assert_eq!(bench.said(), []);
 }

@@ -418,6 +418,99 @@ fn server_is_asked_with_the_handshake_whether_it_knows_merged_reads() {
     assert!(!bench.machine.is_serving());
 }
 
+#[test]
+fn question_about_merged_reads_is_open_only_between_the_handshake_and_its_answer() {
+    let mut bench = Bench::new();
+    bench.machine.merge_reads(true);
+    bench.connect();
+    assert!(bench.machine.is_greeting() && !bench.machine.awaits_multi_read());
+    bench.grant(7, 6_000, false).unwrap();
+    assert!(!bench.machine.is_greeting() && bench.machine.awaits_multi_read());
+    bench.reply(1, 1, 0, multi::EMPTY).unwrap();
+    assert!(!bench.machine.awaits_multi_read());
+}
+
+#[test]
+fn read_does_not_join_one_that_a_faulty_server_has_already_answered() {
+    let mut bench = Bench::merging();
+    bench.get(1);
+    bench.reply(1, 1, 0, &[]).unwrap();
+    bench.get(2);
+    assert_eq!(bench.wrote_ops(), [4, 4]);
+}
+
+#[test]
+fn reads_still_wait_for_others_after_merged_ones_were_answered() {
+    let mut bench = Bench::merging();
+    bench.read_first(0);
+    (1..=3).for_each(|token| bench.get(token));
+    bench.wrote();
+    bench.reply(2, 1, 0, &results(&[0; 3])).unwrap();
+    bench.get(4);
+    assert_eq!(bench.wrote_ops(), [4]);
+    bench.get(5);
+    assert_eq!(bench.wrote(), []);
+}
+
+#[test]
+fn repeated_reads_do_not_count_for_the_size_of_the_results() {
+    let mut bench = Bench::merging();
+    for path in ["/a", "/b", "/c", "/c", "/d"] {
+        bench.get_at(path, 0);
+    }
+    assert_eq!(bench.machine.link.as_mut().unwrap().divide_merged(), 4);
+}
+
+#[test]
+fn small_node_is_remembered_if_it_is_read_behind_a_write() {
+    let mut bench = Bench::merging();
+    bench.request(OpCode::SetData, 1, None);
+    bench.get_at("/a", 2);
+    bench.wrote();
+    (1..=2).for_each(|xid| bench.reply(xid, 1, 0, &[]).unwrap());
+    (3..=4).for_each(|token| bench.get_at("/a", token));
+    assert_eq!(bench.wrote_ops(), [22]);
+}
+
+#[test]
+fn reads_are_not_merged_after_a_huge_reply_however_many_writes_follow() {
+    let mut bench = Bench::merging();
+    bench.get(1);
+    bench.wrote();
+    bench.oversize(1).unwrap();
+    for xid in 2..100 {
+        bench.request(OpCode::SetData, 2, None);
+        bench.wrote();
+        bench.reply(xid, 9, 0, &[]).unwrap();
+    }
+    (3..=4).for_each(|token| bench.get(token));
+    assert_eq!(bench.wrote_ops(), [4, 4]);
+}
+
+#[test]
+fn reply_that_is_too_large_to_read_fails_the_reads_of_its_own_frame_only() {
+    let mut bench = Bench::merging();
+    for tokens in [1..=1, 2..=3, 4..=5] {
+        tokens.for_each(|token| bench.get(token));
+        assert_eq!(bench.wrote().len(), 1);
+    }
+    bench.oversize(1).unwrap();
+    bench.oversize(2).unwrap();
+    let too_large = Failure::TooLarge { len: 2 << 20, limit: 1 << 20 };
+    assert_eq!(bench.said(), [1, 2, 3].map(|token| Said::Failed(token, too_large)));
+    bench.reply(4, 9, 0, &results(&[0, -101])).unwrap();
+    assert_eq!(bench.said(), [Said::Answered(4, 0), Said::Answered(5, -101)]);
+}
+
+#[test]
+fn merged_result_may_be_exactly_as_large_as_the_limit() {
+    let mut bench = Bench::merging_with(Options { max_reply: 16 + 4 + Stat::LEN, ..options() });
+    (1..=2).for_each(|token| bench.get(token));
+    bench.wrote();
+    bench.reply(1, 1, 0, &results(&[0, 0])).unwrap();
+    assert_eq!(bench.said(), [Said::Answered(1, 0), Said::Answered(2, 0)]);
+}
+
 /// A server with a few nodes whose data is the number of writes to them.
 #[derive(Default)]
 struct Model {

@@ -540,3 +540,26 @@ fn batch_that_ends_each_connection_is_not_sent_for_ever() {
     assert!(said.contains(&Said::AnsweredAll(1, vec![lost, lost])), "{said:?}");
     assert!(said.iter().any(|said| matches!(said, Said::Unsent(2, _))), "others go on: {said:?}");
 }
+
+#[test]
+fn different_requests_that_are_cut_short_are_all_sent_again() {
+    let mut bench = Bench::serving();
+    for path in ["/a", "/ab", "/abc", "/abcd"] {
+        bench.get_at(path, 1);
+        bench.machine.wrote(10, bench.now);
+        bench.machine.disconnected(&mut bench.fx);
+        assert!(bench.said().iter().any(|said| matches!(said, Said::Unsent(1, _))), "{path}");
+        bench.serve();
+    }
+}
+
+#[test]
+fn reply_that_is_too_large_advances_the_last_zxid() {
+    for count in [1, 2] {
+        let mut bench = Bench::serving();
+        bench.batch(count, 1);
+        bench.wrote();
+        bench.oversize(1).unwrap();
+        assert_eq!(bench.machine.last_zxid(), 5, "in a batch of {count}");
+    }
+}

@@ -584,3 +584,39 @@ fn lost_requests_do_not_keep_a_path_from_being_cleared() {
         assert_eq!(bench.wrote_ops(), [OpCode::RemoveWatches.raw()], "{kind:?}");
     }
 }
+
+#[test]
+fn deletion_that_is_replayed_for_two_requests_is_reported_once() {
+    let mut bench = watching(OpCode::AddWatch, WatchKind::Persistent, 5);
+    bench.arm(OpCode::GetData, WatchKind::Data, "/a", 6);
+    bench.reply(2, 1, 0, &[]).unwrap();
+    bench.arm(OpCode::GetChildren, WatchKind::Child, "/a", 7);
+    bench.reply(3, 1, 0, &[]).unwrap();
+    bench.lose();
+    // Each watch is restored by a request of its own.
+    bench.machine.options.max_request = 1;
+    bench.serve();
+    let deleted = 2;
+    bench.event(deleted, "/a", -1).unwrap();
+    assert!(bench.said().contains(&Said::Heard(5, EventKind::Deleted, false)));
+    bench.reply(1, 1, 0, &[]).unwrap();
+    bench.event(deleted, "/a", -1).unwrap();
+    assert_eq!(bench.said(), []);
+}
+
+#[test]
+fn second_deletion_is_no_replay_if_the_node_has_one_kind_of_one_shot_watch() {
+    for (op, kind) in [(OpCode::GetData, WatchKind::Data), (OpCode::GetChildren, WatchKind::Child)]
+    {
+        let mut bench = watching(OpCode::AddWatch, WatchKind::Persistent, 5);
+        bench.arm(op, kind, "/a", 6);
+        bench.reply(2, 1, 0, &[]).unwrap();
+        bench.lose();
+        bench.serve();
+        let deleted = 2;
+        for _ in 0..2 {
+            bench.event(deleted, "/a", -1).unwrap();
+            assert!(bench.said().contains(&Said::Heard(5, EventKind::Deleted, false)), "{kind:?}");
+        }
+    }
+}

@@ -267,3 +267,21 @@ fn server_that_hangs_after_a_cut_is_not_waited_for_twice() {
     };
     assert_eq!((0..100).filter(is_late).count(), 0);
 }
+
+#[test]
+fn new_names_are_resolved_ahead_once_each_while_the_name_server_is_silent() {
+    let mut net = Net::connected(by_address(3), ms(30_000));
+    net.names = Names::Silent;
+    assert!(!net.search.replace([by_address(1), by_name(2)].concat(), net.now));
+    net.stay_connected(5 * RESOLVE_AHEAD);
+    net.looked_up.sort();
+    assert_eq!(net.looked_up, ["zk1", "zk2"]);
+}
+
+#[test]
+fn name_without_an_address_is_resolved_ahead_again() {
+    let mut net = Net::connected(by_name(2), ms(30_000));
+    net.addresses.remove("zk2");
+    net.stay_connected(3 * RESOLVE_AHEAD);
+    assert_eq!(net.looked_up, ["zk1", "zk2", "zk2"]);
+}

@@ -562,3 +562,66 @@ fn server_that_turns_the_client_away_ends_no_slow_tls_handshake() {
         }
     }
 }
+
+#[test]
+fn attempt_with_a_longer_time_limit_is_neither_ended_nor_doubled() {
+    let mut net = Net::new(by_address(1), &[Peer::Swallows], ms(30_000));
+    net.steps();
+    net.search.extend(1, net.now + 4 * DIAL_MAX);
+    net.run_until_connected(2 * DIAL_MAX);
+    assert!(net.search.is_dialing(1));
+    assert_eq!(net.dialed.len(), 1);
+}
+
+#[test]
+fn server_that_is_to_be_greeted_differently_is_tried_again_at_once() {
+    let mut net = Net::new(by_address(2), &[Peer::Hangs, Peer::Serves], ms(30_000));
+    net.run_until_connected(ms(5));
+    net.end_greeting(Cause::Again, "too old".into());
+    net.steps();
+    assert_eq!(net.dialed, [(ms(0), at(1)), (ms(5), at(1))]);
+}
+
+#[test]
+fn each_host_has_to_fail_anew_after_the_session_has_expired() {
+    let mut net = Net::new(by_address(2), &[Peer::Refuses, Peer::Hangs], ms(30_000));
+    net.run_until_connected(ms(5));
+    net.search.session_expired();
+    net.end_greeting(Cause::Cut, "expired".into());
+    net.steps();
+    assert_eq!(net.each_failed, []);
+}
+
+#[test]
+fn server_that_was_down_and_then_rejects_the_client_leaves_no_hope() {
+    let mut net = Net::new(by_address(1), &[Peer::Refuses], ms(30_000));
+    net.run_until_connected(ms(5));
+    net.peers.insert(at(1), Peer::Rejects(ConnectFailure::Credentials));
+    net.run_until_connected(ms(200));
+    assert!(matches!(net.no_hope[..], [(_, true), ..]), "{:?}", net.no_hope);
+}
+
+#[test]
+fn last_of_several_servers_has_all_the_time_that_is_left_for_its_handshake() {
+    let mut net = Net::new(by_address(2), &[Peer::Refuses, Peer::Hangs], ms(30_000));
+    net.run_until_connected(ms(5));
+    assert_eq!(net.search.greeting_time(Some(ms(2_000)), net.timeout), ms(2_000));
+}
+
+#[test]
+fn connection_ends_the_series_of_slow_rounds() {
+    let mut net = Net::new(by_address(1), &[Peer::Hangs], ms(3_000));
+    net.run_until_connected(ms(2_000));
+    assert!(net.search.slow_rounds > 0);
+    net.search.established(false, net.now);
+    assert_eq!(net.search.slow_rounds, 0);
+}
+
+#[test]
+fn host_has_failed_although_another_one_is_still_being_tried() {
+    let mut net = Net::new(by_address(2), &[Peer::Swallows, Peer::Refuses], ms(30_000));
+    net.run_until_connected(ms(500));
+    net.search.refused(1, "refused", net.now);
+    net.steps();
+    assert_eq!(net.each_failed, [ms(500)]);
+}
