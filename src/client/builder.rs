@@ -525,7 +525,7 @@ impl ClientBuilder {
         #[cfg(not(feature = "tls"))]
         let security = Security::of_scheme(is_secure)?;
         #[cfg(any(feature = "sasl", feature = "gssapi"))]
-        let security = Security { sasl: self.sasl.clone(), ..security };
+        let security = security.with_sasl(self.sasl.clone());
         Ok(security)
     }
 }

@@ -56,6 +56,12 @@ impl Security {
         Ok(security)
     }
 
+    #[cfg(any(feature = "sasl", feature = "gssapi"))]
+    pub(crate) fn with_sasl(mut self, sasl: Option<Sasl>) -> Self {
+        self.sasl = sasl;
+        self
+    }
+
     /// Whether the connections are encrypted.
     pub(crate) fn is_tls(&self) -> bool {
         #[cfg(feature = "tls")]
