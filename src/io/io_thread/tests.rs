@@ -80,7 +80,7 @@ impl Bench {
             heard,
             waker,
             limit,
-            Security::default(),
+            setup.security.clone(),
             never(),
             never(),
         ));

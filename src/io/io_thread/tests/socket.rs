@@ -92,3 +92,36 @@ fn server_is_left_at_once_or_after_a_second_without_the_replies() {
     bench.pass(ms(1));
     assert_eq!(failure(&slot), Some(Failure::ConnectionLoss { sent: true }));
 }
+
+#[test]
+#[cfg(feature = "tls")]
+fn slow_preparation_is_waited_for_and_not_begun_twice() {
+    use crate::io::tls::settings::{Tls, Verify};
+    use crate::io::tls::source::Source;
+    use crate::session::search::DIAL_MAX;
+
+    for (seconds, is_in_time) in [(60, true), (150, false)] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let host = Host { name: "127.0.0.1".into(), port: listener.local_addr().unwrap().port() };
+        let tls = Tls::new().ca_file("ca.pem").verify(Verify::Pinned(Vec::new()));
+        let mut bench = Bench::with(|setup| {
+            setup.hosts = HostList::new(vec![host], false, fastrand::Rng::with_seed(1));
+            setup.security.tls = Some(Arc::new(Source::new(tls).unwrap()));
+        });
+        bench.io.dialer.search.begin(bench.now);
+        bench.turn();
+        // The test holds the result back, as a disk that hangs would.
+        let prepared = bench.io.queue.recv_timeout(T).unwrap();
+        for _ in 0..seconds {
+            bench.now += ms(1_000);
+            bench.io.tick(bench.now);
+        }
+        let tried = bench.io.dialer.search.tried();
+        assert_eq!(format!("{tried:?}").contains("still being fetched"), !is_in_time, "{tried:?}");
+        bench.io.on_command(prepared, bench.now);
+        listener.set_nonblocking(!is_in_time).unwrap();
+        assert_eq!(listener.accept().is_ok(), is_in_time);
+        bench.pass(DIAL_MAX);
+        assert!(!bench.io.dialer.search.is_dialing(1), "the connection has the usual time");
+    }
+}
