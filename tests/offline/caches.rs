@@ -389,3 +389,35 @@ fn lease_that_the_server_does_not_know_yet_is_renewed() {
     let asked = server.received_of(op::CREATE2);
     assert!(asked[0].path().starts_with("/a/1/"), "{}, {refused:?}", asked[0].path());
 }
+
+/// The session ends right after the first `sync`, or while the client waits. The server of the next
+/// one does not know the barrier until it has caught up.
+#[test]
+fn barrier_that_the_server_of_the_next_session_does_not_know_yet_is_closed() {
+    let passes = |last: i32| {
+        let server = Scripted::start(move |number, peer| {
+            if number == 1 {
+                peer.read_connect();
+                return peer.grant(&ConnectResponse::expired());
+            }
+            peer.handshake();
+            let mut is_up_to_date = false;
+            while let Some(request) = peer.next() {
+                is_up_to_date |= request.op == op::SYNC;
+                let is_read = request.op == op::GET_DATA;
+                if is_read && !is_up_to_date {
+                    peer.reply_error(&request, code::NO_NODE);
+                } else if !(number == 0 && is_read && last == op::SYNC) {
+                    peer.reply(&request, 9, &yes(&request).2);
+                }
+                if number == 0 && is_read {
+                    return;
+                }
+            }
+        });
+        let client = hurried(&server.connect_string()).connect().expect("connects");
+        let barrier = Barrier::new(&client, "/barrier").expect("legal");
+        barrier.wait_timeout(Duration::from_millis(700)).is_ok()
+    };
+    assert_eq!([op::SYNC, op::GET_DATA].map(passes), [false; 2], "it was closed all the time");
+}

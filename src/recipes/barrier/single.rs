@@ -198,13 +198,15 @@ impl Barrier {
                         let exists = |watcher| op::Exists::new(&*self.target.path).watcher(watcher);
                         let (there, watch) = self.target.watch(call, exists)?;
                         if there.is_none() {
-                            return Ok(());
+                            looked = self.target.up_to_date(call, look);
+                            continue;
                         }
                         call.wait_until(Instant::now().checked_add(UNREPORTED), &[&watch])?;
                     }
                     Err(error) => return Err(error),
                 }
-                looked = look();
+                // The server of a new session may not know the barrier yet.
+                looked = self.target.up_to_date(call, look);
             }
         })
     }

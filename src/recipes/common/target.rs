@@ -139,12 +139,16 @@ impl Target {
     /// reads that decide that nothing has to be done: what another client did just now must not be
     /// missed. Costs no further round trip.
     pub(crate) fn up_to_date<T>(&self, call: &Call<'_>, look: impl Fn() -> Result<T>) -> Result<T> {
+        let epoch = || self.client.shared().standing().0;
         loop {
+            let before = epoch();
             // The server answers in order.
             let synced = call.submit(&self.client, op::Sync::new(&*self.path));
             let looked = look();
             match synced.and_then(|synced| call.wait(synced)?) {
                 Err(error) if self.client.scope().goes_on(&error) => call.check()?,
+                // The read may have been repeated in the next session, with another server.
+                Ok(_) if self.may_renew() && epoch() != before => call.check()?,
                 synced => return synced.and(looked),
             }
         }
