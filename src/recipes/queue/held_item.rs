@@ -227,7 +227,6 @@ impl HeldItem {
     }
 
     fn delete_hold(&mut self, call: &Call<'_>) -> Result<()> {
-        let mut is_unsure = false;
         loop {
             let own = Transaction::new().check(self.path.as_str(), self.version);
             let own = own.delete(&*self.hold.path, WRITTEN_TWICE);
@@ -235,13 +234,11 @@ impl HeldItem {
             let pending = call.submit(&self.hold.session, own)?;
             match call.wait(pending)? {
                 Ok(_) => break,
-                // The one whose answer was lost had been applied.
-                Err(error) if is_of_another(&error) && is_unsure => break,
                 Err(error) if is_of_another(&error) => {
                     return Err(call.error(RecipeError::NotHeld));
                 }
                 Err(error) if error.is_transient() => {
-                    is_unsure |= error.applied() == Applied::Unknown;
+                    let is_unsure = error.applied() == Applied::Unknown;
                     call.check()?;
                     // If it was applied, the next hold may have the same versions.
                     if is_unsure && !self.has_node(call).map_err(Error::unsure)? {

@@ -301,3 +301,17 @@ fn cancel_ends_a_consumer_that_loses_its_item_to_another_one() {
     });
     assert_eq!(slow.get().expect_err("cancelled").recipe(), Some(&RecipeError::Cancelled));
 }
+
+#[test]
+fn changed_item_returns_to_the_queue_though_the_first_release_is_lost() {
+    let env = TestEnv::new();
+    let (proxy, other) = (env.proxy(), env.client());
+    let client = env.through(&proxy).connect().expect("serves");
+    queue(&other).put("old").expect("put");
+    let held = get(&queue(&client));
+    other.set_data(held.path(), "new", Version::Any).expect("set");
+    proxy.drop_request(op::MULTI);
+    let released = held.release();
+    assert_eq!(queue(&other).get_timeout(patience()).expect("returned").data(), b"new");
+    assert_eq!(released.expect_err("changed").recipe(), Some(&RecipeError::NotHeld));
+}
