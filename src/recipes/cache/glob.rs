@@ -59,6 +59,10 @@ use crate::recipes::common::target::Target;
 /// # What it does not promise
 /// * To report every change: the servers keep no history. Two writes in quick succession may be
 ///   reported as one, with the later transaction.
+/// * Fairness. A node that is always written again before the caller gets to its transaction is not
+///   reported until the writes pause, while other nodes are. So a slow caller should collect all
+///   news with [`try_wait`](Self::try_wait) before it works on them. For nodes that are written
+///   faster than they can be read, use a [`Cache`](super::Cache).
 /// * To report which nodes were deleted while no `Glob` was open, or in which transaction, because
 ///   no server knows. If the node before the first wildcard does not exist at the start, not even
 ///   `Unclear` is reported.
