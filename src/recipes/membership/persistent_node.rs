@@ -95,6 +95,9 @@ impl PersistentNode {
     /// half of the `ttl`. Dropping the handle does not delete it. This is Curator's
     /// `PersistentTtlNode`.
     ///
+    /// Nodes that exist already are taken over as they are: a child that has not expired keeps its
+    /// old TTL, and a node that is not a container never expires.
+    ///
     /// Requires ZooKeeper 3.5.3, and servers that run with `extendedTypesEnabled`. On other
     /// servers, `keep` fails and may leave the empty container.
     #[doc(alias("PersistentTtlNode"))]
