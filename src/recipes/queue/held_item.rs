@@ -185,6 +185,9 @@ impl HeldItem {
     /// new name. Any consumer can then get it. (Curator's consumers do the same after a failure,
     /// but the item loses its priority or time.)
     ///
+    /// The new node gets the [ACL](super::LockingQueue::acl) of the consumer's handle, not that of
+    /// the old node. So give consumers of private items the same ACL as their producers.
+    ///
     /// # Errors
     /// See [`consume`](Self::consume).
     pub fn requeue(self) -> Result<()> {
