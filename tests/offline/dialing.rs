@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::SessionState::{Connected, Disconnected};
-use zookeeper_blocking::{Error, WatcherType, op as ops};
+use zookeeper_blocking::{Error, SessionCredentials, WatcherType, op as ops};
 
 use crate::answers::{States, hurried, serve_yes, soon, yes, yes_server};
 use crate::support::ports::SilentPort;
@@ -359,4 +359,17 @@ fn server_that_left_the_list_is_not_named_among_those_that_cannot_be_reached() {
     let error = client.wait_connected(scaled(SECOND / 2)).expect_err("nobody is there");
     let error = error.to_string();
     assert!(error.contains(&new) && !error.contains(&old.connect_string()), "{error}");
+}
+
+#[test]
+fn server_that_hangs_has_its_share_of_the_attached_session_only() {
+    undisturbed(|| {
+        let silent = Scripted::start(|_, peer| peer.hang());
+        let server = yes_server();
+        let hosts = format!("{},{}", silent.address(), server.address());
+        let session = SessionCredentials::new(7, vec![0; 16]).with_timeout(4 * SECOND);
+        let start = Instant::now();
+        let _client = hurried(&hosts).attach(session).connect().expect("connects to the second");
+        in_time(start.elapsed(), 4 * SECOND);
+    });
 }

@@ -143,6 +143,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.id = session.id;
         self.password = session.password;
         self.first_timeout = session.timeout;
+        self.negotiated = self.negotiated.min(session.timeout.unwrap_or(Duration::MAX));
         self.attached = true;
     }
 
