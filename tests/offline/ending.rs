@@ -493,3 +493,17 @@ fn drop_during_a_panic_waits_for_the_end_of_the_session() {
     assert!(fails.join().is_err());
     assert!(start.elapsed() >= limit, "{:?}", start.elapsed());
 }
+
+#[test]
+fn client_that_closes_refuses_credentials() {
+    let server = mute_server();
+    let builder = hurried(&server.connect_string()).close_timeout(scaled(20 * SECOND));
+    let client = builder.call_timeout(soon()).connect().expect("connects");
+    let closer = client.clone();
+    let closing = thread::spawn(move || closer.close());
+    server.wait_for(op::CLOSE_SESSION, 1);
+    let error = client.add_auth("digest", "a:b").expect_err("it is too late");
+    assert!(matches!(error, Error::Closed { sent: false, .. }), "{error:?}");
+    client.close_timeout(Duration::ZERO).expect_err("nobody answers");
+    closing.join().expect("no panic").expect_err("nobody answers");
+}

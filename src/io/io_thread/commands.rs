@@ -137,6 +137,9 @@ impl IoThread {
         match command {
             Command::Submit(submit) => self.on_submit(submit, now),
             Command::Postpone(at, submit) => self.postponed.push((at, submit)),
+            Command::AddAuth { token, .. } if self.closing.is_some() => {
+                self.refuse_auth(token, Failure::Closed { sent: false });
+            }
             Command::AddAuth { scheme, credential, token } => {
                 self.watch_deadline(&token, now);
                 let now = self.machine.takes_auth();
