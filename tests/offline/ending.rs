@@ -507,3 +507,19 @@ fn client_that_closes_refuses_credentials() {
     client.close_timeout(Duration::ZERO).expect_err("nobody answers");
     closing.join().expect("no panic").expect_err("nobody answers");
 }
+
+/// Servers before 3.7 confirm the close, but cannot tell the others.
+#[test]
+fn read_only_server_cannot_confirm_the_end_of_a_session_that_the_others_know() {
+    let server = Scripted::start(|_, peer| {
+        let request = peer.read_connect();
+        let grant = ConnectResponse::new(7, request.timeout_ms);
+        peer.grant(&ConnectResponse { read_only: Some(true), ..grant });
+        peer.serve(yes);
+    });
+    let builder = hurried(&server.connect_string()).read_only(true).close_timeout(soon());
+    let session = SessionCredentials::new(7, vec![0; 16]);
+    let client = builder.attach(session).connect().expect("connects");
+    let error = client.close().expect_err("its nodes remain");
+    assert!(matches!(error, Error::ConnectionLoss { .. }), "{error:?}");
+}

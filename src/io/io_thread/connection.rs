@@ -11,6 +11,7 @@ use crate::io::when_disconnected::WhenDisconnected;
 use crate::proto::frame::FrameBuffer;
 use crate::session::Drop;
 use crate::session::search::Cause;
+use crate::session::state::SessionState;
 
 impl IoThread {
     pub(super) fn greet(&mut self, dialed: Dialed, now: Instant) {
@@ -174,7 +175,11 @@ impl IoThread {
                 log::warn!("the server rejected the credentials; the client is closed");
             }
             Drop::Closed => {
-                self.shared.publish_session_ended();
+                // A server without a quorum can end only a session of its own, which has no id here.
+                let is_alone = self.machine.state() == SessionState::ReadOnly;
+                if !is_alone || self.machine.session_id() == 0 {
+                    self.shared.publish_session_ended();
+                }
                 self.ended = true;
             }
         }
