@@ -503,7 +503,10 @@ impl Search {
         let is_removed = current.as_ref().is_some_and(|host| !stays(host));
         let moves = self.hosts.replace(hosts, current.as_ref()) && current.is_some();
         self.failures.replace(self.hosts.hosts());
+        // A program may set its list every few seconds, which must not put the lookups off.
+        let planned = self.resolve_at;
         self.plan_ahead(now);
+        self.resolve_at = self.resolve_at.map(|at| planned.unwrap_or(at));
         moves || is_removed
     }
 

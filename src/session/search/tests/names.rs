@@ -285,3 +285,17 @@ fn name_without_an_address_is_resolved_ahead_again() {
     net.stay_connected(3 * RESOLVE_AHEAD);
     assert_eq!(net.looked_up, ["zk1", "zk2", "zk2"]);
 }
+
+#[test]
+fn names_are_resolved_ahead_though_the_list_is_set_again_and_again() {
+    let mut net = Net::new(by_name(3), &[Peer::Serves; 3], ms(10_000));
+    assert_eq!(net.run_until_connected(ms(100)), Some(at(1)));
+    for _ in 0..10 {
+        net.stay_connected(ms(5_000));
+        assert!(!net.search.replace(by_name(3), net.now));
+    }
+    net.names = Names::Silent;
+    net.peers.insert(at(1), Peer::Refuses);
+    net.lose(Cause::Cut, ms(0));
+    assert_eq!(net.run_until_connected(ms(10_000)), Some(at(2)));
+}
