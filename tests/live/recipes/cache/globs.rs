@@ -289,7 +289,7 @@ fn node_that_is_set_all_the_time_does_not_keep_its_readers_waiting() {
     put(&writer, "/g/busy", "");
     let glob = Glob::open(&client, "/g/*").expect("read");
     // Slower than the writer by far.
-    proxy.delay(crate::support::proxy::Way::ToServer, ms(20));
+    proxy.delay(Way::ToServer, ms(20));
     let over = AtomicBool::new(false);
     thread::scope(|scope| {
         scope.spawn(|| {
