@@ -114,6 +114,8 @@ pub(crate) struct Search {
     failures: Failures,
     /// The number of rounds up to now in which a server was too slow for the handshake.
     slow_rounds: u32,
+    /// The number of connections in a row that lasted only a moment.
+    short_connections: u32,
     /// The addresses that have failed without a timeout, since a server was last too slow.
     quick: Vec<(Host, SocketAddr)>,
 }
@@ -200,6 +202,7 @@ impl Search {
             searching_since: now,
             report_at: now + REPORT_AFTER,
             slow_rounds: 0,
+            short_connections: 0,
             quick: Vec::new(),
         }
     }
@@ -426,12 +429,17 @@ impl Search {
                 self.note(&host, why);
                 self.probing.stop();
                 self.session_over = Some(now + timeout);
-                self.useless = (cause == Cause::Useless).then_some(address);
                 (self.searching_since, self.report_at) = (now, now + REPORT_AFTER);
                 // After a connection that lasted only a moment, there is no reason to hurry.
                 if now.saturating_duration_since(since) >= GOOD_AFTER {
                     self.backoff.reset();
+                    self.short_connections = 0;
+                } else {
+                    self.short_connections = self.short_connections.saturating_add(1);
                 }
+                let keeps_cutting = cause == Cause::Cut && self.short_connections >= MOST_SHORT;
+                let cause = if keeps_cutting { Cause::Useless } else { cause };
+                self.useless = (cause == Cause::Useless).then_some(address);
                 self.begin_round(since, now);
                 self.failures.expect(self.hosts.hosts());
                 self.round.is_first = true;
@@ -568,6 +576,9 @@ const REPORT_AFTER: Duration = Duration::from_secs(10);
 
 /// A connection that lasted this long ends the series of failures before it.
 const GOOD_AFTER: Duration = Duration::from_secs(1);
+
+/// After this many short connections in a row, a server that cuts one is no longer tried first.
+const MOST_SHORT: u32 = 3;
 
 /// Enough time for a busy server.
 const GREETING_MIN: Duration = Duration::from_millis(300);

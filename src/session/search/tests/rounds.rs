@@ -625,3 +625,14 @@ fn host_has_failed_although_another_one_is_still_being_tried() {
     net.steps();
     assert_eq!(net.each_failed, [ms(500)]);
 }
+
+#[test]
+fn server_that_cuts_three_connections_in_a_row_at_once_is_left() {
+    let mut net = Net::connected(by_address(2), ms(10_000));
+    let next = [0, 0, 5_000, 0, 0, 0].map(|lasts| {
+        net.now += ms(lasts);
+        net.lose(Cause::Cut, ms(0));
+        net.run_until_connected(ms(5_000)).expect("both serve")
+    });
+    assert_eq!(next, [1, 1, 1, 1, 1, 2].map(at));
+}
