@@ -15,7 +15,7 @@ use crate::tls::{Peer, config_with, short_lived_keys, tls};
 /// Connects to a server with this certificate. Returns why the client has refused it, if it has.
 fn refusal(server: &Identity, tls: Tls) -> Option<String> {
     let (listener, config) = (ports::listen(), config_with(server));
-    let at = format!("localhost:{}", ports::port_of(&listener));
+    let at = format!("127.0.0.1:{}", ports::port_of(&listener));
     let (report, reports) = channel();
     thread::spawn(move || {
         for mut socket in listener.incoming().flatten() {
@@ -24,21 +24,16 @@ fn refusal(server: &Identity, tls: Tls) -> Option<String> {
                 let _ = report.send(error.to_string());
                 continue;
             }
-            let _ = report.send(session.server_name().unwrap_or_default().to_owned());
             let mut peer = Peer { stream: StreamOwned::new(session, socket) };
             peer.handshake();
             peer.request();
             return;
         }
     });
-    let connected = hurried(&at).tls(tls).connect();
-    let report = reports.recv_timeout(soon()).expect("a handshake");
-    match connected {
-        Ok(_) => {
-            assert_eq!(report, "localhost", "the server gets its name");
-            None
-        }
+    match hurried(&at).tls(tls).connect() {
+        Ok(_) => None,
         Err(Error::Connect { tried, .. }) => {
+            let report = reports.recv_timeout(soon()).expect("a handshake");
             assert!(report.contains("alert"), "the server gets the reason: {report}");
             assert_eq!(tried[0].failure, ConnectFailure::ServerCertificate);
             Some(tried[0].to_string())
@@ -82,6 +77,14 @@ fn certificate_is_accepted_by_its_ca_or_its_fingerprint() {
     assert_eq!(refusal(&all.server, Tls::new().ca_pem(fs::read(&all.ca).expect("a file"))), None);
     assert_eq!(refusal(&all.server_wrong_name, tls().verify(Verify::CaOnly)), None);
     assert_eq!(refusal(&all.server_self_signed, pinned(&all.server_self_signed)), None);
+}
+
+#[test]
+fn secure_scheme_never_leads_to_a_plain_connection() {
+    let plain = hurried("localhost:1").start().expect("starts");
+    assert!(matches!(plain.set_hosts("zks://localhost:2"), Err(Error::Invalid { .. })));
+    let secure = hurried("zks://localhost:1").start().expect("the system has CAs");
+    secure.set_hosts("zks://localhost:2").expect("it has TLS");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use super::*;
 use crate::io::tls::settings::{Tls, Verify};
 use crate::io::tls::source::Source;
+use crate::io::transport::Transport;
 use crate::session::hosts::Host;
 
 type Server = StreamOwned<ServerConnection, Blocking>;
@@ -115,6 +116,8 @@ fn full_socket_takes_only_a_part_and_a_closed_one_fails() {
     assert!(client.records >= (taken / RECORD) as u64);
     client.socket.shutdown(std::net::Shutdown::Write).unwrap();
     assert_eq!(client.write(&[], &mut 0).unwrap_err().kind(), ErrorKind::BrokenPipe);
+    let transport = Transport::Tls(Box::new(client));
+    assert!(transport.is_behind() && transport.is_tls());
 }
 
 #[test]
