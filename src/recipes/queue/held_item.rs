@@ -157,13 +157,17 @@ impl HeldItem {
                 if error.applied() == Applied::No || !error.is_transient() {
                     return Err(error);
                 }
-                // The answer was lost. While the hold is there nobody else may remove the item: if it is
-                // gone, or has changed where only a part of it is removed, this transaction was applied.
-                let look = call
-                    .ask(&session, || op::Sync::new(item))
-                    .and_then(|_| call.ask(&session, || op::Exists::new(item)));
-                match look {
-                    Ok(Some(left)) if self.rest.is_none() || left.version == self.version => {}
+                // The answer was lost. If the hold is still there, the transaction was not applied.
+                // Otherwise it must not be repeated: the next hold may have the same versions.
+                let look = match self.has_node(call) {
+                    Ok(true) => continue,
+                    gone => gone.and_then(|_| call.ask(&session, || op::Exists::new(item))),
+                };
+                // A node that is younger than the hold is another item of the same name.
+                match look.map(|left| left.filter(|left| left.czxid < self.hold.czxid)) {
+                    Ok(Some(left)) if self.rest.is_none() || left.version == self.version => {
+                        return Err(call.error(RecipeError::NotHeld));
+                    }
                     Ok(_) => {
                         self.hold.disarm();
                         return Ok(Vec::new());

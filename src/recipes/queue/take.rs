@@ -133,6 +133,7 @@ impl Items {
         for entries in entries.chunks(most.max(1)) {
             let whole = |entry: &Entry| Lot {
                 path: self.target.below(&entry.name),
+                czxid: None,
                 version: Version::Any,
                 rest: None,
                 hold: holds.map(|holds| holds.below(&entry.name)),
@@ -290,7 +291,8 @@ impl Items {
             let rest = items.get(left..).filter(|rest| !rest.is_empty()).map(curator_format::pack);
             let take = |item: &[u8]| self.kind.item(&entry, item.to_owned());
             taken.extend(items.into_iter().take(left).map(take));
-            lots.push(Lot { path, version: stat.version.into(), rest, hold: None });
+            let (czxid, version) = (Some(stat.czxid), stat.version.into());
+            lots.push(Lot { path, czxid, version, rest, hold: None });
         }
         if lots.is_empty() {
             return Ok(Vec::new());
@@ -365,6 +367,8 @@ impl Items {
             wanted => wanted == version.into(),
         };
         match look {
+            // The queue was created again, and this is another item of the same name.
+            Ok(Some(stat)) if first.czxid.is_some_and(|czxid| czxid != stat.czxid) => Err(error),
             Ok(Some(stat)) if is_as_it_was(stat.version) => Ok(Outcome::NotDone),
             // Taken by us or by another: nobody can tell.
             _ => Err(error),
@@ -375,6 +379,8 @@ impl Items {
 /// A node whose items are taken out, or the first of them.
 struct Lot {
     path: String,
+    /// The transaction that created the node, if it was read.
+    czxid: Option<i64>,
     version: Version,
     /// The packed items that stay in it.
     rest: Option<Vec<u8>>,

@@ -4,9 +4,10 @@
 use std::thread;
 use std::time::Duration;
 
-use zookeeper_blocking::recipes::{LockingQueue, queue::HeldItem};
+use zookeeper_blocking::recipes::{LockingQueue, Queue, queue::HeldItem};
 use zookeeper_blocking::{
-    Acl, Client, Code, CreateMode, Error, Permissions, RecipeError, Result, Transaction, Version,
+    Acl, Applied, Client, Code, CreateMode, Error, Permissions, RecipeError, Result, Transaction,
+    Version,
 };
 
 use crate::fixtures::clients::{is_late, patience};
@@ -314,4 +315,56 @@ fn changed_item_returns_to_the_queue_though_the_first_release_is_lost() {
     let released = held.release();
     assert_eq!(queue(&other).get_timeout(patience()).expect("returned").data(), b"new");
     assert_eq!(released.expect_err("changed").recipe(), Some(&RecipeError::NotHeld));
+}
+
+#[test]
+fn lost_consumption_of_an_item_that_somebody_deleted_is_no_success() {
+    let env = TestEnv::new();
+    let (proxy, other) = (env.proxy(), env.client());
+    let client = env.through(&proxy).connect().expect("serves");
+    queue(&other).put("item").expect("put");
+    let held = get(&queue(&client));
+    other.delete(held.path(), Version::Any).expect("there");
+    proxy.drop_request(op::MULTI);
+    assert_not_held(held.consume_with(Transaction::new().set_data("/queue", "done", Version::Any)));
+    await_children(&env, "/queue/taken", 0);
+}
+
+/// The servers delete an empty queue if it is a container. Then its names start again.
+#[test]
+fn consumption_whose_reply_is_lost_leaves_the_next_item_of_the_same_name() {
+    let env = TestEnv::new();
+    let (proxy, other) = (env.proxy(), env.client());
+    let client = env.through(&proxy).connect().expect("serves");
+    queue(&other).put("old").expect("put");
+    let held = get(&queue(&client));
+    proxy.refuse();
+    proxy.drop_reply_to(op::MULTI);
+    let consumed = thread::spawn(move || held.consume());
+    proxy.wait_caught(1);
+    other.delete("/queue/entries", Version::Any).expect("empty");
+    queue(&other).put("new").expect("put");
+    let next = get(&queue(&other));
+    proxy.accept();
+    consumed.join().expect("no panic").expect("consumed");
+    assert_eq!(queue(&other).count().expect("listed"), 1, "the new item is lost");
+    next.consume().expect("still held");
+}
+
+#[test]
+fn take_whose_reply_is_lost_does_not_mistake_the_next_item_of_the_same_name() {
+    let env = TestEnv::new();
+    let (proxy, other) = (env.proxy(), env.client());
+    let client = env.through(&proxy).connect().expect("serves");
+    let plain = |client: &Client| Queue::new(client, "/queue").expect("legal");
+    plain(&other).put("old").expect("put");
+    proxy.refuse();
+    proxy.drop_reply_to(op::MULTI);
+    let taken = thread::spawn(move || plain(&client).take());
+    proxy.wait_caught(1);
+    other.delete("/queue", Version::Any).expect("empty");
+    plain(&other).put("new").expect("put");
+    proxy.accept();
+    let error = taken.join().expect("no panic").expect_err("the old item is lost");
+    assert_eq!(error.applied(), Applied::Unknown);
 }
