@@ -5,6 +5,7 @@ use std::sync::{Mutex, mpsc::channel};
 use std::time::Duration;
 
 use zookeeper_blocking::SessionState::Expired;
+use zookeeper_blocking::recipes::lock::Sequencer;
 use zookeeper_blocking::recipes::{
     Barrier, Cache, Counter, DataWatch, Election, Lock, LockingQueue, Modeled, MultiLease, Queue,
     Semaphore, queue::QueueKind, value::Codec, watch::NodeData,
@@ -420,4 +421,31 @@ fn barrier_that_the_server_of_the_next_session_does_not_know_yet_is_closed() {
         barrier.wait_timeout(Duration::from_millis(700)).is_ok()
     };
     assert_eq!([op::SYNC, op::GET_DATA].map(passes), [false; 2], "it was closed all the time");
+}
+
+/// The session ends right after the `sync`. The server of the next one shows the holder's node until
+/// it has caught up.
+#[test]
+fn former_holder_that_the_server_of_the_next_session_still_knows_does_not_hold() {
+    let server = Scripted::start(move |number, peer| {
+        if number == 1 {
+            peer.read_connect();
+            return peer.grant(&ConnectResponse::expired());
+        }
+        peer.handshake();
+        let mut is_up_to_date = false;
+        while let Some(request) = peer.next() {
+            is_up_to_date |= request.op == op::SYNC;
+            match request.op {
+                op::EXISTS if number == 0 => return,
+                op::EXISTS if is_up_to_date => peer.reply_error(&request, code::NO_NODE),
+                // A stat of zeros.
+                op::EXISTS => peer.reply(&request, 9, &[0; 68]),
+                _ => peer.reply(&request, 9, &yes(&request).2),
+            }
+        }
+    });
+    let client = hurried(&server.connect_string()).connect().expect("connects");
+    let proof: Sequencer = "0/lock/holder".parse().expect("legal");
+    assert!(!proof.check(&client).expect("answered"));
 }

@@ -83,7 +83,7 @@ impl Sequencer {
         path::parent(&self.path).unwrap_or("/")
     }
 
-    /// Asks the servers, and returns whether the lock was still held at that time. Two round trips.
+    /// Asks the servers, and returns whether the lock was still held at that time. One round trip.
     ///
     /// # Errors
     /// * [`Error::Invalid`] if the node is outside the chroot of `client`.
@@ -96,9 +96,9 @@ impl Sequencer {
         let path = self.seen_by(client)?;
         let target = Target::of(client.clone(), path.into(), [].into());
         target.run(target.deadline(), "check", |call| {
-            // Without it, a server that lags behind could still show the node of a former holder.
-            target.ask(call, || op::Sync::new(&*target.path))?;
-            let stat = target.ask(call, || op::Exists::new(&*target.path))?;
+            let exists = || target.ask(call, || op::Exists::new(&*target.path));
+            // A server that lags behind could still show the node of a former holder.
+            let stat = target.up_to_date(call, exists)?;
             Ok(stat.is_some_and(|stat| stat.czxid == self.czxid))
         })
     }

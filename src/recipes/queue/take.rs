@@ -358,10 +358,8 @@ impl Items {
         // The answer was lost. If the first is still there unchanged, so are all the others: after the `sync`
         // nothing more from the old connection is applied.
         let Some(first) = lots.first() else { return Ok(Outcome::NotDone) };
-        let look = self
-            .target
-            .ask(call, || op::Sync::new(&*self.target.path))
-            .and_then(|_| self.target.ask(call, || op::Exists::new(&*first.path)));
+        let exists = || self.target.ask(call, || op::Exists::new(&*first.path));
+        let look = self.target.up_to_date(call, exists);
         let is_as_it_was = |version: i32| match first.version {
             Version::Any => true,
             wanted => wanted == version.into(),

@@ -345,8 +345,8 @@ impl AtomicValue {
     /// Whether the node is as it was when it was read, and no earlier write of this session can
     /// still change it.
     fn is_untouched(&self, then: Option<&Stat>, call: &Call<'_>) -> Result<bool> {
-        self.target.ask(call, || op::Sync::new(&*self.target.path))?;
-        let now = self.target.ask(call, || op::Exists::new(&*self.target.path))?;
+        let exists = || self.target.ask(call, || op::Exists::new(&*self.target.path));
+        let now = self.target.up_to_date(call, exists)?;
         Ok(match (then, now) {
             (None, None) => true,
             (Some(then), Some(now)) => (then.czxid, then.mzxid) == (now.czxid, now.mzxid),
