@@ -100,6 +100,6 @@ impl HeldLease {
         let Some(stat) = stat.filter(|stat| stat.czxid == self.fence) else { return Ok(false) };
         let delete =
             Transaction::new().check(lock.path(), Version::Any).delete(node.as_str(), stat.version);
-        call.wait(call.submit(session, delete)?)?.map(|_| true)
+        call.wait_uncancelled(call.submit(session, delete)?).map(|_| true)
     }
 }

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::{Lease, MultiLease, lease::HeldLease};
-use zookeeper_blocking::{Acl, Client, Error, RecipeError, Version};
+use zookeeper_blocking::{Acl, Applied, Client, Error, RecipeError, Version};
 
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
@@ -382,4 +382,16 @@ fn one_of_several_leases_is_waited_for_until_the_first_is_released() {
     second.release().expect("held");
     let third = waiting.join().expect("no panic").expect("released");
     assert!(third.is_held() && two.try_acquire().expect("answered").is_none());
+}
+
+#[test]
+fn release_whose_reply_is_late_may_have_been_applied() {
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).connect().expect("serves").with_timeout(scaled(ms(1500)));
+    let held = Lease::new(&client, "/lease", LONG).expect("legal").acquire().expect("free");
+    proxy.before(Way::ToClient, Pick::Op(op::MULTI), 1, || thread::sleep(scaled(ms(3000))));
+    let error = held.release().expect_err("late");
+    assert!(env.client().exists("/lease/lease_holder").expect("answered").is_none());
+    assert_eq!(error.applied(), Applied::Unknown, "{error:?}");
 }
