@@ -17,7 +17,9 @@ use zookeeper_blocking::{Acl, Client, CreateMode, Permissions, Version, op};
 use crate::fixtures::clients::{doomed, expire, patience};
 use crate::fixtures::locks::TestEnv;
 use crate::fixtures::nodes::{await_children, await_watching, we};
+use crate::support::proxy::Way;
 use crate::support::wait::{eventually, scaled};
+use crate::support::wire::op as ops;
 
 /// A node that only its maker may read.
 fn make_private(ours: &Client, path: &str) {
@@ -245,4 +247,46 @@ fn cache_whose_root_is_private_for_a_while_goes_on() {
     keep_private(&ours, false);
     ours.create("/limit/new", "", CreateMode::Persistent).expect("new");
     eventually("seen", patience(), || cache.get("/limit/new").is_some());
+}
+
+/// A cache of `/tree`, which learns of writes to `/tree/a` and `/tree/a/b`, and reads them when
+/// `/tree/a` has become private. Then `check` gets it, and a client that may read everything.
+fn with_cache_that_read_too_late(is_old: bool, check: impl FnOnce(&Cache, &Client)) {
+    let env = TestEnv::new();
+    let (proxy, ours) = (env.proxy(), we(&env));
+    if is_old {
+        proxy.forget_ops(&[ops::ADD_WATCH, ops::SET_WATCHES2]);
+    }
+    let client = env.through(&proxy).connect().expect("serves");
+    ours.ensure_path("/tree/a/b").expect("made");
+    ours.ensure_path("/tree/a/c").expect("made");
+    let cache = Cache::open(&client, "/tree").expect("read");
+    proxy.hold(Way::ToServer);
+    for path in ["/tree", "/tree/a", "/tree/a/b"] {
+        ours.set_data(path, "new", Version::Any).expect("there");
+    }
+    set_private(&ours, "/tree/a", true);
+    proxy.release(Way::ToServer);
+    eventually("left out", patience(), || cache.get("/tree/a").is_none() && cache.is_fresh());
+    check(&cache, &ours);
+}
+
+#[test]
+fn cache_keeps_no_deleted_node_below_a_private_one() {
+    for is_old in [false, true] {
+        with_cache_that_read_too_late(is_old, |cache, ours| {
+            for path in ["/tree/a/b", "/tree/a/c", "/tree/a"] {
+                ours.delete(path, Version::Any).expect("there");
+            }
+            eventually("only the root is left", patience(), || cache.len() == 1);
+        });
+    }
+}
+
+#[test]
+fn cache_of_an_old_server_gets_the_nodes_below_one_that_is_no_longer_private() {
+    with_cache_that_read_too_late(true, |cache, ours| {
+        set_private(ours, "/tree/a", false);
+        eventually("all are back", patience(), || cache.len() == 4);
+    });
 }

@@ -172,6 +172,11 @@ impl TreeSync {
         Ok(())
     }
 
+    /// Whether a node above this one is skipped. Its events are ignored, so it must not be stored.
+    fn is_below_skipped(&self, path: &str) -> bool {
+        self.unreadable.borrow().is_above(path)
+    }
+
     /// Notes that a node was read, or does not exist. Returns whether it was skipped before.
     fn was_skipped(&self, path: &str) -> bool {
         self.unreadable.borrow_mut().remove(path)

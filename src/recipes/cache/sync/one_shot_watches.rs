@@ -127,8 +127,14 @@ impl OneShotWatches {
             let (children, children_watch) = answer(children, call)?;
             if let (Found::Refused(error), _) | (_, Found::Refused(error)) = (&data, &children) {
                 sync.skip(&path, error.clone())?;
-                self.armed.remove(&path);
+                if self.armed.remove(&path).is_some() {
+                    // Or they would count as known when the node may be read again.
+                    self.armed.retain(|below, _| !sync.is_below_skipped(below));
+                }
                 gone.insert(path);
+                continue;
+            }
+            if sync.is_below_skipped(&path) {
                 continue;
             }
             let lost = matches!(data, Found::Unknown) || matches!(children, Found::Unknown);
@@ -137,7 +143,7 @@ impl OneShotWatches {
             let again = matches!((&data, &children), (Found::NoNode, Found::Answer(_)));
             let is_gone = matches!(data, Found::NoNode)
                 || (matches!(children, Found::NoNode) && !matches!(data, Found::Answer(_)));
-            if !lost {
+            if !lost || matches!(children, Found::Answer(_)) {
                 sync.was_skipped(&path);
             }
             if is_gone && !again && !lost {

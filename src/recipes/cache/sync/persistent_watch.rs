@@ -203,7 +203,7 @@ impl PersistentWatch {
         let (mut skipped, mut gone) = (Vec::new(), BTreeSet::new());
         read_each(paths, sync, call, data, |tree, answers| {
             for (path, answer) in answers {
-                let Some((data, stat)) = answer else {
+                let Some((data, stat)) = answer.filter(|_| !sync.is_below_skipped(&path)) else {
                     gone.insert(path);
                     continue;
                 };
