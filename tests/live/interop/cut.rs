@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use zookeeper_blocking::Version;
 use zookeeper_blocking::recipes::{Lock, NameStyle};
 
 use crate::fixtures::clients::patience;
@@ -119,10 +120,22 @@ fn curator_and_ours_exclude_each_other_while_their_lines_are_cut() {
     let lines = [env.proxy(), env.proxy()];
     let java = Curator::start(&connect(&env, &lines[0]));
     java.make("a", "mutex", &["/lock", "java"]);
-    // Curator 5.4 may fail with an `IllegalArgumentException` if its line is cut just then. It is to try again.
-    let begin = || {
-        eventually("Curator has it", 2 * patience(), || java.ask("a", &["acquire"]) == "done");
+    // Curator 5.4 may fail with an `IllegalArgumentException` if its line is cut just then. It is to try again,
+    // but not behind the node that it has left.
+    let operator = env.client();
+    let acquires = || {
+        if java.ask("a", &["acquire"]) == "done" {
+            return true;
+        }
+        for name in operator.get_children("/lock").expect("listed") {
+            let node = format!("/lock/{name}");
+            if operator.get_data(&node).is_ok_and(|(data, _)| data == b"java") {
+                let _ = operator.delete(&node, Version::Any);
+            }
+        }
+        false
     };
+    let begin = || eventually("Curator has it", 2 * patience(), acquires);
     let end = || assert_eq!(java.ask("a", &["release"]), "done");
     contend(&env, &lines, NameStyle::Curator, 800, [&begin, &end]);
 }
