@@ -414,9 +414,6 @@ impl NodeKeeper {
             call.check()?;
             is_written |= self.create(target, session, &plan.data, call)?;
         }
-        if let Kind::Ttl(ttl) = self.kept.kind {
-            self.touch(session, ttl, call)?;
-        }
         let (stat, watch) = self.look(session, call)?;
         let Some(stat) = stat else {
             self.kept.state.change(|state| (state.node, state.lost_write) = (None, None));
@@ -435,6 +432,9 @@ impl NodeKeeper {
                 Err(error) if error.code() == Some(Code::NoAuth) => Ok(Made::Taken(watch, false)),
                 Err(error) => Err(error),
             };
+        }
+        if let Kind::Ttl(ttl) = self.kept.kind {
+            self.touch(session, ttl, call)?;
         }
         if is_written {
             return Ok(Made::Exists(stat, watch));

@@ -553,3 +553,14 @@ fn persistent_node_of_another_client_stays_if_keep_ends_at_the_last_moment() {
         assert_eq!(children(&env, "/a"), ["node"]);
     }
 }
+
+#[test]
+fn node_with_a_time_to_live_waits_for_the_name_of_another_session() {
+    let env = TestEnv::new();
+    let other = node(&env.client()).keep().expect("made");
+    let own = node(&env.client()).ttl(patience());
+    assert!(own.try_keep().expect("answered").is_none());
+    other.close().expect("deleted");
+    let _kept = own.keep().expect("made");
+    assert_eq!(children(&env, "/a/node"), ["touch"]);
+}
