@@ -354,7 +354,9 @@ impl<I> Running<'_, I> {
             Err(error) if error.is_lost() || error.is_transient() => Ok(()),
             Err(error) => Err(error),
             Ok(moved) => {
-                self.failed_since = self.failed_since.or_else(|| number(&moved?));
+                // In a queue that was created again, the numbers start again.
+                let moved = moved.as_deref().and_then(number);
+                self.failed_since = self.failed_since.into_iter().chain(moved).min();
                 if failed_before && failed_in.is_some() {
                     return Err(Error::invalid("consumer", &node, "the handler has failed again"));
                 }

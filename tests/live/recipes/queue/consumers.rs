@@ -667,3 +667,30 @@ fn item_that_may_be_lost_is_reported_although_the_consumer_is_closed() {
     assert_eq!(queue.count().expect("answered"), 0);
     assert_eq!(receiver.try_recv(), Ok(true));
 }
+
+#[test]
+fn consumer_pauses_although_the_numbers_have_started_again() {
+    let env = TestEnv::new();
+    let client = env.client();
+    let queue = locking(&client);
+    let entries = "/a/queue/entries";
+    let delete_all = || {
+        let names = children(&env, entries).into_iter();
+        names.fold(client.transaction(), |all, name| {
+            all.delete(format!("{entries}/{name}"), Version::Any)
+        })
+    };
+    queue.put_many(["old"; 500]).expect("put");
+    delete_all().commit().expect("deleted");
+    queue.put("bad").expect("put");
+    let (_consumer, items, _errors) = start(&queue, ErrorMode::Requeue);
+    assert_eq!([next(&items), next(&items)], ["bad", "bad"]);
+    eventually("deleted", patience(), || {
+        delete_all().delete(entries, Version::Any).commit().is_ok()
+    });
+    queue.put("bad too").expect("put");
+    while next(&items) != "bad too" {}
+    thread::sleep(scaled(ms(1_000)));
+    let calls = items.try_iter().count();
+    assert!(calls < 10, "{calls} calls");
+}
