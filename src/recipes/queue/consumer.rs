@@ -204,7 +204,8 @@ impl Consumer {
     /// Whether the consumer is running: it processes an item or waits for one. Returns false once
     /// the client is closed.
     pub fn is_running(&self) -> bool {
-        self.worker.is_running()
+        // A thread that pauses does not notice the end of the client.
+        self.worker.is_running() && !self.target.client.state().is_terminal()
     }
 
     /// Stops the consumer and waits until the handler has finished the current item, up to the

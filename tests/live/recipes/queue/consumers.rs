@@ -694,3 +694,16 @@ fn consumer_pauses_although_the_numbers_have_started_again() {
     let calls = items.try_iter().count();
     assert!(calls < 10, "{calls} calls");
 }
+
+#[test]
+fn consumer_that_pauses_does_not_run_once_the_client_is_closed() {
+    let env = TestEnv::new();
+    let client = env.client();
+    locking(&client).put("bad").expect("put");
+    let (consumer, items, _errors) = start(&locking(&client), ErrorMode::Requeue);
+    // Then it pauses for 0.8 s.
+    (0..5).for_each(|_| drop(next(&items)));
+    thread::sleep(ms(200));
+    client.close().expect("closed");
+    assert!(!consumer.is_running());
+}
