@@ -25,7 +25,9 @@ impl Unreadable {
         let is_new = self.paths.insert(path.clone());
         if is_new || self.at.is_none() {
             self.pause = if is_new { FIRST_PAUSE } else { self.pause };
-            self.at = Instant::now().checked_add(self.pause);
+            // A new node must not put off the others.
+            let at = Instant::now().checked_add(self.pause);
+            self.at = self.at.into_iter().chain(at).min();
         }
         is_new
     }

@@ -491,3 +491,28 @@ fn dropped_cache_ends_though_its_tree_changes_during_every_round_trip() {
     proxy.disarm();
     assert_eq!(proxy.caught().len(), 1, "it went on reading");
 }
+
+#[test]
+fn node_that_was_left_out_is_tried_again_although_more_are_left_out() {
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    // So a node is reported while it is open, and read when it is private.
+    proxy.delay(Way::ToServer, ms(50));
+    let client = env.through(&proxy).connect().expect("serves");
+    let we = we(&env);
+    let hide = |path: &str| {
+        we.create(path, "", CreateMode::Persistent).expect("new");
+        we.set_acl(path, [Acl::creator_all()], Version::Any).expect("allowed");
+    };
+    client.ensure_path("/a").expect("created");
+    hide("/a/first");
+    let cache = Cache::open(&client, "/a").expect("read");
+    we.set_acl("/a/first", [Acl::open()], Version::Any).expect("allowed");
+    let mut count = 0;
+    eventually("tried again", patience(), || {
+        count += 1;
+        hide(&format!("/a/{count}"));
+        thread::sleep(ms(100));
+        cache.get("/a/first").is_some()
+    });
+}
