@@ -460,7 +460,9 @@ struct Seen {
 impl Seen {
     /// The earliest moment at which the leader's clock can show `ms`.
     fn until(&self, ms: i64) -> Instant {
-        let left = u64::try_from(ms.saturating_sub(self.now_ms)).unwrap_or(0);
+        // The time in a reply is rounded down.
+        let now_ms = self.now_ms.saturating_add(1);
+        let left = u64::try_from(ms.saturating_sub(now_ms)).unwrap_or(0);
         let left = Duration::from_millis(left).min(HUNDRED_YEARS);
         self.asked.checked_add(left).unwrap_or(self.asked)
     }

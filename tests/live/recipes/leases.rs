@@ -395,3 +395,17 @@ fn release_whose_reply_is_late_may_have_been_applied() {
     assert!(env.client().exists("/lease/lease_holder").expect("answered").is_none());
     assert_eq!(error.applied(), Applied::Unknown, "{error:?}");
 }
+
+#[test]
+fn lease_does_not_end_later_for_its_holder_than_for_the_others() {
+    let env = TestEnv::new();
+    let lease = lease(&env.client(), "one", LONG);
+    for _ in 0..200 {
+        let held = lease.acquire().expect("renewed");
+        let end_s = lease.holder().expect("answered").expect("held").end_s;
+        // The servers have the same clock. In this order, a delay only makes `own` earlier.
+        let now = std::time::UNIX_EPOCH.elapsed().expect("after 1970");
+        let own = now + (held.end() - Instant::now());
+        assert!(own <= Duration::from_secs(end_s.unsigned_abs()), "{own:?} is after {end_s}");
+    }
+}
