@@ -242,7 +242,7 @@ impl KeptNode {
     ///
     /// # Errors
     /// * [`Error::Timeout`] if it was not written within the client's call timeout. The write goes
-    ///   on in the background.
+    ///   on in the background, until a later call replaces it, even one whose data is refused.
     /// * The error of a server that refused the write, or [`Error::Invalid`] for too much data. The
     ///   node keeps its old data.
     /// * [`Error::Closed`].
