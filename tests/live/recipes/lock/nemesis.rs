@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use zookeeper_blocking::CreateMode;
+use zookeeper_blocking::{Client, CreateMode, RetryPolicy};
 
 use crate::ensemble::fault_injection::{Lines, Tally, Upsets, long, rounds, short};
 use crate::fixtures::clients;
@@ -159,7 +159,7 @@ fn e1_no_two_holders_with_equal_or_non_increasing_fences_under_a_nemesis() {
         .flag("-Dzookeeper.request_throttle_stall_time=10")
         .flag("-Dzookeeper.throttled_op_wait_time=5");
     let ensemble = Ensemble::with(3, &overloaded);
-    let setup = clients::connect(&ensemble.connect_string()).expect("serves");
+    let setup = retrying(&ensemble);
     setup.ensure_path(&format!("{ROOT}/marks")).expect("made");
     for recipe in RECIPES {
         let mark = format!("{ROOT}/marks/{recipe}");
@@ -242,10 +242,16 @@ fn await_tenures(book: &Book, since_us: u64, count: usize) {
     });
 }
 
+/// A client of the test itself, whose requests the servers throttle too.
+fn retrying(ensemble: &Ensemble) -> Client {
+    let client = clients::connect(&ensemble.connect_string()).expect("serves");
+    client.with_retry(RetryPolicy::default())
+}
+
 /// No orphan is left, of whatever came to an end.
 #[track_caller]
 fn await_nobody(ensemble: &Ensemble) {
-    let client = clients::connect(&ensemble.connect_string()).expect("serves");
+    let client = retrying(ensemble);
     for room in ["lock", "sem", "sem-__lock__", "lead", "lease"] {
         eventually(&format!("nobody is in {room}"), Duration::from_secs(10), || {
             let names = client.get_children(&format!("{ROOT}/{room}")).expect("answered");
