@@ -148,7 +148,8 @@ fn server_that_cut_the_connection_is_tried_again_first() {
     let hosts = format!("{},{}", cuts.address(), other.address());
     let (builder, mut states) = States::of(hurried(&hosts));
     let client = builder.connect().expect("connects");
-    for _ in 0..5 {
+    // The third time, it is left.
+    for _ in 0..2 {
         client.sync("/").expect_err("the connection is cut");
         states.wait_for(Disconnected);
         states.wait_for(Connected);
