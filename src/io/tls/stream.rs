@@ -313,4 +313,4 @@ const MAX_RECORD: usize = 18 * 1024;
 const PIECE: usize = 64 * 1024;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

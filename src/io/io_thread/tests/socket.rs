@@ -125,3 +125,16 @@ fn slow_preparation_is_waited_for_and_not_begun_twice() {
         assert!(!bench.io.dialer.search.is_dialing(1), "the connection has the usual time");
     }
 }
+
+#[test]
+#[cfg(feature = "tls")]
+fn request_that_tls_took_before_an_error_is_not_sent_again() {
+    let (mut bench, _) = connected();
+    let (stream, _server) = crate::io::tls::stream::tests::connected();
+    stream.socket().shutdown(Shutdown::Write).unwrap();
+    bench.io.connection.as_mut().unwrap().transport = Transport::Tls(Box::new(stream));
+    let slot = bench.submit(5);
+    bench.turn();
+    bench.io.write(bench.now);
+    assert_eq!(failure(&slot), Some(Failure::ConnectionLoss { sent: true }));
+}

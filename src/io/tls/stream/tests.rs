@@ -15,7 +15,7 @@ use crate::session::hosts::Host;
 type Server = StreamOwned<ServerConnection, Blocking>;
 
 /// A client and a server that have shaken hands.
-fn connected() -> (Stream, Server) {
+pub(crate) fn connected() -> (Stream, Server) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let socket = Blocking::connect(listener.local_addr().unwrap()).unwrap();
     socket.set_nonblocking(true).unwrap();
