@@ -19,7 +19,7 @@ use crate::fixtures::locks::TestEnv;
 use crate::fixtures::nodes::{await_children, await_watching, we};
 use crate::support::proxy::Way;
 use crate::support::wait::{eventually, scaled};
-use crate::support::wire::op as ops;
+use crate::support::wire::{code, op as ops};
 
 /// A node that only its maker may read.
 fn make_private(ours: &Client, path: &str) {
@@ -237,13 +237,14 @@ fn callback_that_panics_when_it_is_refused_is_called_when_the_node_may_be_read_a
 fn cache_whose_root_is_private_for_a_while_goes_on() {
     let env = TestEnv::new();
     let proxy = env.proxy();
-    let (client, session) = doomed(|| env.through(&proxy));
+    let (client, session) = doomed(|| env.through(&proxy).merge_reads(false));
     let ours = we(&env);
     ours.create("/limit", "1", CreateMode::Persistent).expect("new");
     let cache = Cache::open(&client, "/limit").expect("read");
     keep_private(&ours, true);
     expire(&proxy, env.chroot.server(), &session);
     eventually("not up to date", patience(), || !cache.is_fresh());
+    eventually("refused", patience(), || proxy.seen().iter().any(|seen| seen.err == code::NO_AUTH));
     keep_private(&ours, false);
     ours.create("/limit/new", "", CreateMode::Persistent).expect("new");
     eventually("seen", patience(), || cache.get("/limit/new").is_some());

@@ -291,6 +291,11 @@ fn consumer_does_not_try_each_item_of_a_batch_that_another_one_got_first() {
 
 #[test]
 fn cancel_ends_a_consumer_that_loses_its_item_to_another_one() {
+    // Several times, because the wait for a slow reply notices the cancel too.
+    (0..10).for_each(|_| cancel_while_the_item_is_lost());
+}
+
+fn cancel_while_the_item_is_lost() {
     let env = TestEnv::new();
     let (proxy, other) = (env.proxy(), queue(&env.client()));
     let slow = queue(&env.through(&proxy).connect().expect("serves"));
