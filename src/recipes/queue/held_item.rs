@@ -209,7 +209,7 @@ impl HeldItem {
         self.move_to(&prefix)
     }
 
-    /// Gives the item a new node whose name begins with `prefix`. Returns its path, if it is known.
+    /// Moves the item to a node whose name begins with `prefix`. Returns its path, if it is known.
     fn move_to(self, prefix: &str) -> Result<Option<String>> {
         let prefix = path::join(path::parent(&self.path).unwrap_or("/"), prefix);
         let create = op::Create::new(prefix).mode(CreateMode::PersistentSequential);
