@@ -4,8 +4,7 @@
 //! belongs to a handle too: the threads have the handle's ticket in their names.
 
 use std::ffi::{CString, c_char, c_int};
-use std::sync::Once;
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::thread;
 
 use crate::tickets;
@@ -83,10 +82,9 @@ fn ticket(thread: &str) -> Option<usize> {
 
 /// Makes the client log here.
 pub(crate) fn start() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        if log::set_logger(&Receiver).is_ok() {
-            log::set_max_level(log::LevelFilter::Debug);
-        }
-    });
+    // Not a `Once`, for which a forked child might wait for ever.
+    static IS_STARTED: AtomicBool = AtomicBool::new(false);
+    if !IS_STARTED.swap(true, Ordering::AcqRel) && log::set_logger(&Receiver).is_ok() {
+        log::set_max_level(log::LevelFilter::Debug);
+    }
 }

@@ -9,8 +9,8 @@
 
 use std::collections::HashMap;
 use std::ptr;
-use std::sync::atomic::{AtomicPtr, AtomicUsize, Ordering};
-use std::sync::{Arc, Once};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicUsize, Ordering};
 
 use parking_lot::RwLock;
 
@@ -34,13 +34,18 @@ pub(crate) fn find(ticket: usize) -> Option<Arc<Handle>> {
 }
 
 pub(crate) fn insert(ticket: usize, handle: Arc<Handle>) {
-    static FORKS: Once = Once::new();
+    // Not a `Once`: a child that is forked while it runs would wait for it for ever. To register the
+    // function twice does no harm.
+    static IS_REGISTERED: AtomicBool = AtomicBool::new(false);
     extern "C" fn forget() {
         TABLE.store(ptr::null_mut(), Ordering::Release);
     }
-    // SAFETY: the function only stores a null pointer. Without memory for it, children of this
-    // process find their parent's handles, which then refuse every call.
-    FORKS.call_once(|| _ = unsafe { libc::pthread_atfork(None, None, Some(forget)) });
+    if !IS_REGISTERED.load(Ordering::Acquire) {
+        // SAFETY: the function only stores a null pointer. Without memory for it, children of this
+        // process find their parent's handles, which then refuse every call.
+        unsafe { libc::pthread_atfork(None, None, Some(forget)) };
+        IS_REGISTERED.store(true, Ordering::Release);
+    }
     let table = current().unwrap_or_else(|| {
         let new = Box::into_raw(Box::<Table>::default());
         let order = Ordering::AcqRel;

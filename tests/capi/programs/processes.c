@@ -42,6 +42,13 @@ static void *open_and_close(void *unused) {
     return unused;
 }
 
+/* glibc's pthread_atfork calls this, and waits in it while another thread forks. Here it always waits. */
+int __register_atfork(void (*before)(void), void (*parent)(void), void (*child)(void), void *library) {
+    __typeof__(__register_atfork) *real = dlsym(dlopen("libc.so.6", RTLD_NOW), "__register_atfork");
+    usleep(50000);
+    return real(before, parent, child, library);
+}
+
 /* Whatever lock another thread holds during the fork. */
 static void forked_child_can_open_its_own_handle(void) {
     pthread_t busy;
