@@ -23,6 +23,17 @@ pub(crate) enum Verdict {
     Hung,
 }
 
+/// The result of trying a mistake with the tests that are said to notice it.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub(crate) enum Trial {
+    /// These tests fail with the mistake, and pass without it.
+    Noticed(String),
+    NotNoticed,
+    /// These tests also fail without the mistake.
+    FailsAnyway(String),
+    NoSuchTest,
+}
+
 /// A test, with the results of a run without a mistake.
 #[derive(Clone, Debug)]
 pub(crate) struct Known {
@@ -54,6 +65,32 @@ pub(crate) fn run(
     command.env("ZK_MISTAKE", chosen.to_string());
     command.arg("--exact").arg(format!("--test-threads={threads}")).args(tests);
     watch(&mut command, folder, limit)
+}
+
+/// Tries a mistake with the tests, or the modules of tests, that `words` names.
+pub(crate) fn try_named(program: &Program, folder: &Path, chosen: usize, words: &str) -> Trial {
+    let is_named = |name: &&str| {
+        words.split_whitespace().any(|word| {
+            name.strip_prefix(word).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+        })
+    };
+    let names = names(program);
+    let tests: Vec<&str> = names.iter().map(String::as_str).filter(is_named).collect();
+    if tests.is_empty() {
+        return Trial::NoSuchTest;
+    }
+    let run = |chosen, tests: &[&str]| run(program, folder, chosen, tests, THREADS, LIMIT);
+    let verdict = run(chosen, &tests);
+    let by = match &verdict {
+        Verdict::Passed => return Trial::NotNoticed,
+        Verdict::Failed(name) if !name.is_empty() => vec![name.as_str()],
+        _ => tests,
+    };
+    // It has to be the mistake, not the machine.
+    match run(0, &by) {
+        Verdict::Passed => Trial::Noticed(by.join(" ")),
+        _ => Trial::FailsAnyway(by.join(" ")),
+    }
 }
 
 /// Runs the models of `tests/models` until one does not hold.
@@ -184,3 +221,9 @@ fn watch(command: &mut Command, folder: &Path, limit: Duration) -> Verdict {
 
 /// How often to check whether a silent program is still running.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// How many mistakes are tried at a time by [`try_named`], and with how many tests each: nearly all of
+/// these wait.
+pub(crate) const TRIALS_AT_ONCE: usize = 2;
+const THREADS: usize = 6;
+const LIMIT: Duration = Duration::from_secs(300);

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use crate::suites::{Known, Verdict};
+use crate::recorded::Reason;
+use crate::suites::{Known, Trial, Verdict};
 use crate::switchboard::{Program, Switchboard};
 use crate::{Options, change, generate, recorded, suites};
 
@@ -16,13 +17,16 @@ const SURVIVORS: &str = "scripts/mistakes/survivors.txt";
 /// Tests that take longer do not count as fast.
 const FAST: Duration = Duration::from_secs(8);
 
-/// The result of a generated change.
+/// The result of a generated change. In the order of the table's columns.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Fate {
     Noticed,
-    Survived,
-    /// No fast test reaches it.
-    Unreached,
+    /// By the live tests that the list of survivors names.
+    NoticedLive,
+    /// Not noticed, and harmless according to the list.
+    Harmless,
+    /// Not noticed, although it matters or nobody has judged it.
+    Missed,
 }
 
 pub(crate) fn run(root: &Path, options: &Options) -> bool {
@@ -32,7 +36,8 @@ pub(crate) fn run(root: &Path, options: &Options) -> bool {
     } else {
         options.words.clone()
     };
-    let changes = changes(root, &wanted, options);
+    let mut recorded = recorded::read(&root.join(SURVIVORS));
+    let changes = changes(root, &wanted, &recorded, options);
     if options.list {
         changes
             .iter()
@@ -40,26 +45,74 @@ pub(crate) fn run(root: &Path, options: &Options) -> bool {
         return true;
     }
     let total = changes.len();
+    let is_live = |it: &change::Change| matches!(Reason::of(&recorded, &it.name), Reason::Live(_));
+    let live = changes.iter().any(is_live).then_some("live");
     let mut board = Switchboard::new(root, "generated", changes);
-    let programs = board.build(&["lib", "offline"]);
+    let suites: Vec<&str> = ["lib", "offline"].into_iter().chain(live).collect();
+    let (live, fast): (Vec<_>, Vec<_>) =
+        board.build(&suites).into_iter().partition(|program| program.suite == "live");
     println!(
         "{total} changes, {} of them do not compile ({:.0} s)",
         board.refused.len(),
         start.elapsed().as_secs_f32()
     );
-    let cores = std::thread::available_parallelism().map_or(2, usize::from);
-    let known = suites::look(&programs, board.folder(), 3 * cores);
-    println!("{} tests looked at ({:.0} s)", known.len(), start.elapsed().as_secs_f32());
-
     let numbers: Vec<usize> =
         (1..=total).filter(|number| !board.refused.contains_key(number)).collect();
-    let mut jury = Jury {
-        board: &board,
-        programs: &programs,
-        known: &known,
-        models: None,
-        noticed: Mutex::default(),
-    };
+    let change = |number: usize| &board.changes[number - 1];
+    let reason = |number: usize| Reason::of(&recorded, &change(number).name);
+
+    // A survivor costs the most, because all tests run.
+    let is_tried = |number: &usize| options.explained || reason(*number) == Reason::None;
+    let tried: Vec<usize> = numbers.iter().copied().filter(is_tried).collect();
+    let noticed = noticed_by_fast_tests(&board, &fast, &tried, &recorded, options);
+
+    // Afterwards, since real servers and busy fast tests disturb each other.
+    let fates = suites::each(suites::TRIALS_AT_ONCE, &numbers, |_, &number| match reason(number) {
+        _ if noticed.contains(&number) => Fate::Noticed,
+        Reason::Live(tests) => match suites::try_named(&live[0], board.folder(), number, tests) {
+            Trial::Noticed(_) => Fate::NoticedLive,
+            trial => {
+                println!("{trial:?} in live {tests}: {}", change(number).name);
+                Fate::Missed
+            }
+        },
+        Reason::Harmless => Fate::Harmless,
+        Reason::NotTested | Reason::None => Fate::Missed,
+    });
+    let fates: Vec<_> = numbers.iter().map(|&number| change(number)).zip(fates).collect();
+    print_table(&fates);
+
+    let missed = || fates.iter().filter(|it| it.1 == Fate::Missed).map(|it| it.0);
+    let new = missed().filter(|change| !recorded.contains_key(&change.name)).count();
+    let untrue = missed().filter(|change| is_live(change)).count();
+    println!(
+        "{new} survivors that are not recorded, {untrue} that their live tests miss; {:.0} s",
+        start.elapsed().as_secs_f32()
+    );
+    if options.record {
+        let is_whole = options.share.is_none() && !options.unexplained && !options.live;
+        update(&mut recorded, &fates, is_whole);
+        recorded::write(&root.join(SURVIVORS), &recorded);
+    }
+    untrue == 0 && (new == 0 || options.record)
+}
+
+/// Returns those of the changes that a model, a unit test or an offline test notices.
+fn noticed_by_fast_tests(
+    board: &Switchboard,
+    programs: &[Program],
+    numbers: &[usize],
+    recorded: &BTreeMap<String, String>,
+    options: &Options,
+) -> BTreeSet<usize> {
+    if numbers.is_empty() {
+        return BTreeSet::new();
+    }
+    let start = Instant::now();
+    let cores = std::thread::available_parallelism().map_or(2, usize::from);
+    let known = suites::look(programs, board.folder(), 3 * cores);
+    println!("{} tests looked at ({:.0} s)", known.len(), start.elapsed().as_secs_f32());
+    let mut jury = Jury { board, programs, known: &known, models: None, noticed: Mutex::default() };
     if board.changes.iter().any(|change| board.is_modelled(&change.file)) {
         let (models, start) = (board.build_models(), Instant::now());
         let verdict = suites::run_models(&models, board.folder(), 0, Duration::from_secs(600));
@@ -67,69 +120,72 @@ pub(crate) fn run(root: &Path, options: &Options) -> bool {
         println!("the models take {:.0} s", start.elapsed().as_secs_f32());
         jury.models = Some((models, start.elapsed()));
     }
-
-    let path = root.join(SURVIVORS);
-    let mut recorded = recorded::read(&path);
-    let fates = suites::each(options.at_once.unwrap_or(6 * cores), &numbers, |index, &number| {
+    let noticed = suites::each(options.at_once.unwrap_or(6 * cores), numbers, |index, &number| {
         if index % 100 == 0 {
             println!("{index} tried ({:.0} s)", start.elapsed().as_secs_f32());
         }
+        // The models run first: they find most mistakes at once, where tests would hang.
+        let is_noticed = jury.models_notice(number) || jury.tests_notice(number);
         let change = &board.changes[number - 1];
-        let is_explained = recorded.get(&change.name).is_some_and(|reason| !reason.is_empty());
-        // A survivor costs the most, because all tests run.
-        let fate =
-            if is_explained && !options.explained { Fate::Survived } else { jury.fate(number) };
-        if fate != Fate::Noticed && !recorded.contains_key(&change.name) {
-            let more = if fate == Fate::Unreached { " (no fast test comes there)" } else { "" };
+        if !is_noticed && !recorded.contains_key(&change.name) {
+            let is_reached = !jury.reaching(number).is_empty();
+            let more = if is_reached { "" } else { " (no fast test comes there)" };
             println!("survived: line {}, {}{more}", change.line, change.name);
         }
-        fate
+        is_noticed.then_some(number)
     });
+    noticed.into_iter().flatten().collect()
+}
 
-    let mut layers: BTreeMap<&str, [usize; 3]> = BTreeMap::new();
-    let mut new = 0;
-    for (&number, &fate) in numbers.iter().zip(&fates) {
-        let change = &board.changes[number - 1];
+fn print_table(fates: &[(&change::Change, Fate)]) {
+    let mut layers: BTreeMap<&str, [usize; 4]> = BTreeMap::new();
+    for (change, fate) in fates {
         let layer = change.file.split('/').nth(1).unwrap_or_default();
-        layers.entry(layer).or_default()[fate as usize] += 1;
-        if fate == Fate::Noticed {
-            if options.record {
-                recorded.remove(&change.name);
-            }
-        } else if !recorded.contains_key(&change.name) {
-            new += 1;
-            if options.record {
-                recorded.insert(change.name.clone(), String::new());
-            }
-        }
-    }
-    if options.record {
-        if options.share.is_none() && !options.unexplained {
-            // Recorded changes that no longer exist in the tested files.
-            let files: BTreeSet<&str> = board.changes.iter().map(|it| it.file.as_str()).collect();
-            let names: BTreeSet<&str> = board.changes.iter().map(|it| it.name.as_str()).collect();
-            let is_looked_at = |name: &str| files.contains(name.split(' ').next().unwrap_or(name));
-            recorded.retain(|name, _| names.contains(name.as_str()) || !is_looked_at(name));
-        }
-        recorded::write(&path, &recorded);
+        layers.entry(layer).or_default()[*fate as usize] += 1;
     }
     println!(
-        "\n{:12} {:>8} {:>8} {:>9} {:>10}",
-        "layer", "tried", "noticed", "survived", "unreached"
+        "\nlayer       changes  noticed  by live tests  harmless  missed  noticed if it matters"
     );
-    for (layer, [noticed, survived, unreached]) in layers {
-        let tried = noticed + survived + unreached;
+    for (layer, [fast, live, harmless, missed]) in layers {
+        let matter = fast + live + missed;
+        let (all, share) = (matter + harmless, (fast + live) as f32 / matter.max(1) as f32);
         println!(
-            "{layer:12} {tried:8} {noticed:8} {survived:9} {unreached:10}   {:.1} %",
-            100.0 * noticed as f32 / tried as f32
+            "{layer:10} {all:8} {fast:8} {live:14} {harmless:9} {missed:7} {:20.1} %",
+            100.0 * share
         );
     }
-    println!("{new} survivors that are not recorded; {:.0} s", start.elapsed().as_secs_f32());
-    new == 0 || options.record
+}
+
+/// Adds the new survivors to the list, and removes those that a fast test notices now. `is_whole` says
+/// that `fates` has all changes of its files.
+fn update(
+    recorded: &mut BTreeMap<String, String>,
+    fates: &[(&change::Change, Fate)],
+    is_whole: bool,
+) {
+    for (change, fate) in fates {
+        if *fate == Fate::Noticed {
+            recorded.remove(&change.name);
+        } else {
+            recorded.entry(change.name.clone()).or_default();
+        }
+    }
+    if is_whole {
+        // Recorded changes that no longer exist in the tested files.
+        let files: BTreeSet<&str> = fates.iter().map(|it| it.0.file.as_str()).collect();
+        let names: BTreeSet<&str> = fates.iter().map(|it| it.0.name.as_str()).collect();
+        let is_looked_at = |name: &str| files.contains(name.split(' ').next().unwrap_or(name));
+        recorded.retain(|name, _| names.contains(name.as_str()) || !is_looked_at(name));
+    }
 }
 
 /// Returns the changes of all selected files, or a random share of them.
-fn changes(root: &Path, wanted: &[String], options: &Options) -> Vec<change::Change> {
+fn changes(
+    root: &Path,
+    wanted: &[String],
+    recorded: &BTreeMap<String, String>,
+    options: &Options,
+) -> Vec<change::Change> {
     let mut files = Vec::new();
     list(root, Path::new("src"), &mut files);
     files.sort();
@@ -149,8 +205,10 @@ fn changes(root: &Path, wanted: &[String], options: &Options) -> Vec<change::Cha
         .filter(|file| is_wanted(file) && !tests.contains(*file) && *file != "src/lib.rs");
     let mut changes: Vec<_> = files.flat_map(|file| generate::changes(file, &read(file))).collect();
     if options.unexplained {
-        let recorded = recorded::read(&root.join(SURVIVORS));
         changes.retain(|change| recorded.get(&change.name).is_some_and(String::is_empty));
+    }
+    if options.live {
+        changes.retain(|change| matches!(Reason::of(recorded, &change.name), Reason::Live(_)));
     }
     if let Some(share) = options.share {
         let today =
@@ -192,12 +250,7 @@ struct Jury<'a> {
     noticed: Mutex<Vec<(usize, &'a Known)>>,
 }
 
-impl Jury<'_> {
-    /// The models run first: they find most mistakes at once, where tests would hang.
-    fn fate(&self, number: usize) -> Fate {
-        if self.models_notice(number) { Fate::Noticed } else { self.fate_by_tests(number) }
-    }
-
+impl<'a> Jury<'a> {
     fn models_notice(&self, number: usize) -> bool {
         let file = &self.board.changes[number - 1].file;
         let Some((models, usual)) = self.models.as_ref().filter(|_| self.board.is_modelled(file))
@@ -210,13 +263,14 @@ impl Jury<'_> {
         matches!(verdict, Verdict::Failed(_))
     }
 
-    fn fate_by_tests(&self, number: usize) -> Fate {
+    /// Returns the fast tests that reach a change.
+    fn reaching(&self, number: usize) -> Vec<&'a Known> {
         let place = self.board.place(number);
-        let reach = |test: &&Known| test.took < FAST && test.reaches.contains(&place);
-        let mut tests: Vec<&Known> = self.known.iter().filter(reach).collect();
-        if tests.is_empty() {
-            return Fate::Unreached;
-        }
+        self.known.iter().filter(|test| test.took < FAST && test.reaches.contains(&place)).collect()
+    }
+
+    fn tests_notice(&self, number: usize) -> bool {
+        let mut tests = self.reaching(number);
         let change = &self.board.changes[number - 1];
         let mut nearest = HashMap::new();
         for &(other, test) in self.noticed.lock().expect("nobody panics").iter() {
@@ -228,10 +282,10 @@ impl Jury<'_> {
         }
         tests.sort_by_key(|test| (*nearest.get(&test.name).unwrap_or(&usize::MAX), test.took));
         let Some(by) = tests.into_iter().find(|test| self.notices(test, number)) else {
-            return Fate::Survived;
+            return false;
         };
         self.noticed.lock().expect("nobody panics").push((number, by));
-        Fate::Noticed
+        true
     }
 
     /// A busy machine makes tests fail too. So the test has to fail three times with the mistake,

@@ -3,9 +3,9 @@
 mod file;
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use crate::suites::Verdict;
+use crate::suites::Trial;
 use crate::switchboard::{Program, Switchboard};
 use crate::{Options, suites};
 use file::{Made, Named};
@@ -39,7 +39,10 @@ pub(crate) fn run(root: &Path, options: &Options) -> bool {
         let mut board = Switchboard::new(root, "named", changes);
         let programs = board.build(&suites_of(&ones));
         let ask = |index: usize, one: &&Named| ask(one, index + 1, &board, &programs);
-        wrong += suites::each(AT_ONCE, &ones, ask).iter().filter(|noticed| !**noticed).count();
+        wrong += suites::each(suites::TRIALS_AT_ONCE, &ones, ask)
+            .iter()
+            .filter(|noticed| !**noticed)
+            .count();
     }
     for (one, text) in alone {
         let mut board = Switchboard::new(root, "named", Vec::new()).with_text(&one.file, text);
@@ -81,36 +84,12 @@ fn ask(one: &Named, number: usize, board: &Switchboard, programs: &[Program]) ->
         say("no suite", &one.suite);
         return false;
     };
-    let names = suites::names(program);
-    let is_named = |name: &str| {
-        one.test.split_whitespace().any(|test| {
-            name.strip_prefix(test).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
-        })
-    };
-    let tests: Vec<&str> = names.iter().map(String::as_str).filter(|name| is_named(name)).collect();
-    if tests.is_empty() {
-        say("no test", &one.test);
-        return false;
+    let trial = suites::try_named(program, board.folder(), number, &one.test);
+    match &trial {
+        Trial::Noticed(by) => say("noticed", by),
+        Trial::NotNoticed => say("NOT NOTICED", &one.test),
+        Trial::FailsAnyway(by) => say("FAILS ANYWAY", by),
+        Trial::NoSuchTest => say("no test", &one.test),
     }
-    let run = |number, tests: &[&str]| {
-        suites::run(program, board.folder(), number, tests, THREADS, LIMIT)
-    };
-    let by = match run(number, &tests) {
-        Verdict::Passed => {
-            say("NOT NOTICED", &one.test);
-            return false;
-        }
-        Verdict::Failed(name) if !name.is_empty() => vec![name],
-        _ => tests.iter().map(|&name| name.to_owned()).collect(),
-    };
-    // It has to be the mistake, not the machine.
-    let by: Vec<&str> = by.iter().map(String::as_str).collect();
-    let noticed = run(0, &by) == Verdict::Passed;
-    say(if noticed { "noticed" } else { "FAILS ANYWAY" }, &by.join(" "));
-    noticed
+    matches!(trial, Trial::Noticed(_))
 }
-
-/// How many mistakes are tried at a time, and with how many tests each: nearly all of these wait.
-const AT_ONCE: usize = 2;
-const THREADS: usize = 6;
-const LIMIT: Duration = Duration::from_secs(300);
