@@ -66,8 +66,14 @@ impl Kdc {
     /// What `kinit` does for a user who types a password: a ticket in the cache of this process.
     #[track_caller]
     pub(crate) fn kinit(&self, user: &str) {
+        self.kinit_in(user, &std::env::var("KRB5CCNAME").expect("set by `with_kdc`"));
+    }
+
+    /// The same, with another cache.
+    #[track_caller]
+    pub(crate) fn kinit_in(&self, user: &str, cache: &str) {
         let mut command = Command::new("kinit");
-        command.arg("-k").arg("-t").arg(self.keytab(user)).arg(user);
+        command.args(["-c", cache, "-k"]).arg("-t").arg(self.keytab(user)).arg(user);
         let output = command.output().expect("kinit");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }

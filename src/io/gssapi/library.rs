@@ -428,3 +428,7 @@ const ERRORS: Status = 0xffff_0000;
 /// `GSS_C_GSS_CODE` and `GSS_C_MECH_CODE`.
 const GSS_CODE: c_int = 1;
 const MECHANISM_CODE: c_int = 2;
+
+#[cfg(unix)]
+#[cfg(test)]
+pub(super) mod scripted;

@@ -268,3 +268,7 @@ const REALM_CANT_RESOLVE: u32 = -1_765_328_164_i32 as u32;
 
 /// `KRB5KDC_ERR_S_PRINCIPAL_UNKNOWN`.
 const SERVER_UNKNOWN: u32 = -1_765_328_377_i32 as u32;
+
+#[cfg(unix)]
+#[cfg(test)]
+mod tests;

@@ -1,18 +1,19 @@
 //! Logins with Kerberos.
 
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
-use zookeeper_blocking::{Client, ConnectFailure, Error, Sasl, SessionState};
+use zookeeper_blocking::{Client, ClientBuilder, ConnectFailure, Error, Sasl, SessionState};
 
-use super::{at_port, builder, identities, reconnected, refused};
+use super::{at_port, builder, builder_at, identities, reconnected, refused};
 use crate::fixtures::clients::await_state;
 use crate::support::kerberos::{Kdc, with_kdc};
 use crate::support::process::{alone_with, preloaded, test_name};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::Scripted;
-use crate::support::server::{Options, Server};
+use crate::support::server::{Options, Server, temporary_directory};
 use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::wait::scaled;
 use crate::support::wire::{Out, op};
 
 fn user(kdc: &Kdc, name: &str) -> Sasl {
@@ -149,6 +150,80 @@ fn s38_two_users_of_one_process_keep_their_names() {
                 await_state(states, SessionState::Connected);
             }
         }
+    });
+}
+
+/// Why the only server could not be used.
+#[track_caller]
+fn failure(error: Error) -> (ConnectFailure, String) {
+    let Error::Connect { tried, .. } = &error else { panic!("{error}") };
+    (tried[0].failure, tried[0].why.to_string())
+}
+
+#[test]
+fn options_choose_the_principals_of_server_and_client() {
+    const NAME: &str = test_name!("options_choose_the_principals_of_server_and_client");
+    with_kdc(NAME, "1d", |kdc| {
+        let server = Server::with(&Options::new().kerberos(kdc));
+        let alice = || Sasl::kerberos().keytab("alice", kdc.keytab("alice"));
+        let by_address = || builder_at(&server.connect_string());
+        let known_as = |builder: ClientBuilder| identities(&builder.connect().expect("a ticket"));
+        assert_eq!(known_as(by_address().sasl(alice().host("localhost"))), ["sasl:alice"]);
+        let principal = alice().principal("zookeeper/localhost@ZOOKEEPER.TEST");
+        assert_eq!(known_as(by_address().sasl(principal)), ["sasl:alice"]);
+        let (_, why) = failure(refused(builder(&server).sasl(alice().service("other"))));
+        assert!(why.contains("other/localhost"), "{why}");
+
+        kdc.kinit("alice");
+        let directory = temporary_directory();
+        let bobs = directory.join("tickets").display().to_string();
+        kdc.kinit_in("bob", &bobs);
+        assert_eq!(known_as(builder(&server).sasl(Sasl::kerberos())), ["sasl:alice"]);
+        let of_bob = Sasl::kerberos().ticket_cache(&bobs);
+        assert_eq!(known_as(builder(&server).sasl(of_bob)), ["sasl:bob"]);
+
+        let as_in_java = |principal: &str| {
+            let module =
+                "com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true";
+            let jaas = directory.join("jaas.conf");
+            fs::write(&jaas, format!("Client {{ {module} principal=\"{principal}\"; }};"))
+                .expect("our own directory");
+            builder(&server).java_config("", jaas).expect("a valid file")
+        };
+        assert_eq!(known_as(as_in_java("alice")), ["sasl:alice"]);
+        let (failure, why) = failure(refused(as_in_java("bob")));
+        assert_eq!(failure, ConnectFailure::Ticket, "alice's ticket is not bob's: {why}");
+    });
+}
+
+#[test]
+fn error_says_why_there_is_no_ticket_and_what_to_do() {
+    const NAME: &str = test_name!("error_says_why_there_is_no_ticket_and_what_to_do");
+    with_kdc(NAME, "1d", |kdc| {
+        let server = Scripted::start(|_, peer| peer.idle());
+        let by_name = || at_port(server.address().port());
+        let by_address = builder_at(&server.connect_string());
+        let other_key = Sasl::kerberos().keytab("alice", kdc.keytab("bob"));
+        for (builder, cause, advice) in [
+            (by_name().sasl(Sasl::kerberos()), "No Kerberos credentials available", "run `kinit`"),
+            (by_name().sasl(other_key), "alice", "is there a key of alice in"),
+            (by_address.sasl(user(kdc, "alice")), "zookeeper/127.0.0.1", "`Kerberos::host`"),
+        ] {
+            let (failure, why) = failure(refused(builder));
+            assert_eq!(failure, ConnectFailure::Ticket, "{why}");
+            assert!(why.contains(cause) && why.contains(advice), "{why}");
+        }
+        let missing = refused(by_name().sasl(user(kdc, "nobody")));
+        assert!(matches!(missing, Error::Invalid { .. }), "{missing}");
+        assert!(missing.to_string().contains("there is no such keytab"), "{missing}");
+
+        // It may come back, so the client keeps trying, and the user has nothing to change.
+        kdc.stop();
+        let builder =
+            by_name().sasl(user(kdc, "alice")).connect_timeout(scaled(Duration::from_secs(2)));
+        let (failure, why) = failure(builder.connect().expect_err("no KDC"));
+        assert_eq!(failure, ConnectFailure::Unreachable, "{why}");
+        assert!(why.ends_with("KDC for realm 'ZOOKEEPER.TEST'"), "{why}");
     });
 }
 

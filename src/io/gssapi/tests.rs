@@ -1,0 +1,71 @@
+//! The exchange with servers that misbehave. The live tests have a real library, KDC and server.
+
+use super::library::scripted::{self, UNRELEASED, VERDICT, Verdict};
+use super::*;
+
+/// An exchange whose ticket has been sent.
+fn started() -> GssApi {
+    let api = scripted::api();
+    let name = api.name("zookeeper@host", NameKind::Service).unwrap();
+    let mut context = Context::new(api, api.credentials(None, &[]).unwrap(), name);
+    let stage = Stage::Ticket(context.step(None).unwrap());
+    let mut exchange = GssApi { context, server: "zookeeper@host".into(), stage };
+    assert_eq!(exchange.first().expose(), b"ticket");
+    exchange
+}
+
+/// Returns the client's next token, `None` at the end, or the words of its refusal.
+fn reply(exchange: &mut GssApi, token: Option<&[u8]>) -> Result<Option<Vec<u8>>, String> {
+    match exchange.answer(Ok(token)) {
+        Ok(Step::Say(token)) => Ok(Some(token.expose().to_vec())),
+        Ok(Step::Done) => Ok(None),
+        Err(reason) => Err(reason.why),
+    }
+}
+
+#[test]
+fn exchange_chooses_no_layer_and_releases_everything() {
+    let mut exchange = started();
+    for verdict in [Verdict::NeedsMore, Verdict::Proved] {
+        VERDICT.set(verdict);
+        assert_eq!(reply(&mut exchange, Some(b"proof")), Ok(Some(b"answer".into())));
+    }
+    assert_eq!(reply(&mut exchange, Some(&[7, 1, 0, 0])), Ok(Some([1, 0, 0, 0].into())));
+    assert_eq!(reply(&mut exchange, None), Ok(None));
+    drop(exchange);
+    assert_eq!(UNRELEASED.get(), 0);
+}
+
+#[test]
+fn server_that_does_not_prove_itself_is_refused() {
+    VERDICT.set(Verdict::NotProved);
+    let why = reply(&mut started(), Some(b"proof")).unwrap_err();
+    assert!(why.ends_with("the server did not prove who it is"), "{why}");
+}
+
+#[test]
+fn server_that_requires_a_layer_or_offers_none_is_refused() {
+    VERDICT.set(Verdict::Proved);
+    for offer in [Some(&[6, 1, 0, 0][..]), Some(&[]), None] {
+        let mut exchange = started();
+        reply(&mut exchange, Some(b"proof")).unwrap();
+        assert!(reply(&mut exchange, offer).is_err(), "{offer:?}");
+    }
+}
+
+#[test]
+fn failure_has_the_text_of_the_mechanism_if_there_is_one() {
+    let general = "general text";
+    for (code, text) in [(0, general), (1, "text of the mechanism"), (2, general), (3, general)] {
+        VERDICT.set(Verdict::Fails(code));
+        let why = reply(&mut started(), Some(b"proof")).unwrap_err();
+        assert_eq!(why, format!("Kerberos authentication failed: {text}"));
+        assert_eq!(UNRELEASED.get(), 0);
+    }
+}
+
+#[test]
+fn user_is_known_if_an_option_names_it() {
+    assert_eq!(Kerberos::new().user(), None);
+    assert_eq!(Kerberos::new().keytab("alice", "file").user(), Some("alice"));
+}
