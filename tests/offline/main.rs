@@ -28,6 +28,7 @@ mod session_lease;
 #[path = "../support/mod.rs"]
 mod support;
 mod support_tests;
+mod system_calls;
 #[cfg(feature = "tls")]
 mod tls;
 #[cfg(feature = "tls")]

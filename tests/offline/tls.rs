@@ -30,7 +30,7 @@ pub(crate) struct Peer {
 }
 
 /// Accepts connections, and runs `script` for each, with its number from 0.
-fn serve(
+pub(crate) fn serve(
     count: usize,
     script: impl Fn(usize, &mut Peer) + Send + 'static,
 ) -> (String, JoinHandle<()>) {
@@ -101,14 +101,14 @@ impl Peer {
         }
     }
 
-    fn write(&mut self, bytes: &[u8]) {
+    pub(crate) fn write(&mut self, bytes: &[u8]) {
         self.stream.write_all(bytes).expect("the client reads");
         self.stream.flush().expect("the client reads");
     }
 }
 
 /// A reply without a body.
-fn answer(xid: i32) -> Vec<u8> {
+pub(crate) fn answer(xid: i32) -> Vec<u8> {
     Out::new().buffer(&Out::new().i32(xid).i64(7).i32(0).0).0
 }
 

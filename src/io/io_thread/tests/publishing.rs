@@ -1,6 +1,7 @@
 //! What the IO thread and the callers learn of each other without a request.
 
 use super::*;
+use crate::io::question::{self, Question, Unanswered};
 
 #[test]
 fn thread_sleeps_unless_a_command_is_queued() {
@@ -37,6 +38,32 @@ fn bytes_of_a_large_request_stop_counting_before_its_reply() {
     assert!(!bench.shared.in_flight_limit.try_enter(1, 5));
     bench.turn();
     assert!(bench.shared.in_flight_limit.try_enter(1, 5));
+}
+
+#[test]
+fn question_is_either_withdrawn_or_answered_even_after_its_deadline() {
+    let bench = Bench::new();
+    let (sender, questions) = unbounded::<Question<i32>>();
+    let ask = || {
+        question::ask(&bench.shared, Some(Instant::now() + ms(10)), |question| {
+            sender.send(question).unwrap();
+            Command::GivenUp
+        })
+    };
+    assert_eq!(ask(), Err(Unanswered::TakenBack));
+    assert!(!questions.recv().unwrap().answer(|| panic!("it was withdrawn")));
+
+    std::thread::scope(|scope| {
+        let late = || {
+            std::thread::sleep(ms(50));
+            7
+        };
+        let is_answered = scope.spawn(move || questions.recv().unwrap().answer(late));
+        // On a busy machine, the deadline may come before the question is taken.
+        let answer = ask();
+        let is_answered = is_answered.join().unwrap();
+        assert_eq!(answer, if is_answered { Ok(7) } else { Err(Unanswered::TakenBack) });
+    });
 }
 
 #[test]

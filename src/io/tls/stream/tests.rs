@@ -14,15 +14,19 @@ use crate::session::hosts::Host;
 
 type Server = StreamOwned<ServerConnection, Blocking>;
 
+/// A client that has sent nothing yet.
+pub(crate) fn client(socket: TcpStream) -> Stream {
+    let tls = Tls::new().verify(Verify::Pinned(vec![FINGERPRINT.parse().unwrap()]));
+    let source = Source::new(tls).unwrap();
+    Stream::new(socket, source.session(&Host::default(), UnbufferedClientConnection::new).unwrap())
+}
+
 /// A client and a server that have shaken hands.
 pub(crate) fn connected() -> (Stream, Server) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let socket = Blocking::connect(listener.local_addr().unwrap()).unwrap();
     socket.set_nonblocking(true).unwrap();
-    let tls = Tls::new().verify(Verify::Pinned(vec![FINGERPRINT.parse().unwrap()]));
-    let source = Source::new(tls).unwrap();
-    let session = source.session(&Host::default(), UnbufferedClientConnection::new).unwrap();
-    let mut client = Stream::new(TcpStream::from_std(socket), session);
+    let mut client = client(TcpStream::from_std(socket));
     let server = thread::spawn(move || {
         let key = PrivateKeyDer::from_pem_slice(KEY.as_bytes()).unwrap();
         let certificate = CertificateDer::from_pem_slice(CERTIFICATE.as_bytes()).unwrap();
@@ -93,6 +97,30 @@ fn data_comes_before_the_goodbye_or_the_error_behind_it() {
         assert_eq!(read(&mut client, &mut [0; 100]), 4);
         assert_eq!(client.read(&mut [0; 100]).map_err(|error| error.kind()), end);
     }
+}
+
+#[test]
+fn alert_of_the_server_is_the_result_of_every_later_read() {
+    let (mut client, mut server) = connected();
+    client.socket.write_all(&[[23, 3, 3, 0, 32].as_slice(), &[0; 32]].concat()).unwrap();
+    server.read(&mut [0]).unwrap_err();
+    let mut read = || client.read(&mut [0; 100]).unwrap_err().kind();
+    while read() == ErrorKind::WouldBlock {
+        thread::yield_now();
+    }
+    assert_eq!(read(), ErrorKind::InvalidData);
+}
+
+#[test]
+fn reset_ends_the_handshake_at_once() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let socket = Blocking::connect(listener.local_addr().unwrap()).unwrap();
+    // The server has not read the whole greeting, so the system resets the connection.
+    let server = thread::spawn(move || listener.accept().unwrap().0.read_exact(&mut [0]).unwrap());
+    // The socket blocks, so one call sees the reset.
+    let error = client(TcpStream::from_std(socket)).shake_hands().unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::ConnectionReset);
+    server.join().unwrap();
 }
 
 #[test]
