@@ -298,6 +298,11 @@ impl ClientBuilder {
     }
 
     /// Authenticates the client by SASL. Requires the feature `sasl` or `gssapi`.
+    ///
+    /// The client logs in on each new connection. If every server rejects it, it ends as
+    /// [`SessionState::AuthFailed`]. If some reject it and the others are down, it keeps trying. After one
+    /// session timeout it then gives its session up as [`SessionState::Expired`], so that other clients get
+    /// its locks.
     #[cfg(any(feature = "sasl", feature = "gssapi"))]
     #[doc(alias("sasl_options", "zookeeper.sasl.client"))]
     pub fn sasl(mut self, credentials: impl Into<Sasl>) -> Self {

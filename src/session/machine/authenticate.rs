@@ -15,7 +15,7 @@
 //! round trip: the request goes out together with the handshake, or with the credentials, which some
 //! servers accept in place of SASL.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::{Auth, Effects, Machine, protocol};
 use crate::proto::body::Body;
@@ -107,12 +107,37 @@ impl<T, W: Clone> Machine<T, W> {
                 let first = mechanism.first();
                 // The time left until the session's expiry is for the other servers. But a server that
                 // was slow at the handshake needs time for this too.
-                let by = link.greeted_at + self.negotiated * 2 / 3;
-                link.answer_by = by.max(now + self.negotiated / 3);
+                // A peer that has not proved itself may have granted any timeout.
+                let timeout = self.negotiated.min(self.options.timeout.max(MOST_RAISED));
+                link.answer_by = (link.greeted_at + timeout * 2 / 3).max(now + timeout / 3);
                 send_token(link, &first, now);
             }
-            None => self.send_auths(now, fx),
+            None => self.trust(now, fx),
         }
+    }
+
+    /// The server has proved itself, as far as it has to. Only now does its handshake show that the session is
+    /// alive.
+    fn trust(&mut self, now: Instant, fx: &mut Effects<T, W>) {
+        let Some(link) = &self.link else { return };
+        // A server without a quorum does not know whether the session has ended.
+        self.may_have_ended &= link.read_only;
+        self.prolong_lease(link.greeted_at);
+        self.send_auths(now, fx);
+    }
+
+    /// Notes a connection that ended before it served. Returns whether the session has to be given up.
+    ///
+    /// Each handshake renews the session on the servers, even if the login then fails. A client that kept
+    /// trying would keep its locks for ever, without being able to use or release them.
+    pub(super) fn is_locked_out(&mut self, link: &Link<T, W>) -> bool {
+        let is_login = link.sasl.is_some() || self.may_need_sasl;
+        let has_nodes = self.state == SessionState::Disconnected || self.attached;
+        if link.phase != Phase::Authenticating || link.read_only || !is_login || !has_nodes {
+            return false;
+        }
+        let since = *self.locked_out_since.get_or_insert(link.greeted_at);
+        link.greeted_at >= since + self.negotiated
     }
 
     fn send_auths(&mut self, now: Instant, fx: &mut Effects<T, W>) {
@@ -159,7 +184,7 @@ impl<T, W: Clone> Machine<T, W> {
             Ok(Step::Say(token)) => send_token(link, &token, now),
             Ok(Step::Done) => {
                 link.sasl = None;
-                self.send_auths(now, fx);
+                self.trust(now, fx);
             }
             Err(reason) => return Err(Drop::Unusable(reason)),
         }
@@ -278,3 +303,7 @@ fn send_token<T, W>(link: &mut Link<T, W>, token: &Secret, now: Instant) {
     link.make_room_for_secret(frame.len());
     link.send(&frame, Sent::new(Owner::Sasl, OpCode::Sasl), None, now);
 }
+
+/// Servers raise a short timeout to two of their ticks, which is 4 s by default. A login gets the time that
+/// goes with up to this much.
+const MOST_RAISED: Duration = Duration::from_secs(10);

@@ -25,6 +25,10 @@ impl<T, W: Clone> Machine<T, W> {
         if was.is_connected() {
             fx.push(Effect::Announce(self.state));
         }
+        // After an expiry the connection is closed too.
+        if self.id != 0 && self.is_locked_out(&link) {
+            self.expire(fx);
+        }
     }
 
     fn fail_in_flight(&mut self, link: &mut Link<T, W>, failure: Failure, fx: &mut Effects<T, W>) {
@@ -146,6 +150,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.last_zxid = 0;
         self.first_timeout = None;
         self.lease_from = None;
+        self.locked_out_since = None;
         self.may_have_ended = false;
         self.keeps_watches = false;
         self.negotiated = self.options.timeout;

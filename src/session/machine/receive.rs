@@ -89,11 +89,7 @@ impl<T, W: Clone> Machine<T, W> {
             return Ok(());
         };
         link.read_only = read_only;
-        let greeted_at = link.greeted_at;
         link.beat = Heartbeat::new(granted, now);
-        // A server without a quorum does not know whether the session has ended.
-        self.may_have_ended &= read_only;
-        self.prolong_lease(greeted_at);
         self.authenticate(now, fx);
         Ok(())
     }
@@ -126,6 +122,10 @@ impl<T, W: Clone> Machine<T, W> {
         let mut reader = Reader::new(bytes);
         let header = ReplyHeader::decode(&mut reader).map_err(|e| protocol(&e.to_string()))?;
         match header.xid {
+            // A new connection has no watches, and this peer may not be a server at all.
+            XID_NOTIFICATION if self.link.as_ref().is_some_and(|link| link.sasl.is_some()) => {
+                Err(protocol("an event before the end of the SASL exchange"))
+            }
             XID_NOTIFICATION => self.on_event(&header, reader.rest(), now, fx),
             XID_PING => self.on_pong(&header, now, fx),
             XID_AUTH => self.on_auth(&header, now, fx),

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::{Error, Sasl, SessionState};
 
 use super::{builder, builder_at, identities, reconnected, refused};
@@ -161,4 +162,21 @@ fn s34_one_refusal_ends_no_client_as_long_as_another_server_may_accept_it() {
     await_state(&states, SessionState::AuthFailed);
     let error = refused(builder());
     assert_eq!(auth_failed(&error).matches("rejected the user `alice`").count(), 3, "{error}");
+}
+
+/// The other host might accept the client, so it keeps trying, and each handshake renews its session.
+#[test]
+fn client_that_can_no_longer_log_in_does_not_keep_its_lock() {
+    let server = Server::with(&Options::new().sasl());
+    let hosts = format!("{},127.0.0.1:1", server.connect_string());
+    let builder = builder_at(&hosts).sasl(alice()).session_timeout(Duration::from_secs(3));
+    let client = builder.connect().expect("serves");
+    let states = client.subscribe().expect("open");
+    let guard = Lock::new(&client, "/lock").expect("legal").acquire().expect("free");
+    server.users(&[("alice", "new")]);
+    server.restart();
+    await_state(&states, SessionState::Expired);
+    assert!(!guard.is_held());
+    let other = builder_at(&server.connect_string()).connect().expect("serves anybody");
+    let _next = Lock::new(&other, "/lock").expect("legal").acquire().expect("free in the end");
 }

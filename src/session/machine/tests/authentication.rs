@@ -236,3 +236,96 @@ fn question_about_merged_reads_finds_out_too_whether_the_server_requires_sasl() 
     assert!(matches!(bench.reply(1, 0, code, &[]), Err(Drop::Unusable(_))));
     assert_eq!(bench.said(), []);
 }
+
+/// A client with session 7, whose next connection has got as far as the first SASL token. Returns its xid.
+fn log_in_again(bench: &mut Bench) -> i32 {
+    bench.lose();
+    bench.machine.authenticate_by(Box::new(TwoSteps::default()));
+    bench.connect();
+    bench.grant(7, 6_000, false).unwrap();
+    bench.wrote().last().unwrap().xid
+}
+
+fn finish_login(bench: &mut Bench, xid: i32) {
+    bench.reply(xid, 0, 0, &token(b"go on")).unwrap();
+    bench.reply(xid + 1, 0, 0, &token(b"done")).unwrap();
+}
+
+#[test]
+fn peer_that_has_not_proved_itself_extends_no_lease_and_fires_no_watch() {
+    let mut bench = Bench::serving();
+    let until = bench.machine.lease_until();
+    bench.pass(1_000);
+    log_in_again(&mut bench);
+    assert_eq!(bench.machine.lease_until(), until);
+    assert!(matches!(bench.event(2, "/a", 0), Err(Drop::Protocol(_))));
+
+    let xid = log_in_again(&mut bench);
+    let greeted_at = bench.now;
+    bench.pass(500);
+    finish_login(&mut bench, xid);
+    assert_eq!(bench.machine.lease_until(), Some(greeted_at + ms(6_000)));
+}
+
+#[test]
+fn session_is_given_up_when_logins_have_failed_for_its_timeout() {
+    let mut bench = Bench::serving();
+    log_in_again(&mut bench);
+    bench.pass(5_999);
+    let xid = log_in_again(&mut bench);
+    finish_login(&mut bench, xid);
+    assert_eq!(bench.machine.state(), Connected);
+
+    // The time starts anew after a login, and with the first failure.
+    bench.pass(60_000);
+    for (pause, state) in [(0, Disconnected), (5_999, Disconnected), (1, Expired)] {
+        bench.pass(pause);
+        log_in_again(&mut bench);
+        bench.lose();
+        assert_eq!(bench.machine.state(), state, "after {pause} ms more");
+    }
+    assert_eq!(bench.machine.session_id(), 0);
+}
+
+#[test]
+fn only_logins_that_renew_a_session_in_use_count_against_it() {
+    let fails_for_long = |mut bench: Bench, has_sasl: bool, granted: Option<bool>| {
+        for _ in 0..2 {
+            bench.lose();
+            if has_sasl {
+                bench.machine.authenticate_by(Box::new(TwoSteps::default()));
+            }
+            bench.machine.merge_reads(true);
+            bench.connect();
+            if let Some(read_only) = granted {
+                bench.grant(7, 6_000, read_only).unwrap();
+            }
+            bench.pass(60_000);
+        }
+        bench.lose();
+        bench.machine.state()
+    };
+    let serving = |change: fn(&mut Bench)| {
+        let mut bench = Bench::read_only();
+        bench.serve();
+        change(&mut bench);
+        bench
+    };
+    assert_eq!(fails_for_long(serving(|_| ()), true, Some(false)), Expired);
+    assert_eq!(fails_for_long(serving(|_| ()), true, None), Disconnected, "no handshake");
+    assert_eq!(fails_for_long(serving(|_| ()), true, Some(true)), Disconnected, "no quorum");
+    assert_eq!(fails_for_long(serving(|_| ()), false, Some(false)), Disconnected, "no login");
+    let required = serving(|bench| bench.machine.may_need_sasl = true);
+    assert_eq!(fails_for_long(required, false, Some(false)), Expired);
+    assert_eq!(fails_for_long(Bench::new(), true, Some(false)), Connecting, "never used");
+    let mut attached = Bench::new();
+    attached.machine.attach(Handover::new(7, [9; 16]));
+    assert_eq!(fails_for_long(attached, true, Some(false)), Expired);
+}
+
+#[test]
+fn peer_cannot_choose_the_time_for_its_proof() {
+    let mut bench = with_sasl();
+    bench.grant(7, i32::MAX, false).unwrap();
+    assert_eq!(bench.machine.deadline(), Some(bench.now + ms(10_000) * 2 / 3));
+}
