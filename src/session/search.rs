@@ -30,7 +30,7 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 
-pub(crate) use self::round::DIAL_MAX;
+pub(crate) use self::round::{DIAL_MAX, STILL_CONNECTING};
 use crate::error::{FailedHost, Reason};
 use crate::session::hosts::{Backoff, Host, HostList};
 use crate::session::probing::{Probing, Question, Verdict};
@@ -169,6 +169,8 @@ struct Dial {
     /// The round waits for this attempt until then; `None` once it no longer waits.
     awaited: Option<Instant>,
     give_up: Instant,
+    /// What the attempt is waiting for, in the words of an error.
+    state: &'static str,
 }
 
 #[derive(Debug)]
@@ -320,6 +322,13 @@ impl Search {
     pub(crate) fn extend(&mut self, id: usize, until: Instant) {
         if let Some(dial) = self.dials.iter_mut().find(|dial| dial.id == id) {
             dial.give_up = until;
+        }
+    }
+
+    /// Records what an attempt is waiting for, for [`tried`](Self::tried).
+    pub(crate) fn describe(&mut self, id: usize, state: &'static str) {
+        if let Some(dial) = self.dials.iter_mut().find(|dial| dial.id == id) {
+            dial.state = state;
         }
     }
 
@@ -531,7 +540,7 @@ impl Search {
             }
             _ => None,
         };
-        let dialed = self.dials.iter().map(|dial| (&dial.host, "still connecting"));
+        let dialed = self.dials.iter().map(|dial| (&dial.host, dial.state));
         let looked_up = self.lookups.iter().map(|l| (&l.host, STILL_LOOKED_UP));
         self.failures.list(greeted.into_iter().chain(dialed).chain(looked_up))
     }

@@ -30,6 +30,8 @@ struct Kinds {
     may_pass: bool,
     /// Whether one of them is something else than a refusal of the client's identity.
     others: bool,
+    /// The hosts with a failure that does not pass by itself.
+    lasting: HashSet<Host>,
 }
 
 impl Failures {
@@ -43,10 +45,16 @@ impl Failures {
         if is_last && why.why != STILL_LOOKED_UP {
             self.untried.retain(|untried| untried != host);
         }
-        let Kinds { any, may_pass, others } = &mut self.kinds;
+        let Kinds { any, may_pass, others, lasting } = &mut self.kinds;
         *any = true;
         *may_pass |= why.failure.may_pass();
         *others |= !why.failure.is_refusal();
+        if !why.failure.may_pass() {
+            lasting.insert(host.clone());
+        } else if lasting.contains(host) {
+            // That nobody listens at another address of the name must not hide a wrong password.
+            return;
+        }
         match self.last.iter_mut().find(|(known, _)| known == host) {
             Some((_, last)) => *last = why,
             None => self.last.push((host.clone(), why)),
@@ -94,7 +102,7 @@ impl Failures {
     /// A name may stand for many servers although it has one address at a time. So names are tried
     /// in several rounds: one server that refuses the client says nothing about the others.
     pub(super) fn no_hope(&mut self, hosts: &[Host], is_running: bool) -> Option<Step> {
-        let Kinds { any, may_pass, others } = self.kinds;
+        let Kinds { any, may_pass, others, .. } = self.kinds;
         let is_vain = any && !may_pass && !is_running;
         self.vain_rounds = if is_vain { self.vain_rounds + 1 } else { 0 };
         let is_name = |host: &Host| host.name.parse::<IpAddr>().is_err();
@@ -152,6 +160,19 @@ mod tests {
             failures.connected();
             assert_eq!(rounds_of_hope(&mut failures, &hosts), Some(rounds));
         }
+    }
+
+    #[test]
+    fn refusal_is_not_hidden_by_a_dead_address_in_the_same_round() {
+        let hosts = hosts("zk");
+        let mut failures = Failures::new(&hosts);
+        let why = |failures: &Failures| failures.list([].into_iter()).remove(0).why;
+        failures.note(&hosts[0], Reason::new(ConnectFailure::Credentials, "rejected"), false);
+        failures.note(&hosts[0], "down".into(), true);
+        assert_eq!(why(&failures), "rejected");
+        failures.begin_round();
+        failures.note(&hosts[0], "down".into(), true);
+        assert_eq!(why(&failures), "down");
     }
 
     #[test]

@@ -85,7 +85,14 @@ impl Search {
         let id = self.next_id;
         self.next_id = self.next_id.wrapping_add(1).max(1);
         let (awaited, give_up) = (Some(now + DIAL_AWAITED), now + DIAL_MAX);
-        self.dials.push(Dial { id, host: host.clone(), address, awaited, give_up });
+        self.dials.push(Dial {
+            id,
+            host: host.clone(),
+            address,
+            awaited,
+            give_up,
+            state: STILL_CONNECTING,
+        });
         self.round.next_dial = now + self.head_start();
         Some(Step::Dial { id, host, address })
     }
@@ -232,4 +239,5 @@ const DIAL_AWAITED: Duration = Duration::from_secs(1);
 /// round continues. It is not zero because a changed address may belong to another ensemble by now.
 const NAME_SERVER_SILENT: Duration = Duration::from_millis(100);
 
+pub(crate) const STILL_CONNECTING: &str = "still connecting";
 pub(super) const STILL_LOOKED_UP: &str = "the host name is still being resolved";
