@@ -530,7 +530,7 @@ impl ClientBuilder {
         #[cfg(not(feature = "tls"))]
         let security = Security::of_scheme(is_secure)?;
         #[cfg(any(feature = "sasl", feature = "gssapi"))]
-        let security = security.with_sasl(self.sasl.clone());
+        let security = security.with_sasl(self.sasl.as_ref().map(Sasl::for_client));
         Ok(security)
     }
 }

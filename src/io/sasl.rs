@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::error::Reason;
 #[cfg(feature = "gssapi")]
-use crate::io::gssapi::Kerberos;
+use crate::io::gssapi::{Kerberos, Tickets};
 #[cfg(feature = "sasl")]
 use crate::io::random;
 #[cfg(feature = "sasl")]
@@ -31,7 +31,7 @@ enum Kind {
     #[cfg(feature = "sasl")]
     Digest { user: String, password: Secret },
     #[cfg(feature = "gssapi")]
-    Kerberos(Arc<Kerberos>),
+    Kerberos(Arc<Tickets>),
 }
 
 impl Sasl {
@@ -57,14 +57,24 @@ impl Sasl {
         Kerberos::new()
     }
 
+    /// Returns a copy that shares no tickets with other clients.
+    pub(crate) fn for_client(&self) -> Self {
+        match &self.0 {
+            #[cfg(feature = "sasl")]
+            Kind::Digest { .. } => self.clone(),
+            #[cfg(feature = "gssapi")]
+            Kind::Kerberos(tickets) => tickets.options.clone().into(),
+        }
+    }
+
     /// Returns the name of the user, as far as it is known.
     pub(crate) fn user(&self) -> &str {
         match &self.0 {
             #[cfg(feature = "sasl")]
             Kind::Digest { user, .. } => user,
             #[cfg(feature = "gssapi")]
-            Kind::Kerberos(kerberos) => {
-                kerberos.user().unwrap_or("the user of the Kerberos ticket")
+            Kind::Kerberos(tickets) => {
+                tickets.options.user().unwrap_or("the user of the Kerberos ticket")
             }
         }
     }
@@ -75,7 +85,7 @@ impl Sasl {
             #[cfg(feature = "sasl")]
             Kind::Digest { user, .. } => digest_md5::check_user(user).map_err(Into::into),
             #[cfg(feature = "gssapi")]
-            Kind::Kerberos(kerberos) => kerberos.check(),
+            Kind::Kerberos(tickets) => tickets.options.check(),
         }
     }
 
@@ -99,7 +109,7 @@ impl Sasl {
                 Ok(Box::new(DigestMd5::new(user.clone(), password.clone(), nonce)))
             }
             #[cfg(feature = "gssapi")]
-            Kind::Kerberos(kerberos) => Ok(Box::new(kerberos.start(host)?)),
+            Kind::Kerberos(tickets) => Ok(Box::new(tickets.start(host)?)),
         }
     }
 }
@@ -107,7 +117,7 @@ impl Sasl {
 #[cfg(feature = "gssapi")]
 impl From<Kerberos> for Sasl {
     fn from(kerberos: Kerberos) -> Self {
-        Self(Kind::Kerberos(Arc::new(kerberos)))
+        Self(Kind::Kerberos(Arc::new(Tickets::new(kerberos))))
     }
 }
 

@@ -78,6 +78,25 @@ impl Kdc {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
+    /// Runs a command of `kadmin`, and returns what it prints.
+    #[track_caller]
+    pub(crate) fn admin(&self, query: &str) -> String {
+        let mut command = Command::new("bash");
+        command.args(["-c", r#"PATH=$PATH:/usr/sbin kadmin.local -q "$0""#, query]);
+        let output =
+            command.env("KRB5_KDC_PROFILE", self.home.join("kdc.conf")).output().expect("bash");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    /// Gives a principal a new key, which replaces all others in this keytab.
+    #[track_caller]
+    pub(crate) fn new_key(&self, principal: &str, keytab: &Path) {
+        let new = keytab.with_extension("new");
+        self.admin(&format!("ktadd -k {} {principal}", new.display()));
+        fs::rename(new, keytab).expect("our own directory");
+    }
+
     /// From now on connections to the KDC are accepted, and no request is answered.
     pub(crate) fn pause(&self) {
         process::pause(self.pid());

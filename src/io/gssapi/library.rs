@@ -1,10 +1,13 @@
 //! The system's Kerberos library, loaded when it is first needed.
 //!
-//! Programs without Kerberos do not need it, and building this crate needs no C headers. Only ten of its
-//! functions are used; their types are those of `gssapi/gssapi.h` and `gssapi/gssapi_ext.h` of MIT Kerberos.
+//! Programs without Kerberos do not need it, and building this crate needs no C headers. Only a few of its
+//! functions are used; their types are those of `gssapi/gssapi.h`, `gssapi/gssapi_ext.h` and `krb5/krb5.h` of MIT
+//! Kerberos.
 //!
-//! This is the only file of the crate with `unsafe` code.
+//! This is the only module of the crate with `unsafe` code.
 #![allow(unsafe_code)]
+
+mod exit;
 
 use std::ffi::{CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
@@ -12,6 +15,8 @@ use std::sync::OnceLock;
 
 use libloading::Library;
 
+use self::exit::call;
+pub(super) use self::exit::guard_exit;
 use crate::secret::Secret;
 
 /// The functions of the library.
@@ -26,6 +31,10 @@ pub(super) struct Api {
     release_name: ReleaseHandle,
     release_cred: ReleaseHandle,
     delete_sec_context: DeleteSecContext,
+    init_context: InitContext,
+    free_context: FreeContext,
+    resolve_cache: ResolveCache,
+    destroy_cache: DestroyCache,
     /// Keeps the functions in memory.
     _library: Library,
 }
@@ -37,7 +46,7 @@ type AcquireCredFrom = unsafe extern "C" fn(
     *mut Status,
     Handle,
     u32,
-    *const c_void,
+    *const OidSet,
     c_int,
     *const KeyValueSet,
     *mut Handle,
@@ -81,6 +90,10 @@ type DisplayStatus =
 type ReleaseBuffer = unsafe extern "C" fn(*mut Status, *mut Buffer) -> Status;
 type ReleaseHandle = unsafe extern "C" fn(*mut Status, *mut Handle) -> Status;
 type DeleteSecContext = unsafe extern "C" fn(*mut Status, *mut Handle, *mut Buffer) -> Status;
+type InitContext = unsafe extern "C" fn(*mut Handle) -> Status;
+type FreeContext = unsafe extern "C" fn(Handle);
+type ResolveCache = unsafe extern "C" fn(Handle, *const c_char, *mut Handle) -> Status;
+type DestroyCache = unsafe extern "C" fn(Handle, Handle) -> Status;
 
 /// `gss_buffer_desc`.
 #[repr(C)]
@@ -95,6 +108,13 @@ struct Buffer {
 struct Oid {
     length: u32,
     elements: *const c_void,
+}
+
+/// `gss_OID_set_desc`.
+#[repr(C)]
+struct OidSet {
+    count: usize,
+    elements: *const Oid,
 }
 
 /// `gss_key_value_element_desc`.
@@ -196,6 +216,11 @@ impl Api {
                 release_name: *library.get(b"gss_release_name\0")?,
                 release_cred: *library.get(b"gss_release_cred\0")?,
                 delete_sec_context: *library.get(b"gss_delete_sec_context\0")?,
+                // These are in `libkrb5`, which the library depends on.
+                init_context: *library.get(b"krb5_init_context\0")?,
+                free_context: *library.get(b"krb5_free_context\0")?,
+                resolve_cache: *library.get(b"krb5_cc_resolve\0")?,
+                destroy_cache: *library.get(b"krb5_cc_destroy\0")?,
                 _library: library,
             })
         }
@@ -209,7 +234,8 @@ impl Api {
         let (mut minor, mut handle) = (0, null_mut());
         let mut text = borrowed(text.as_bytes());
         // SAFETY: the library copies the text.
-        let major = unsafe { (self.import_name)(&mut minor, &mut text, &oid, &mut handle) };
+        let major =
+            call(|| unsafe { (self.import_name)(&mut minor, &mut text, &oid, &mut handle) });
         let name = Name(Owned { api: self, handle, release: release_name });
         self.check(major, minor).map(|()| name)
     }
@@ -238,24 +264,43 @@ impl Api {
         let count = u32::try_from(elements.len()).unwrap_or(0);
         let set = KeyValueSet { count, elements: elements.as_ptr() };
         let store = if elements.is_empty() { null() } else { &raw const set };
+        // Without this set, the library asks the KDC once for each mechanism that it has.
+        let kerberos = oid(KERBEROS);
+        let mechanisms = OidSet { count: 1, elements: &kerberos };
         let client = client.map_or(null_mut(), |name| name.0.handle);
         let (mut minor, mut handle) = (0, null_mut());
         // SAFETY: all texts live until the end of this function; the library copies them.
-        let major = unsafe {
+        let major = call(|| unsafe {
             (self.acquire_cred_from)(
                 &mut minor,
                 client,
                 0,
-                null(),
+                &mechanisms,
                 INITIATE,
                 store,
                 &mut handle,
                 null_mut(),
                 null_mut(),
             )
-        };
+        });
         let credentials = Credentials(Owned { api: self, handle, release: release_cred });
         self.check(major, minor).map(|()| credentials)
+    }
+
+    /// Overwrites and frees the tickets in a cache.
+    pub(super) fn destroy_cache(&self, name: &str) {
+        let Ok(name) = CString::new(name) else { return };
+        let (mut context, mut cache) = (null_mut(), null_mut());
+        // SAFETY: each handle is used only if the library has returned it, and is released once.
+        call(|| unsafe {
+            if (self.init_context)(&mut context) == 0 {
+                if (self.resolve_cache)(context, name.as_ptr(), &mut cache) == 0 {
+                    (self.destroy_cache)(context, cache);
+                }
+                (self.free_context)(context);
+            }
+            0
+        });
     }
 
     fn check(&self, major: Status, minor: Status) -> Result<(), GssError> {
@@ -274,9 +319,9 @@ impl Api {
         let mut text = empty();
         let mechanism = oid(KERBEROS);
         // SAFETY: the library allocates the text, and `take` releases it.
-        let major = unsafe {
+        let major = call(|| unsafe {
             (self.display_status)(&mut minor, code, kind, &mechanism, &mut more, &mut text)
-        };
+        });
         let text = self.take(text);
         (major & ERRORS == 0).then(|| String::from_utf8_lossy(text.expose()).into_owned())
     }
@@ -291,7 +336,7 @@ impl Api {
         let copy = Secret::from(bytes);
         let mut minor = 0;
         // SAFETY: the buffer comes from the library, and nobody uses it any more.
-        unsafe { (self.release_buffer)(&mut minor, &mut buffer) };
+        call(|| unsafe { (self.release_buffer)(&mut minor, &mut buffer) });
         copy
     }
 }
@@ -311,7 +356,7 @@ impl Context {
         let (mut minor, mut flags) = (0, 0);
         let mechanism = oid(KERBEROS);
         // SAFETY: all handles belong to `self`, and the input lives long enough.
-        let major = unsafe {
+        let major = call(|| unsafe {
             (api.init_sec_context)(
                 &mut minor,
                 self.credentials.0.handle,
@@ -327,7 +372,7 @@ impl Context {
                 &mut flags,
                 null_mut(),
             )
-        };
+        });
         let output = api.take(output);
         api.check(major, minor)?;
         self.is_complete = major & CONTINUE == 0;
@@ -344,7 +389,7 @@ impl Context {
         let (mut minor, mut private, mut quality) = (0, 0, 0);
         let (mut input, mut output) = (borrowed(message), empty());
         // SAFETY: as in `step`.
-        let major = unsafe {
+        let major = call(|| unsafe {
             (api.unwrap)(
                 &mut minor,
                 self.context.handle,
@@ -353,7 +398,7 @@ impl Context {
                 &mut private,
                 &mut quality,
             )
-        };
+        });
         let output = api.take(output);
         api.check(major, minor).map(|()| output)
     }
@@ -364,9 +409,9 @@ impl Context {
         let (mut minor, mut private) = (0, 0);
         let (mut input, mut output) = (borrowed(message), empty());
         // SAFETY: as in `step`.
-        let major = unsafe {
+        let major = call(|| unsafe {
             (api.wrap)(&mut minor, self.context.handle, 0, 0, &mut input, &mut private, &mut output)
-        };
+        });
         let output = api.take(output);
         api.check(major, minor).map(|()| output)
     }
@@ -375,19 +420,19 @@ impl Context {
 fn release_name(api: &Api, name: *mut Handle) {
     let mut minor = 0;
     // SAFETY: called once, by `Owned::drop`. The library accepts a null handle.
-    unsafe { (api.release_name)(&mut minor, name) };
+    call(|| unsafe { (api.release_name)(&mut minor, name) });
 }
 
 fn release_cred(api: &Api, credentials: *mut Handle) {
     let mut minor = 0;
     // SAFETY: as above.
-    unsafe { (api.release_cred)(&mut minor, credentials) };
+    call(|| unsafe { (api.release_cred)(&mut minor, credentials) });
 }
 
 fn delete_context(api: &Api, context: *mut Handle) {
     let mut minor = 0;
     // SAFETY: as above.
-    unsafe { (api.delete_sec_context)(&mut minor, context, null_mut()) };
+    call(|| unsafe { (api.delete_sec_context)(&mut minor, context, null_mut()) });
 }
 
 /// A buffer that the library only reads.
@@ -421,8 +466,9 @@ const INITIATE: c_int = 1;
 const MUTUAL: u32 = 2;
 const INTEGRITY: u32 = 32;
 
-/// `GSS_S_CONTINUE_NEEDED`, and the bits of a status that mean an error.
+/// `GSS_S_CONTINUE_NEEDED`, `GSS_S_FAILURE`, and the bits of a status that mean an error.
 const CONTINUE: Status = 1;
+const FAILURE: Status = 13 << 16;
 const ERRORS: Status = 0xffff_0000;
 
 /// `GSS_C_GSS_CODE` and `GSS_C_MECH_CODE`.

@@ -13,16 +13,18 @@
 //! Source: RFC 4752, and `ZooKeeperSaslClient` for the names.
 
 mod library;
+mod tickets;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+pub(crate) use self::tickets::Tickets;
 use crate::error::{ConnectFailure, Reason};
-use crate::io::gssapi::library::{Api, Context, GssError, NameKind};
-use crate::io::random;
+use crate::io::gssapi::library::{Context, GssError};
+use crate::io::gssapi::tickets::Cache;
 use crate::proto::code::Code;
 use crate::secret::Secret;
-use crate::session::hosts::Host;
 use crate::session::sasl::{Mechanism, Step, unavailable};
 
 /// Kerberos credentials for [`ClientBuilder::sasl`](crate::ClientBuilder::sasl). Requires the feature
@@ -45,6 +47,9 @@ use crate::session::sasl::{Mechanism, Step, unavailable};
 /// `KRB5_CONFIG` and `KRB5CCNAME`.
 ///
 /// Only new connections need a valid ticket. A connection continues after its ticket has expired.
+///
+/// If the program exits while the client is fetching a ticket, the exit waits for up to a second. The library
+/// would otherwise abort the process.
 #[derive(Clone, Debug)]
 #[must_use = "credentials do nothing until they are passed to `ClientBuilder::sasl`"]
 pub struct Kerberos {
@@ -56,9 +61,8 @@ pub struct Kerberos {
     service: String,
     host: Option<String>,
     principal: Option<String>,
-    /// The name of the tickets' cache in memory, so that two clients of one process do not mix up
-    /// theirs.
-    own_cache: String,
+    /// Whether the host name is used as it is, whatever `krb5.conf` says.
+    is_host_exact: bool,
 }
 
 impl Kerberos {
@@ -70,11 +74,15 @@ impl Kerberos {
             service: "zookeeper".into(),
             host: None,
             principal: None,
-            own_cache: format!("MEMORY:zookeeper-{:016x}", random::bits()),
+            is_host_exact: false,
         }
     }
 
     /// Fetches tickets for the principal `client` with the key in this file.
+    ///
+    /// Each client keeps its tickets in memory, and destroys them when it ends. If the KDC rejects the key,
+    /// the client does not try it again until the file has changed or 30 s have passed, since the KDC may lock
+    /// the account. That pause doubles, up to 10 minutes.
     #[doc(alias("keyTab", "useKeyTab"))]
     pub fn keytab(mut self, client: impl Into<String>, file: impl AsRef<Path>) -> Self {
         self.keytab = Some((client.into(), file.as_ref().to_owned()));
@@ -116,6 +124,13 @@ impl Kerberos {
         self
     }
 
+    /// Keeps the name server from choosing the servers' principals.
+    #[cfg(all(feature = "tls", feature = "sasl"))]
+    pub(crate) fn exact_host(mut self) -> Self {
+        self.is_host_exact = true;
+        self
+    }
+
     /// Returns the client's principal, if it is given.
     pub(crate) fn user(&self) -> Option<&str> {
         let of_keytab = self.keytab.as_ref().map(|(client, _)| client.as_str());
@@ -130,56 +145,6 @@ impl Kerberos {
             _ => Ok(()),
         }
     }
-
-    /// Fetches a ticket for a server, and prepares the exchange. This may ask the KDC.
-    pub(crate) fn start(&self, host: &Host) -> Result<GssApi, Reason> {
-        let failed = |error: GssError| self.without_ticket(&error);
-        let api = Api::get().map_err(|why| Reason::new(ConnectFailure::Ticket, why))?;
-        let (server, kind) = match &self.principal {
-            Some(principal) => (principal.clone(), NameKind::Principal),
-            None => {
-                let host = self.host.as_ref().unwrap_or(&host.name);
-                (format!("{}@{host}", self.service), NameKind::Service)
-            }
-        };
-        let server_name = api.name(&server, kind).map_err(failed)?;
-        let mut store = Vec::new();
-        let principal = |name: &String| api.name(name, NameKind::Principal).map_err(failed);
-        let mut client = self.client.as_ref().map(principal).transpose()?;
-        if let Some((principal, file)) = &self.keytab {
-            store.push(("client_keytab", format!("FILE:{}", file.display())));
-            store.push(("ccache", self.own_cache.clone()));
-            client = Some(api.name(principal, NameKind::Principal).map_err(failed)?);
-        } else if let Some(cache) = &self.cache {
-            store.push(("ccache", cache.clone()));
-        }
-        let credentials = api.credentials(client.as_ref(), &store).map_err(failed)?;
-        let mut context = Context::new(api, credentials, server_name);
-        let ticket = context.step(None).map_err(failed)?;
-        Ok(GssApi { context, server, stage: Stage::Ticket(ticket) })
-    }
-
-    fn without_ticket(&self, error: &GssError) -> Reason {
-        let GssError { minor, text } = error;
-        // A KDC that does not answer now may do so later.
-        let failure = match *minor {
-            KDC_UNREACHABLE | REALM_CANT_RESOLVE => ConnectFailure::Unreachable,
-            _ => ConnectFailure::Ticket,
-        };
-        let hint = match &self.keytab {
-            _ if failure != ConnectFailure::Ticket => String::new(),
-            _ if *minor == SERVER_UNKNOWN => {
-                ": connect by the host name that the server has in Kerberos, or see `Kerberos::host`".into()
-            }
-            Some((client, file)) => format!(
-                ": is there a key of {client} in {} (`klist -k` lists them), and its realm in krb5.conf \
-                 (`KRB5_CONFIG`)?",
-                file.display()
-            ),
-            None => ": run `kinit`, or see `Kerberos::keytab`".into(),
-        };
-        Reason::new(failure, format!("no Kerberos ticket: {text}{hint}"))
-    }
 }
 
 /// One exchange.
@@ -187,6 +152,8 @@ pub(crate) struct GssApi {
     context: Context,
     server: String,
     stage: Stage,
+    /// Where the ticket is from, if the client has fetched it itself.
+    cache: Option<Arc<Cache>>,
 }
 
 enum Stage {
@@ -204,7 +171,19 @@ impl GssApi {
     fn refused(&self, code: Code) -> Reason {
         let server = &self.server;
         let why = format!("the server rejected the Kerberos ticket for {server}: {code}");
-        Reason::new(ConnectFailure::Credentials, why)
+        // The server may have a new key. Only the rejection of a new ticket is final.
+        let is_old = self.cache.as_ref().is_some_and(|cache| cache.reject());
+        Reason::new(
+            if is_old { ConnectFailure::Unreachable } else { ConnectFailure::Credentials },
+            why,
+        )
+    }
+
+    fn done(&self) -> Step {
+        if let Some(cache) = &self.cache {
+            cache.accept();
+        }
+        Step::Done
     }
 
     fn next(&mut self, token: &[u8]) -> Result<Step, GssError> {
@@ -227,7 +206,7 @@ impl GssApi {
                 self.stage = Stage::Choice;
                 self.context.wrap(&[NO_LAYER, 0, 0, 0]).map(Step::Say)
             }
-            Stage::Choice => Ok(Step::Done),
+            Stage::Choice => Ok(self.done()),
         }
     }
 }
@@ -242,7 +221,7 @@ impl Mechanism for GssApi {
 
     fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, Reason> {
         match (reply.map_err(|code| self.refused(code))?, &self.stage) {
-            (None, Stage::Choice) => Ok(Step::Done),
+            (None, Stage::Choice) => Ok(self.done()),
             (None, Stage::Proof) => Err(unavailable()),
             (None, _) => Err(self.refused(Code::Ok)),
             (Some(token), _) => self.next(token).map_err(|GssError { text, .. }| {
@@ -261,13 +240,6 @@ impl fmt::Debug for GssApi {
 
 /// The layer that consists of nothing: RFC 4752, section 3.1.
 const NO_LAYER: u8 = 1;
-
-/// `KRB5_KDC_UNREACH` and `KRB5_REALM_CANT_RESOLVE`.
-const KDC_UNREACHABLE: u32 = -1_765_328_228_i32 as u32;
-const REALM_CANT_RESOLVE: u32 = -1_765_328_164_i32 as u32;
-
-/// `KRB5KDC_ERR_S_PRINCIPAL_UNKNOWN`.
-const SERVER_UNKNOWN: u32 = -1_765_328_377_i32 as u32;
 
 #[cfg(unix)]
 #[cfg(test)]

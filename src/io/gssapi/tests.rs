@@ -1,5 +1,6 @@
 //! The exchange with servers that misbehave. The live tests have a real library, KDC and server.
 
+use super::library::NameKind;
 use super::library::scripted::{self, UNRELEASED, VERDICT, Verdict};
 use super::*;
 
@@ -9,7 +10,7 @@ fn started() -> GssApi {
     let name = api.name("zookeeper@host", NameKind::Service).unwrap();
     let mut context = Context::new(api, api.credentials(None, &[]).unwrap(), name);
     let stage = Stage::Ticket(context.step(None).unwrap());
-    let mut exchange = GssApi { context, server: "zookeeper@host".into(), stage };
+    let mut exchange = GssApi { context, server: "zookeeper@host".into(), stage, cache: None };
     assert_eq!(exchange.first().expose(), b"ticket");
     exchange
 }

@@ -1,19 +1,23 @@
 //! Logins with Kerberos.
 
-use std::time::{Duration, Instant};
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant, SystemTime};
 use std::{fs, thread};
 
-use zookeeper_blocking::{Client, ClientBuilder, ConnectFailure, Error, Sasl, SessionState};
+use zookeeper_blocking::{
+    Client, ClientBuilder, ConnectFailure, Error, RetryPolicy, Sasl, SessionState,
+};
 
 use super::{at_port, builder, builder_at, identities, reconnected, refused};
-use crate::fixtures::clients::await_state;
+use crate::fixtures::clients::{await_state, patience};
 use crate::support::kerberos::{Kdc, with_kdc};
 use crate::support::process::{alone_with, preloaded, test_name};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::Scripted;
-use crate::support::server::{Options, Server, temporary_directory};
+use crate::support::server::{Options, Server, Ward, temporary_directory};
 use crate::support::time_limits::{in_time, undisturbed};
-use crate::support::wait::scaled;
+use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{Out, op};
 
 fn user(kdc: &Kdc, name: &str) -> Sasl {
@@ -193,6 +197,19 @@ fn options_choose_the_principals_of_server_and_client() {
         assert_eq!(known_as(as_in_java("alice")), ["sasl:alice"]);
         let (failure, why) = failure(refused(as_in_java("bob")));
         assert_eq!(failure, ConnectFailure::Ticket, "alice's ticket is not bob's: {why}");
+
+        // The library would write the host name in small letters.
+        let (properties, jaas) = (directory.join("properties"), directory.join("jaas.conf"));
+        drop(as_in_java("alice"));
+        let in_capitals = |canonicalizes: bool| {
+            let line = format!("zookeeper.sasl.client.canonicalize.hostname={canonicalizes}");
+            fs::write(&properties, line).expect("our own directory");
+            let builder = builder_at(&format!("LOCALHOST:{}", server.port()));
+            builder.java_config(&properties, &jaas).expect("valid files")
+        };
+        assert_eq!(known_as(in_capitals(true)), ["sasl:alice"]);
+        let error = refused(in_capitals(false));
+        assert!(error.to_string().contains("zookeeper/LOCALHOST"), "{error}");
     });
 }
 
@@ -224,6 +241,90 @@ fn error_says_why_there_is_no_ticket_and_what_to_do() {
         let (failure, why) = failure(builder.connect().expect_err("no KDC"));
         assert_eq!(failure, ConnectFailure::Unreachable, "{why}");
         assert!(why.ends_with("KDC for realm 'ZOOKEEPER.TEST'"), "{why}");
+    });
+}
+
+#[test]
+fn clients_share_no_tickets_and_replace_one_that_is_rejected() {
+    const NAME: &str = test_name!("clients_share_no_tickets_and_replace_one_that_is_rejected");
+    with_kdc(NAME, "1d", |kdc| {
+        let server = Server::with(&Options::new().kerberos(kdc));
+        let common = Sasl::kerberos().service("zookeeper");
+        let clients = ["alice", "bob"].map(|name| {
+            // An address has only one round of attempts.
+            let sasl = common.clone().keytab(name, kdc.keytab(name)).host("localhost");
+            (builder_at(&server.connect_string()).sasl(sasl).connect().expect("a ticket"), name)
+        });
+        kdc.new_key("zookeeper/localhost", &kdc.keytab("server"));
+        server.restart();
+        for (client, name) in &clients {
+            client.with_retry(RetryPolicy::default()).exists("/").expect("a new ticket");
+            assert_eq!(identities(client), [format!("sasl:{name}")]);
+        }
+        // Now new tickets are rejected too.
+        kdc.new_key("zookeeper/localhost", &kdc.keytab("elsewhere"));
+        let error = refused(
+            builder_at(&server.connect_string())
+                .sasl(Sasl::kerberos().keytab("alice", kdc.keytab("alice")).host("localhost")),
+        );
+        assert!(matches!(error, Error::AuthFailed { .. }), "{error}");
+    });
+}
+
+#[test]
+fn wrong_key_is_shown_to_the_kdc_once_until_the_keytab_changes() {
+    const NAME: &str = test_name!("wrong_key_is_shown_to_the_kdc_once_until_the_keytab_changes");
+    with_kdc(NAME, "1d", |kdc| {
+        let server = Server::with(&Options::new().kerberos(kdc));
+        kdc.admin("modprinc +requires_preauth bob");
+        kdc.new_key("bob", &kdc.keytab("elsewhere"));
+        let builder = || {
+            builder_at(&server.connect_string())
+                .sasl(Sasl::kerberos().keytab("bob", kdc.keytab("bob")).host("localhost"))
+        };
+        let client = builder().start().expect("starts");
+        let has_failed = |times| {
+            kdc.admin("getprinc bob").contains(&format!("Failed password attempts: {times}\n"))
+        };
+        eventually("the KDC has rejected the key", patience(), || !has_failed(0));
+        // Several rounds of attempts.
+        client.wait_connected(Duration::from_secs(2)).expect_err("no ticket");
+        assert!(has_failed(1), "{}", kdc.admin("getprinc bob"));
+        kdc.new_key("bob", &kdc.keytab("bob"));
+        assert_eq!(identities(&client), ["sasl:bob"]);
+    });
+}
+
+#[test]
+fn exit_waits_for_a_thread_in_the_library_but_not_for_a_silent_kdc() {
+    const NAME: &str =
+        test_name!("exit_waits_for_a_thread_in_the_library_but_not_for_a_silent_kdc");
+    const KEYTAB: &str = "ZK_TEST_EXIT_WITH";
+    if let Some(keytab) = std::env::var_os(KEYTAB) {
+        let builder = at_port(1).sasl(Sasl::kerberos().keytab("alice", keytab));
+        let error =
+            builder.connect_timeout(scaled(Duration::from_secs(1))).connect().expect_err("silent");
+        assert!(
+            error.to_string().contains("Kerberos ticket for it are still being fetched"),
+            "{error}"
+        );
+        println!("\nexits at {}", SystemTime::UNIX_EPOCH.elapsed().expect("later").as_secs_f64());
+        std::process::exit(0);
+    }
+    with_kdc(NAME, "1d", |kdc| {
+        kdc.pause();
+        let mut command = Command::new(std::env::current_exe().expect("the test binary"));
+        command.args([NAME, "--exact", "--nocapture"]).env(KEYTAB, kdc.keytab("alice"));
+        let mut child = Ward::start(command.stdout(Stdio::piped()));
+        let lines = BufReader::new(child.stdout.take().expect("piped")).lines();
+        let at = lines
+            .map_while(Result::ok)
+            .find_map(|line| line.strip_prefix("exits at ")?.parse().ok());
+        let began = SystemTime::UNIX_EPOCH + Duration::from_secs_f64(at.expect("it says when"));
+        assert!(child.wait().expect("our own child").success());
+        // The library itself waits for half a minute.
+        let took = began.elapsed().expect("the clock goes on");
+        assert!(took >= Duration::from_secs(1) && took < Duration::from_secs(15), "{took:?}");
     });
 }
 

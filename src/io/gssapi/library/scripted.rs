@@ -36,6 +36,10 @@ pub(crate) fn api() -> &'static Api {
         release_name: release,
         release_cred: release,
         delete_sec_context,
+        init_context,
+        free_context,
+        resolve_cache,
+        destroy_cache,
         _library: libloading::os::unix::Library::this().into(),
     })
 }
@@ -67,7 +71,7 @@ unsafe extern "C" fn acquire_cred_from(
     _: *mut Status,
     _: Handle,
     _: u32,
-    _: *const c_void,
+    _: *const OidSet,
     _: c_int,
     _: *const KeyValueSet,
     credentials: *mut Handle,
@@ -171,5 +175,20 @@ unsafe extern "C" fn delete_sec_context(
     unsafe { release(minor, context) }
 }
 
-/// `GSS_S_FAILURE`.
-const FAILURE: Status = 13 << 16;
+unsafe extern "C" fn init_context(context: *mut Handle) -> Status {
+    unsafe { hand_out(context) }
+}
+
+unsafe extern "C" fn free_context(mut context: Handle) {
+    unsafe { release(null_mut(), &mut context) };
+}
+
+/// The cache counts as handed out from the start: destroying it makes the number negative.
+unsafe extern "C" fn resolve_cache(_: Handle, _: *const c_char, cache: *mut Handle) -> Status {
+    unsafe { *cache = std::ptr::dangling_mut() };
+    0
+}
+
+unsafe extern "C" fn destroy_cache(_: Handle, mut cache: Handle) -> Status {
+    unsafe { release(null_mut(), &mut cache) }
+}

@@ -1,0 +1,229 @@
+//! Fetches the tickets of one client.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant, SystemTime};
+
+use parking_lot::Mutex;
+
+use crate::error::{ConnectFailure, Reason};
+use crate::io::gssapi::library::{self, Api, Context, GssError, NameKind};
+use crate::io::gssapi::{GssApi, Kerberos, Stage};
+use crate::io::random;
+use crate::session::hosts::Host;
+
+/// A client's options, and what it remembers between its connections. Each connection attempt uses this on a
+/// thread of its own.
+#[derive(Debug)]
+pub(crate) struct Tickets {
+    pub(crate) options: Kerberos,
+    cache: Mutex<Option<Arc<Cache>>>,
+    wrong_key: Mutex<Option<WrongKey>>,
+}
+
+/// The tickets that were fetched with a keytab. They are in the memory of the library, and are destroyed when
+/// this is dropped.
+pub(super) struct Cache {
+    api: &'static Api,
+    name: String,
+    process: u32,
+    was_accepted: AtomicBool,
+    was_rejected: AtomicBool,
+}
+
+/// The KDC has rejected the key of the keytab.
+#[derive(Debug)]
+struct WrongKey {
+    reason: Reason,
+    /// When the keytab was last written.
+    modified: Option<SystemTime>,
+    at: Instant,
+    pause: Duration,
+}
+
+impl Tickets {
+    pub(crate) fn new(options: Kerberos) -> Self {
+        library::guard_exit();
+        Self { options, cache: Mutex::new(None), wrong_key: Mutex::new(None) }
+    }
+
+    /// Fetches a ticket for a server, and prepares the exchange. This may ask the KDC.
+    pub(crate) fn start(&self, host: &Host) -> Result<GssApi, Reason> {
+        let api = Api::get().map_err(|why| Reason::new(ConnectFailure::Ticket, why))?;
+        let modified = self.options.keytab.as_ref().and_then(|(_, file)| modified(file));
+        let known =
+            self.wrong_key.lock().as_ref().and_then(|it| it.reason(modified, Instant::now()));
+        if let Some(reason) = known {
+            return Err(reason);
+        }
+        self.fetch(api, host).map_err(|error| {
+            let reason = self.without_ticket(&error);
+            if matches!(error.minor, PREAUTH_FAILED | CLIENT_REVOKED) {
+                let mut known = self.wrong_key.lock();
+                *known =
+                    Some(WrongKey::after(known.take(), reason.clone(), modified, Instant::now()));
+            }
+            reason
+        })
+    }
+
+    fn fetch(&self, api: &'static Api, host: &Host) -> Result<GssApi, GssError> {
+        let options = &self.options;
+        let (service, host) = (&options.service, options.host.as_ref().unwrap_or(&host.name));
+        let (server, kind) = match &options.principal {
+            Some(principal) => (principal.clone(), NameKind::Principal),
+            None if options.is_host_exact => (format!("{service}/{host}"), NameKind::Principal),
+            None => (format!("{service}@{host}"), NameKind::Service),
+        };
+        let server_name = api.name(&server, kind)?;
+        let client = options.user().map(|name| api.name(name, NameKind::Principal)).transpose()?;
+        let (store, cache) = match (&options.keytab, &options.cache) {
+            (Some((_, file)), _) => {
+                let (keytab, cache) = (format!("FILE:{}", file.display()), self.cache(api));
+                (vec![("client_keytab", keytab), ("ccache", cache.name.clone())], Some(cache))
+            }
+            (None, Some(name)) => (vec![("ccache", name.clone())], None),
+            (None, None) => (Vec::new(), None),
+        };
+        let credentials = api.credentials(client.as_ref(), &store)?;
+        let mut context = Context::new(api, credentials, server_name);
+        let ticket = context.step(None)?;
+        Ok(GssApi { context, server, stage: Stage::Ticket(ticket), cache })
+    }
+
+    /// Returns the client's cache: a new one if a server has rejected a ticket of the last one.
+    fn cache(&self, api: &'static Api) -> Arc<Cache> {
+        let mut cache = self.cache.lock();
+        cache.take_if(|cache| cache.was_rejected.load(Ordering::Relaxed));
+        cache.get_or_insert_with(|| Arc::new(Cache::new(api))).clone()
+    }
+
+    fn without_ticket(&self, error: &GssError) -> Reason {
+        let GssError { minor, text } = error;
+        // A KDC that does not answer now may do so later.
+        let failure = match *minor {
+            KDC_UNREACHABLE | REALM_CANT_RESOLVE => ConnectFailure::Unreachable,
+            _ => ConnectFailure::Ticket,
+        };
+        let hint = match &self.options.keytab {
+            _ if failure != ConnectFailure::Ticket => String::new(),
+            _ if *minor == SERVER_UNKNOWN => {
+                ": connect by the host name that the server has in Kerberos, or see `Kerberos::host`".into()
+            }
+            Some((client, file)) => format!(
+                ": is there a key of {client} in {} (`klist -k` lists them), and its realm in krb5.conf \
+                 (`KRB5_CONFIG`)?",
+                file.display()
+            ),
+            None => ": run `kinit`, or see `Kerberos::keytab`".into(),
+        };
+        Reason::new(failure, format!("no Kerberos ticket: {text}{hint}"))
+    }
+}
+
+impl Cache {
+    fn new(api: &'static Api) -> Self {
+        Self {
+            api,
+            name: format!("MEMORY:zookeeper-{:016x}", random::bits()),
+            process: std::process::id(),
+            was_accepted: AtomicBool::new(false),
+            was_rejected: AtomicBool::new(false),
+        }
+    }
+
+    /// Notes that a server has accepted one of its tickets.
+    pub(super) fn accept(&self) {
+        self.was_accepted.store(true, Ordering::Relaxed);
+    }
+
+    /// Notes that a server has rejected one of its tickets. Returns whether one was accepted before.
+    pub(super) fn reject(&self) -> bool {
+        self.was_rejected.store(true, Ordering::Relaxed);
+        self.was_accepted.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for Cache {
+    fn drop(&mut self) {
+        // In a forked child, a thread of the parent may hold the library's locks for ever.
+        if self.process == std::process::id() {
+            self.api.destroy_cache(&self.name);
+        }
+    }
+}
+
+impl std::fmt::Debug for Cache {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Cache").finish_non_exhaustive()
+    }
+}
+
+impl WrongKey {
+    fn after(
+        last: Option<Self>,
+        reason: Reason,
+        modified: Option<SystemTime>,
+        at: Instant,
+    ) -> Self {
+        let last = last.filter(|last| last.modified == modified);
+        let pause = last.map_or(FIRST_PAUSE, |last| (last.pause * 2).min(LAST_PAUSE));
+        Self { reason, modified, at, pause }
+    }
+
+    /// Returns the rejection, unless the KDC may be asked again.
+    fn reason(&self, modified: Option<SystemTime>, now: Instant) -> Option<Reason> {
+        (self.modified == modified && now < self.at + self.pause).then(|| self.reason.clone())
+    }
+}
+
+fn modified(file: &Path) -> Option<SystemTime> {
+    file.metadata().and_then(|metadata| metadata.modified()).ok()
+}
+
+/// A KDC may lock an account after a few wrong keys, for all of its users.
+const FIRST_PAUSE: Duration = Duration::from_secs(30);
+const LAST_PAUSE: Duration = Duration::from_secs(600);
+
+/// `KRB5_KDC_UNREACH` and `KRB5_REALM_CANT_RESOLVE`.
+const KDC_UNREACHABLE: u32 = -1_765_328_228_i32 as u32;
+const REALM_CANT_RESOLVE: u32 = -1_765_328_164_i32 as u32;
+
+/// `KRB5KDC_ERR_S_PRINCIPAL_UNKNOWN`, `KRB5KDC_ERR_CLIENT_REVOKED` and `KRB5KDC_ERR_PREAUTH_FAILED`.
+const SERVER_UNKNOWN: u32 = -1_765_328_377_i32 as u32;
+const CLIENT_REVOKED: u32 = -1_765_328_366_i32 as u32;
+const PREAUTH_FAILED: u32 = -1_765_328_360_i32 as u32;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[cfg(unix)]
+    fn cache_is_destroyed_when_it_is_replaced_and_with_its_client() {
+        use library::scripted::{UNRELEASED, api};
+        let tickets = Tickets::new(Kerberos::new());
+        let first = tickets.cache(api()).name.clone();
+        assert_eq!((&tickets.cache(api()).name, UNRELEASED.get()), (&first, 0));
+        assert!(!tickets.cache(api()).reject());
+        assert_ne!(tickets.cache(api()).name, first);
+        assert_eq!(UNRELEASED.get(), -1);
+        drop(tickets);
+        assert_eq!(UNRELEASED.get(), -2);
+    }
+
+    #[test]
+    fn wrong_key_is_tried_again_after_a_growing_pause_or_with_another_file() {
+        let (old, new, now) = (None, Some(SystemTime::UNIX_EPOCH), Instant::now());
+        let mut last = None;
+        for seconds in [30, 60, 120, 240, 480, 600, 600] {
+            let wrong = WrongKey::after(last, "rejected".into(), old, now);
+            let end = now + Duration::from_secs(seconds);
+            assert!(wrong.reason(old, end - Duration::from_millis(1)).is_some(), "{seconds} s");
+            assert!(wrong.reason(old, end).is_none() && wrong.reason(new, now).is_none());
+            last = Some(wrong);
+        }
+        assert_eq!(WrongKey::after(last, "rejected".into(), new, now).pause, FIRST_PAUSE);
+    }
+}
