@@ -9,6 +9,8 @@ mod properties;
 use std::fs;
 use std::path::Path;
 
+use zeroize::Zeroizing;
+
 use jaas::LoginModule;
 use properties::Properties;
 
@@ -31,7 +33,8 @@ impl ClientBuilder {
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
     ///
-    /// Pass an empty path for a file that does not exist.
+    /// Pass an empty path if the Java client has no such file. A JAAS file must have a section for the client,
+    /// unless `zookeeper.sasl.client` is `false`.
     ///
     /// If a file contains a setting that this client does not support, the call fails with an error
     /// that names it. Three things differ from Java:
@@ -46,10 +49,11 @@ impl ClientBuilder {
     #[doc(alias("zookeeper.client.config", "ZKClientConfig", "java.security.auth.login.config"))]
     pub fn java_config(self, properties: impl AsRef<Path>, jaas: impl AsRef<Path>) -> Result<Self> {
         let (properties, jaas) = (read(properties.as_ref())?, read(jaas.as_ref())?);
-        self.with_java_config(&properties, &jaas).map_err(invalid)
+        let properties = properties.as_deref().map_or("", String::as_str);
+        self.with_java_config(properties, jaas.as_deref().map(String::as_str)).map_err(invalid)
     }
 
-    fn with_java_config(mut self, properties: &str, jaas: &str) -> Result<Self, String> {
+    fn with_java_config(mut self, properties: &str, jaas: Option<&str>) -> Result<Self, String> {
         let mut settings = Properties::parse(properties)?;
         let is_secure = self.connect_string.trim_start().starts_with("zks://");
         if let Some(tls) = tls(&mut settings, is_secure)? {
@@ -63,11 +67,24 @@ impl ClientBuilder {
     }
 }
 
-fn read(file: &Path) -> Result<String> {
+/// Returns the text of a file, which may contain passwords, or `None` for an empty path.
+fn read(file: &Path) -> Result<Option<Zeroizing<String>>> {
     if file.as_os_str().is_empty() {
-        return Ok(String::new());
+        return Ok(None);
     }
-    fs::read_to_string(file).map_err(|error| invalid(format!("{}: {error}", file.display())))
+    let bytes = fs::read(file).map_err(|error| invalid(format!("{}: {error}", file.display())))?;
+    Ok(Some(decode(&Zeroizing::new(bytes))))
+}
+
+/// Decodes UTF-8, or else ISO 8859-1, in which Java writes properties.
+fn decode(bytes: &[u8]) -> Zeroizing<String> {
+    // Large enough, so that it leaves no copy by growing.
+    let mut text = Zeroizing::new(String::with_capacity(2 * bytes.len()));
+    match std::str::from_utf8(bytes) {
+        Ok(valid) => text.push_str(valid),
+        Err(_) => text.extend(bytes.iter().map(|&byte| char::from(byte))),
+    }
+    text
 }
 
 fn invalid(why: String) -> Error {
@@ -166,17 +183,25 @@ fn check_pem(settings: &mut Properties, store: &str, file: &str) -> Result<(), S
 }
 
 /// Returns the SASL credentials, if the JAAS file has a section for the client.
-fn sasl(settings: &mut Properties, jaas: &str) -> Result<Option<Sasl>, String> {
-    let is_on = settings.flag("zookeeper.sasl.client")?.unwrap_or(true);
-    let section = settings.take("zookeeper.sasl.clientconfig").unwrap_or_else(|| "Client".into());
+fn sasl(settings: &mut Properties, jaas: Option<&str>) -> Result<Option<Sasl>, String> {
+    let is_on = settings.flag("zookeeper.sasl.client")?;
+    let section = settings.take("zookeeper.sasl.clientconfig");
+    let names_file = settings.take("java.security.auth.login.config").is_some();
     let fips = settings.flag("zookeeper.fips-mode")?.unwrap_or(false);
     let service = settings.take("zookeeper.sasl.client.username");
     let canonicalizes = settings.flag("zookeeper.sasl.client.canonicalize.hostname")?;
     let principal = settings.take("zookeeper.server.principal");
     let realm = settings.take("zookeeper.server.realm");
-    if !is_on || jaas.trim().is_empty() {
+    if is_on == Some(false) {
         return Ok(None);
     }
+    let Some(jaas) = jaas else {
+        if is_on.is_some() || section.is_some() || names_file {
+            return Err("the properties ask for SASL: pass the JAAS file too, or set zookeeper.sasl.client=false".into());
+        }
+        return Ok(None);
+    };
+    let section = section.unwrap_or_else(|| "Client".into());
     let Some(module) = jaas::section(jaas, &section)? else {
         return Err(format!(
             "the JAAS file has no section `{section}`: see zookeeper.sasl.clientconfig, or set \
@@ -212,10 +237,12 @@ fn sasl(settings: &mut Properties, jaas: &str) -> Result<Option<Sasl>, String> {
                             see zookeeper.server.principal"
                     .into());
             }
-            if canonicalizes == Some(true) {
-                log::debug!(
+            match canonicalizes {
+                Some(false) => kerberos = kerberos.exact_host(),
+                Some(true) => log::debug!(
                     "zookeeper.sasl.client.canonicalize.hostname: krb5.conf decides this here"
-                );
+                ),
+                None => {}
             }
             Ok(Some(kerberos.into()))
         }
@@ -239,7 +266,7 @@ mod tests {
         };"#;
 
     fn read(properties: &str, jaas: &str) -> Result<ClientBuilder, String> {
-        ClientBuilder::new("a").with_java_config(properties, jaas)
+        ClientBuilder::new("a").with_java_config(properties, Some(jaas))
     }
 
     fn refusal(properties: &str) -> String {
@@ -299,6 +326,28 @@ mod tests {
     #[test]
     fn settings_without_a_meaning_here_are_skipped() {
         let kinit = "zookeeper.kinit=/usr/bin/kinit\nzookeeper.request.timeout=5000";
-        assert!(read(kinit, "").is_ok());
+        assert!(ClientBuilder::new("a").with_java_config(kinit, None).is_ok());
+    }
+
+    #[test]
+    fn login_that_the_files_ask_for_is_never_skipped() {
+        let without_file =
+            |properties: &str| ClientBuilder::new("a").with_java_config(properties, None);
+        for properties in [
+            "zookeeper.sasl.client=true",
+            "zookeeper.sasl.clientconfig=Client",
+            "java.security.auth.login.config=/etc/jaas.conf",
+        ] {
+            assert!(without_file(properties).unwrap_err().contains("JAAS"), "{properties}");
+            assert!(without_file(&format!("{properties}\nzookeeper.sasl.client=false")).is_ok());
+            assert!(read(properties, JAAS).unwrap().security_settings().1.is_some());
+        }
+        // Such as a secret that was not filled in.
+        assert!(read("", "\n").unwrap_err().contains("no section `Client`"));
+    }
+
+    #[test]
+    fn files_are_in_utf_8_or_in_the_encoding_of_java() {
+        assert_eq!([decode("# é".as_bytes()).as_str(), &decode(b"# \xe9")], ["# é"; 2]);
     }
 }

@@ -11,7 +11,12 @@ use std::collections::BTreeMap;
 use std::env;
 use std::path::MAIN_SEPARATOR_STR;
 
+use zeroize::Zeroizing;
+
 use crate::secret::Secret;
+
+/// Any word may be a password.
+type Word = Zeroizing<String>;
 
 /// How a client logs in.
 #[derive(Debug)]
@@ -28,50 +33,52 @@ pub(super) fn section(text: &str, name: &str) -> Result<Option<LoginModule>, Str
         let mut modules = Vec::new();
         loop {
             let class = words.next()?.ok_or(UNFINISHED)?;
-            if class == "}" {
+            if *class == "}" {
                 break;
             }
             let _flag = words.next()?;
             modules.push((class, options(&mut words)?));
         }
         words.expect(";")?;
-        if section == name {
+        if *section == name {
             let only = modules.pop().filter(|_| modules.is_empty());
             let (class, options) =
-                only.ok_or_else(|| format!("{section}: exactly one login module is supported"))?;
-            return login_module(&section, &class, options).map(Some);
+                only.ok_or_else(|| format!("{name}: exactly one login module is supported"))?;
+            return login_module(name, &class, options).map(Some);
         }
     }
     Ok(None)
 }
 
 /// Returns the options of a login module, up to its semicolon.
-fn options(words: &mut Words<'_>) -> Result<BTreeMap<String, String>, String> {
+fn options(words: &mut Words<'_>) -> Result<BTreeMap<String, Word>, String> {
     let mut options = BTreeMap::new();
     loop {
         let key = words.next()?.ok_or(UNFINISHED)?;
-        if key == ";" {
+        if *key == ";" {
             return Ok(options);
         }
         words.expect("=")?;
-        options.insert(key, words.next()?.unwrap_or_default());
+        options.insert(key.to_string(), words.next()?.unwrap_or_default());
     }
 }
 
 fn login_module(
     section: &str,
     class: &str,
-    mut options: BTreeMap<String, String>,
+    mut options: BTreeMap<String, Word>,
 ) -> Result<LoginModule, String> {
-    for value in options.values_mut() {
-        *value = expand(value).map_err(|why| format!("{section}: {why}"))?;
+    for (key, value) in &mut options {
+        *value = expand(value).map_err(|why| match key.as_str() {
+            // The reason would quote a part of it.
+            "password" => format!("{section}: the password contains an unknown `${{property}}`"),
+            _ => format!("{section}: {why}"),
+        })?;
     }
-    let mut take = |key: &str| options.remove(key);
+    let mut take = |key: &str| options.get_mut(key).map(|value| std::mem::take(&mut **value));
     match class.rsplit('.').next() {
-        Some("DigestLoginModule") => match (take("username"), take("password")) {
-            (Some(username), Some(password)) => {
-                Ok(LoginModule::Digest { username, password: password.into() })
-            }
+        Some("DigestLoginModule") => match (take("username"), take("password").map(Secret::from)) {
+            (Some(username), Some(password)) => Ok(LoginModule::Digest { username, password }),
             _ => Err(format!("{section}: the username or the password is missing")),
         },
         Some("Krb5LoginModule") => {
@@ -96,9 +103,10 @@ fn login_module(
 
 /// Replaces `${property}`, as Java does with its system properties. Only those are known here that
 /// paths and names are made of.
-fn expand(value: &str) -> Result<String, String> {
-    let Some((before, rest)) = value.split_once("${") else { return Ok(value.to_owned()) };
-    let Some((property, after)) = rest.split_once('}') else { return Ok(value.to_owned()) };
+fn expand(value: &str) -> Result<Word, String> {
+    let parts =
+        value.split_once("${").and_then(|(before, rest)| Some((before, rest.split_once('}')?)));
+    let Some((before, (property, after))) = parts else { return Ok(value.to_owned().into()) };
     let variable = |name: &str| env::var(name).map_err(|_| format!("${name} is not set"));
     let known = match property {
         "/" | "file.separator" => MAIN_SEPARATOR_STR.to_owned(),
@@ -106,7 +114,7 @@ fn expand(value: &str) -> Result<String, String> {
         "user.name" => variable(if cfg!(windows) { "USERNAME" } else { "USER" })?,
         _ => return Err(format!("the property ${{{property}}} is not supported")),
     };
-    Ok([before, &known, &expand(after)?].concat())
+    Ok([before, &known, &expand(after)?].concat().into())
 }
 
 const UNFINISHED: &str = "the file ends in the middle of a section";
@@ -117,38 +125,57 @@ struct Words<'a> {
 }
 
 impl Words<'_> {
-    fn next(&mut self) -> Result<Option<String>, String> {
+    fn next(&mut self) -> Result<Option<Word>, String> {
         self.skip_comments()?;
         let Some(first) = self.rest.chars().next() else { return Ok(None) };
         if "{};=".contains(first) {
-            return Ok(Some(self.take(1).to_owned()));
+            return Ok(Some(self.take(1).to_owned().into()));
         }
         if first != '"' {
             let is_end = |c: char| c.is_whitespace() || "{};=\"".contains(c);
             let len = self.rest.find(is_end).unwrap_or(self.rest.len());
-            return Ok(Some(self.take(len).to_owned()));
+            return Ok(Some(self.take(len).to_owned().into()));
         }
-        let (mut value, mut escaped) = (String::new(), false);
-        for (at, c) in self.rest.char_indices().skip(1) {
-            match c {
-                _ if escaped => {
-                    value.push(c);
-                    escaped = false;
-                }
-                '\\' => escaped = true,
-                '"' => {
-                    self.take(at + 1);
-                    return Ok(Some(value));
-                }
+        self.take(1);
+        // Large enough, so that it leaves no copy by growing.
+        let mut value = Word::new(String::with_capacity(self.rest.len()));
+        loop {
+            match self.take_char()? {
+                '"' => return Ok(Some(value)),
+                '\\' => value.push(self.escaped()?),
                 c => value.push(c),
             }
         }
-        Err("a quote is not closed".into())
+    }
+
+    /// Reads what follows a backslash, as Java's `StreamTokenizer` does.
+    fn escaped(&mut self) -> Result<char, String> {
+        let most = if self.rest.starts_with(['0', '1', '2', '3']) { 3 } else { 2 };
+        let digits = self.rest.chars().take(most).take_while(|c| c.is_digit(8)).count();
+        if let Ok(code) = u8::from_str_radix(self.take(digits), 8) {
+            return Ok(code.into());
+        }
+        Ok(match self.take_char()? {
+            'a' => '\u{7}',
+            'b' => '\u{8}',
+            'f' => '\u{c}',
+            'n' => '\n',
+            'r' => '\r',
+            't' => '\t',
+            'v' => '\u{b}',
+            other => other,
+        })
+    }
+
+    fn take_char(&mut self) -> Result<char, String> {
+        let c = self.rest.chars().next().ok_or("a quote is not closed")?;
+        self.take(c.len_utf8());
+        Ok(c)
     }
 
     fn expect(&mut self, what: &str) -> Result<(), String> {
         match self.next()? {
-            Some(found) if found == what => Ok(()),
+            Some(found) if *found == what => Ok(()),
             // The text may contain a password, so it is not quoted.
             _ => Err(format!("the JAAS file is not valid: `{what}` is missing")),
         }
@@ -204,6 +231,12 @@ mod tests {
     }
 
     #[test]
+    fn escapes_are_those_of_java() {
+        let mut words = Words { rest: r#""a\055b\t\"\\\477\8\0é""# };
+        assert_eq!(*words.next().unwrap().unwrap(), "a-b\t\"\\'78\0é");
+    }
+
+    #[test]
     fn broken_file_is_refused_without_its_passwords() {
         for text in [
             "Client {",
@@ -213,6 +246,7 @@ mod tests {
             "Client { a.OtherModule required password=\"tiger\"; };",
             "Client { a.Krb5LoginModule required useKeyTab=true principal=\"tiger\"; };",
             "Client { a.DigestLoginModule required; b.DigestLoginModule required; };",
+            "Client { a.DigestLoginModule required username=\"bob\" password=\"a${tiger}\"; };",
             "/* tiger",
         ] {
             let why = section(text, "Client").expect_err(text);

@@ -1,7 +1,7 @@
 //! Passwords appear in no log and no error, and are overwritten in memory.
 
 use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
@@ -10,7 +10,7 @@ use zookeeper_blocking::{Client, Error, Sasl, Secret, SessionCredentials, Tls, o
 use crate::fixtures::clients::patience;
 use crate::support::certificates::certificates;
 use crate::support::process::{alone, test_name};
-use crate::support::server::{Options, Server};
+use crate::support::server::{Options, Server, temporary_directory};
 
 /// A password of which the program contains no copy: the letters are made when it is needed.
 struct Marked(u8);
@@ -125,6 +125,18 @@ fn s42_passwords_of_a_dropped_client_are_not_in_memory() {
         let refused = builder.sasl(Sasl::digest("me", login.behind(""))).connect();
         assert!(matches!(refused, Err(Error::AuthFailed { .. })), "{refused:?}");
         drop(refused);
+
+        let (jaas, of_java) = (temporary_directory().join("jaas.conf"), Marked(5));
+        let text = Secret::from(
+            of_java.behind("Client { a.DigestLoginModule required username=me password=\""),
+        );
+        let mut file = File::create(&jaas).expect("our own directory");
+        file.write_all(text.expose())
+            .and_then(|()| file.write_all(b"\"; };"))
+            .expect("our own file");
+        drop(text);
+        drop(Client::builder("localhost").java_config("", jaas).expect("a valid file"));
+        assert!(!is_in_memory(&of_java), "the password in a JAAS file");
 
         // The client's threads end a little later.
         let start = std::time::Instant::now();
