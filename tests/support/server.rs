@@ -27,6 +27,7 @@ use super::kerberos::Kdc;
 use super::ports;
 use super::process::{self, signal};
 use super::raw::Raw;
+use super::txnlog::{self, Txn};
 use super::wait::{eventually, eventually_some, scaled};
 use super::world::{self, World};
 
@@ -641,6 +642,15 @@ impl Chroot {
 
     pub(crate) fn server(&self) -> &'static Node {
         self.server
+    }
+
+    /// The server's transactions since the chroot was created, those of other tests included.
+    #[track_caller]
+    pub(crate) fn transactions(&self) -> Vec<Txn> {
+        let mut raw = self.server.raw();
+        let created = raw.exists(&self.path).expect("the chroot").czxid;
+        raw.close();
+        txnlog::read_since(&self.server.data(), created)
     }
 }
 

@@ -52,7 +52,13 @@ pub(crate) struct Change {
 /// The server may be running: a record that it is about to finish is waited for.
 #[track_caller]
 pub(crate) fn read(data: &Path) -> Vec<Txn> {
-    eventually_some("a log without a torn record", Duration::from_secs(5), || try_read(data))
+    read_since(data, 0)
+}
+
+/// The same from this zxid on. The log of the shared server has the transactions of all earlier tests.
+#[track_caller]
+pub(crate) fn read_since(data: &Path, zxid: i64) -> Vec<Txn> {
+    eventually_some("a log without a torn record", Duration::from_secs(5), || try_read(data, zxid))
 }
 
 /// The transactions whose request one session sent with this xid: none, one, or a mistake.
@@ -66,7 +72,7 @@ pub(crate) fn of_path<'a>(log: &'a [Txn], path: &str) -> Vec<&'a Txn> {
 }
 
 /// `None` while the end is being written.
-fn try_read(data: &Path) -> Option<Vec<Txn>> {
+fn try_read(data: &Path, since: i64) -> Option<Vec<Txn>> {
     // log.<zxid of the first record, in hex>: a new file after each start and each snapshot.
     let first = |path: &PathBuf| {
         let name = path.file_name()?.to_str()?.strip_prefix("log.")?;
@@ -79,7 +85,7 @@ fn try_read(data: &Path) -> Option<Vec<Txn>> {
     // A follower that catches up may write down again what it has: 3.8.0 warns and goes on.
     let mut log: BTreeMap<i64, Txn> = BTreeMap::new();
     for (_, path) in files {
-        for txn in parse(&fs::read(&path).ok()?)? {
+        for txn in parse_since(&fs::read(&path).ok()?, since)? {
             let known = log.entry(txn.zxid).or_insert_with(|| txn.clone());
             assert_eq!(*known, txn, "{}: another of this zxid", path.display());
         }
@@ -89,6 +95,10 @@ fn try_read(data: &Path) -> Option<Vec<Txn>> {
 
 /// The transactions of one file; `None` if it ends in a torn one.
 pub(crate) fn parse(file: &[u8]) -> Option<Vec<Txn>> {
+    parse_since(file, 0)
+}
+
+fn parse_since(file: &[u8], since: i64) -> Option<Vec<Txn>> {
     let mut from = In(file);
     if file.len() < 16 {
         return None;
@@ -113,7 +123,10 @@ pub(crate) fn parse(file: &[u8]) -> Option<Vec<Txn>> {
         if end != [END] || is_last && i64::from(adler32(body)) != sum {
             return None;
         }
-        txns.push(txn(body));
+        // The zxid follows the session and the xid.
+        if In(&body[12..]).i64() >= since {
+            txns.push(txn(body));
+        }
     }
     Some(txns)
 }

@@ -19,7 +19,6 @@ use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::fixtures::queues::{BOUNDED, DELAY, ID, LOCKING, PLAIN, SEVERAL, Sort};
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::txnlog;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -119,7 +118,7 @@ fn each_item_is_had_once(sort: &Sort) {
     let unique: HashSet<&String> = had.iter().collect();
     assert_eq!(unique.len(), had.len(), "had twice");
     let left = (sort.len)(&clients[0], PATH).expect("answered");
-    let log = txnlog::read(&env.chroot.server().data());
+    let log = env.chroot.transactions();
     let changes = || log.iter().flat_map(|txn| &txn.changes);
     let begins = format!("{}{PATH}{}", env.chroot.path(), sort.mark);
     let of = |code: i32| changes().filter(|c| c.op == code && c.path.starts_with(&begins)).count();
