@@ -6,7 +6,7 @@ use std::thread;
 use zookeeper_blocking::recipes::{
     Barrier, PersistentNode, Queue, SharedCount, queue::Item, queue::QueueKind,
 };
-use zookeeper_blocking::{Client, Result, Version};
+use zookeeper_blocking::{Client, Error, Result, Version};
 
 use crate::fixtures::clients::{doomed, expire, patience};
 use crate::fixtures::locks::{TestEnv, ms};
@@ -105,5 +105,10 @@ fn item_of_a_queue_that_was_filled_again_is_not_lost() {
         queue(&other).put("new").expect("put");
         raw::expire(address, session.id(), session.password());
     });
-    assert_eq!(queue(&client).take().expect("an item").data, b"new");
+    // The client may send its delete before it sees the end of the connection, and cannot know its outcome.
+    let taken = match queue(&client).take() {
+        Err(Error::ConnectionLoss { sent: true, .. }) => queue(&client).take(),
+        taken => taken,
+    };
+    assert_eq!(taken.expect("an item").data, b"new");
 }
