@@ -264,10 +264,23 @@ impl Proxy {
         self.hub.change(|state| state.faults_mut(way).delay = scaled(time));
     }
 
+    /// Has answers take as long as from another machine. After a single quicker one, a client has only one
+    /// frame in flight before a read, which costs round trips when the server is [`far`](Self::far).
+    pub(crate) fn near(self) -> Self {
+        self.delay(Way::ToClient, Duration::from_millis(1));
+        self
+    }
+
     /// Has answers take a while: what a client sends at once counts as one round trip then, even if
     /// its machine is busy and sends it bit by bit. Many reads need it before the client connects: those
-    /// for a near server wait for each other.
+    /// for a near server wait for each other. Later, it needs a proxy that was [`near`](Self::near).
+    #[track_caller]
     pub(crate) fn far(&self) {
+        let mut state = self.hub.lock();
+        let was_never_quick =
+            state.next_link == 0 || !state.faults_mut(Way::ToClient).delay.is_zero();
+        drop(state);
+        assert!(was_never_quick, "the client may take the server for one on its own machine");
         self.delay(Way::ToClient, Duration::from_millis(80));
     }
 

@@ -57,7 +57,7 @@ fn protected_node_is_made_once_whether_request_or_answer_is_lost() {
 fn protected_create_costs_one_round_trip_and_four_after_a_lost_answer() {
     undisturbed(|| {
         let env = TestEnv::new();
-        let proxy = env.proxy();
+        let proxy = env.proxy().near();
         let client = env.through(&proxy).connect().expect("serves");
         client.ensure_path("/q").expect("made");
         proxy.far();

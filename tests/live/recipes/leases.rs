@@ -299,7 +299,7 @@ fn line_node_deleted_by_hand_is_no_reason_to_give_up() {
 fn e10_acl_is_set_on_every_node_and_taking_costs_three_round_trips() {
     undisturbed(|| {
         let env = TestEnv::new();
-        let proxy = env.proxy();
+        let proxy = env.proxy().near();
         let builder = env.through(&proxy).auth("digest", "we:secret");
         let owner = builder.connect().expect("serves");
         let own = lease(&owner, "one", LONG).acl([Acl::creator_all()]);

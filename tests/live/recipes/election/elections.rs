@@ -370,7 +370,7 @@ fn nodes_have_the_names_of_each_style_and_queue_together_with_locks() {
 fn hand_over_is_one_notification_and_one_look() {
     undisturbed(|| {
         let env = TestEnv::new();
-        let proxy = env.proxy();
+        let proxy = env.proxy().near();
         let client = env.through(&proxy).connect().expect("serves");
         let first = candidate(&env, "first").campaign().expect("free");
         let waiting: Vec<_> = (0..20)

@@ -326,7 +326,7 @@ fn closed_client_ends_the_wait() {
 fn acquire_costs_one_round_trip_and_release_one() {
     undisturbed(|| {
         let env = TestEnv::new();
-        let proxy = env.proxy();
+        let proxy = env.proxy().near();
         let lock = env.lock_through(&proxy);
         lock.acquire().expect("free").release().expect("held");
         proxy.far();

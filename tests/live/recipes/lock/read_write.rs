@@ -423,7 +423,7 @@ fn nodes_have_the_names_of_each_style_and_queue_together() {
 fn read_lock_costs_one_round_trip_and_e9_its_parent_is_made_again() {
     undisturbed(|| {
         let env = TestEnv::new();
-        let proxy = env.proxy();
+        let proxy = env.proxy().near();
         let client = env.through(&proxy).connect().expect("serves");
         let first = read(&client).acquire().expect("free");
         proxy.far();

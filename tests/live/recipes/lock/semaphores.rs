@@ -608,7 +608,7 @@ fn acquire_costs_three_round_trips_and_release_one() {
     undisturbed(|| {
         for style in STYLES {
             let env = TestEnv::new();
-            let proxy = env.proxy();
+            let proxy = env.proxy().near();
             let client = env.through(&proxy).connect().expect("serves");
             let semaphore = semaphore(&client, style, 2);
             semaphore.acquire().expect("free").release().expect("held");

@@ -406,7 +406,7 @@ fn names_that_are_no_part_of_a_path_are_refused() {
 fn acquire_costs_one_look_and_one_round_trip_for_each_item() {
     undisturbed(|| {
         let env = TestEnv::new();
-        let proxy = env.proxy();
+        let proxy = env.proxy().near();
         let client = env.through(&proxy).connect().expect("serves");
         let member = join(&client, "m");
         member.acquire().expect("free").release().expect("held");

@@ -296,7 +296,7 @@ fn e11_lost_replies_to_a_bounded_put_are_reported_and_nothing_is_put_twice() {
 #[test]
 fn bounded_put_costs_two_round_trips_and_one_without_a_check_where_there_is_ample_room() {
     let env = TestEnv::new();
-    let proxy = env.proxy();
+    let proxy = env.proxy().near();
     let client = env.through(&proxy).connect().expect("serves");
     queue(&client, 9).put("first").expect("room");
     proxy.far();

@@ -174,7 +174,7 @@ fn e11_lost_replies_to_a_removal_are_reported_and_it_is_not_done_twice() {
 fn id_queues_wait_are_cancelled_work_in_callbacks_and_keep_the_acl() {
     undisturbed(|| {
         let env = TestEnv::new();
-        let proxy = env.proxy();
+        let proxy = env.proxy().near();
         let client = env.through(&proxy).connect().expect("serves");
         let own = queue(&client);
         let late = own.take_timeout(ms(30));

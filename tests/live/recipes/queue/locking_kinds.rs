@@ -219,7 +219,7 @@ fn removers_and_holders_share_the_items() {
 #[test]
 fn e11_lost_replies_to_a_removal_beside_holders_are_reported_and_it_is_not_done_twice() {
     let env = TestEnv::new();
-    let proxy = env.proxy();
+    let proxy = env.proxy().near();
     let own = ids(&env.through(&proxy).connect().expect("serves"));
     own.put_many([("0", "x"), ("1", "x"), ("2", "y")].map(|(item, id)| Item::new(item).id(id)))
         .expect("put");

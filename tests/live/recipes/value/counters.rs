@@ -384,7 +384,7 @@ fn e10_acl_is_on_the_node_and_on_every_parent() {
 fn counters_work_in_callbacks_and_cost_two_round_trips() {
     undisturbed(|| {
         let env = TestEnv::new();
-        let proxy = env.proxy();
+        let proxy = env.proxy().near();
         let client = env.through(&proxy).connect().expect("serves");
         let counter: Counter = counter(&client);
         let own = counter.clone();
