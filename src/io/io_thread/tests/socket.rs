@@ -117,8 +117,10 @@ fn slow_preparation_is_waited_for_and_not_begun_twice() {
             bench.io.tick(bench.now);
         }
         let tried = bench.io.dialer.search.tried();
-        assert_eq!(format!("{tried:?}").contains("still being fetched"), !is_in_time, "{tried:?}");
+        assert!(tried[0].why.contains("still being fetched"), "{tried:?}");
+        assert!(bench.io.queue.recv_timeout(ms(50)).is_err(), "a second preparation");
         bench.io.on_command(prepared, bench.now);
+        assert_eq!(bench.io.dialer.search.tried()[0].why == "still connecting", is_in_time);
         listener.set_nonblocking(!is_in_time).unwrap();
         assert_eq!(listener.accept().is_ok(), is_in_time);
         bench.pass(DIAL_MAX);
