@@ -190,8 +190,9 @@ impl Api {
         for name in LIBRARIES {
             // SAFETY: the library has no initialization that could conflict with this process.
             match unsafe { Library::new(name) } {
-                // SAFETY: the types above are those of the library's headers.
                 Ok(library) => {
+                    exit::guard_openssl(&library);
+                    // SAFETY: the types above are those of the library's headers.
                     return unsafe { Self::from(library) }.map_err(|e| format!("{name}: {e}"));
                 }
                 Err(error) => last = error.to_string(),

@@ -25,6 +25,7 @@ use crate::io::gssapi::library::{Context, GssError};
 use crate::io::gssapi::tickets::Cache;
 use crate::proto::code::Code;
 use crate::secret::Secret;
+use crate::session::hosts::Host;
 use crate::session::sasl::{Mechanism, Step, unavailable};
 
 /// Kerberos credentials for [`ClientBuilder::sasl`](crate::ClientBuilder::sasl). Requires the feature
@@ -49,7 +50,8 @@ use crate::session::sasl::{Mechanism, Step, unavailable};
 /// Only new connections need a valid ticket. A connection continues after its ticket has expired.
 ///
 /// If the program exits while the client is fetching a ticket, the exit waits for up to a second. The library
-/// would otherwise abort the process.
+/// would otherwise abort the process. For the same reason, an OpenSSL that the library uses is not cleaned up at
+/// the exit (`OPENSSL_INIT_NO_ATEXIT`).
 #[derive(Clone, Debug)]
 #[must_use = "credentials do nothing until they are passed to `ClientBuilder::sasl`"]
 pub struct Kerberos {
@@ -152,8 +154,8 @@ pub(crate) struct GssApi {
     context: Context,
     server: String,
     stage: Stage,
-    /// Where the ticket is from, if the client has fetched it itself.
-    cache: Option<Arc<Cache>>,
+    /// Where the ticket is from and for which host, if the client has fetched it with a keytab.
+    source: Option<(Arc<Cache>, Host)>,
 }
 
 enum Stage {
@@ -172,7 +174,7 @@ impl GssApi {
         let server = &self.server;
         let why = format!("the server rejected the Kerberos ticket for {server}: {code}");
         // The server may have a new key. Only the rejection of a new ticket is final.
-        let is_old = self.cache.as_ref().is_some_and(|cache| cache.reject());
+        let is_old = self.source.as_ref().is_some_and(|(cache, host)| cache.reject(host));
         Reason::new(
             if is_old { ConnectFailure::Unreachable } else { ConnectFailure::Credentials },
             why,
@@ -180,7 +182,7 @@ impl GssApi {
     }
 
     fn done(&self) -> Step {
-        if let Some(cache) = &self.cache {
+        if let Some((cache, _)) = &self.source {
             cache.accept();
         }
         Step::Done

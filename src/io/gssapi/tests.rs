@@ -10,7 +10,7 @@ fn started() -> GssApi {
     let name = api.name("zookeeper@host", NameKind::Service).unwrap();
     let mut context = Context::new(api, api.credentials(None, &[]).unwrap(), name);
     let stage = Stage::Ticket(context.step(None).unwrap());
-    let mut exchange = GssApi { context, server: "zookeeper@host".into(), stage, cache: None };
+    let mut exchange = GssApi { context, server: "zookeeper@host".into(), stage, source: None };
     assert_eq!(exchange.first().expose(), b"ticket");
     exchange
 }

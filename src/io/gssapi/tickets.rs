@@ -1,5 +1,6 @@
 //! Fetches the tickets of one client.
 
+use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,7 +19,9 @@ use crate::session::hosts::Host;
 #[derive(Debug)]
 pub(crate) struct Tickets {
     pub(crate) options: Kerberos,
+    /// The last cache that was filled.
     cache: Mutex<Option<Arc<Cache>>>,
+    /// Locked while the key is shown to the KDC, so that the attempts for several hosts show it once.
     wrong_key: Mutex<Option<WrongKey>>,
 }
 
@@ -29,7 +32,7 @@ pub(super) struct Cache {
     name: String,
     process: u32,
     was_accepted: AtomicBool,
-    was_rejected: AtomicBool,
+    rejected_by: Mutex<HashSet<Host>>,
 }
 
 /// The KDC has rejected the key of the keytab.
@@ -51,24 +54,82 @@ impl Tickets {
     /// Fetches a ticket for a server, and prepares the exchange. This may ask the KDC.
     pub(crate) fn start(&self, host: &Host) -> Result<GssApi, Reason> {
         let api = Api::get().map_err(|why| Reason::new(ConnectFailure::Ticket, why))?;
-        let modified = self.options.keytab.as_ref().and_then(|(_, file)| modified(file));
-        let known =
-            self.wrong_key.lock().as_ref().and_then(|it| it.reason(modified, Instant::now()));
-        if let Some(reason) = known {
+        let Some((_, keytab)) = &self.options.keytab else {
+            let store: Vec<_> =
+                self.options.cache.iter().map(|name| ("ccache", name.clone())).collect();
+            return self.fetch(api, host, &store).map_err(|error| self.without_ticket(&error));
+        };
+        if let Some(known) = self.fetch_without_key(host) {
+            return known;
+        }
+        let busy = || Reason::from("no Kerberos ticket: the KDC does not respond");
+        let mut wrong_key = self.wrong_key.try_lock_for(KDC_SILENT).ok_or_else(busy)?;
+        // Another attempt may have filled a cache meanwhile.
+        if let Some(known) = self.fetch_without_key(host) {
+            return known;
+        }
+        let modified = modified(keytab);
+        if let Some(reason) = wrong_key.as_ref().and_then(|it| it.reason(modified, Instant::now()))
+        {
             return Err(reason);
         }
-        self.fetch(api, host).map_err(|error| {
-            let reason = self.without_ticket(&error);
-            if matches!(error.minor, PREAUTH_FAILED | CLIENT_REVOKED) {
-                let mut known = self.wrong_key.lock();
-                *known =
-                    Some(WrongKey::after(known.take(), reason.clone(), modified, Instant::now()));
+        let cache = Arc::new(Cache::new(api));
+        match self.fetch_into(&cache, host, format!("FILE:{}", keytab.display())) {
+            Ok(exchange) => {
+                // Only now: the old one still serves the other hosts if the KDC is away.
+                *self.cache.lock() = Some(cache);
+                *wrong_key = None;
+                Ok(exchange)
             }
-            reason
-        })
+            Err(error) => {
+                let reason = self.without_ticket(&error);
+                if matches!(error.minor, PREAUTH_FAILED | CLIENT_REVOKED) {
+                    let now = Instant::now();
+                    *wrong_key =
+                        Some(WrongKey::after(wrong_key.take(), reason.clone(), modified, now));
+                }
+                Err(reason)
+            }
+        }
     }
 
-    fn fetch(&self, api: &'static Api, host: &Host) -> Result<GssApi, GssError> {
+    /// Uses the tickets that the client has. Returns `None` if it needs new ones.
+    ///
+    /// With the keytab, the library would ask the KDC once half of a ticket's life is over, and wait for a silent
+    /// one longer than a session lasts.
+    fn fetch_without_key(&self, host: &Host) -> Option<Result<GssApi, Reason>> {
+        let cache =
+            self.cache.lock().clone().filter(|cache| !cache.rejected_by.lock().contains(host))?;
+        match self.fetch_into(&cache, host, NO_KEYTAB.into()) {
+            Err(error)
+                if !matches!(
+                    error.minor,
+                    KDC_UNREACHABLE | REALM_CANT_RESOLVE | SERVER_UNKNOWN
+                ) =>
+            {
+                None
+            }
+            fetched => Some(fetched.map_err(|error| self.without_ticket(&error))),
+        }
+    }
+
+    fn fetch_into(
+        &self,
+        cache: &Arc<Cache>,
+        host: &Host,
+        keytab: String,
+    ) -> Result<GssApi, GssError> {
+        let store = [("client_keytab", keytab), ("ccache", cache.name.clone())];
+        let exchange = self.fetch(cache.api, host, &store)?;
+        Ok(GssApi { source: Some((cache.clone(), host.clone())), ..exchange })
+    }
+
+    fn fetch(
+        &self,
+        api: &'static Api,
+        host: &Host,
+        store: &[(&str, String)],
+    ) -> Result<GssApi, GssError> {
         let options = &self.options;
         let (service, host) = (&options.service, options.host.as_ref().unwrap_or(&host.name));
         let (server, kind) = match &options.principal {
@@ -78,25 +139,10 @@ impl Tickets {
         };
         let server_name = api.name(&server, kind)?;
         let client = options.user().map(|name| api.name(name, NameKind::Principal)).transpose()?;
-        let (store, cache) = match (&options.keytab, &options.cache) {
-            (Some((_, file)), _) => {
-                let (keytab, cache) = (format!("FILE:{}", file.display()), self.cache(api));
-                (vec![("client_keytab", keytab), ("ccache", cache.name.clone())], Some(cache))
-            }
-            (None, Some(name)) => (vec![("ccache", name.clone())], None),
-            (None, None) => (Vec::new(), None),
-        };
-        let credentials = api.credentials(client.as_ref(), &store)?;
+        let credentials = api.credentials(client.as_ref(), store)?;
         let mut context = Context::new(api, credentials, server_name);
         let ticket = context.step(None)?;
-        Ok(GssApi { context, server, stage: Stage::Ticket(ticket), cache })
-    }
-
-    /// Returns the client's cache: a new one if a server has rejected a ticket of the last one.
-    fn cache(&self, api: &'static Api) -> Arc<Cache> {
-        let mut cache = self.cache.lock();
-        cache.take_if(|cache| cache.was_rejected.load(Ordering::Relaxed));
-        cache.get_or_insert_with(|| Arc::new(Cache::new(api))).clone()
+        Ok(GssApi { context, server, stage: Stage::Ticket(ticket), source: None })
     }
 
     fn without_ticket(&self, error: &GssError) -> Reason {
@@ -129,7 +175,7 @@ impl Cache {
             name: format!("MEMORY:zookeeper-{:016x}", random::bits()),
             process: std::process::id(),
             was_accepted: AtomicBool::new(false),
-            was_rejected: AtomicBool::new(false),
+            rejected_by: Mutex::default(),
         }
     }
 
@@ -139,8 +185,8 @@ impl Cache {
     }
 
     /// Notes that a server has rejected one of its tickets. Returns whether one was accepted before.
-    pub(super) fn reject(&self) -> bool {
-        self.was_rejected.store(true, Ordering::Relaxed);
+    pub(super) fn reject(&self, host: &Host) -> bool {
+        self.rejected_by.lock().insert(host.clone());
         self.was_accepted.load(Ordering::Relaxed)
     }
 }
@@ -182,6 +228,12 @@ fn modified(file: &Path) -> Option<SystemTime> {
     file.metadata().and_then(|metadata| metadata.modified()).ok()
 }
 
+/// An empty keytab. Without one, the library would use the user's default keytab.
+const NO_KEYTAB: &str = "MEMORY:zookeeper-none";
+
+/// How long the library waits for a KDC that does not respond.
+const KDC_SILENT: Duration = Duration::from_secs(30);
+
 /// A KDC may lock an account after a few wrong keys, for all of its users.
 const FIRST_PAUSE: Duration = Duration::from_secs(30);
 const LAST_PAUSE: Duration = Duration::from_secs(600);
@@ -201,16 +253,10 @@ mod tests {
 
     #[test]
     #[cfg(unix)]
-    fn cache_is_destroyed_when_it_is_replaced_and_with_its_client() {
+    fn cache_is_destroyed_when_it_is_dropped() {
         use library::scripted::{UNRELEASED, api};
-        let tickets = Tickets::new(Kerberos::new());
-        let first = tickets.cache(api()).name.clone();
-        assert_eq!((&tickets.cache(api()).name, UNRELEASED.get()), (&first, 0));
-        assert!(!tickets.cache(api()).reject());
-        assert_ne!(tickets.cache(api()).name, first);
+        drop(Cache::new(api()));
         assert_eq!(UNRELEASED.get(), -1);
-        drop(tickets);
-        assert_eq!(UNRELEASED.get(), -2);
     }
 
     #[test]

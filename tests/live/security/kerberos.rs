@@ -12,13 +12,13 @@ use zookeeper_blocking::{
 use super::{at_port, builder, builder_at, identities, reconnected, refused};
 use crate::fixtures::clients::{await_state, patience};
 use crate::support::kerberos::{Kdc, with_kdc};
-use crate::support::process::{alone_with, preloaded, test_name};
+use crate::support::process::{alone_with, preloaded, test_name, thread_names};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::Scripted;
 use crate::support::server::{Options, Server, Ward, temporary_directory};
 use crate::support::time_limits::{in_time, undisturbed};
 use crate::support::wait::{eventually, scaled};
-use crate::support::wire::{Out, op};
+use crate::support::wire::{ConnectRequest, ConnectResponse, Out, code, op};
 
 fn user(kdc: &Kdc, name: &str) -> Sasl {
     Sasl::kerberos().keytab(name, kdc.keytab(name)).into()
@@ -271,6 +271,45 @@ fn clients_share_no_tickets_and_replace_one_that_is_rejected() {
     });
 }
 
+/// The library renews a ticket after half of its life, and one server's rejection concerns only that server.
+#[test]
+fn valid_ticket_serves_while_the_kdc_is_silent() {
+    const NAME: &str = test_name!("valid_ticket_serves_while_the_kdc_is_silent");
+    with_kdc(NAME, "1d", |kdc| {
+        let server = Server::with(&Options::new().kerberos(kdc));
+        let rejects = Scripted::start(|_, peer| {
+            let ConnectRequest { session_id, timeout_ms, password, .. } = peer.read_connect();
+            peer.grant(&ConnectResponse {
+                password,
+                ..ConnectResponse::new(session_id, timeout_ms)
+            });
+            let ticket = peer.expect(op::SASL);
+            peer.reply_error(&ticket, code::AUTH_FAILED);
+            peer.close();
+        });
+        let proxy = Proxy::start(server.address());
+        let hosts =
+            format!("localhost:{},localhost:{}", proxy.address().port(), rejects.address().port());
+        let life = scaled(Duration::from_secs(20));
+        kdc.admin(&format!("modprinc -maxlife {}s alice", life.as_secs()));
+        let fetched = Instant::now();
+        let client =
+            builder_at(&hosts).shuffle(false).sasl(user(kdc, "alice")).connect().expect("a ticket");
+        let (id, states) = (client.session_id(), client.subscribe().expect("open"));
+        thread::sleep((life * 6 / 10).saturating_sub(fetched.elapsed()));
+        kdc.pause();
+        let before = rejects.received_of(op::SASL).len();
+        proxy.refuse();
+        reconnected(&states, || {
+            proxy.cut();
+            rejects.wait_for(op::SASL, before + 1);
+            proxy.accept();
+        });
+        assert_eq!(client.session_id(), id);
+        kdc.resume();
+    });
+}
+
 #[test]
 fn wrong_key_is_shown_to_the_kdc_once_until_the_keytab_changes() {
     const NAME: &str = test_name!("wrong_key_is_shown_to_the_kdc_once_until_the_keytab_changes");
@@ -278,11 +317,14 @@ fn wrong_key_is_shown_to_the_kdc_once_until_the_keytab_changes() {
         let server = Server::with(&Options::new().kerberos(kdc));
         kdc.admin("modprinc +requires_preauth bob");
         kdc.new_key("bob", &kdc.keytab("elsewhere"));
-        let builder = || {
-            builder_at(&server.connect_string())
-                .sasl(Sasl::kerberos().keytab("bob", kdc.keytab("bob")).host("localhost"))
-        };
-        let client = builder().start().expect("starts");
+        let hosts = format!("{},127.0.0.1:1,127.0.0.1:2", server.connect_string());
+        let bob = Sasl::kerberos().keytab("bob", kdc.keytab("bob")).host("localhost");
+        // Meanwhile, the attempts for all hosts begin.
+        kdc.pause();
+        let client = builder_at(&hosts).sasl(bob).start().expect("starts");
+        let attempts = || thread_names().iter().filter(|name| *name == "zk-prepare").count();
+        eventually("three attempts", patience(), || attempts() == 3);
+        kdc.resume();
         let has_failed = |times| {
             kdc.admin("getprinc bob").contains(&format!("Failed password attempts: {times}\n"))
         };

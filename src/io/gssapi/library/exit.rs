@@ -3,11 +3,14 @@
 //! At the exit, the library destroys its locks. If another thread uses one of them afterwards, the library
 //! aborts the process. A thread that fetches a ticket cannot be stopped, and may outlast its client.
 
-use std::ffi::c_int;
+use std::ffi::{c_int, c_void};
+use std::ptr::null;
 use std::sync::Once;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 use std::{process, thread};
+
+use libloading::Library;
 
 use super::{FAILURE, Status};
 
@@ -30,12 +33,33 @@ pub(crate) fn guard_exit() {
     });
 }
 
+/// Some builds of the library use OpenSSL, which frees its memory in an exit handler of its own. That one is
+/// registered later, and would run first.
+pub(super) fn guard_openssl(library: &Library) {
+    type Init = unsafe extern "C" fn(u64, *const c_void) -> c_int;
+    const NO_ATEXIT: u64 = 0x0008_0000;
+    // SAFETY: this is the type in `openssl/crypto.h`, and the settings may be null.
+    unsafe {
+        let Ok(init) = library.get::<Init>(b"OPENSSL_init_crypto\0") else { return };
+        call(|| {
+            init(NO_ATEXIT, null());
+            // In case the program has started OpenSSL, with its handler, since `guard_exit`.
+            atexit(wait_for_calls);
+            0
+        });
+    }
+}
+
 /// Calls the library, unless the process is exiting.
 pub(super) fn call(function: impl FnOnce() -> Status) -> Status {
-    PROCESS.store(process::id(), SeqCst);
+    let before = PROCESS.swap(process::id(), SeqCst);
+    if before != 0 && before != process::id() {
+        CALLS.store(0, SeqCst);
+    }
     CALLS.fetch_add(1, SeqCst);
     let status = (!IS_EXITING.load(SeqCst)).then(function);
-    CALLS.fetch_sub(1, SeqCst);
+    // Another thread of a forked child may have reset it meanwhile.
+    let _ = CALLS.fetch_update(SeqCst, SeqCst, |calls| calls.checked_sub(1));
     // The exit was waiting for this call. The library takes a lock when a thread ends, so this one must not.
     while status.is_some() && IS_EXITING.load(SeqCst) {
         thread::park();
