@@ -356,8 +356,9 @@ impl ClientBuilder {
     /// * [`Error::SessionExpired`] if the session to [attach](Self::attach) has expired.
     /// * [`Error::Start`] if the system has no threads or file descriptors left.
     ///
-    /// After an error, no thread keeps running. A session that you wanted to [attach](Self::attach)
-    /// remains valid until its timeout.
+    /// After an error, the client's threads end. Only a lookup of a name or of a Kerberos ticket cannot be
+    /// stopped, and runs until its own time limit. A session that you wanted to [attach](Self::attach) remains
+    /// valid until its timeout.
     ///
     /// # Blocking
     /// Up to the connect timeout.

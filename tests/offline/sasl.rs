@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use zookeeper_blocking::{Error, Sasl};
+use zookeeper_blocking::{Error, Sasl, SessionCredentials};
 
 use crate::answers::{hurried, soon};
 use crate::support::scripted::{HANDSHAKE, Peer, Scripted};
@@ -92,4 +92,21 @@ fn s34_servers_that_refuse_good_credentials_are_passed_over() {
     assert!(matches!(error, Error::AuthFailed { .. }), "{error:?}");
     let words = error.to_string();
     assert!(words.matches("`bob`").count() == 2 && !words.contains("secret"), "{words}");
+}
+
+#[test]
+fn attach_that_cannot_log_in_names_the_rejection_and_not_an_expiry() {
+    let refuses = Scripted::start(|_, peer| {
+        peer.handshake();
+        exchange(peer, CHALLENGE);
+        let second = peer.expect(op::SASL);
+        peer.reply_error(&second, -115);
+        peer.close();
+    });
+    let builder = hurried(&format!("{},127.0.0.1:1", refuses.connect_string()))
+        .session_timeout(scaled(Duration::from_secs(1)))
+        .attach(SessionCredentials::new(7, [9; 16]));
+    let error = builder.sasl(Sasl::digest("bob", "secret")).connect().expect_err("refused");
+    assert!(matches!(error, Error::Connect { .. }), "{error}");
+    assert!(error.to_string().contains("rejected the user `bob`"), "{error}");
 }

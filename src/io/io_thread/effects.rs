@@ -122,6 +122,9 @@ impl IoThread {
             SessionState::Closed => self.refuse_backlog(Failure::Closed { sent: false }),
             _ => {}
         }
+        if state == SessionState::Expired && self.machine.was_locked_out() {
+            log::warn!("no login has succeeded for the session timeout: the session is given up");
+        }
         if !self.is_aborted {
             log::info!("session 0x{:x}: {state}", self.machine.session_id());
         }
@@ -131,7 +134,11 @@ impl IoThread {
         }
         match state {
             SessionState::Expired if self.first.is_some() && self.machine.is_attached() => {
-                self.tell_first(Err(FirstFailure::SessionExpired));
+                self.tell_first(Err(match self.machine.was_locked_out() {
+                    // The session is still valid.
+                    true => FirstFailure::NoHope(self.dialer.search.tried()),
+                    false => FirstFailure::SessionExpired,
+                }));
                 self.ended = true;
             }
             // If the session was never reported as connected, nobody depends on it, and the policy

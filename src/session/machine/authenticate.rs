@@ -55,6 +55,11 @@ impl<T, W: Clone> Machine<T, W> {
         self.link.as_ref().is_some_and(|l| l.phase != Phase::Greeting && l.first == awaits)
     }
 
+    /// Whether the state is `Expired` because the client could not log in, and not because of a server's report.
+    pub(crate) fn was_locked_out(&self) -> bool {
+        self.was_locked_out
+    }
+
     /// Whether credentials that are added now are also sent on this connection.
     pub(crate) fn takes_auth(&self) -> bool {
         self.link.as_ref().is_some_and(|link| link.phase != Phase::Greeting)
@@ -136,7 +141,11 @@ impl<T, W: Clone> Machine<T, W> {
         if link.phase != Phase::Authenticating || link.read_only || !is_login || !has_nodes {
             return false;
         }
-        let since = *self.locked_out_since.get_or_insert(link.greeted_at);
+        // After a long gap, these handshakes were not what kept the session alive.
+        let is_recent = |(_, last): &(_, Instant)| link.greeted_at <= *last + 2 * self.negotiated;
+        let since =
+            self.failed_logins.filter(is_recent).map_or(link.greeted_at, |(first, _)| first);
+        self.failed_logins = Some((since, link.greeted_at));
         link.greeted_at >= since + self.negotiated
     }
 

@@ -28,6 +28,7 @@ impl<T, W: Clone> Machine<T, W> {
         // After an expiry the connection is closed too.
         if self.id != 0 && self.is_locked_out(&link) {
             self.expire(fx);
+            self.was_locked_out = true;
         }
     }
 
@@ -150,7 +151,8 @@ impl<T, W: Clone> Machine<T, W> {
         self.last_zxid = 0;
         self.first_timeout = None;
         self.lease_from = None;
-        self.locked_out_since = None;
+        self.failed_logins = None;
+        self.was_locked_out = false;
         self.may_have_ended = false;
         self.keeps_watches = false;
         self.negotiated = self.options.timeout;

@@ -95,8 +95,9 @@ pub(crate) struct Machine<T, W> {
     mechanism: Option<Box<dyn Mechanism>>,
     /// Whether a server may require SASL although the client has none.
     may_need_sasl: bool,
-    /// The first handshake since the last connection that was followed by a failed login.
-    locked_out_since: Option<Instant>,
+    /// The first and the last handshake of the current series of failed logins.
+    failed_logins: Option<(Instant, Instant)>,
+    was_locked_out: bool,
     /// Whether reads are merged on the current connection, or on the next one.
     merge_reads: bool,
     watches: Watches<W>,
@@ -130,7 +131,8 @@ impl<T, W: Clone> Machine<T, W> {
             auths: Vec::new(),
             mechanism: None,
             may_need_sasl: options.may_need_sasl,
-            locked_out_since: None,
+            failed_logins: None,
+            was_locked_out: false,
             merge_reads: false,
             watches: Watches::new(),
             events: 0,
@@ -391,7 +393,7 @@ impl<T, W: Clone> Machine<T, W> {
     fn establish(&mut self, now: Instant, fx: &mut Effects<T, W>) {
         let Some(link) = &mut self.link else { return };
         link.phase = Phase::Serving;
-        self.locked_out_since = None;
+        self.failed_logins = None;
         // Nor do credentials, so the first ping counts from the greeting.
         link.beat.wrote(link.greeted_at);
         let mut bytes = Vec::new();

@@ -276,15 +276,18 @@ fn session_is_given_up_when_logins_have_failed_for_its_timeout() {
     finish_login(&mut bench, xid);
     assert_eq!(bench.machine.state(), Connected);
 
-    // The time starts anew after a login, and with the first failure.
-    bench.pass(60_000);
-    for (pause, state) in [(0, Disconnected), (5_999, Disconnected), (1, Expired)] {
+    // The time starts anew after a login, and after a gap of more than two timeouts.
+    bench.pass(1_000);
+    for (pause, state) in
+        [(0, Disconnected), (12_001, Disconnected), (5_999, Disconnected), (1, Expired)]
+    {
         bench.pass(pause);
         log_in_again(&mut bench);
         bench.lose();
         assert_eq!(bench.machine.state(), state, "after {pause} ms more");
     }
     assert_eq!(bench.machine.session_id(), 0);
+    assert!(bench.machine.was_locked_out());
 }
 
 #[test]
@@ -300,7 +303,7 @@ fn only_logins_that_renew_a_session_in_use_count_against_it() {
             if let Some(read_only) = granted {
                 bench.grant(7, 6_000, read_only).unwrap();
             }
-            bench.pass(60_000);
+            bench.pass(12_000);
         }
         bench.lose();
         bench.machine.state()
