@@ -10,7 +10,8 @@ impl Properties {
     /// Parses lines of `key=value`, `key: value` or `key value`, with comments, escapes and continued lines.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let mut settings = BTreeMap::new();
-        let mut lines = text.lines();
+        let text = text.replace("\r\n", "\n");
+        let mut lines = text.split(['\n', '\r']);
         while let Some(line) = lines.next() {
             let mut line = line.trim_start().to_owned();
             if line.is_empty() || line.starts_with(['#', '!']) {
@@ -21,6 +22,10 @@ impl Properties {
                 line.push_str(lines.next().unwrap_or_default().trim_start());
             }
             let (key, value) = split(&line);
+            if key.starts_with("-D") {
+                // It would be skipped like any setting of another library, even if it switches TLS on.
+                return Err(format!("{key}: write one setting per line, without `-D`"));
+            }
             // `ZKConfig` removes the spaces at the end too.
             settings.insert(unescape(key)?, unescape(value)?.trim().to_owned());
         }
@@ -132,5 +137,8 @@ mod tests {
         }
         assert!(read.0.is_empty(), "{read:?}");
         assert!(Properties::parse("a=\\uzz").is_err());
+        assert!(Properties::parse("-Da=1").is_err());
+        let mut read = Properties::parse("# c\ra=1\\\r\n2\rb=3").unwrap();
+        assert_eq!([read.take("a"), read.take("b")], [Some("12".into()), Some("3".into())]);
     }
 }
