@@ -54,7 +54,8 @@ pub struct Tls {
 pub(super) enum Trust {
     System,
     File(PathBuf),
-    Pem(Vec<u8>),
+    /// It may be a bundle that contains a private key too.
+    Pem(Secret),
 }
 
 /// The client's certificate and its key.
@@ -141,7 +142,7 @@ impl Tls {
 
     /// Trusts only the CAs in this PEM text.
     pub fn ca_pem(mut self, pem: impl Into<Vec<u8>>) -> Self {
-        self.trust = Trust::Pem(pem.into());
+        self.trust = Trust::Pem(Secret::from(pem.into()));
         self
     }
 
@@ -213,5 +214,16 @@ impl Tls {
         };
         let files = [trust, self.crl_file.as_ref()].into_iter().chain(identity);
         files.flatten().map(PathBuf::as_path)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pem_text_of_the_cas_is_not_printed() {
+        let printed = |pem| format!("{:?}", Tls::new().ca_pem(pem));
+        assert_eq!(printed("a bundle with a private key"), printed(""));
     }
 }

@@ -220,7 +220,10 @@ fn trusted(trust: &Trust) -> Result<RootCertStore, String> {
         Trust::File(file) => (read_pem(file, CERTIFICATE)?, file.display().to_string()),
         Trust::Pem(pem) => {
             let whose = "the PEM text of the CAs";
-            (all(CertificateDer::pem_slice_iter(pem), whose, CERTIFICATE)?, whose.to_owned())
+            (
+                all(CertificateDer::pem_slice_iter(pem.expose()), whose, CERTIFICATE)?,
+                whose.to_owned(),
+            )
         }
         Trust::System => {
             let found = rustls_native_certs::load_native_certs();
