@@ -1,5 +1,7 @@
-//! `acl` and `quota`.
+//! `acl`, `quota`, and logins.
 
+use crate::support::certificates::certificates;
+use crate::support::server::{Options, Server};
 use crate::terminal::Terminal;
 
 #[test]
@@ -70,4 +72,28 @@ fn quotas_are_set_and_removed() {
         [1]
         "#,
     );
+}
+
+#[test]
+fn each_way_to_log_in_is_in_the_help_and_works() {
+    let server = Server::with(&Options::new().mtls().sasl());
+    let terminal = Terminal::on(format!("localhost:{}", server.port()));
+    let jaas = "Client { a.DigestLoginModule required username=bob password=\"bob-secret\"; };";
+    std::fs::write(terminal.directory.join("jaas"), jaas).expect("our own directory");
+    let (ca, both) = (certificates().ca.display(), certificates().client.both.display());
+    terminal.shows(&format!(
+        "
+        $ zkctl --help | tr -s ' \\n' ' ' | grep -o 'sasl:USER:PASSWORD, kerberos'
+        sasl:USER:PASSWORD, kerberos
+        $ ZKCTL_AUTH=sasl:alice:alice-secret zkctl whoami | grep -c alice
+        1
+        $ zkctl --jaas $TMP/jaas whoami | grep -c bob
+        1
+        $ ZKCTL_JAAS=$TMP/jaas zkctl --ca {ca} --cert {both} whoami | grep -c 'bob\\|x509'
+        2
+        $ ZKCTL_AUTH=kerberos:bob:file zkctl whoami
+        zkctl: credentials must be [..]; for a keytab, use --jaas
+        [2]
+        "
+    ));
 }

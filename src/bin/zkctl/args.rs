@@ -47,7 +47,7 @@ const SETTINGS: &str = "\
 Environment:
   ZKCTL_CONNECT   the servers, as for --connect (also ZOOKEEPER_SERVERS, ZK_HOST, ZKHOSTS)
   ZKCTL_AUTH      credentials, as in the file of --auth-file
-  ZKCTL_PROFILE, ZKCTL_TIMEOUT, ZKCTL_LOG   as --profile, --timeout, --log
+  ZKCTL_PROFILE, ZKCTL_TIMEOUT, ZKCTL_JAAS, ZKCTL_LOG   as --profile, --timeout, --jaas, --log
 
 Profiles are in ~/.config/zkctl/config.toml. Their settings are named like the options:
   default = \"staging\"

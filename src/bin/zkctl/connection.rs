@@ -38,7 +38,8 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true)]
     pub(crate) read_only: bool,
 
-    /// Log in with the credentials in this file: a line such as digest:user:password
+    /// Log in with the credentials in this file, one per line: sasl:USER:PASSWORD, kerberos (the ticket
+    /// from kinit), or digest:USER:PASSWORD (as addauth does; this is not SASL)
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) auth_file: Option<PathBuf>,
 
@@ -46,17 +47,21 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) ca: Option<PathBuf>,
 
-    /// The client's certificate for TLS (PEM)
-    #[arg(long, global = true, value_name = "FILE", requires = "key")]
+    /// The client's certificate for TLS (PEM), and its key unless --key is given
+    #[arg(long, global = true, value_name = "FILE")]
     pub(crate) cert: Option<PathBuf>,
 
     /// The key of the client's certificate (PEM)
     #[arg(long, global = true, value_name = "FILE", requires = "cert")]
     pub(crate) key: Option<PathBuf>,
 
-    /// Read the TLS and SASL settings of a Java client from its properties file
+    /// Read the TLS and SASL settings of a Java client from its properties file; see also --jaas
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) client_configuration: Option<PathBuf>,
+
+    /// Log in as the JAAS file of a Java client says: with a password, a Kerberos keytab or a ticket
+    #[arg(long, global = true, value_name = "FILE", env = "ZKCTL_JAAS", hide_env = true)]
+    pub(crate) jaas: Option<PathBuf>,
 
     /// What was in the file with the credentials, for the next client: a pipe can be read only once.
     #[arg(skip)]
@@ -86,6 +91,7 @@ impl ConnectionArgs {
         self.cert = self.cert.or(profile.cert);
         self.key = self.key.or(profile.key);
         self.client_configuration = self.client_configuration.or(profile.client_configuration);
+        self.jaas = self.jaas.or(profile.jaas);
         Ok(self)
     }
 
@@ -107,9 +113,9 @@ impl ConnectionArgs {
         if let Some(timeout) = self.session_timeout {
             builder = builder.session_timeout(timeout);
         }
-        if let Some(file) = &self.client_configuration {
-            let jaas = std::env::var_os("ZKCTL_JAAS").unwrap_or_default();
-            builder = builder.java_config(file, jaas)?;
+        if self.client_configuration.is_some() || self.jaas.is_some() {
+            let path = |file: &Option<PathBuf>| file.clone().unwrap_or_default();
+            builder = builder.java_config(path(&self.client_configuration), path(&self.jaas))?;
         }
         if self.ca.is_some() || self.cert.is_some() {
             builder = builder.tls(self.tls());
@@ -125,8 +131,8 @@ impl ConnectionArgs {
         if let Some(file) = &self.ca {
             tls = tls.ca_file(file);
         }
-        if let (Some(cert), Some(key)) = (&self.cert, &self.key) {
-            tls = tls.identity_files(cert, key);
+        if let Some(cert) = &self.cert {
+            tls = tls.identity_files(cert, self.key.as_ref().unwrap_or(cert));
         }
         tls
     }
@@ -151,9 +157,14 @@ fn log_in(builder: ClientBuilder, line: &str) -> Result<ClientBuilder, Failure> 
     if line == "kerberos" {
         return Ok(builder.sasl(Sasl::kerberos()));
     }
-    let malformed =
-        || Failure::usage("credentials must be SCHEME:CREDENTIALS, such as digest:user:password");
-    let (scheme, credential) = line.split_once(':').ok_or_else(malformed)?;
+    let malformed = || {
+        Failure::usage(
+            "credentials must be sasl:USER:PASSWORD, kerberos, or SCHEME:CREDENTIALS such as \
+             digest:USER:PASSWORD; for a keytab, use --jaas",
+        )
+    };
+    let parts = line.split_once(':').filter(|(scheme, _)| *scheme != "kerberos");
+    let (scheme, credential) = parts.ok_or_else(malformed)?;
     if scheme == "sasl" {
         let (user, password) = credential.split_once(':').ok_or_else(malformed)?;
         return Ok(builder.sasl(Sasl::digest(user, Secret::from(password))));

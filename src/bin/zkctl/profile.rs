@@ -34,6 +34,7 @@ pub(crate) struct Profile {
     pub(crate) cert: Option<PathBuf>,
     pub(crate) key: Option<PathBuf>,
     pub(crate) client_configuration: Option<PathBuf>,
+    pub(crate) jaas: Option<PathBuf>,
 }
 
 #[derive(Deserialize, Default)]
