@@ -18,11 +18,13 @@ use crate::client::builder::ClientBuilder;
 use crate::error::{Error, Result};
 use crate::io::sasl::Sasl;
 use crate::io::tls::settings::{Tls, TlsVersion, Verify};
+use crate::io::tls::source::CONVERT_STORE;
 
 impl ClientBuilder {
-    /// Uses the TLS and SASL settings of a Java client. They come from its properties file (which
-    /// Java finds through `zookeeper.client.config`, or gets as `-D` options) and from its JAAS
-    /// file (`java.security.auth.login.config`). Requires the features `tls`, `sasl` and `gssapi`.
+    /// Uses the TLS and SASL settings of a Java client. They come from its properties file
+    /// (`zookeeper.client.config`) and from its JAAS file (`java.security.auth.login.config`). If Java gets the
+    /// properties as `-D` options, copy them into a file, one per line and without the `-D`. Requires the features
+    /// `tls`, `sasl` and `gssapi`.
     ///
     /// ```no_run
     /// use zookeeper_blocking::Client;
@@ -36,13 +38,14 @@ impl ClientBuilder {
     /// Pass an empty path if the Java client has no such file. A JAAS file must have a section for the client,
     /// unless `zookeeper.sasl.client` is `false`.
     ///
-    /// If a file contains a setting that this client does not support, the call fails with an error
-    /// that names it. Three things differ from Java:
+    /// If this client does not support a setting of `zookeeper.ssl` or `zookeeper.sasl`, the call fails with an
+    /// error that names it. Settings for other purposes, such as `jute.maxbuffer`, are ignored. For
+    /// `java.security.krb5.conf`, set the environment variable `KRB5_CONFIG`. These things differ from Java:
     ///
     /// * Certificates and keys must be in PEM format, which Java can read too.
     /// * With `hostnameVerification=false`, the certificate must still be signed by a trusted CA.
-    /// * Java tries SASL whenever the JAAS file has a section for it, and continues without it after a
-    ///   failure. This client does not.
+    /// * If the SASL login fails, Java continues without it. This client does not.
+    /// * If there is a key store or a trust store, `zookeeper.client.secure` must be set, if only to `false`.
     ///
     /// # Errors
     /// [`Error::Invalid`] if a file cannot be read, or contains a setting that this client does not have.
@@ -54,6 +57,9 @@ impl ClientBuilder {
     }
 
     fn with_java_config(mut self, properties: &str, jaas: Option<&str>) -> Result<Self, String> {
+        if properties.contains('{') && jaas::is_valid(properties) {
+            return Err("a JAAS file was given as the properties file".into());
+        }
         let mut settings = Properties::parse(properties)?;
         let is_secure = self.connect_string.trim_start().starts_with("zks://");
         if let Some(tls) = tls(&mut settings, is_secure)? {
@@ -93,15 +99,15 @@ fn invalid(why: String) -> Error {
 
 /// Returns the TLS settings, if TLS is on.
 fn tls(settings: &mut Properties, is_secure: bool) -> Result<Option<Tls>, String> {
-    let secure = settings.flag("zookeeper.client.secure")?.unwrap_or(false) || is_secure;
-    let mut tls = Tls::new();
+    let secure = settings.flag("zookeeper.client.secure")?;
+    let (mut tls, mut has_store) = (Tls::new(), false);
     if let Some(file) = settings.take("zookeeper.ssl.trustStore.location") {
         check_pem(settings, "zookeeper.ssl.trustStore", &file)?;
-        tls = tls.ca_file(file);
+        (tls, has_store) = (tls.ca_file(file), true);
     }
     if let Some(file) = settings.take("zookeeper.ssl.keyStore.location") {
         check_pem(settings, "zookeeper.ssl.keyStore", &file)?;
-        tls = tls.identity_files(&file, &file);
+        (tls, has_store) = (tls.identity_files(&file, &file), true);
     }
     if settings.flag("zookeeper.ssl.hostnameVerification")? == Some(false) {
         log::warn!(
@@ -131,7 +137,11 @@ fn tls(settings: &mut Properties, is_secure: bool) -> Result<Option<Tls>, String
             "a Java class cannot create the TLS settings ({supplier}): see `Tls::from_rustls`"
         ));
     }
-    Ok(secure.then_some(tls))
+    if has_store && secure.is_none() && !is_secure {
+        // A misspelled name would switch TLS off.
+        return Err("there is a store for TLS, but zookeeper.client.secure is not set".into());
+    }
+    Ok((secure == Some(true) || is_secure).then_some(tls))
 }
 
 fn list(text: String) -> Vec<String> {
@@ -165,17 +175,14 @@ fn check_pem(settings: &mut Properties, store: &str, file: &str) -> Result<(), S
         Some(kind) => kind.eq_ignore_ascii_case("PEM"),
     };
     if !is_pem {
-        return Err(format!(
-            "{store}.location: {file} is not in PEM format. To convert it: \
-             openssl pkcs12 -in store.p12 -out store.pem -nodes"
-        ));
+        return Err(format!("{store}.location: {file} is not in PEM format. {CONVERT_STORE}"));
     }
     let password =
         settings.take(&format!("{store}.password")).filter(|password| !password.is_empty());
     let password_file = settings.take(&format!("{store}.passwordPath"));
     if store.ends_with("keyStore") && (password.is_some() || password_file.is_some()) {
         return Err(format!(
-            "{store}.password: encrypted keys are not supported. To decrypt it: \
+            "{store}.password: remove this setting. If the key is encrypted, decrypt it: \
              openssl pkey -in encrypted.pem -out key.pem"
         ));
     }
@@ -344,6 +351,21 @@ mod tests {
         }
         // Such as a secret that was not filled in.
         assert!(read("", "\n").unwrap_err().contains("no section `Client`"));
+    }
+
+    #[test]
+    fn tls_and_logins_are_not_lost_by_a_slip() {
+        for store in ["keyStore", "trustStore"] {
+            let store =
+                format!("zookeeper.ssl.{store}.location=a.pem\nzookeeper.client.secur=true");
+            assert!(refusal(&store).contains("zookeeper.client.secure is not set"));
+            let off = read(&format!("{store}\nzookeeper.client.secure=false"), JAAS);
+            assert!(off.unwrap().security_settings().0.is_none());
+            let by_scheme = ClientBuilder::new("zks://a").with_java_config(&store, None);
+            assert!(by_scheme.unwrap().security_settings().0.is_some());
+        }
+        assert!(refusal(JAAS).contains("a JAAS file was given"));
+        assert!(read("other={}", JAAS).is_ok());
     }
 
     #[test]

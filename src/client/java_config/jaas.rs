@@ -28,6 +28,18 @@ pub(super) enum LoginModule {
 /// Returns the login module of a section, or `None` if there is no such section.
 pub(super) fn section(text: &str, name: &str) -> Result<Option<LoginModule>, String> {
     let mut words = Words { rest: text };
+    find(&mut words, name).map_err(|why| {
+        let read = text.get(..text.len() - words.rest.len()).unwrap_or_default();
+        format!("JAAS file, line {}: {why}", read.matches('\n').count() + 1)
+    })
+}
+
+/// Whether the text has the syntax of a JAAS file.
+pub(super) fn is_valid(text: &str) -> bool {
+    section(text, "").is_ok()
+}
+
+fn find(words: &mut Words<'_>, name: &str) -> Result<Option<LoginModule>, String> {
     while let Some(section) = words.next()? {
         words.expect("{")?;
         let mut modules = Vec::new();
@@ -37,7 +49,7 @@ pub(super) fn section(text: &str, name: &str) -> Result<Option<LoginModule>, Str
                 break;
             }
             let _flag = words.next()?;
-            modules.push((class, options(&mut words)?));
+            modules.push((class, options(words)?));
         }
         words.expect(";")?;
         if *section == name {
@@ -177,7 +189,7 @@ impl Words<'_> {
         match self.next()? {
             Some(found) if *found == what => Ok(()),
             // The text may contain a password, so it is not quoted.
-            _ => Err(format!("the JAAS file is not valid: `{what}` is missing")),
+            _ => Err(format!("`{what}` is missing here, or a `;` before")),
         }
     }
 
@@ -253,5 +265,7 @@ mod tests {
             assert!(!why.contains("tiger"), "{why}");
         }
         assert!(section("", "Client").unwrap().is_none());
+        let why = section("Client {\n a.B required\n c=d\n};", "Client").unwrap_err();
+        assert_eq!(why, "JAAS file, line 4: `=` is missing here, or a `;` before");
     }
 }

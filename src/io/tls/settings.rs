@@ -25,8 +25,13 @@ use crate::secret::Secret;
 /// ```
 ///
 /// # Files
-/// All files must be in PEM format. To convert a Java keystore or an encrypted key, run
-/// `openssl pkcs12 -in client.p12 -out client.pem -nodes`.
+/// All files must be in PEM format. To convert others:
+///
+/// | from | run |
+/// |---|---|
+/// | JKS | `keytool -importkeystore -srckeystore x.jks -destkeystore x.p12 -deststoretype PKCS12`, then as below |
+/// | PKCS #12 | `openssl pkcs12 -in x.p12 -out x.pem -nodes` |
+/// | an encrypted key in PEM format | `openssl pkey -in encrypted.pem -out key.pem` |
 ///
 /// The client reads the files when it starts, and reads them again before a new connection if one
 /// of them has changed. So you can replace certificates without a restart. If the new files are

@@ -289,12 +289,15 @@ fn unread(file: &Path, error: &pem::Error, kind: &str) -> String {
     format!("{}: {}", file.display(), pem_words(error, kind))
 }
 
+pub(crate) const CONVERT_STORE: &str = "To convert a keystore: openssl pkcs12 -in x.p12 -out x.pem -nodes; \
+    from JKS first: keytool -importkeystore -srckeystore x.jks -destkeystore x.p12 -deststoretype PKCS12";
+
 fn pem_words(error: &pem::Error, kind: &str) -> String {
     match error {
         pem::Error::Io(error) => error.to_string(),
         pem::Error::NoItemsFound => format!(
-            "the file contains no {kind} in PEM format. To convert a keystore or an encrypted key: \
-             openssl pkcs12 -in x.p12 -out x.pem -nodes"
+            "the file contains no {kind} in PEM format. {CONVERT_STORE}. To decrypt a key: \
+             openssl pkey -in encrypted.pem -out key.pem"
         ),
         // The other errors may quote the text, which may be a key.
         _ => "not a valid PEM file".into(),
