@@ -308,9 +308,10 @@ impl Api {
         if major & ERRORS == 0 {
             return Ok(());
         }
-        // The mechanism's own text says more, if there is one.
+        // The mechanism's own text says more, if there is one. The library may replace its code 0 by another
+        // number.
         let text = self.text(minor, MECHANISM_CODE);
-        let text = text.filter(|text| minor != 0 && !text.is_empty());
+        let text = text.filter(|text| minor != 0 && !matches!(text.as_str(), "" | "Success"));
         let text = text.or_else(|| self.text(major, GSS_CODE)).unwrap_or_default();
         Err(GssError { minor, text })
     }

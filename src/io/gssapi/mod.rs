@@ -16,6 +16,8 @@ mod library;
 mod tickets;
 
 use std::fmt;
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -49,6 +51,7 @@ use crate::session::sasl::{Mechanism, Step, unavailable};
 ///
 /// Only new connections need a valid ticket. A connection continues after its ticket has expired.
 ///
+/// # At exit
 /// If the program exits while the client is fetching a ticket, the exit waits for up to a second. The library
 /// would otherwise abort the process. For the same reason, an OpenSSL that the library uses is not cleaned up at
 /// the exit (`OPENSSL_INIT_NO_ATEXIT`).
@@ -140,12 +143,10 @@ impl Kerberos {
     }
 
     pub(crate) fn check(&self) -> Result<(), String> {
-        match &self.keytab {
-            Some((_, file)) if !file.is_file() => {
-                Err(format!("{}: there is no such keytab", file.display()))
-            }
-            _ => Ok(()),
-        }
+        let Some((_, file)) = &self.keytab else { return Ok(()) };
+        let read = File::open(file).and_then(|mut file| file.read(&mut [0]));
+        read.map(drop)
+            .map_err(|error| format!("cannot read the keytab {}: {error}", file.display()))
     }
 }
 
@@ -227,7 +228,9 @@ impl Mechanism for GssApi {
             (None, Stage::Proof) => Err(unavailable()),
             (None, _) => Err(self.refused(Code::Ok)),
             (Some(token), _) => self.next(token).map_err(|GssError { text, .. }| {
-                let why = format!("Kerberos authentication failed: {text}");
+                let why = format!(
+                    "Kerberos authentication failed (does the server use Krb5LoginModule?): {text}"
+                );
                 Reason::new(ConnectFailure::Credentials, why)
             }),
         }

@@ -57,10 +57,12 @@ fn server_that_requires_a_layer_or_offers_none_is_refused() {
 #[test]
 fn failure_has_the_text_of_the_mechanism_if_there_is_one() {
     let general = "general text";
-    for (code, text) in [(0, general), (1, "text of the mechanism"), (2, general), (3, general)] {
+    for (code, text) in
+        [(0, general), (1, "text of the mechanism"), (2, general), (3, general), (4, general)]
+    {
         VERDICT.set(Verdict::Fails(code));
         let why = reply(&mut started(), Some(b"proof")).unwrap_err();
-        assert_eq!(why, format!("Kerberos authentication failed: {text}"));
+        assert!(why.ends_with(&format!("): {text}")), "{why}");
         assert_eq!(UNRELEASED.get(), 0);
     }
 }

@@ -157,6 +157,10 @@ impl Tickets {
             _ if *minor == SERVER_UNKNOWN => {
                 ": connect by the host name that the server has in Kerberos, or see `Kerberos::host`".into()
             }
+            Some((_, file)) if matches!(*minor, PREAUTH_FAILED | BAD_INTEGRITY) => format!(
+                ": the key in {} may be out of date (compare `klist -k` with `kvno`)",
+                file.display()
+            ),
             Some((client, file)) => format!(
                 ": is there a key of {client} in {} (`klist -k` lists them), and its realm in krb5.conf \
                  (`KRB5_CONFIG`)?",
@@ -246,6 +250,9 @@ const REALM_CANT_RESOLVE: u32 = -1_765_328_164_i32 as u32;
 const SERVER_UNKNOWN: u32 = -1_765_328_377_i32 as u32;
 const CLIENT_REVOKED: u32 = -1_765_328_366_i32 as u32;
 const PREAUTH_FAILED: u32 = -1_765_328_360_i32 as u32;
+
+/// `KRB5KRB_AP_ERR_BAD_INTEGRITY`: the KDC's reply is for another key.
+const BAD_INTEGRITY: u32 = -1_765_328_353_i32 as u32;
 
 #[cfg(test)]
 mod tests {

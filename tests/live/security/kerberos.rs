@@ -221,7 +221,9 @@ fn error_says_why_there_is_no_ticket_and_what_to_do() {
         let by_name = || at_port(server.address().port());
         let by_address = builder_at(&server.connect_string());
         let other_key = Sasl::kerberos().keytab("alice", kdc.keytab("bob"));
+        kdc.new_key("bob", &kdc.keytab("elsewhere"));
         for (builder, cause, advice) in [
+            (by_name().sasl(user(kdc, "bob")), "bob.keytab", "may be out of date"),
             (by_name().sasl(Sasl::kerberos()), "No Kerberos credentials available", "run `kinit`"),
             (by_name().sasl(other_key), "alice", "is there a key of alice in"),
             (by_address.sasl(user(kdc, "alice")), "zookeeper/127.0.0.1", "`Kerberos::host`"),
@@ -232,7 +234,7 @@ fn error_says_why_there_is_no_ticket_and_what_to_do() {
         }
         let missing = refused(by_name().sasl(user(kdc, "nobody")));
         assert!(matches!(missing, Error::Invalid { .. }), "{missing}");
-        assert!(missing.to_string().contains("there is no such keytab"), "{missing}");
+        assert!(missing.to_string().contains("cannot read the keytab"), "{missing}");
 
         // It may come back, so the client keeps trying, and the user has nothing to change.
         kdc.stop();

@@ -12,7 +12,8 @@ pub(crate) enum Verdict {
     Proved,
     NotProved,
     NeedsMore,
-    /// With this code of the mechanism: 0 is none, 1 has a text, 2 has an empty one, and all others are unknown.
+    /// With this code of the mechanism: 0 is none, 1 has a text, 2 has an empty one, 3 stands for 0,
+    /// and all others are unknown.
     Fails(u32),
 }
 
@@ -152,6 +153,7 @@ unsafe extern "C" fn display_status(
         (_, 0) => "success",
         (_, 1) => "text of the mechanism",
         (_, 2) => "",
+        (_, 3) => "Success",
         _ => return FAILURE,
     };
     unsafe { fill(text, words.as_bytes()) }
