@@ -300,9 +300,9 @@ impl ClientBuilder {
     /// Authenticates the client by SASL. Requires the feature `sasl` or `gssapi`.
     ///
     /// The client logs in on each new connection. If every server rejects it, it ends as
-    /// [`SessionState::AuthFailed`]. If some reject it and the others are down, it keeps trying. After one
-    /// session timeout it then gives its session up as [`SessionState::Expired`], so that other clients get
-    /// its locks.
+    /// [`SessionState::AuthFailed`]. If some servers reject the login and the rest are down, the client keeps
+    /// trying. If that lasts for a session timeout, it gives up its session and reports
+    /// [`SessionState::Expired`], so that other clients can take its locks.
     #[cfg(any(feature = "sasl", feature = "gssapi"))]
     #[doc(alias("sasl_options", "zookeeper.sasl.client"))]
     pub fn sasl(mut self, credentials: impl Into<Sasl>) -> Self {

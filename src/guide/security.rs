@@ -9,6 +9,8 @@
 //! | `addauth digest user:password` | [`ClientBuilder::auth`] | none |
 //! | TLS or SASL, and you have the configuration files of a Java client | [`ClientBuilder::java_config`] | all three |
 //!
+//! To enable features, list them with the dependency: `features = ["tls", "sasl"]`.
+//!
 //! ```no_run
 //! use zookeeper_blocking::{Acl, Client, Sasl, Tls};
 //!
@@ -37,7 +39,7 @@
 //! | the error says | cause, or what to do |
 //! |---|---|
 //! | the port may require TLS | the server closed the connection of a client without TLS |
-//! | the port may not speak it | the client uses TLS, but the port may be one for connections without TLS |
+//! | this may not be a TLS port | the client uses TLS, but the port may be one for connections without it |
 //! | not signed by a trusted CA | see [`Tls::ca_file`]. Its CAs replace those of the system |
 //! | not valid for name … | the name in the connect string is not in the certificate |
 //! | not valid for any names | the certificate has only a common name, which Java accepts |
@@ -52,14 +54,14 @@
 //! | … not found in Kerberos database | the connect string contains an IP address, but Kerberos knows the server only by its name |
 //!
 //! After a lost connection, the client keeps trying, because certificates and tickets can be
-//! renewed while it runs. It logs why each attempt failed. It stops only if all servers have refused
-//! its SASL credentials, and its state is then
+//! renewed while it runs. It logs a warning with the reasons after 10 s, 20 s, 40 s and so on. It stops
+//! only if all servers have refused its SASL credentials, and its state is then
 //! [`SessionState::AuthFailed`](crate::SessionState::AuthFailed).
 //!
 //! # Permissions
 //!
 //! By default, everyone has all permissions for a new node, as with every ZooKeeper client. To
-//! create a node that only you can use:
+//! create a node that only you can read and write:
 //!
 //! ```no_run
 //! # use zookeeper_blocking::{Acl, Client, op};
@@ -72,6 +74,15 @@
 //! its `digest` user. For other clients, use [`Acl::sasl`], [`Acl::x509`], [`Acl::digest`] or
 //! [`Acl::ip`] (which is weak, because an IP address proves little). If a call is refused with
 //! [`Code::NoAuth`](crate::Code::NoAuth), the error names the path and the client's identities.
+//!
+//! ZooKeeper's ACLs protect less than the permissions of files do:
+//!
+//! * **Each identity is enough by itself.** If several services share a certificate, `creator_all` admits all of
+//!   them. Use [`Acl::sasl`] instead.
+//! * **Children do not inherit an ACL**, and the client has no default of its own. Pass the ACL to each create, to
+//!   [`Client::ensure_path_with`](crate::Client::ensure_path_with), and to the `acl` option of each recipe.
+//! * **The parent's ACL decides who may delete a node.** Anybody can delete a private node in an open parent,
+//!   unless the node has children.
 //!
 //! # Threat model
 //!

@@ -71,7 +71,7 @@ impl DigestMd5 {
         match self.stage {
             Stage::Started if code == Code::AuthFailed => Reason::new(
                 ConnectFailure::SaslUnavailable,
-                "the server does not accept DIGEST-MD5: set zookeeper.fips-mode=false there, or use Kerberos",
+                "the server does not accept DIGEST-MD5: use Kerberos, or if the server is meant to accept passwords, set zookeeper.fips-mode=false there",
             ),
             Stage::Started => Reason::new(
                 ConnectFailure::Credentials,

@@ -405,7 +405,7 @@ fn s20_port_that_speaks_the_other_protocol_is_named() {
     // A client with TLS at a port without: it closes the connection, or answers something else.
     for answer in [&b""[..], b"HTTP/1.1 400 Bad Request\r\n\r\n"] {
         let words = refusal(answer, |builder| builder.tls(tls()));
-        assert!(words.contains("the port may not speak it"), "{words}");
+        assert!(words.contains("this may not be a TLS port"), "{words}");
     }
     // A client without TLS at a port with: Java closes the connection, ClickHouse Keeper sends an alert.
     let words = refusal(b"", |builder| builder);

@@ -25,7 +25,7 @@ pub(crate) fn reason(error: &io::Error) -> Option<Reason> {
         // What a server without TLS answers is not a TLS message.
         Error::InvalidMessage(_) => {
             let why =
-                "the server's answer to the TLS handshake is not TLS: the port may not speak it";
+                "the server's answer to the TLS handshake is not TLS: this may not be a TLS port";
             (ConnectFailure::Unreachable, why.to_owned())
         }
         other => (ConnectFailure::Unreachable, format!("TLS: {other}")),

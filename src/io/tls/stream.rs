@@ -63,7 +63,7 @@ impl Stream {
             match self.receive() {
                 Ok(true) => {}
                 Ok(false) => {
-                    let why = "the server closed the connection in the TLS handshake: the port may not speak it";
+                    let why = "the server closed the connection in the TLS handshake: this may not be a TLS port";
                     return Err(io::Error::new(ErrorKind::UnexpectedEof, why));
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),

@@ -104,7 +104,7 @@ fn s20_tls_and_plain_ports_mixed_up_are_named() {
     let secured = Server::with(&Options::new().tls().tls_port());
     fails_with("the port may require TLS", || builder(&secured));
     let plain = Server::start();
-    fails_with("the port may not speak it", || builder(&plain).tls(trusting()));
+    fails_with("this may not be a TLS port", || builder(&plain).tls(trusting()));
     // ClickHouse Keeper says why: an alert, whose first bytes are no length of a frame.
     let keeper = Scripted::start(|_, peer| {
         peer.read_connect();
