@@ -397,3 +397,29 @@ fn s39_missing_kerberos_library_is_named() {
         },
     );
 }
+
+/// Debian's Kerberos library has its own cryptography. Others use OpenSSL, which a function stands for here.
+#[test]
+fn openssl_of_the_library_is_told_to_stay_at_the_exit() {
+    const NAME: &str = test_name!("openssl_of_the_library_is_told_to_stay_at_the_exit");
+    const WITH_OPENSSL: &str = r#"
+        #define _GNU_SOURCE
+        #include <dlfcn.h>
+        #include <stdlib.h>
+        #include <string.h>
+        void *dlopen(const char *name, int flags) {
+            void *(*next)(const char *, int) = dlsym(RTLD_NEXT, "dlopen");
+            if (!name || !strstr(name, "gssapi")) return next(name, flags);
+            next(name, flags | RTLD_GLOBAL);
+            return next(0, flags);
+        }
+        int OPENSSL_init_crypto(unsigned long long options, const void *settings) {
+            return !setenv("OPENSSL_STARTED", options == 0x80000 ? "without atexit" : "otherwise", 1);
+        }
+    "#;
+    let environment = || vec![preloaded(WITH_OPENSSL), ("KRB5CCNAME", "MEMORY:none".into())];
+    alone_with(NAME, environment, || {
+        refused(builder_at("127.0.0.1:1").sasl(Sasl::kerberos()));
+        assert_eq!(std::env::var("OPENSSL_STARTED").as_deref(), Ok("without atexit"));
+    });
+}
