@@ -166,6 +166,7 @@ struct Dial {
     id: usize,
     host: Host,
     address: SocketAddr,
+    since: Instant,
     /// The round waits for this attempt until then; `None` once it no longer waits.
     awaited: Option<Instant>,
     give_up: Instant,

@@ -74,12 +74,20 @@ impl Search {
     /// Connects to the address, unless an attempt of an earlier round is still running there.
     ///
     /// If there is no other address, it may be that of a load balancer, and lead to another server now.
-    /// Then such an attempt counts only if the server has accepted it, or if it is being prepared.
+    /// Then such an attempt counts only if the server has accepted it, or if it is being prepared. Even that one gets
+    /// a second one beside it when it has used a quarter of the session's time.
     fn dial(&mut self, host: Host, address: SocketAddr, now: Instant) -> Option<Step> {
         let may_differ = self.count_addresses() == 1;
         let is_silent = |dial: &Dial| dial.awaited.is_none() && dial.give_up <= now + DIAL_MAX;
-        let is_running = |dial: &Dial| dial.address == address && !(may_differ && is_silent(dial));
-        if self.dials.iter().any(is_running) {
+        let is_running = |dial: &&Dial| dial.address == address && !(may_differ && is_silent(dial));
+        let is_late = |dial: &Dial| {
+            let over = self.session_over.filter(|over| may_differ && now < *over);
+            over.is_some_and(|over| {
+                now >= dial.since + over.saturating_duration_since(dial.since) / 4
+            })
+        };
+        let mut running = self.dials.iter().filter(is_running);
+        if running.next().is_some_and(|first| !is_late(first)) || running.next().is_some() {
             return None;
         }
         let id = self.next_id;
@@ -89,6 +97,7 @@ impl Search {
             id,
             host: host.clone(),
             address,
+            since: now,
             awaited,
             give_up,
             state: STILL_CONNECTING,

@@ -573,6 +573,29 @@ fn attempt_with_a_longer_time_limit_is_neither_ended_nor_doubled() {
     assert_eq!(net.dialed.len(), 1);
 }
 
+/// The only address may be that of a load balancer.
+#[test]
+fn silent_tls_handshake_gets_one_more_beside_it_while_the_session_lasts() {
+    let silent = |hosts| {
+        let mut net = Net::connected(by_address(hosts), ms(10_000));
+        net.peers.extend([(at(1), Peer::ServesAfter(ms(60_000))), (at(2), Peer::Refuses)]);
+        net.lose(Cause::Cut, ms(0));
+        assert_eq!(net.run_until_connected(ms(2_400)), None);
+        net
+    };
+    let attempts = |net: &Net| net.dialed.iter().filter(|(_, address)| *address == at(1)).count();
+    let mut net = silent(1);
+    assert_eq!(attempts(&net), 1);
+    net.peers.insert(at(1), Peer::Serves);
+    assert_eq!(net.run_until_connected(ms(2_000)), Some(at(1)));
+
+    for (hosts, most) in [(1, 2), (2, 1)] {
+        let mut net = silent(hosts);
+        net.run_until_connected(ms(10_000));
+        assert_eq!(attempts(&net), most, "{hosts} hosts");
+    }
+}
+
 #[test]
 fn server_that_is_to_be_greeted_differently_is_tried_again_at_once() {
     let mut net = Net::new(by_address(2), &[Peer::Hangs, Peer::Serves], ms(30_000));
