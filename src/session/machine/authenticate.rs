@@ -142,11 +142,12 @@ impl<T, W: Clone> Machine<T, W> {
             return false;
         }
         // After a long gap, these handshakes were not what kept the session alive.
-        let is_recent = |(_, last): &(_, Instant)| link.greeted_at <= *last + 2 * self.negotiated;
-        let since =
-            self.failed_logins.filter(is_recent).map_or(link.greeted_at, |(first, _)| first);
-        self.failed_logins = Some((since, link.greeted_at));
-        link.greeted_at >= since + self.negotiated
+        let now = link.greeted_at;
+        let recent = self.failed_logins.filter(|(_, last, _)| now <= *last + 2 * self.negotiated);
+        let (since, count) =
+            recent.map_or((now, 1), |(since, _, count)| (since, count.saturating_add(1)));
+        self.failed_logins = Some((since, now, count));
+        count >= LEAST_FAILED && now >= since + self.negotiated
     }
 
     fn send_auths(&mut self, now: Instant, fx: &mut Effects<T, W>) {
@@ -226,7 +227,10 @@ impl<T, W: Clone> Machine<T, W> {
         fx: &mut Effects<T, W>,
     ) -> Result<(), Drop> {
         let Some(link) = &mut self.link else { return Ok(()) };
+        // Also by a refusal, which does not mean that the server is old.
         link.first = First::Answered;
+        self.verdict(OpCode::MultiRead, header.err, &[])?;
+        let Some(link) = &mut self.link else { return Ok(()) };
         match Code::from_raw(header.err) {
             Code::Unimplemented => return Err(Drop::NoMultiRead),
             Code::Ok => link.merge_policy.start(),
@@ -237,7 +241,7 @@ impl<T, W: Clone> Machine<T, W> {
         Ok(())
     }
 
-    /// The server requires SASL, and the client has none. So do the next connections find out before
+    /// The server requires a login that the client lacks. So do the next connections find out before
     /// they are reported.
     pub(super) fn sasl_required(&mut self) -> Drop {
         self.may_need_sasl = true;
@@ -316,3 +320,6 @@ fn send_token<T, W>(link: &mut Link<T, W>, token: &Secret, now: Instant) {
 /// Servers raise a short timeout to two of their ticks, which is 4 s by default. A login gets the time that
 /// goes with up to this much.
 const MOST_RAISED: Duration = Duration::from_secs(10);
+
+/// Fewer failed logins may be cuts before and after an outage.
+const LEAST_FAILED: u32 = 3;

@@ -37,8 +37,8 @@ pub(crate) struct Options {
     pub(crate) read_only: bool,
     /// The first xid of each connection. Always 1, except in tests of the wrap-around.
     pub(crate) first_xid: i32,
-    /// Whether to find out on the first connection whether the server requires SASL, if the client
-    /// has none.
+    /// Whether to find out on the first connection whether the server requires a login that the
+    /// client lacks.
     pub(crate) may_need_sasl: bool,
     /// The size of the largest reply that is read.
     pub(crate) max_reply: usize,
@@ -93,10 +93,10 @@ pub(crate) struct Machine<T, W> {
     auths: Vec<Auth<T>>,
     /// The SASL mechanism for the next connection.
     mechanism: Option<Box<dyn Mechanism>>,
-    /// Whether a server may require SASL although the client has none.
+    /// Whether a server may require a login, or another one than the client has.
     may_need_sasl: bool,
-    /// The first and the last handshake of the current series of failed logins.
-    failed_logins: Option<(Instant, Instant)>,
+    /// The first and the last handshake of the current series of failed logins, and their number.
+    failed_logins: Option<(Instant, Instant, u32)>,
     was_locked_out: bool,
     /// Whether reads are merged on the current connection, or on the next one.
     merge_reads: bool,
@@ -263,7 +263,7 @@ impl<T, W: Clone> Machine<T, W> {
         link.merge_policy.limit_len(self.options.max_request);
         link.first = match self.merge_reads {
             true => First::Due(OpCode::MultiRead),
-            false if self.may_need_sasl && link.sasl.is_none() => First::Due(OpCode::Ping),
+            false if self.may_need_sasl => First::Due(OpCode::Ping),
             false => First::Answered,
         };
         let timeout = self.options.timeout.min(self.first_timeout.unwrap_or(Duration::MAX));

@@ -333,10 +333,7 @@ impl<T, W: Clone> Machine<T, W> {
                 verdict
             }
             Owner::Sasl => self.on_sasl(header, body, now, fx),
-            Owner::First => {
-                self.verdict(sent.op, header.err, body)?;
-                self.on_first(header, now, fx)
-            }
+            Owner::First => self.on_first(header, now, fx),
             Owner::SetWatches => {
                 if let Some(link) = &mut self.link {
                     link.replays.answered();

@@ -176,6 +176,15 @@ mod tests {
     }
 
     #[test]
+    fn silent_address_counts_again_when_the_hosts_are_expected_to_work() {
+        let (hosts, address) = (hosts("zk"), SocketAddr::new([10, 0, 0, 1].into(), 2181));
+        let mut failures = Failures::new(&hosts);
+        failures.note_silent(address);
+        failures.expect(&hosts);
+        assert!(!failures.was_silent(address));
+    }
+
+    #[test]
     fn failures_of_the_old_hosts_do_not_count_for_the_new_ones() {
         let (old, new) = (hosts("old"), hosts("new"));
         let mut failures = Failures::new(&old);

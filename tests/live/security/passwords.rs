@@ -180,3 +180,13 @@ fn client_that_can_no_longer_log_in_does_not_keep_its_lock() {
     let other = builder_at(&server.connect_string()).connect().expect("serves anybody");
     let _next = Lock::new(&other, "/lock").expect("legal").acquire().expect("free in the end");
 }
+
+#[test]
+fn client_whose_login_is_not_the_required_one_is_never_connected() {
+    let required = "enforce.auth.enabled=true\nenforce.auth.schemes=digest";
+    let server = Server::with(&Options::new().sasl().config(required));
+    for merge_reads in [true, false] {
+        let error = refused(builder(&server).sasl(alice()).merge_reads(merge_reads));
+        assert!(auth_failed(&error).contains("the server requires authentication"), "{error}");
+    }
+}

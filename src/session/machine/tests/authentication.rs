@@ -63,11 +63,13 @@ fn s25_nothing_but_the_exchange_is_sent_until_it_is_through() {
     assert_eq!((second.len(), &second[0].body), (1, &token(b"two")));
     assert_eq!(bench.said(), []);
     bench.reply(second[0].xid, 0, 0, &token(b"done")).unwrap();
-    assert_eq!(bench.wrote_ops(), [AUTH, AUTH], "the credentials follow");
+    assert_eq!(bench.wrote_ops(), [AUTH, AUTH, PING], "the credentials follow");
     for _ in 0..2 {
         assert_eq!(bench.said(), []);
         bench.reply(XID_AUTH, 0, 0, &[]).unwrap();
     }
+    assert_eq!(bench.said(), [], "the server may require another login");
+    bench.reply(XID_PING, 0, 0, &[]).unwrap();
     assert_eq!(bench.said(), [Said::Published(Connected), Said::Announced(Connected)]);
 }
 
@@ -164,6 +166,7 @@ fn sasl_exchange_does_not_prolong_the_session() {
     bench.reply(first.last().unwrap().xid, 0, 0, &token(b"go on")).unwrap();
     let second = bench.wrote();
     bench.reply(second[0].xid, 0, 0, &token(b"done")).unwrap();
+    bench.reply(XID_PING, 0, 0, &[]).unwrap();
     assert_eq!(bench.machine.state(), Connected);
     assert_eq!(bench.machine.lease_until(), Some(greeted + T));
     assert_eq!(bench.machine.deadline(), Some(greeted + T / 8), "a ping is overdue");
@@ -276,11 +279,11 @@ fn session_is_given_up_when_logins_have_failed_for_its_timeout() {
     finish_login(&mut bench, xid);
     assert_eq!(bench.machine.state(), Connected);
 
-    // The time starts anew after a login, and after a gap of more than two timeouts.
+    // The time starts anew after a login, and after a gap of more than two timeouts. Two failures are too few.
     bench.pass(1_000);
-    for (pause, state) in
-        [(0, Disconnected), (12_001, Disconnected), (5_999, Disconnected), (1, Expired)]
-    {
+    let pauses = [0, 1, 12_001, 6_000, 12_001, 1, 5_998, 1];
+    for (at, pause) in pauses.into_iter().enumerate() {
+        let state = if at + 1 == pauses.len() { Expired } else { Disconnected };
         bench.pass(pause);
         log_in_again(&mut bench);
         bench.lose();
@@ -288,12 +291,19 @@ fn session_is_given_up_when_logins_have_failed_for_its_timeout() {
     }
     assert_eq!(bench.machine.session_id(), 0);
     assert!(bench.machine.was_locked_out());
+
+    bench.machine.renew(&mut Vec::new());
+    bench.serve();
+    bench.lose();
+    bench.connect();
+    bench.refuse_session().unwrap_err();
+    assert!(!bench.machine.was_locked_out(), "this expiry is a server's report");
 }
 
 #[test]
 fn only_logins_that_renew_a_session_in_use_count_against_it() {
     let fails_for_long = |mut bench: Bench, has_sasl: bool, granted: Option<bool>| {
-        for _ in 0..2 {
+        for _ in 0..3 {
             bench.lose();
             if has_sasl {
                 bench.machine.authenticate_by(Box::new(TwoSteps::default()));
