@@ -38,8 +38,8 @@ impl ClientBuilder {
     /// Pass an empty path if the Java client has no such file. A JAAS file must have a section for the client,
     /// unless `zookeeper.sasl.client` is `false`.
     ///
-    /// If this client does not support a setting of `zookeeper.ssl` or `zookeeper.sasl`, the call fails with an
-    /// error that names it. Settings for other purposes, such as `jute.maxbuffer`, are ignored. For
+    /// If this client does not support a setting of `zookeeper.ssl`, `zookeeper.sasl` or `javax.net.ssl`, the call
+    /// fails with an error that names it. Settings for other purposes, such as `jute.maxbuffer`, are ignored. For
     /// `java.security.krb5.conf`, set the environment variable `KRB5_CONFIG`. These things differ from Java:
     ///
     /// * Certificates and keys must be in PEM format, which Java can read too.
@@ -312,6 +312,7 @@ mod tests {
     fn what_cannot_be_honoured_is_refused_by_name() {
         for (setting, value) in [
             ("zookeeper.ssl.keyStore.location", "/etc/client.jks"),
+            ("javax.net.ssl.trustStore", "/etc/ca.pem"),
             ("zookeeper.ssl.ocsp", "true"),
             ("zookeeper.ssl.crl", "true"),
             ("zookeeper.ssl.allowReverseDnsLookup", "true"),

@@ -10,7 +10,7 @@ impl Properties {
     /// Parses lines of `key=value`, `key: value` or `key value`, with comments, escapes and continued lines.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let mut settings = BTreeMap::new();
-        let text = text.replace("\r\n", "\n");
+        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
         let mut lines = text.split(['\n', '\r']);
         while let Some(line) = lines.next() {
             let mut line = line.trim_start().to_owned();
@@ -22,12 +22,15 @@ impl Properties {
                 line.push_str(lines.next().unwrap_or_default().trim_start());
             }
             let (key, value) = split(&line);
-            if key.starts_with("-D") {
+            if key.starts_with("-D") || value.contains("-Dzookeeper.") {
                 // It would be skipped like any setting of another library, even if it switches TLS on.
                 return Err(format!("{key}: write one setting per line, without `-D`"));
             }
             // `ZKConfig` removes the spaces at the end too.
-            settings.insert(unescape(key)?, unescape(value)?.trim().to_owned());
+            // The value may be a password, so it is not quoted.
+            let broken = || format!("{key}: `\\u` is not followed by the code of a character");
+            let (key, value) = unescape(key).zip(unescape(value)).ok_or_else(broken)?;
+            settings.insert(key, value.trim().to_owned());
         }
         Ok(Self(settings))
     }
@@ -49,7 +52,9 @@ impl Properties {
     /// Refuses settings of TLS and SASL that are left, except for those that have no meaning here.
     pub(super) fn finish(self) -> Result<(), String> {
         let concerns = |key: &&String| {
-            ["zookeeper.ssl.", "zookeeper.sasl."].iter().any(|group| key.starts_with(group))
+            ["zookeeper.ssl.", "zookeeper.sasl.", "javax.net.ssl."]
+                .iter()
+                .any(|group| key.starts_with(group))
         };
         let unknown = |key: &&String| !WITHOUT_MEANING.contains(&key.as_str());
         match self.0.keys().filter(concerns).find(unknown) {
@@ -92,7 +97,7 @@ fn split(line: &str) -> (&str, &str) {
     (key, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start())
 }
 
-fn unescape(text: &str) -> Result<String, String> {
+fn unescape(text: &str) -> Option<String> {
     let mut out = String::new();
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
@@ -104,8 +109,7 @@ fn unescape(text: &str) -> Result<String, String> {
                 Some('f') => out.push('\u{c}'),
                 Some('u') => {
                     let digits: String = chars.by_ref().take(4).collect();
-                    let code = u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32);
-                    out.push(code.ok_or_else(|| format!("`\\u{digits}` is not a character"))?);
+                    out.push(u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32)?);
                 }
                 Some(other) => out.push(other),
                 None => {}
@@ -113,7 +117,7 @@ fn unescape(text: &str) -> Result<String, String> {
             c => out.push(c),
         }
     }
-    Ok(out)
+    Some(out)
 }
 
 #[cfg(test)]
@@ -136,7 +140,9 @@ mod tests {
             assert_eq!(read.take(key).as_deref(), Some(value), "{key}");
         }
         assert!(read.0.is_empty(), "{read:?}");
-        assert!(Properties::parse("a=\\uzz").is_err());
+        assert!(!Properties::parse("a=\\uzz").unwrap_err().contains("zz"));
+        assert!(Properties::parse("FLAGS=\"-Dzookeeper.client.secure=true\"").is_err());
+        assert!(Properties::parse("\u{feff}a=1").unwrap().take("a").is_some());
         assert!(Properties::parse("-Da=1").is_err());
         let mut read = Properties::parse("# c\ra=1\\\r\n2\rb=3").unwrap();
         assert_eq!([read.take("a"), read.take("b")], [Some("12".into()), Some("3".into())]);
