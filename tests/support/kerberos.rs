@@ -1,5 +1,6 @@
 //! A Kerberos KDC of a test's own, prepared by `scripts/zk-kerberos`.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -24,10 +25,23 @@ pub(crate) struct Kdc {
 /// `KRB5_CONFIG` and `KRB5CCNAME`, which are those of a whole process.
 #[track_caller]
 pub(crate) fn with_kdc(name: &str, lifetime: &str, body: impl FnOnce(&Kdc)) {
+    with_kdc_and(name, lifetime, Vec::new, body);
+}
+
+/// The same, with further environment variables.
+#[track_caller]
+pub(crate) fn with_kdc_and(
+    name: &str,
+    lifetime: &str,
+    more: impl FnOnce() -> Vec<(&'static str, OsString)>,
+    body: impl FnOnce(&Kdc),
+) {
     let environment = || {
         let home = temporary_directory();
         let cache = format!("FILE:{}", home.join("tickets").display());
-        vec![("KRB5_CONFIG", home.join("krb5.conf").into()), ("KRB5CCNAME", cache.into())]
+        let own =
+            vec![("KRB5_CONFIG", home.join("krb5.conf").into()), ("KRB5CCNAME", cache.into())];
+        [own, more()].concat()
     };
     process::alone_with(name, environment, || {
         let config = std::env::var_os("KRB5_CONFIG").expect("as set above");
@@ -76,6 +90,16 @@ impl Kdc {
         command.args(["-c", cache, "-k"]).arg("-t").arg(self.keytab(user)).arg(user);
         let output = command.output().expect("kinit");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// Has the clients ask the name server for the names of hosts, as they do by default.
+    pub(crate) fn canonicalize_hosts(&self) {
+        let file = self.home.join("krb5.conf");
+        let text = fs::read_to_string(&file).expect("as prepared");
+        let text = text
+            .replace("hostname = false", "hostname = true")
+            .replace("rdns = false", "rdns = true");
+        fs::write(file, text).expect("our own file");
     }
 
     /// Runs a command of `kadmin`, and returns what it prints.

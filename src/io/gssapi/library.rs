@@ -22,6 +22,7 @@ use crate::secret::Secret;
 /// The functions of the library.
 pub(super) struct Api {
     import_name: ImportName,
+    canonicalize_name: CanonicalizeName,
     acquire_cred_from: AcquireCredFrom,
     init_sec_context: InitSecContext,
     wrap: Wrap,
@@ -42,6 +43,8 @@ pub(super) struct Api {
 type Status = u32;
 type Handle = *mut c_void;
 type ImportName = unsafe extern "C" fn(*mut Status, *mut Buffer, *const Oid, *mut Handle) -> Status;
+type CanonicalizeName =
+    unsafe extern "C" fn(*mut Status, Handle, *const Oid, *mut Handle) -> Status;
 type AcquireCredFrom = unsafe extern "C" fn(
     *mut Status,
     Handle,
@@ -154,8 +157,8 @@ struct Owned {
     release: fn(&Api, *mut Handle),
 }
 
-// SAFETY: the library allows any thread to use an object, as long as only one does at a time. `&mut` sees to
-// that; nothing is done with a shared reference.
+// SAFETY: the library allows any thread to use an object, as long as only one does at a time. That holds
+// because this type is not `Sync`.
 unsafe impl Send for Owned {}
 
 impl Drop for Owned {
@@ -208,6 +211,7 @@ impl Api {
         unsafe {
             Ok(Self {
                 import_name: *library.get(b"gss_import_name\0")?,
+                canonicalize_name: *library.get(b"gss_canonicalize_name\0")?,
                 acquire_cred_from: *library.get(b"gss_acquire_cred_from\0")?,
                 init_sec_context: *library.get(b"gss_init_sec_context\0")?,
                 wrap: *library.get(b"gss_wrap\0")?,
@@ -340,6 +344,21 @@ impl Api {
         // SAFETY: the buffer comes from the library, and nobody uses it any more.
         call(|| unsafe { (self.release_buffer)(&mut minor, &mut buffer) });
         copy
+    }
+}
+
+impl Name {
+    /// Returns the Kerberos principal of this name. For a service, this may ask the name server, which each use
+    /// of the name would otherwise do. A result of this function is only copied.
+    pub(super) fn resolve(&self) -> Result<Self, GssError> {
+        let (api, mechanism) = (self.0.api, oid(KERBEROS));
+        let (mut minor, mut handle) = (0, null_mut());
+        // SAFETY: the handle belongs to `self`, and the library returns a new one.
+        let major = call(|| unsafe {
+            (api.canonicalize_name)(&mut minor, self.0.handle, &mechanism, &mut handle)
+        });
+        let name = Self(Owned { api, handle, release: release_name });
+        api.check(major, minor).map(|()| name)
     }
 }
 

@@ -12,6 +12,7 @@
 //!
 //! Source: RFC 4752, and `ZooKeeperSaslClient` for the names.
 
+mod known_server;
 mod library;
 mod tickets;
 
@@ -23,11 +24,11 @@ use std::sync::Arc;
 
 pub(crate) use self::tickets::Tickets;
 use crate::error::{ConnectFailure, Reason};
+use crate::io::gssapi::known_server::KnownServer;
 use crate::io::gssapi::library::{Context, GssError};
 use crate::io::gssapi::tickets::Cache;
 use crate::proto::code::Code;
 use crate::secret::Secret;
-use crate::session::hosts::Host;
 use crate::session::sasl::{Mechanism, Step, unavailable};
 
 /// Kerberos credentials for [`ClientBuilder::sasl`](crate::ClientBuilder::sasl). Requires the feature
@@ -109,7 +110,8 @@ impl Kerberos {
     }
 
     /// Sets the host name in the principal of each server. Defaults to the name in the connect string, to which
-    /// `krb5.conf` applies (`dns_canonicalize_hostname`, `rdns`).
+    /// `krb5.conf` applies (`dns_canonicalize_hostname`, `rdns`). The client keeps the result until the server
+    /// rejects a ticket, so a reconnect needs no name server.
     pub fn host(mut self, name: impl Into<String>) -> Self {
         self.host = Some(name.into());
         self
@@ -155,8 +157,9 @@ pub(crate) struct GssApi {
     context: Context,
     server: String,
     stage: Stage,
-    /// Where the ticket is from and for which host, if the client has fetched it with a keytab.
-    source: Option<(Arc<Cache>, Host)>,
+    known: Arc<KnownServer>,
+    /// Where the ticket is from, if the client has fetched it with a keytab.
+    cache: Option<Arc<Cache>>,
 }
 
 enum Stage {
@@ -174,18 +177,15 @@ impl GssApi {
     fn refused(&self, code: Code) -> Reason {
         let server = &self.server;
         let why = format!("the server rejected the Kerberos ticket for {server}: {code}");
-        // The server may have a new key. Only the rejection of a new ticket is final.
-        let is_old = self.source.as_ref().is_some_and(|(cache, host)| cache.reject(host));
+        let is_final = self.known.rejected(self.cache.as_ref().map(|cache| cache.name.as_str()));
         Reason::new(
-            if is_old { ConnectFailure::Unreachable } else { ConnectFailure::Credentials },
+            if is_final { ConnectFailure::Credentials } else { ConnectFailure::Unreachable },
             why,
         )
     }
 
     fn done(&self) -> Step {
-        if let Some((cache, _)) = &self.source {
-            cache.accept();
-        }
+        self.known.accepted();
         Step::Done
     }
 

@@ -7,10 +7,16 @@ use super::*;
 /// An exchange whose ticket has been sent.
 fn started() -> GssApi {
     let api = scripted::api();
-    let name = api.name("zookeeper@host", NameKind::Service).unwrap();
+    let name = api.name("zookeeper@host", NameKind::Service).unwrap().resolve().unwrap();
     let mut context = Context::new(api, api.credentials(None, &[]).unwrap(), name);
     let stage = Stage::Ticket(context.step(None).unwrap());
-    let mut exchange = GssApi { context, server: "zookeeper@host".into(), stage, source: None };
+    let mut exchange = GssApi {
+        context,
+        server: "zookeeper@host".into(),
+        stage,
+        known: Arc::default(),
+        cache: None,
+    };
     assert_eq!(exchange.first().expose(), b"ticket");
     exchange
 }
@@ -71,4 +77,36 @@ fn failure_has_the_text_of_the_mechanism_if_there_is_one() {
 fn user_is_known_if_an_option_names_it() {
     assert_eq!(Kerberos::new().user(), None);
     assert_eq!(Kerberos::new().keytab("alice", "file").user(), Some("alice"));
+}
+
+#[test]
+fn only_a_second_rejection_in_a_row_is_final() {
+    let known = Arc::<KnownServer>::default();
+    let exchange = || GssApi { known: known.clone(), ..started() };
+    let rejected = || exchange().answer(Err(Code::AuthFailed)).unwrap_err().failure;
+    assert_eq!(rejected(), ConnectFailure::Unreachable);
+    exchange().done();
+    assert_eq!(
+        [rejected(), rejected()],
+        [ConnectFailure::Unreachable, ConnectFailure::Credentials]
+    );
+}
+
+#[test]
+fn principal_is_resolved_again_only_after_a_rejection_or_if_it_is_unknown() {
+    let known = KnownServer::default();
+    let is_resolved = || {
+        let mut is_resolved = false;
+        let name = || {
+            is_resolved = true;
+            scripted::api().name("zookeeper@host", NameKind::Service)
+        };
+        assert!(known.principal(name).is_ok());
+        is_resolved
+    };
+    assert_eq!([is_resolved(), is_resolved()], [true, false]);
+    known.rejected(Some("cache"));
+    assert!(is_resolved() && known.has_rejected("cache") && !known.has_rejected("next"));
+    known.forget_principal();
+    assert!(is_resolved());
 }

@@ -1,14 +1,14 @@
 //! Fetches the tickets of one client.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 
 use crate::error::{ConnectFailure, Reason};
+use crate::io::gssapi::known_server::KnownServer;
 use crate::io::gssapi::library::{self, Api, Context, GssError, NameKind};
 use crate::io::gssapi::{GssApi, Kerberos, Stage};
 use crate::io::random;
@@ -19,6 +19,7 @@ use crate::session::hosts::Host;
 #[derive(Debug)]
 pub(crate) struct Tickets {
     pub(crate) options: Kerberos,
+    servers: Mutex<HashMap<Host, Arc<KnownServer>>>,
     /// The last cache that was filled.
     cache: Mutex<Option<Arc<Cache>>>,
     /// Locked while the key is shown to the KDC, so that the attempts for several hosts show it once.
@@ -29,10 +30,8 @@ pub(crate) struct Tickets {
 /// this is dropped.
 pub(super) struct Cache {
     api: &'static Api,
-    name: String,
+    pub(super) name: String,
     process: u32,
-    was_accepted: AtomicBool,
-    rejected_by: Mutex<HashSet<Host>>,
 }
 
 /// The KDC has rejected the key of the keytab.
@@ -48,7 +47,12 @@ struct WrongKey {
 impl Tickets {
     pub(crate) fn new(options: Kerberos) -> Self {
         library::guard_exit();
-        Self { options, cache: Mutex::new(None), wrong_key: Mutex::new(None) }
+        Self {
+            options,
+            servers: Mutex::default(),
+            cache: Mutex::new(None),
+            wrong_key: Mutex::new(None),
+        }
     }
 
     /// Fetches a ticket for a server, and prepares the exchange. This may ask the KDC.
@@ -98,8 +102,8 @@ impl Tickets {
     /// With the keytab, the library would ask the KDC once half of a ticket's life is over, and wait for a silent
     /// one longer than a session lasts.
     fn fetch_without_key(&self, host: &Host) -> Option<Result<GssApi, Reason>> {
-        let cache =
-            self.cache.lock().clone().filter(|cache| !cache.rejected_by.lock().contains(host))?;
+        let cache = self.cache.lock().clone();
+        let cache = cache.filter(|cache| !self.server(host).has_rejected(&cache.name))?;
         match self.fetch_into(&cache, host, NO_KEYTAB.into()) {
             Err(error)
                 if !matches!(
@@ -121,7 +125,7 @@ impl Tickets {
     ) -> Result<GssApi, GssError> {
         let store = [("client_keytab", keytab), ("ccache", cache.name.clone())];
         let exchange = self.fetch(cache.api, host, &store)?;
-        Ok(GssApi { source: Some((cache.clone(), host.clone())), ..exchange })
+        Ok(GssApi { cache: Some(cache.clone()), ..exchange })
     }
 
     fn fetch(
@@ -130,19 +134,30 @@ impl Tickets {
         host: &Host,
         store: &[(&str, String)],
     ) -> Result<GssApi, GssError> {
-        let options = &self.options;
+        let (options, known) = (&self.options, self.server(host));
         let (service, host) = (&options.service, options.host.as_ref().unwrap_or(&host.name));
         let (server, kind) = match &options.principal {
             Some(principal) => (principal.clone(), NameKind::Principal),
-            None if options.is_host_exact => (format!("{service}/{host}"), NameKind::Principal),
+            // With an empty realm, `krb5.conf` or the KDC says which one the host is in.
+            None if options.is_host_exact => {
+                (format!("{service}/{}@", host.to_lowercase()), NameKind::Principal)
+            }
             None => (format!("{service}@{host}"), NameKind::Service),
         };
-        let server_name = api.name(&server, kind)?;
+        let server_name = known.principal(|| api.name(&server, kind))?;
         let client = options.user().map(|name| api.name(name, NameKind::Principal)).transpose()?;
         let credentials = api.credentials(client.as_ref(), store)?;
         let mut context = Context::new(api, credentials, server_name);
-        let ticket = context.step(None)?;
-        Ok(GssApi { context, server, stage: Stage::Ticket(ticket), source: None })
+        let ticket = context.step(None).inspect_err(|error| {
+            if error.minor == SERVER_UNKNOWN {
+                known.forget_principal();
+            }
+        })?;
+        Ok(GssApi { context, server, stage: Stage::Ticket(ticket), known, cache: None })
+    }
+
+    fn server(&self, host: &Host) -> Arc<KnownServer> {
+        self.servers.lock().entry(host.clone()).or_default().clone()
     }
 
     fn without_ticket(&self, error: &GssError) -> Reason {
@@ -178,20 +193,7 @@ impl Cache {
             api,
             name: format!("MEMORY:zookeeper-{:016x}", random::bits()),
             process: std::process::id(),
-            was_accepted: AtomicBool::new(false),
-            rejected_by: Mutex::default(),
         }
-    }
-
-    /// Notes that a server has accepted one of its tickets.
-    pub(super) fn accept(&self) {
-        self.was_accepted.store(true, Ordering::Relaxed);
-    }
-
-    /// Notes that a server has rejected one of its tickets. Returns whether one was accepted before.
-    pub(super) fn reject(&self, host: &Host) -> bool {
-        self.rejected_by.lock().insert(host.clone());
-        self.was_accepted.load(Ordering::Relaxed)
     }
 }
 

@@ -11,7 +11,7 @@ use zookeeper_blocking::{
 
 use super::{at_port, builder, builder_at, identities, reconnected, refused};
 use crate::fixtures::clients::{await_state, patience};
-use crate::support::kerberos::{Kdc, with_kdc};
+use crate::support::kerberos::{Kdc, with_kdc, with_kdc_and};
 use crate::support::process::{alone_with, preloaded, test_name, thread_names};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::Scripted;
@@ -198,18 +198,20 @@ fn options_choose_the_principals_of_server_and_client() {
         let (failure, why) = failure(refused(as_in_java("bob")));
         assert_eq!(failure, ConnectFailure::Ticket, "alice's ticket is not bob's: {why}");
 
-        // The library would write the host name in small letters.
+        // The name server knows the name of the address.
+        kdc.canonicalize_hosts();
         let (properties, jaas) = (directory.join("properties"), directory.join("jaas.conf"));
         drop(as_in_java("alice"));
-        let in_capitals = |canonicalizes: bool| {
+        let with = |host: &str, canonicalizes: bool| {
             let line = format!("zookeeper.sasl.client.canonicalize.hostname={canonicalizes}");
             fs::write(&properties, line).expect("our own directory");
-            let builder = builder_at(&format!("LOCALHOST:{}", server.port()));
+            let builder = builder_at(&format!("{host}:{}", server.port()));
             builder.java_config(&properties, &jaas).expect("valid files")
         };
-        assert_eq!(known_as(in_capitals(true)), ["sasl:alice"]);
-        let error = refused(in_capitals(false));
-        assert!(error.to_string().contains("zookeeper/LOCALHOST"), "{error}");
+        assert_eq!(known_as(with("127.0.0.1", true)), ["sasl:alice"]);
+        assert_eq!(known_as(with("LOCALHOST", false)), ["sasl:alice"]);
+        let error = refused(with("127.0.0.1", false));
+        assert!(error.to_string().contains("zookeeper/127.0.0.1"), "{error}");
     });
 }
 
@@ -422,4 +424,42 @@ fn openssl_of_the_library_is_told_to_stay_at_the_exit() {
         refused(builder_at("127.0.0.1:1").sasl(Sasl::kerberos()));
         assert_eq!(std::env::var("OPENSSL_STARTED").as_deref(), Ok("without atexit"));
     });
+}
+
+#[test]
+fn login_asks_no_name_server_on_the_io_thread_or_for_a_reconnect() {
+    const NAME: &str = test_name!("login_asks_no_name_server_on_the_io_thread_or_for_a_reconnect");
+    // Notes in the variable LOOKUPS which threads of the client ask for `localhost`.
+    const RESOLVER: &str = r#"
+        #define _GNU_SOURCE
+        #include <dlfcn.h>
+        #include <netdb.h>
+        #include <stdlib.h>
+        #include <string.h>
+        #include <sys/prctl.h>
+        int getaddrinfo(const char *node, const char *service, const struct addrinfo *hints,
+                        struct addrinfo **result) {
+            static char lookups[999];
+            char thread[16] = "";
+            prctl(PR_GET_NAME, thread);
+            if (node && !strcmp(node, "localhost") && !strncmp(thread, "zk-", 3) && strlen(lookups) < 900)
+                setenv("LOOKUPS", strcat(lookups, thread), 1);
+            return ((typeof(&getaddrinfo)) dlsym(RTLD_NEXT, "getaddrinfo"))(node, service, hints, result);
+        }
+    "#;
+    with_kdc_and(
+        NAME,
+        "1d",
+        || vec![preloaded(RESOLVER)],
+        |kdc| {
+            let server = Server::with(&Options::new().kerberos(kdc));
+            let proxy = Proxy::start(server.address());
+            kdc.canonicalize_hosts();
+            let alice = Sasl::kerberos().keytab("alice", kdc.keytab("alice")).host("localhost");
+            let client =
+                builder_at(&proxy.connect_string()).sasl(alice).connect().expect("a ticket");
+            reconnected(&client.subscribe().expect("open"), || proxy.cut());
+            assert_eq!(std::env::var("LOOKUPS").as_deref(), Ok("zk-prepare"));
+        },
+    );
 }

@@ -28,6 +28,7 @@ pub(crate) fn api() -> &'static Api {
     static API: OnceLock<Api> = OnceLock::new();
     API.get_or_init(|| Api {
         import_name,
+        canonicalize_name,
         acquire_cred_from,
         init_sec_context,
         wrap,
@@ -62,6 +63,15 @@ unsafe fn fill(buffer: *mut Buffer, bytes: &[u8]) -> Status {
 unsafe extern "C" fn import_name(
     _: *mut Status,
     _: *mut Buffer,
+    _: *const Oid,
+    name: *mut Handle,
+) -> Status {
+    unsafe { hand_out(name) }
+}
+
+unsafe extern "C" fn canonicalize_name(
+    _: *mut Status,
+    _: Handle,
     _: *const Oid,
     name: *mut Handle,
 ) -> Status {
