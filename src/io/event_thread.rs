@@ -99,6 +99,10 @@ impl Hasher for CountHasher {
 
 /// Runs until [`Event::Last`].
 pub(crate) fn run(events: &EventReceiver<Event>) {
+    run_repeating(events, REPEAT_EVERY);
+}
+
+fn run_repeating(events: &EventReceiver<Event>, every: Duration) {
     let mut watches: HashMap<WatchId, WatchCallback, BuildHasherDefault<CountHasher>> =
         HashMap::default();
     let mut listeners: Vec<(ListenerId, StateCallback)> = Vec::new();
@@ -112,7 +116,7 @@ pub(crate) fn run(events: &EventReceiver<Event>) {
                 guarded("repeated task", || goes_on = run());
                 goes_on
             });
-            repeat_at = Instant::now() + REPEAT_EVERY;
+            repeat_at = Instant::now() + every;
         }
         let deadline = (!repeated.is_empty()).then_some(repeat_at);
         let Some(event) = arrived.pop_front() else {
@@ -152,7 +156,7 @@ pub(crate) fn run(events: &EventReceiver<Event>) {
             }
             Event::Repeat(run) => {
                 if repeated.is_empty() {
-                    repeat_at = Instant::now() + REPEAT_EVERY;
+                    repeat_at = Instant::now() + every;
                 }
                 repeated.push(run);
             }
@@ -267,6 +271,39 @@ mod tests {
         send(&queue, [bomb(3), Event::Last, bomb(4), bomb(5)]);
         run(&events);
         assert_eq!(dropped.load(SeqCst), 6, "while a client still holds the queue");
+    }
+
+    #[test]
+    fn tasks_are_repeated_at_intervals_until_they_end_however_many_are_added() {
+        const EVERY: Duration = Duration::from_millis(20);
+        for is_busy in [false, true] {
+            let (queue, events) = event_queue();
+            let thread = std::thread::spawn(move || run_repeating(&events, EVERY));
+            // The first interval starts with the first task.
+            std::thread::sleep(2 * EVERY);
+            let (start, (sender, calls), mut left) =
+                (Instant::now(), crossbeam_channel::unbounded(), 3);
+            let task = move || {
+                sender.send(start.elapsed()).unwrap();
+                left -= 1;
+                left > 0
+            };
+            send(&queue, [Event::Repeat(Box::new(task))]);
+            let mut times = Vec::new();
+            loop {
+                match calls.recv_timeout(EVERY / 10) {
+                    Ok(time) => times.push(time),
+                    Err(error) if error.is_disconnected() => break,
+                    Err(_) if is_busy => send(&queue, [Event::Repeat(Box::new(|| false))]),
+                    Err(_) => {}
+                }
+                assert!(start.elapsed() < Duration::from_secs(20), "only {times:?}");
+            }
+            assert_eq!(times.len(), 3);
+            assert!((1..).zip(&times).all(|(n, time)| *time >= n * EVERY), "{times:?}");
+            send(&queue, [Event::Last]);
+            thread.join().unwrap();
+        }
     }
 
     #[test]
