@@ -35,6 +35,9 @@ impl ClientBuilder {
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
     ///
+    /// Settings of `zookeeper.ssl` replace all of an earlier call of [`tls`](Self::tls). Without any, that call
+    /// stays in effect.
+    ///
     /// Pass an empty path if the Java client has no such file. A JAAS file must have a section for the client,
     /// unless `zookeeper.sasl.client` is `false`.
     ///
@@ -45,6 +48,7 @@ impl ClientBuilder {
     /// * Certificates and keys must be in PEM format, which Java can read too.
     /// * With `hostnameVerification=false`, the certificate must still be signed by a trusted CA.
     /// * If the SASL login fails, Java continues without it. This client does not.
+    /// * With Kerberos, all addresses of one host name must have the same principal.
     /// * If there is a key store or a trust store, `zookeeper.client.secure` must be set, if only to `false`.
     ///
     /// # Errors
@@ -62,7 +66,9 @@ impl ClientBuilder {
         }
         let mut settings = Properties::parse(properties)?;
         let is_secure = self.connect_string.trim_start().starts_with("zks://");
-        if let Some(tls) = tls(&mut settings, is_secure)? {
+        // The defaults must not replace pins or a private CA.
+        let may_replace = settings.has_any("zookeeper.ssl.") || !self.has_tls();
+        if let Some(tls) = tls(&mut settings, is_secure)?.filter(|_| may_replace) {
             self = self.tls(tls);
         }
         if let Some(sasl) = sasl(&mut settings, jaas)? {
@@ -367,6 +373,18 @@ mod tests {
         }
         assert!(refusal(JAAS).contains("a JAAS file was given"));
         assert!(read("other={}", JAAS).is_ok());
+    }
+
+    #[test]
+    fn own_tls_settings_stay_unless_the_properties_have_some() {
+        let own_stay = |properties| {
+            let builder = ClientBuilder::new("zks://a").tls(Tls::new().ca_file("own.pem"));
+            let (tls, _) =
+                builder.with_java_config(properties, Some(JAAS)).unwrap().security_settings();
+            format!("{tls:?}").contains("own.pem")
+        };
+        assert!(own_stay("") && own_stay("zookeeper.client.secure=true"));
+        assert!(!own_stay("zookeeper.ssl.trustStore.location=java.pem"));
     }
 
     #[test]

@@ -39,6 +39,10 @@ impl Properties {
         self.0.remove(key)
     }
 
+    pub(super) fn has_any(&self, group: &str) -> bool {
+        self.0.keys().any(|key| key.starts_with(group))
+    }
+
     /// Takes a setting that is `true` or `false`.
     pub(super) fn flag(&mut self, key: &str) -> Result<Option<bool>, String> {
         match self.take(key) {
