@@ -282,6 +282,9 @@ impl ClientBuilder {
     /// Adds credentials, for example `user:password` for the scheme `digest`. The client sends them
     /// on each new connection, before anything else, and reports itself as connected only after the
     /// server has acknowledged them. Without TLS, they are sent in clear text.
+    ///
+    /// If the servers leave them unanswered on three connections in a row, and for a session timeout, the client
+    /// gives up its session, so that other clients can take its locks.
     #[doc(alias("auth_data", "authorization"))]
     pub fn auth(mut self, scheme: impl Into<String>, credential: impl Into<Secret>) -> Self {
         self.auths.push((scheme.into(), credential.into()));
@@ -508,6 +511,11 @@ impl ClientBuilder {
         if self.tls.as_ref().is_some_and(Tls::has_identity) {
             identities.add("x509".into());
         }
+    }
+
+    #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
+    pub(super) fn has_tls(&self) -> bool {
+        self.tls.is_some()
     }
 
     #[cfg(all(test, feature = "tls", feature = "sasl", feature = "gssapi"))]

@@ -133,12 +133,11 @@ impl<T, W: Clone> Machine<T, W> {
 
     /// Notes a connection that ended before it served. Returns whether the session has to be given up.
     ///
-    /// Each handshake renews the session on the servers, even if the login then fails. A client that kept
+    /// Each handshake renews the session on the servers, even if the login then fails or is not answered. A client that kept
     /// trying would keep its locks for ever, without being able to use or release them.
     pub(super) fn is_locked_out(&mut self, link: &Link<T, W>) -> bool {
-        let is_login = link.sasl.is_some() || self.may_need_sasl;
         let has_nodes = self.state == SessionState::Disconnected || self.attached;
-        if link.phase != Phase::Authenticating || link.read_only || !is_login || !has_nodes {
+        if link.phase != Phase::Authenticating || link.read_only || !has_nodes {
             return false;
         }
         // After a long gap, these handshakes were not what kept the session alive.

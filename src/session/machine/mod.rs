@@ -394,7 +394,7 @@ impl<T, W: Clone> Machine<T, W> {
         let Some(link) = &mut self.link else { return };
         link.phase = Phase::Serving;
         self.failed_logins = None;
-        // Nor do credentials, so the first ping counts from the greeting.
+        // A login does not renew the session, so the first ping counts from the greeting.
         link.beat.wrote(link.greeted_at);
         let mut bytes = Vec::new();
         let max = SET_WATCHES_MAX_LEN.min(self.options.max_request);

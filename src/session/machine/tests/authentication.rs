@@ -318,18 +318,15 @@ fn only_logins_that_renew_a_session_in_use_count_against_it() {
         bench.lose();
         bench.machine.state()
     };
-    let serving = |change: fn(&mut Bench)| {
+    let serving = || {
         let mut bench = Bench::read_only();
         bench.serve();
-        change(&mut bench);
         bench
     };
-    assert_eq!(fails_for_long(serving(|_| ()), true, Some(false)), Expired);
-    assert_eq!(fails_for_long(serving(|_| ()), true, None), Disconnected, "no handshake");
-    assert_eq!(fails_for_long(serving(|_| ()), true, Some(true)), Disconnected, "no quorum");
-    assert_eq!(fails_for_long(serving(|_| ()), false, Some(false)), Disconnected, "no login");
-    let required = serving(|bench| bench.machine.may_need_sasl = true);
-    assert_eq!(fails_for_long(required, false, Some(false)), Expired);
+    assert_eq!(fails_for_long(serving(), true, Some(false)), Expired);
+    assert_eq!(fails_for_long(serving(), true, None), Disconnected, "no handshake");
+    assert_eq!(fails_for_long(serving(), true, Some(true)), Disconnected, "no quorum");
+    assert_eq!(fails_for_long(serving(), false, Some(false)), Expired, "without SASL too");
     assert_eq!(fails_for_long(Bench::new(), true, Some(false)), Connecting, "never used");
     let mut attached = Bench::new();
     attached.machine.attach(Handover::new(7, [9; 16]));
