@@ -99,6 +99,17 @@ impl Sasl {
         }
     }
 
+    /// Asks the name server now for what an exchange with this server will need.
+    #[cfg_attr(not(feature = "gssapi"), allow(unused_variables))]
+    pub(crate) fn resolve_ahead(&self, host: &Host) {
+        match &self.0 {
+            #[cfg(feature = "sasl")]
+            Kind::Digest { .. } => {}
+            #[cfg(feature = "gssapi")]
+            Kind::Kerberos(tickets) => tickets.resolve_ahead(host),
+        }
+    }
+
     /// Starts an exchange with a server.
     #[cfg_attr(not(feature = "gssapi"), allow(unused_variables))]
     pub(crate) fn start(&self, host: &Host) -> Result<Box<dyn Mechanism>, Reason> {

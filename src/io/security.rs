@@ -84,6 +84,15 @@ impl Security {
         false
     }
 
+    /// Asks the name server now for what [`prepare`](Self::prepare) will need, which may take long.
+    #[cfg_attr(not(any(feature = "sasl", feature = "gssapi")), allow(unused_variables))]
+    pub(crate) fn resolve_ahead(&self, host: &Host) {
+        #[cfg(any(feature = "sasl", feature = "gssapi"))]
+        if let Some(sasl) = &self.sasl {
+            sasl.resolve_ahead(host);
+        }
+    }
+
     #[cfg_attr(
         not(any(feature = "tls", feature = "sasl", feature = "gssapi")),
         allow(unused_variables)

@@ -362,6 +362,10 @@ impl Search {
         Some(host)
     }
 
+    pub(crate) fn is_connected(&self) -> bool {
+        matches!(self.stage, Stage::Connected(_))
+    }
+
     /// Whether a connection attempt is still running.
     pub(crate) fn is_dialing(&self, id: usize) -> bool {
         self.dials.iter().any(|dial| dial.id == id)

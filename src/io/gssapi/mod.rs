@@ -35,8 +35,8 @@ use crate::session::sasl::{Mechanism, Step, unavailable};
 /// `gssapi`.
 ///
 /// By default, the client uses the tickets of the user who runs the program, as fetched by `kinit`.
-/// For a service, use a [keytab](Self::keytab): then the client fetches and renews the tickets
-/// itself.
+/// For a service, use a [keytab](Self::keytab): then the client fetches the tickets itself,
+/// whenever a new connection needs one.
 ///
 /// ```no_run
 /// use zookeeper_blocking::{Client, Sasl};
@@ -48,14 +48,14 @@ use crate::session::sasl::{Mechanism, Step, unavailable};
 ///
 /// The client loads the system's Kerberos library, `libgssapi_krb5.so.2` of MIT Kerberos 1.11 or
 /// later, when it connects. The library reads `krb5.conf`, and respects the environment variables
-/// `KRB5_CONFIG` and `KRB5CCNAME`.
+/// `KRB5_CONFIG` and `KRB5CCNAME`. It reads that file on the client's IO thread too, so keep it on a local disk.
 ///
 /// Only new connections need a valid ticket. A connection continues after its ticket has expired.
 ///
 /// # At exit
-/// If the program exits while the client is fetching a ticket, the exit waits for up to a second. The library
+/// If the program exits while the client is fetching a ticket, the exit waits for up to 2.5 s. The library
 /// would otherwise abort the process. For the same reason, an OpenSSL that the library uses is not cleaned up at
-/// the exit (`OPENSSL_INIT_NO_ATEXIT`).
+/// the exit (`OPENSSL_INIT_NO_ATEXIT`). A small risk remains if a KDC answers right after that time.
 #[derive(Clone, Debug)]
 #[must_use = "credentials do nothing until they are passed to `ClientBuilder::sasl`"]
 pub struct Kerberos {
@@ -95,7 +95,8 @@ impl Kerberos {
         self
     }
 
-    /// Uses the tickets in this cache, a file or `TYPE:name`, and not in the default one.
+    /// Uses the tickets in this cache, a file or `TYPE:name`, and not in the default one. Has no effect
+    /// with a [keytab](Self::keytab).
     #[doc(alias("ticketCache", "KRB5CCNAME"))]
     pub fn ticket_cache(mut self, name: impl Into<String>) -> Self {
         self.cache = Some(name.into());
@@ -111,7 +112,8 @@ impl Kerberos {
 
     /// Sets the host name in the principal of each server. Defaults to the name in the connect string, to which
     /// `krb5.conf` applies (`dns_canonicalize_hostname`, `rdns`). The client keeps the result until the server
-    /// rejects a ticket, so a reconnect needs no name server.
+    /// rejects a ticket, so a reconnect needs no name server. For the other host names of the connect string, it
+    /// asks in the background, one every 10 s. All addresses of one host name must have the same principal.
     pub fn host(mut self, name: impl Into<String>) -> Self {
         self.host = Some(name.into());
         self

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use crate::error::{ConnectFailure, Reason};
 use crate::io::gssapi::known_server::KnownServer;
-use crate::io::gssapi::library::{self, Api, Context, GssError, NameKind};
+use crate::io::gssapi::library::{self, Api, Context, GssError, Name, NameKind};
 use crate::io::gssapi::{GssApi, Kerberos, Stage};
 use crate::io::random;
 use crate::session::hosts::Host;
@@ -66,6 +66,8 @@ impl Tickets {
         if let Some(known) = self.fetch_without_key(host) {
             return known;
         }
+        // This may wait for the name server, which must not hold up the other hosts.
+        self.principal(api, host).map_err(|error| self.without_ticket(&error))?;
         let busy = || Reason::from("no Kerberos ticket: the KDC does not respond");
         let mut wrong_key = self.wrong_key.try_lock_for(KDC_SILENT).ok_or_else(busy)?;
         // Another attempt may have filled a cache meanwhile.
@@ -135,16 +137,7 @@ impl Tickets {
         store: &[(&str, String)],
     ) -> Result<GssApi, GssError> {
         let (options, known) = (&self.options, self.server(host));
-        let (service, host) = (&options.service, options.host.as_ref().unwrap_or(&host.name));
-        let (server, kind) = match &options.principal {
-            Some(principal) => (principal.clone(), NameKind::Principal),
-            // With an empty realm, `krb5.conf` or the KDC says which one the host is in.
-            None if options.is_host_exact => {
-                (format!("{service}/{}@", host.to_lowercase()), NameKind::Principal)
-            }
-            None => (format!("{service}@{host}"), NameKind::Service),
-        };
-        let server_name = known.principal(|| api.name(&server, kind))?;
+        let (server, server_name) = self.principal(api, host)?;
         let client = options.user().map(|name| api.name(name, NameKind::Principal)).transpose()?;
         let credentials = api.credentials(client.as_ref(), store)?;
         let mut context = Context::new(api, credentials, server_name);
@@ -154,6 +147,30 @@ impl Tickets {
             }
         })?;
         Ok(GssApi { context, server, stage: Stage::Ticket(ticket), known, cache: None })
+    }
+
+    /// Resolves the principal of a server that the client has not needed so far. If that fails, the attempt to
+    /// connect reports it.
+    pub(crate) fn resolve_ahead(&self, host: &Host) {
+        if let Ok(api) = Api::get() {
+            let _ = self.principal(api, host);
+        }
+    }
+
+    /// Returns a server's name as the options have it, and its principal.
+    fn principal(&self, api: &'static Api, host: &Host) -> Result<(String, Name), GssError> {
+        let (options, known) = (&self.options, self.server(host));
+        let (service, host) = (&options.service, options.host.as_ref().unwrap_or(&host.name));
+        let (server, kind) = match &options.principal {
+            Some(principal) => (principal.clone(), NameKind::Principal),
+            // With an empty realm, `krb5.conf` or the KDC says which one the host is in.
+            None if options.is_host_exact => {
+                (format!("{service}/{}@", host.to_lowercase()), NameKind::Principal)
+            }
+            None => (format!("{service}@{host}"), NameKind::Service),
+        };
+        let resolved = known.principal(|| api.name(&server, kind))?;
+        Ok((server, resolved))
     }
 
     fn server(&self, host: &Host) -> Arc<KnownServer> {

@@ -370,7 +370,7 @@ fn exit_waits_for_a_thread_in_the_library_but_not_for_a_silent_kdc() {
         assert!(child.wait().expect("our own child").success());
         // The library itself waits for half a minute.
         let took = began.elapsed().expect("the clock goes on");
-        assert!(took >= Duration::from_secs(1) && took < Duration::from_secs(15), "{took:?}");
+        assert!(took >= Duration::from_secs(2) && took < Duration::from_secs(15), "{took:?}");
     });
 }
 
@@ -456,10 +456,17 @@ fn login_asks_no_name_server_on_the_io_thread_or_for_a_reconnect() {
             let proxy = Proxy::start(server.address());
             kdc.canonicalize_hosts();
             let alice = Sasl::kerberos().keytab("alice", kdc.keytab("alice")).host("localhost");
-            let client =
-                builder_at(&proxy.connect_string()).sasl(alice).connect().expect("a ticket");
-            reconnected(&client.subscribe().expect("open"), || proxy.cut());
-            assert_eq!(std::env::var("LOOKUPS").as_deref(), Ok("zk-prepare"));
+            let spare = Proxy::start(server.address());
+            let hosts = format!("{},localhost:{}", proxy.connect_string(), spare.address().port());
+            let client = builder_at(&hosts).shuffle(false).sasl(alice).connect().expect("a ticket");
+            let lookups = |thread| std::env::var("LOOKUPS").expect("one").matches(thread).count();
+            // The principals of both servers, and the address of the second.
+            eventually("all is resolved", 3 * patience(), || lookups("zk-") >= 3);
+            let (before, states) = (lookups("zk-prepare"), client.subscribe().expect("open"));
+            reconnected(&states, || proxy.cut());
+            proxy.refuse();
+            reconnected(&states, || proxy.cut());
+            assert_eq!((lookups("zk-prepare"), lookups("zk-io")), (before, 0));
         },
     );
 }

@@ -78,5 +78,6 @@ extern "C" fn wait_for_calls() {
     }
 }
 
-/// A call that takes longer is waiting for a silent KDC, and uses no lock meanwhile.
-const MOST: Duration = Duration::from_secs(1);
+/// A call that takes longer is waiting for a silent KDC. The library wakes up after whole seconds, to try the next
+/// one, and must not do so just as the exit continues.
+const MOST: Duration = Duration::from_millis(2_500);
