@@ -62,7 +62,10 @@ const NO_THREAD: &str = r#"
 /// The system chooses the port that is dialed as the source port, if it is free.
 const SAME_PORT: &str = r#"
     int connect(int socket, const struct sockaddr *address, socklen_t len) {
-        if (is_client()) bind(socket, address, len);
+        // So that the port is free again at once, for the next attempt.
+        struct linger none = {1, 0};
+        if (is_client() && !bind(socket, address, len))
+            setsockopt(socket, SOL_SOCKET, SO_LINGER, &none, sizeof none);
         return NEXT(connect)(socket, address, len);
     }
 "#;

@@ -229,6 +229,7 @@ fn s44_password_in_clear_text_is_warned_of_once() {
         let at = format!("localhost:{}", server.port());
         let builder = || Client::builder(&at).auth("digest", "me:tiger");
         let secure = builder().tls(Tls::new().ca_file(&all.ca)).connect().expect("serves");
+        drop(Client::connect(&at).expect("serves without a password"));
         assert_eq!(warnings(), 0);
         let plain = builder().connect().expect("serves");
         assert_eq!(warnings(), 1);

@@ -46,6 +46,29 @@ fn small_requests_do_not_wait_for_each_other() {
 }
 
 #[test]
+fn password_of_the_session_does_not_stay_in_the_read_buffer() {
+    let (mut bench, mut server) = connected();
+    bench.io.machine.disconnected(&mut bench.io.effects);
+    bench.io.machine.connected(bench.now, T);
+    let answer = ConnectResponse {
+        timeout_ms: 8_000,
+        session_id: 7,
+        password: vec![0x5a; 16],
+        read_only: None,
+    };
+    let mut bytes = Vec::new();
+    let start = frame::begin_frame(&mut bytes);
+    answer.encode(&mut bytes);
+    frame::end_frame(&mut bytes, start);
+    server.write_all(&bytes).unwrap();
+    while !bench.io.machine.is_serving() {
+        bench.io.connection.as_mut().unwrap().readable = true;
+        bench.io.read_socket(bench.now);
+    }
+    assert!(!bench.io.connection.as_mut().unwrap().frames.space().contains(&0x5a));
+}
+
+#[test]
 fn reply_that_the_poll_has_not_reported_is_read_before_the_connection_is_closed() {
     let (mut bench, mut server) = connected();
     let answered = bench.submit(5);

@@ -554,3 +554,13 @@ fn session_that_was_to_be_closed_is_relied_on_again_only_as_a_new_one() {
     bench.serve();
     assert!(bench.machine.lease_until().is_some());
 }
+
+#[test]
+fn attached_session_is_asked_for_with_the_timeout_that_it_was_created_with() {
+    let mut bench = Bench::new();
+    let session = Handover { timeout: Some(ms(4_000)), ..Handover::new(7, [9; 16]) };
+    bench.machine.attach(session.clone());
+    bench.connect();
+    assert_eq!(bench.greeted().1, 4_000);
+    assert_eq!(bench.machine.handover(), Some(session));
+}
