@@ -65,7 +65,7 @@ impl ClientBuilder {
             return Err("a JAAS file was given as the properties file".into());
         }
         let mut settings = Properties::parse(properties)?;
-        let is_secure = self.connect_string.trim_start().starts_with("zks://");
+        let is_secure = self.connect_string.trim_start().starts_with("zks://") || self.has_tls();
         // The defaults must not replace pins or a private CA.
         let may_replace = settings.has_any("zookeeper.ssl.") || !self.has_tls();
         if let Some(tls) = tls(&mut settings, is_secure)?.filter(|_| may_replace) {
@@ -378,12 +378,13 @@ mod tests {
     #[test]
     fn own_tls_settings_stay_unless_the_properties_have_some() {
         let own_stay = |properties| {
-            let builder = ClientBuilder::new("zks://a").tls(Tls::new().ca_file("own.pem"));
+            let builder = ClientBuilder::new("a").tls(Tls::new().ca_file("own.pem"));
             let (tls, _) =
                 builder.with_java_config(properties, Some(JAAS)).unwrap().security_settings();
             format!("{tls:?}").contains("own.pem")
         };
         assert!(own_stay("") && own_stay("zookeeper.client.secure=true"));
+        assert!(own_stay("zookeeper.ssl.sslProvider=JDK"));
         assert!(!own_stay("zookeeper.ssl.trustStore.location=java.pem"));
     }
 

@@ -39,8 +39,9 @@ impl Properties {
         self.0.remove(key)
     }
 
+    /// Whether the group has a setting that means something here.
     pub(super) fn has_any(&self, group: &str) -> bool {
-        self.0.keys().any(|key| key.starts_with(group))
+        self.0.keys().any(|key| key.starts_with(group) && !WITHOUT_MEANING.contains(&key.as_str()))
     }
 
     /// Takes a setting that is `true` or `false`.
