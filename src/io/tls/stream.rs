@@ -78,6 +78,7 @@ impl Stream {
         let mut read = self.decrypted.pop(into);
         // Something may have arrived since the last call. The poll does not report it again.
         self.may_have_more = true;
+        let mut without_data = 0;
         loop {
             let space = into.get_mut(read..).unwrap_or_default();
             if space.is_empty() {
@@ -85,7 +86,7 @@ impl Stream {
             }
             match self.process(space) {
                 Ok(Some(n)) => {
-                    read += n;
+                    (read, without_data) = (read + n, 0);
                     continue;
                 }
                 Ok(None) => {}
@@ -97,6 +98,11 @@ impl Stream {
             // given some.
             if self.at_end || read > 0 && !self.may_have_more {
                 return Ok(read);
+            }
+            // A server that sends such records without a pause must not keep the thread.
+            without_data += 1;
+            if without_data > MOST_WITHOUT_DATA {
+                return if read > 0 { Ok(read) } else { Err(ErrorKind::Interrupted.into()) };
             }
             match self.receive() {
                 Ok(true) => {}
@@ -302,6 +308,9 @@ impl Queue {
 
 /// The least space for a read from the socket: a few records, which have up to 16 KiB.
 const MIN_READ: usize = 48 * 1024;
+
+/// The most reads from the socket in a row that bring no data.
+const MOST_WITHOUT_DATA: usize = 64;
 
 /// The most data in one record.
 const RECORD: usize = 16 * 1024;

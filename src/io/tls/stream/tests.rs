@@ -112,6 +112,29 @@ fn alert_of_the_server_is_the_result_of_every_later_read() {
 }
 
 #[test]
+#[cfg(unix)]
+fn server_that_always_has_more_but_no_data_does_not_keep_the_thread() {
+    use std::os::fd::AsFd;
+    let (mut client, mut server) = connected();
+    // So each read from the socket brings something: a byte of a record of 16 KiB.
+    Blocking::from(client.socket.as_fd().try_clone_to_owned().unwrap())
+        .set_nonblocking(false)
+        .unwrap();
+    server.sock.set_nodelay(true).unwrap();
+    thread::spawn(move || {
+        for byte in [23, 3, 3, 64, 0].into_iter().chain([0; 16_000]) {
+            server.sock.write_all(&[byte]).ok()?;
+            thread::sleep(std::time::Duration::from_micros(500));
+        }
+        Some(())
+    });
+    assert_eq!(
+        client.read(&mut [0; 100]).map_err(|error| error.kind()),
+        Err(ErrorKind::Interrupted)
+    );
+}
+
+#[test]
 fn reset_ends_the_handshake_at_once() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let socket = Blocking::connect(listener.local_addr().unwrap()).unwrap();
