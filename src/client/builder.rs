@@ -360,7 +360,7 @@ impl ClientBuilder {
     /// * [`Error::Start`] if the system has no threads or file descriptors left.
     ///
     /// After an error, the client's threads end. Only a lookup of a name or of a Kerberos ticket cannot be
-    /// stopped, and runs until its own time limit. A session that you wanted to [attach](Self::attach) remains
+    /// stopped, and runs until its library gives up. A session that you wanted to [attach](Self::attach) remains
     /// valid until its timeout.
     ///
     /// # Blocking

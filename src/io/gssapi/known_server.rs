@@ -1,16 +1,14 @@
 //! What a client remembers about one server between its Kerberos logins.
 
-use std::fmt;
-
 use parking_lot::Mutex;
 
 use crate::io::gssapi::library::{GssError, Name};
 
 /// See the [module](self).
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct KnownServer(Mutex<Known>);
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Known {
     /// Its principal, so that a reconnect needs no name server.
     name: Option<Name>,
@@ -53,11 +51,5 @@ impl KnownServer {
         let next =
             Known { name: None, has_rejected: true, rejected_cache: cache.map(str::to_owned) };
         std::mem::replace(&mut *self.0.lock(), next).has_rejected
-    }
-}
-
-impl fmt::Debug for KnownServer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("KnownServer").finish_non_exhaustive()
     }
 }

@@ -24,6 +24,7 @@ pub(super) struct Api {
     import_name: ImportName,
     canonicalize_name: CanonicalizeName,
     acquire_cred_from: AcquireCredFrom,
+    inquire_cred: InquireCred,
     init_sec_context: InitSecContext,
     wrap: Wrap,
     unwrap: Unwrap,
@@ -55,6 +56,14 @@ type AcquireCredFrom = unsafe extern "C" fn(
     *mut Handle,
     *mut c_void,
     *mut u32,
+) -> Status;
+type InquireCred = unsafe extern "C" fn(
+    *mut Status,
+    Handle,
+    *mut Handle,
+    *mut u32,
+    *mut c_int,
+    *mut c_void,
 ) -> Status;
 type InitSecContext = unsafe extern "C" fn(
     *mut Status,
@@ -213,6 +222,7 @@ impl Api {
                 import_name: *library.get(b"gss_import_name\0")?,
                 canonicalize_name: *library.get(b"gss_canonicalize_name\0")?,
                 acquire_cred_from: *library.get(b"gss_acquire_cred_from\0")?,
+                inquire_cred: *library.get(b"gss_inquire_cred\0")?,
                 init_sec_context: *library.get(b"gss_init_sec_context\0")?,
                 wrap: *library.get(b"gss_wrap\0")?,
                 unwrap: *library.get(b"gss_unwrap\0")?,
@@ -358,6 +368,33 @@ impl Name {
             (api.canonicalize_name)(&mut minor, self.0.handle, &mechanism, &mut handle)
         });
         let name = Self(Owned { api, handle, release: release_name });
+        api.check(major, minor).map(|()| name)
+    }
+}
+
+impl std::fmt::Debug for Name {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Name").finish_non_exhaustive()
+    }
+}
+
+impl Credentials {
+    /// Returns the principal that they belong to.
+    pub(super) fn owner(&self) -> Result<Name, GssError> {
+        let api = self.0.api;
+        let (mut minor, mut handle) = (0, null_mut());
+        // SAFETY: the handle belongs to `self`. The results that are not wanted may be null.
+        let major = call(|| unsafe {
+            (api.inquire_cred)(
+                &mut minor,
+                self.0.handle,
+                &mut handle,
+                null_mut(),
+                null_mut(),
+                null_mut(),
+            )
+        });
+        let name = Name(Owned { api, handle, release: release_name });
         api.check(major, minor).map(|()| name)
     }
 }

@@ -35,6 +35,7 @@ use crate::session::sasl::{Mechanism, Step, unavailable};
 /// `gssapi`.
 ///
 /// By default, the client uses the tickets of the user who runs the program, as fetched by `kinit`.
+/// It keeps the principal of its first ticket, and refuses the tickets of a later `kinit` for another one.
 /// For a service, use a [keytab](Self::keytab): then the client fetches the tickets itself,
 /// whenever a new connection needs one.
 ///
@@ -50,7 +51,9 @@ use crate::session::sasl::{Mechanism, Step, unavailable};
 /// later, when it connects. The library reads `krb5.conf`, and respects the environment variables
 /// `KRB5_CONFIG` and `KRB5CCNAME`. It reads that file on the client's IO thread too, so keep it on a local disk.
 ///
-/// Only new connections need a valid ticket. A connection continues after its ticket has expired.
+/// Only new connections need a valid ticket. A connection continues after its ticket has expired. So a
+/// reconnect needs the KDC if the ticket has expired or was rejected, or if the server was not used before. MIT
+/// Kerberos 1.22 waits for a silent KDC without a limit, unless `krb5.conf` sets `request_timeout`.
 ///
 /// # At exit
 /// If the program exits while the client is fetching a ticket, the exit waits for up to 2.5 s. The library

@@ -20,9 +20,12 @@ use crate::session::hosts::Host;
 pub(crate) struct Tickets {
     pub(crate) options: Kerberos,
     servers: Mutex<HashMap<Host, Arc<KnownServer>>>,
+    /// The owner of the first ticket from the user's cache. Later, that may hold the ticket of another user.
+    owner: Mutex<Option<Name>>,
     /// The last cache that was filled.
     cache: Mutex<Option<Arc<Cache>>>,
     /// Locked while the key is shown to the KDC, so that the attempts for several hosts show it once.
+    turn: Mutex<()>,
     wrong_key: Mutex<Option<WrongKey>>,
 }
 
@@ -51,6 +54,8 @@ impl Tickets {
             options,
             servers: Mutex::default(),
             cache: Mutex::new(None),
+            owner: Mutex::new(None),
+            turn: Mutex::new(()),
             wrong_key: Mutex::new(None),
         }
     }
@@ -68,15 +73,16 @@ impl Tickets {
         }
         // This may wait for the name server, which must not hold up the other hosts.
         self.principal(api, host).map_err(|error| self.without_ticket(&error))?;
-        let busy = || Reason::from("no Kerberos ticket: the KDC does not respond");
-        let mut wrong_key = self.wrong_key.try_lock_for(KDC_SILENT).ok_or_else(busy)?;
+        // A request that the KDC never answers must not hold up the next one.
+        let _turn = self.turn.try_lock_for(TURN);
         // Another attempt may have filled a cache meanwhile.
         if let Some(known) = self.fetch_without_key(host) {
             return known;
         }
         let modified = modified(keytab);
-        if let Some(reason) = wrong_key.as_ref().and_then(|it| it.reason(modified, Instant::now()))
-        {
+        let known =
+            self.wrong_key.lock().as_ref().and_then(|it| it.reason(modified, Instant::now()));
+        if let Some(reason) = known {
             return Err(reason);
         }
         let cache = Arc::new(Cache::new(api));
@@ -84,13 +90,13 @@ impl Tickets {
             Ok(exchange) => {
                 // Only now: the old one still serves the other hosts if the KDC is away.
                 *self.cache.lock() = Some(cache);
-                *wrong_key = None;
+                *self.wrong_key.lock() = None;
                 Ok(exchange)
             }
             Err(error) => {
                 let reason = self.without_ticket(&error);
                 if matches!(error.minor, PREAUTH_FAILED | CLIENT_REVOKED) {
-                    let now = Instant::now();
+                    let (mut wrong_key, now) = (self.wrong_key.lock(), Instant::now());
                     *wrong_key =
                         Some(WrongKey::after(wrong_key.take(), reason.clone(), modified, now));
                 }
@@ -138,14 +144,21 @@ impl Tickets {
     ) -> Result<GssApi, GssError> {
         let (options, known) = (&self.options, self.server(host));
         let (server, server_name) = self.principal(api, host)?;
-        let client = options.user().map(|name| api.name(name, NameKind::Principal)).transpose()?;
+        let client = match options.user() {
+            Some(name) => Some(api.name(name, NameKind::Principal)?),
+            None => self.owner.lock().as_ref().map(Name::resolve).transpose()?,
+        };
         let credentials = api.credentials(client.as_ref(), store)?;
+        let owner = client.is_none().then(|| credentials.owner()).transpose()?;
         let mut context = Context::new(api, credentials, server_name);
         let ticket = context.step(None).inspect_err(|error| {
             if error.minor == SERVER_UNKNOWN {
                 known.forget_principal();
             }
         })?;
+        if let Some(owner) = owner {
+            self.owner.lock().get_or_insert(owner);
+        }
         Ok(GssApi { context, server, stage: Stage::Ticket(ticket), known, cache: None })
     }
 
@@ -254,8 +267,8 @@ fn modified(file: &Path) -> Option<SystemTime> {
 /// An empty keytab. Without one, the library would use the user's default keytab.
 const NO_KEYTAB: &str = "MEMORY:zookeeper-none";
 
-/// How long the library waits for a KDC that does not respond.
-const KDC_SILENT: Duration = Duration::from_secs(30);
+/// How long an attempt waits for the KDC's answer to another one.
+const TURN: Duration = Duration::from_secs(3);
 
 /// A KDC may lock an account after a few wrong keys, for all of its users.
 const FIRST_PAUSE: Duration = Duration::from_secs(30);

@@ -154,7 +154,12 @@ impl Search {
     /// Records that an attempt has ended without an answer.
     pub(super) fn timed_out(&mut self, dial: &Dial) {
         self.failures.note_silent(dial.address);
-        self.note(&dial.host, "the connection attempt timed out".into());
+        let why = if dial.state == STILL_CONNECTING {
+            "the connection attempt timed out"
+        } else {
+            dial.state
+        };
+        self.note(&dial.host, why.into());
     }
 
     /// Uses the last known addresses of a name. If there are none, `why` is the reason of the

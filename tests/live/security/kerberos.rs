@@ -12,6 +12,7 @@ use zookeeper_blocking::{
 use super::{at_port, builder, builder_at, identities, reconnected, refused};
 use crate::fixtures::clients::{await_state, patience};
 use crate::support::kerberos::{Kdc, with_kdc, with_kdc_and};
+use crate::support::ports;
 use crate::support::process::{alone_with, preloaded, test_name, thread_names};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::Scripted;
@@ -469,4 +470,47 @@ fn login_asks_no_name_server_on_the_io_thread_or_for_a_reconnect() {
             assert_eq!((lookups("zk-prepare"), lookups("zk-io")), (before, 0));
         },
     );
+}
+
+/// With another user's rights, the session could not release its own locks.
+#[test]
+fn client_keeps_its_user_when_another_one_runs_kinit() {
+    const NAME: &str = test_name!("client_keeps_its_user_when_another_one_runs_kinit");
+    with_kdc(NAME, "1d", |kdc| {
+        let server = Server::with(&Options::new().kerberos(kdc));
+        let proxy = Proxy::start(server.address());
+        kdc.kinit("alice");
+        let client =
+            at_port(proxy.address().port()).sasl(Sasl::kerberos()).connect().expect("a ticket");
+        let states = client.subscribe().expect("open");
+        kdc.kinit("bob");
+        proxy.cut();
+        await_state(&states, SessionState::Disconnected);
+        let error = client.wait_connected(Duration::from_secs(2)).expect_err("not as bob");
+        assert_eq!(failure(error).0, ConnectFailure::Ticket);
+        kdc.kinit("alice");
+        assert_eq!(identities(&client), ["sasl:alice"]);
+    });
+}
+
+#[test]
+fn request_that_the_kdc_never_answers_holds_up_no_other_host() {
+    const NAME: &str = test_name!("request_that_the_kdc_never_answers_holds_up_no_other_host");
+    with_kdc(NAME, "1d", |kdc| {
+        let server = Server::with(&Options::new().kerberos(kdc));
+        let (silent, config) = (ports::listen(), std::env::var("KRB5_CONFIG").expect("set"));
+        let real = fs::read_to_string(&config).expect("as prepared");
+        let to_silent = format!("kdc = 127.0.0.1:{}", ports::port_of(&silent));
+        let lines =
+            real.lines().map(|line| if line.contains(" kdc = ") { &to_silent } else { line });
+        fs::write(&config, lines.collect::<Vec<_>>().join("\n")).expect("our own file");
+        let alice = Sasl::kerberos().keytab("alice", kdc.keytab("alice")).host("localhost");
+        let builder = builder_at(&format!("127.0.0.1:1,{}", server.connect_string()));
+        let client = builder.shuffle(false).sasl(alice).start().expect("starts");
+        let _never_answered = silent.accept().expect("the first request");
+        // The library looks at its file once a second.
+        fs::write(&config, real).expect("our own file");
+        // It would give up the first request after 25 s.
+        client.wait_connected(patience()).expect("by the second request");
+    });
 }

@@ -30,6 +30,7 @@ pub(crate) fn api() -> &'static Api {
         import_name,
         canonicalize_name,
         acquire_cred_from,
+        inquire_cred,
         init_sec_context,
         wrap,
         unwrap,
@@ -90,6 +91,17 @@ unsafe extern "C" fn acquire_cred_from(
     _: *mut u32,
 ) -> Status {
     unsafe { hand_out(credentials) }
+}
+
+unsafe extern "C" fn inquire_cred(
+    _: *mut Status,
+    _: Handle,
+    name: *mut Handle,
+    _: *mut u32,
+    _: *mut c_int,
+    _: *mut c_void,
+) -> Status {
+    unsafe { hand_out(name) }
 }
 
 unsafe extern "C" fn init_sec_context(

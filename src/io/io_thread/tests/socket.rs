@@ -118,7 +118,7 @@ fn server_is_left_at_once_or_after_a_second_without_the_replies() {
 
 #[test]
 #[cfg(feature = "tls")]
-fn slow_preparation_is_waited_for_and_not_begun_twice() {
+fn slow_preparation_is_waited_for_until_its_time_limit() {
     use crate::io::tls::settings::{Tls, Verify};
     use crate::io::tls::source::Source;
     use crate::session::search::DIAL_MAX;
@@ -141,7 +141,8 @@ fn slow_preparation_is_waited_for_and_not_begun_twice() {
         }
         let tried = bench.io.dialer.search.tried();
         assert!(tried[0].why.contains("still being fetched"), "{tried:?}");
-        assert!(bench.io.queue.recv_timeout(ms(50)).is_err(), "a second preparation");
+        let second = bench.io.queue.recv_timeout(if is_in_time { ms(50) } else { T });
+        assert_eq!(second.is_err(), is_in_time, "a second one follows only after the time limit");
         bench.io.on_command(prepared, bench.now);
         assert_eq!(bench.io.dialer.search.tried()[0].why == "still connecting", is_in_time);
         listener.set_nonblocking(!is_in_time).unwrap();
