@@ -14,8 +14,9 @@ use crate::{Options, change, generate, recorded, suites};
 const LAYERS: &str = "src/proto src/path.rs src/error.rs src/session src/io \
     src/client/retry.rs src/client/chroot.rs src/client/batch.rs";
 const SURVIVORS: &str = "scripts/mistakes/survivors.txt";
-/// Tests that take longer do not count as fast.
-const FAST: Duration = Duration::from_secs(8);
+/// Tests that take longer do not count as fast. With all changes built in, and beside others, a test takes three
+/// times as long as usual.
+const FAST: Duration = Duration::from_secs(16);
 
 /// The result of a generated change. In the order of the table's columns.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
