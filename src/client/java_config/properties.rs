@@ -22,7 +22,11 @@ impl Properties {
                 line.push_str(lines.next().unwrap_or_default().trim_start());
             }
             let (key, value) = split(&line);
-            if key.starts_with("-D") || value.contains("-Dzookeeper.") {
+            if key.starts_with("-D")
+                || ["-Dzookeeper.", " zookeeper.", " javax."]
+                    .iter()
+                    .any(|next| value.contains(next))
+            {
                 // It would be skipped like any setting of another library, even if it switches TLS on.
                 return Err(format!("{key}: write one setting per line, without `-D`"));
             }
@@ -149,6 +153,9 @@ mod tests {
         assert!(Properties::parse("FLAGS=\"-Dzookeeper.client.secure=true\"").is_err());
         assert!(Properties::parse("\u{feff}a=1").unwrap().take("a").is_some());
         assert!(Properties::parse("-Da=1").is_err());
+        assert!(
+            !Properties::parse("a=1 \\\n zookeeper.password=tiger").unwrap_err().contains("tiger")
+        );
         let mut read = Properties::parse("# c\ra=1\\\r\n2\rb=3").unwrap();
         assert_eq!([read.take("a"), read.take("b")], [Some("12".into()), Some("3".into())]);
     }
