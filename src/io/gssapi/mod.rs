@@ -182,11 +182,13 @@ impl GssApi {
     fn refused(&self, code: Code) -> Reason {
         let server = &self.server;
         let why = format!("the server rejected the Kerberos ticket for {server}: {code}");
+        self.rejected(Reason::new(ConnectFailure::Credentials, why))
+    }
+
+    /// Notes the rejection. Unless it is final, the client tries again with a new ticket.
+    fn rejected(&self, reason: Reason) -> Reason {
         let is_final = self.known.rejected(self.cache.as_ref().map(|cache| cache.name.as_str()));
-        Reason::new(
-            if is_final { ConnectFailure::Credentials } else { ConnectFailure::Unreachable },
-            why,
-        )
+        if is_final { reason } else { Reason::new(ConnectFailure::Unreachable, reason.why) }
     }
 
     fn done(&self) -> Step {
@@ -230,7 +232,12 @@ impl Mechanism for GssApi {
     fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, Reason> {
         match (reply.map_err(|code| self.refused(code))?, &self.stage) {
             (None, Stage::Choice) => Ok(self.done()),
-            (None, Stage::Proof) => Err(unavailable()),
+            // A server with `allowSaslFailedClients` rejects a ticket in the same way.
+            (None, Stage::Proof) => {
+                let mut reason = unavailable();
+                reason.why += "; or it has rejected the Kerberos ticket";
+                Err(self.rejected(reason))
+            }
             (None, _) => Err(self.refused(Code::Ok)),
             (Some(token), _) => self.next(token).map_err(|GssError { text, .. }| {
                 let why = format!(

@@ -93,6 +93,17 @@ fn only_a_second_rejection_in_a_row_is_final() {
 }
 
 #[test]
+fn null_token_in_place_of_the_proof_may_be_a_rejection() {
+    let known = Arc::<KnownServer>::default();
+    let failure =
+        || GssApi { known: known.clone(), ..started() }.answer(Ok(None)).unwrap_err().failure;
+    assert_eq!(
+        [failure(), failure()],
+        [ConnectFailure::Unreachable, ConnectFailure::SaslUnavailable]
+    );
+}
+
+#[test]
 fn principal_is_resolved_again_only_after_a_rejection_or_if_it_is_unknown() {
     let known = KnownServer::default();
     let is_resolved = || {

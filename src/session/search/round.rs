@@ -75,13 +75,15 @@ impl Search {
     ///
     /// If there is no other address, it may be that of a load balancer, and lead to another server now.
     /// Then such an attempt counts only if the server has accepted it, or if it is being prepared. Even that one gets
-    /// a second one beside it when it has used a quarter of the session's time.
+    /// a second one beside it when it has used a quarter of the session's time. So does a preparation at any
+    /// address: those of all hosts may wait for requests that the KDC has lost.
     fn dial(&mut self, host: Host, address: SocketAddr, now: Instant) -> Option<Step> {
         let may_differ = self.count_addresses() == 1;
         let is_silent = |dial: &Dial| dial.awaited.is_none() && dial.give_up <= now + DIAL_MAX;
         let is_running = |dial: &&Dial| dial.address == address && !(may_differ && is_silent(dial));
         let is_late = |dial: &Dial| {
-            let over = self.session_over.filter(|over| may_differ && now < *over);
+            let may_help = may_differ || dial.state != STILL_CONNECTING;
+            let over = self.session_over.filter(|over| may_help && now < *over);
             over.is_some_and(|over| {
                 now >= dial.since + over.saturating_duration_since(dial.since) / 4
             })

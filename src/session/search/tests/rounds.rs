@@ -597,6 +597,19 @@ fn silent_tls_handshake_gets_one_more_beside_it_while_the_session_lasts() {
 }
 
 #[test]
+fn preparations_that_hang_for_all_hosts_are_begun_again_while_the_session_lasts() {
+    let mut net = Net::connected(by_address(3), ms(10_000));
+    net.peers.extend((1..=3).map(|n| (at(n), Peer::ServesAfter(ms(60_000)))));
+    net.lose(Cause::Cut, ms(0));
+    assert_eq!(net.run_until_connected(ms(2_000)), None);
+    for id in net.search.dials.iter().map(|dial| dial.id).collect::<Vec<_>>() {
+        net.search.describe(id, "being prepared");
+    }
+    net.peers.extend((1..=3).map(|n| (at(n), Peer::Serves)));
+    assert!(net.run_until_connected(ms(3_000)).is_some());
+}
+
+#[test]
 fn server_that_is_to_be_greeted_differently_is_tried_again_at_once() {
     let mut net = Net::new(by_address(2), &[Peer::Hangs, Peer::Serves], ms(30_000));
     net.run_until_connected(ms(5));
