@@ -105,16 +105,18 @@ impl<T, W: Clone> Machine<T, W> {
 
     /// The server has accepted the session: starts the authentication.
     pub(super) fn authenticate(&mut self, now: Instant, fx: &mut Effects<T, W>) {
+        let has_lease = self.lease_until().is_some_and(|until| now < until);
         let Some(link) = &mut self.link else { return };
         link.phase = Phase::Authenticating;
         match &mut link.sasl {
             Some(mechanism) => {
                 let first = mechanism.first();
-                // The time left until the session's expiry is for the other servers. But a server that
-                // was slow at the handshake needs time for this too.
                 // A peer that has not proved itself may have granted any timeout.
                 let timeout = self.negotiated.min(self.options.timeout.max(MOST_RAISED));
-                link.answer_by = (link.greeted_at + timeout * 2 / 3).max(now + timeout / 3);
+                // The time left until the session's expiry is for the other servers, and while the lease lasts,
+                // they get more of it. But a server that was slow at the handshake needs time for this too.
+                let share = if has_lease { timeout / 3 } else { timeout * 2 / 3 };
+                link.answer_by = (link.greeted_at + share).max(now + timeout / 3);
                 send_token(link, &first, now);
             }
             None => self.trust(now, fx),
@@ -136,7 +138,8 @@ impl<T, W: Clone> Machine<T, W> {
     /// Each handshake renews the session on the servers, even if the login then fails or is not answered. A client that kept
     /// trying would keep its locks for ever, without being able to use or release them.
     pub(super) fn is_locked_out(&mut self, link: &Link<T, W>) -> bool {
-        let has_nodes = self.state == SessionState::Disconnected || self.attached;
+        let has_served = self.state == SessionState::Disconnected && self.lease_from.is_some();
+        let has_nodes = has_served || self.attached;
         if link.phase != Phase::Authenticating || link.read_only || !has_nodes {
             return false;
         }

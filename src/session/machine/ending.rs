@@ -151,6 +151,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.last_zxid = 0;
         self.first_timeout = None;
         self.lease_from = None;
+        self.failed_logins = None;
         self.was_locked_out = false;
         self.may_have_ended = false;
         self.keeps_watches = false;

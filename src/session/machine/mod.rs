@@ -393,7 +393,8 @@ impl<T, W: Clone> Machine<T, W> {
     fn establish(&mut self, now: Instant, fx: &mut Effects<T, W>) {
         let Some(link) = &mut self.link else { return };
         link.phase = Phase::Serving;
-        self.failed_logins = None;
+        // A server without a quorum can neither release the session's locks nor end it.
+        self.failed_logins = self.failed_logins.filter(|_| link.read_only);
         // A login does not renew the session, so the first ping counts from the greeting.
         link.beat.wrote(link.greeted_at);
         let mut bytes = Vec::new();

@@ -339,3 +339,32 @@ fn peer_cannot_choose_the_time_for_its_proof() {
     bench.grant(7, i32::MAX, false).unwrap();
     assert_eq!(bench.machine.deadline(), Some(bench.now + ms(10_000) * 2 / 3));
 }
+
+#[test]
+fn login_that_hangs_leaves_the_other_servers_time_to_save_the_lease() {
+    for (pause, time) in [(1_000, 2_000), (6_000, 4_000)] {
+        let mut bench = Bench::serving();
+        bench.pass(pause);
+        log_in_again(&mut bench);
+        assert_eq!(bench.machine.deadline(), Some(bench.now + ms(time)));
+    }
+}
+
+#[test]
+fn read_only_server_does_not_make_up_for_failed_logins() {
+    let mut bench = Bench::read_only();
+    bench.serve();
+    let mut states = Vec::new();
+    for _ in 0..8 {
+        bench.pass(3_000);
+        log_in_again(&mut bench);
+        bench.lose();
+        states.push(bench.machine.state());
+        bench.machine.renew(&mut Vec::new());
+        bench.connect();
+        bench.grant(9, 6_000, true).unwrap();
+    }
+    // The next session has never been able to create a node.
+    assert_eq!(states[..3], [Disconnected, Disconnected, Expired]);
+    assert_eq!(states[3..], [Disconnected; 5]);
+}
