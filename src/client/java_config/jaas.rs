@@ -7,6 +7,7 @@
 //! };
 //! ```
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::env;
 use std::path::MAIN_SEPARATOR_STR;
@@ -116,17 +117,21 @@ fn login_module(
 /// Replaces `${property}`, as Java does with its system properties. Only those are known here that
 /// paths and names are made of.
 fn expand(value: &str) -> Result<Word, String> {
-    let parts =
-        value.split_once("${").and_then(|(before, rest)| Some((before, rest.split_once('}')?)));
-    let Some((before, (property, after))) = parts else { return Ok(value.to_owned().into()) };
     let variable = |name: &str| env::var(name).map_err(|_| format!("${name} is not set"));
-    let known = match property {
-        "/" | "file.separator" => MAIN_SEPARATOR_STR.to_owned(),
-        "user.home" => variable(if cfg!(windows) { "USERPROFILE" } else { "HOME" })?,
-        "user.name" => variable(if cfg!(windows) { "USERNAME" } else { "USER" })?,
-        _ => return Err(format!("the property ${{{property}}} is not supported")),
-    };
-    Ok([before, &known, &expand(after)?].concat().into())
+    let (mut parts, mut rest) = (Vec::new(), value);
+    while let Some((before, after)) = rest.split_once("${") {
+        let Some((property, after)) = after.split_once('}') else { break };
+        let known = match property {
+            "/" | "file.separator" => MAIN_SEPARATOR_STR.to_owned(),
+            "user.home" => variable(if cfg!(windows) { "USERPROFILE" } else { "HOME" })?,
+            "user.name" => variable(if cfg!(windows) { "USERNAME" } else { "USER" })?,
+            _ => return Err(format!("the property ${{{property}}} is not supported")),
+        };
+        parts.extend([Cow::Borrowed(before), Cow::Owned(known)]);
+        rest = after;
+    }
+    parts.push(Cow::Borrowed(rest));
+    Ok(parts.concat().into())
 }
 
 const UNFINISHED: &str = "the file ends in the middle of a section";
@@ -240,6 +245,11 @@ mod tests {
         let unknown = text.replace("user.home", "none.such");
         let why = section(&unknown, "Client").unwrap_err();
         assert!(why.contains("${none.such}"), "{why}");
+    }
+
+    #[test]
+    fn value_may_have_any_number_of_properties() {
+        assert_eq!(expand(&"a${/}".repeat(50_000)).unwrap().len(), 100_000);
     }
 
     #[test]
