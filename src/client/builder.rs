@@ -283,6 +283,7 @@ impl ClientBuilder {
     /// on each new connection, before anything else, and reports itself as connected only after the
     /// server has acknowledged them. Without TLS, they are sent in clear text.
     ///
+    /// If one server rejects them, the client ends as [`SessionState::AuthFailed`].
     /// If the servers leave them unanswered on three connections in a row, and for a session timeout, the client
     /// gives up its session, so that other clients can take its locks.
     #[doc(alias("auth_data", "authorization"))]

@@ -55,8 +55,8 @@
 //!
 //! After a lost connection, the client keeps trying, because certificates and tickets can be
 //! renewed while it runs. It logs a warning with the reasons after 10 s, 20 s, 40 s and so on. It stops
-//! only if all servers have refused its SASL credentials, and its state is then
-//! [`SessionState::AuthFailed`](crate::SessionState::AuthFailed).
+//! only if all servers have refused its SASL credentials, or one has refused those of [`ClientBuilder::auth`]. Its
+//! state is then [`SessionState::AuthFailed`](crate::SessionState::AuthFailed).
 //!
 //! # Permissions
 //!
