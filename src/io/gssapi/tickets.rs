@@ -292,10 +292,10 @@ mod tests {
 
     #[test]
     #[cfg(unix)]
-    fn cache_is_destroyed_when_it_is_dropped() {
+    fn each_cache_has_its_own_name_and_is_destroyed_when_it_is_dropped() {
         use library::scripted::{UNRELEASED, api};
-        drop(Cache::new(api()));
-        assert_eq!(UNRELEASED.get(), -1);
+        assert_ne!(Cache::new(api()).name, Cache::new(api()).name);
+        assert_eq!(UNRELEASED.get(), -2);
     }
 
     #[test]

@@ -116,25 +116,45 @@ fn server_is_left_at_once_or_after_a_second_without_the_replies() {
     assert_eq!(failure(&slot), Some(Failure::ConnectionLoss { sent: true }));
 }
 
+/// A client whose first attempt has been prepared. The test holds the result back, as a disk that hangs would.
+#[cfg(feature = "tls")]
+fn preparing(listener: &TcpListener) -> (Bench, Command) {
+    use crate::io::tls::settings::{Tls, Verify};
+    use crate::io::tls::source::Source;
+
+    let host = Host { name: "127.0.0.1".into(), port: listener.local_addr().unwrap().port() };
+    let tls = Tls::new().ca_file("ca.pem").verify(Verify::Pinned(Vec::new()));
+    let mut bench = Bench::with(|setup| {
+        setup.hosts = HostList::new(vec![host], false, fastrand::Rng::with_seed(1));
+        setup.security.tls = Some(Arc::new(Source::new(tls).unwrap()));
+    });
+    bench.io.dialer.search.begin(bench.now);
+    bench.turn();
+    let prepared = bench.io.queue.recv_timeout(T).unwrap();
+    (bench, prepared)
+}
+
+#[test]
+#[cfg(feature = "tls")]
+fn next_attempt_fails_while_a_recent_preparation_is_running() {
+    let (mut bench, _prepared) = preparing(&TcpListener::bind("127.0.0.1:0").unwrap());
+    bench.io.dialer.search.refused(1, "ended by the test", bench.now);
+    for _ in 0..2 {
+        bench.now += ms(1_000);
+        bench.io.tick(bench.now);
+    }
+    assert!(bench.io.dialer.search.tried()[0].why.contains("still being fetched"));
+    assert!(bench.io.queue.recv_timeout(ms(50)).is_err(), "a second preparation");
+}
+
 #[test]
 #[cfg(feature = "tls")]
 fn slow_preparation_is_waited_for_until_its_time_limit() {
-    use crate::io::tls::settings::{Tls, Verify};
-    use crate::io::tls::source::Source;
     use crate::session::search::DIAL_MAX;
 
     for (seconds, is_in_time) in [(60, true), (150, false)] {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let host = Host { name: "127.0.0.1".into(), port: listener.local_addr().unwrap().port() };
-        let tls = Tls::new().ca_file("ca.pem").verify(Verify::Pinned(Vec::new()));
-        let mut bench = Bench::with(|setup| {
-            setup.hosts = HostList::new(vec![host], false, fastrand::Rng::with_seed(1));
-            setup.security.tls = Some(Arc::new(Source::new(tls).unwrap()));
-        });
-        bench.io.dialer.search.begin(bench.now);
-        bench.turn();
-        // The test holds the result back, as a disk that hangs would.
-        let prepared = bench.io.queue.recv_timeout(T).unwrap();
+        let (mut bench, prepared) = preparing(&listener);
         for _ in 0..seconds {
             bench.now += ms(1_000);
             bench.io.tick(bench.now);
