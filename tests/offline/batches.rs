@@ -124,7 +124,7 @@ fn answers_cut_at_any_byte_leave_those_that_came_whole() {
 }
 
 #[test]
-fn c5_success_that_overtakes_within_a_batch_drops_the_connection() {
+fn success_that_overtakes_within_a_batch_drops_the_connection() {
     // Behind the first answer, or before all; from within the batch, or from behind it.
     for order in [&[0, 2][..], &[1], &[2, 0], &[0, 1, 3]] {
         let server = Scripted::start(move |number, peer| {
@@ -185,7 +185,7 @@ fn refusals_that_overtake_are_returned_in_their_places() {
 }
 
 #[test]
-fn c9_too_large_an_answer_fails_one_and_holds_up_no_refusal_behind_it() {
+fn too_large_an_answer_fails_one_and_holds_up_no_refusal_behind_it() {
     for refused_early in [false, true] {
         let server = first(4, move |peer, requests| {
             if refused_early {
@@ -212,7 +212,7 @@ fn c9_too_large_an_answer_fails_one_and_holds_up_no_refusal_behind_it() {
 }
 
 #[test]
-fn c8_an_answer_that_cannot_be_read_fails_one_of_its_batch() {
+fn an_answer_that_cannot_be_read_fails_one_of_its_batch() {
     let server = first(5, |peer, requests| {
         for request in requests {
             match request.path().as_str() {
@@ -237,7 +237,7 @@ fn c8_an_answer_that_cannot_be_read_fails_one_of_its_batch() {
 }
 
 #[test]
-fn d13_at_the_deadline_the_replies_that_arrived_are_returned() {
+fn at_the_deadline_the_replies_that_arrived_are_returned() {
     undisturbed(|| {
         // A part has up to 256 operations; the second lacks its last answer.
         let server = first(600, |peer, requests| {

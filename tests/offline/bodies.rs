@@ -20,7 +20,7 @@ fn costs_the_call(server: &Scripted) -> Error {
 }
 
 #[test]
-fn c3_impossible_counts_and_strings_cost_the_call() {
+fn impossible_counts_and_strings_cost_the_call() {
     let bodies = [
         ("2^31 - 1 bytes in 8", Out::new().i32(i32::MAX).i32(0)),
         ("-2 bytes", Out::new().i32(-2)),
@@ -37,7 +37,7 @@ fn c3_impossible_counts_and_strings_cost_the_call() {
 }
 
 #[test]
-fn c3_lists_of_strings_are_read_with_care() {
+fn lists_of_strings_are_read_with_care() {
     let lists = [
         ("2^31 - 1 names in 8 bytes", Out::new().i32(i32::MAX).i32(0), None),
         ("-2 names", Out::new().i32(-2), None),
@@ -71,7 +71,7 @@ fn c3_lists_of_strings_are_read_with_care() {
 }
 
 #[test]
-fn c7_every_error_code_is_a_value() {
+fn every_error_code_is_a_value() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         // The path is the code.
@@ -117,7 +117,7 @@ fn three_ops() -> Transaction<'static> {
 }
 
 #[test]
-fn c8_transaction_that_failed_behind_a_header_that_says_ok() {
+fn transaction_that_failed_behind_a_header_that_says_ok() {
     let errors = [0, code::NO_NODE, -2];
     let body = errors.iter().fold(Out::new(), |out, err| result(out, -1, *err).i32(*err));
     let server = answer_multi(0, end(body));
@@ -131,7 +131,7 @@ fn c8_transaction_that_failed_behind_a_header_that_says_ok() {
 }
 
 #[test]
-fn c8_transaction_answers_of_the_wrong_shape_cost_the_call() {
+fn transaction_answers_of_the_wrong_shape_cost_the_call() {
     let check = |out| result(out, op::CHECK, 0);
     let delete = |out| result(out, op::DELETE, 0);
     let set = |out| result(out, op::SET_DATA, 0).stat(&Stat::default());
@@ -157,14 +157,14 @@ fn c8_transaction_answers_of_the_wrong_shape_cost_the_call() {
 }
 
 #[test]
-fn c8_transaction_refused_in_the_header_is_refused() {
+fn transaction_refused_in_the_header_is_refused() {
     let server = answer_multi(code::MARSHALLING_ERROR, Vec::new());
     let error = connect(&server).call(three_ops()).expect_err("refused");
     assert_eq!(error.code(), Some(Code::MarshallingError));
 }
 
 #[test]
-fn c9_answer_over_the_limit_fails_its_own_call() {
+fn answer_over_the_limit_fails_its_own_call() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         peer.serve(|request| match request.op {
@@ -189,7 +189,7 @@ fn c9_answer_over_the_limit_fails_its_own_call() {
 }
 
 #[test]
-fn c10_request_over_the_servers_limit_is_not_sent() {
+fn request_over_the_servers_limit_is_not_sent() {
     let server = yes_server();
     let client = connect(&server);
     let error = client.set_data("/a", vec![0; 1 << 20], 1).expect_err("too large");
@@ -210,7 +210,7 @@ fn c10_request_over_the_servers_limit_is_not_sent() {
 }
 
 #[test]
-fn c12_old_servers_refusals_are_typed() {
+fn old_servers_refusals_are_typed() {
     for (raw, code) in [
         (code::UNIMPLEMENTED, Code::Unimplemented),
         (code::MARSHALLING_ERROR, Code::MarshallingError),
@@ -221,7 +221,7 @@ fn c12_old_servers_refusals_are_typed() {
 }
 
 #[test]
-fn c12_refusal_that_overtakes_reaches_its_own_call() {
+fn refusal_that_overtakes_reaches_its_own_call() {
     // Unknown operations are refused before those ahead of them are done.
     let server = odd_answer(|peer, request| {
         let later = peer.expect(op::WHO_AM_I);
@@ -238,7 +238,7 @@ fn c12_refusal_that_overtakes_reaches_its_own_call() {
 }
 
 #[test]
-fn c14_lifetimes_out_of_range_are_not_sent() {
+fn lifetimes_out_of_range_are_not_sent() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         peer.serve(|request| match request.op {

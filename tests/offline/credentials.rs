@@ -13,7 +13,7 @@ use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{ConnectResponse, code, op};
 
 #[test]
-fn a22_refused_credentials_fail_all_that_waits_and_close_is_quick() {
+fn refused_credentials_fail_all_that_waits_and_close_is_quick() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         peer.expect(op::GET_DATA);
@@ -43,7 +43,7 @@ fn a22_refused_credentials_fail_all_that_waits_and_close_is_quick() {
 }
 
 #[test]
-fn a22_connect_with_refused_credentials_fails_at_once() {
+fn connect_with_refused_credentials_fails_at_once() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         let auth = peer.expect(op::AUTH);
@@ -83,7 +83,7 @@ fn credentials_that_no_server_takes_do_not_lock_the_client_out() {
 }
 
 #[test]
-fn a22_connected_is_announced_only_after_credentials_are_acknowledged() {
+fn connected_is_announced_only_after_credentials_are_acknowledged() {
     let (release, released) = mpsc::channel::<()>();
     let released = std::sync::Mutex::new(released);
     let server = Scripted::start(move |_, peer| {
@@ -105,7 +105,7 @@ fn a22_connected_is_announced_only_after_credentials_are_acknowledged() {
 }
 
 #[test]
-fn a22_order_on_reconnect_is_greeting_credentials_watches_requests() {
+fn order_on_reconnect_is_greeting_credentials_watches_requests() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         while let Some(request) = peer.next() {

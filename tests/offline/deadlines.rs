@@ -97,7 +97,7 @@ fn all_end_in_time(state: &str, client: &Client) {
 }
 
 #[test]
-fn d13_every_call_ends_by_its_deadline_in_every_fault() {
+fn every_call_ends_by_its_deadline_in_every_fault() {
     type Fault = fn(&Proxy);
     let faults: [(&str, Fault); 6] = [
         ("black hole", |proxy| proxy.black_hole()),
@@ -155,7 +155,7 @@ fn requests_of_one_call_share_its_deadline() {
 }
 
 #[test]
-fn d13_every_call_ends_by_its_deadline_when_the_host_is_gone() {
+fn every_call_ends_by_its_deadline_when_the_host_is_gone() {
     undisturbed(|| {
         let server = Scripted::start(|_, peer| {
             peer.handshake();
@@ -172,7 +172,7 @@ fn d13_every_call_ends_by_its_deadline_when_the_host_is_gone() {
 }
 
 #[test]
-fn d13_error_at_the_deadline_says_whether_the_request_was_sent() {
+fn error_at_the_deadline_says_whether_the_request_was_sent() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         peer.hang();
@@ -201,7 +201,7 @@ fn d13_error_at_the_deadline_says_whether_the_request_was_sent() {
 }
 
 #[test]
-fn d13_waits_on_a_pending_keep_their_own_time() {
+fn waits_on_a_pending_keep_their_own_time() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         let get = peer.expect(op::GET_DATA);
@@ -242,7 +242,7 @@ fn answer_that_is_asked_for_again_and_again_is_given_up_at_the_deadline() {
 }
 
 #[test]
-fn d12_requests_are_bounded_while_disconnected_and_keep_their_order() {
+fn requests_are_bounded_while_disconnected_and_keep_their_order() {
     const BOUND: usize = 1_000;
     let server = yes_server();
     for when in [WhenFull::Fail, WhenFull::Wait] {
@@ -289,7 +289,7 @@ fn d12_requests_are_bounded_while_disconnected_and_keep_their_order() {
 }
 
 #[test]
-fn d12_many_threads_at_a_small_bound_all_get_through() {
+fn many_threads_at_a_small_bound_all_get_through() {
     let server = yes_server();
     let client = hurried(&server.connect_string()).max_in_flight(2).connect().expect("connects");
     let threads: Vec<_> = (0..8)
@@ -314,7 +314,7 @@ fn idle_client_sends_pings() {
 }
 
 #[test]
-fn d11_bulk_answers_do_not_starve_pings() {
+fn bulk_answers_do_not_starve_pings() {
     undisturbed(|| {
         let body = Out::new().buffer(&vec![7; 90 << 10]).stat(&Stat::default());
         let body = Arc::new(body.0);
@@ -357,7 +357,7 @@ fn d11_bulk_answers_do_not_starve_pings() {
 }
 
 #[test]
-fn d11_requests_without_pause_do_not_starve_answers() {
+fn requests_without_pause_do_not_starve_answers() {
     undisturbed(|| {
         let server = yes_server();
         let client = hurried(&server.connect_string())
@@ -381,7 +381,7 @@ fn d11_requests_without_pause_do_not_starve_answers() {
 }
 
 #[test]
-fn a16_silent_server_is_left_after_two_thirds_of_the_session_busy_or_idle() {
+fn silent_server_is_left_after_two_thirds_of_the_session_busy_or_idle() {
     undisturbed(|| {
         for busy in [false, true] {
             let server = Scripted::start(|number, peer| match number {
@@ -421,7 +421,7 @@ fn a16_silent_server_is_left_after_two_thirds_of_the_session_busy_or_idle() {
 }
 
 #[test]
-fn a16_client_blocked_in_a_write_leaves_a_silent_server() {
+fn client_blocked_in_a_write_leaves_a_silent_server() {
     undisturbed(|| {
         let server = yes_server();
         let proxy = Proxy::start(server.address());

@@ -21,7 +21,7 @@ use crate::support::wire::{ConnectResponse, op};
 const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
-fn a14_two_black_holes_cost_a_second_at_most() {
+fn two_black_holes_cost_a_second_at_most() {
     undisturbed(|| {
         let (first, second, server) = (SilentPort::new(), SilentPort::new(), yes_server());
         let hosts = format!("{},{},{}", first.address(), second.address(), server.address());
@@ -34,7 +34,7 @@ fn a14_two_black_holes_cost_a_second_at_most() {
 }
 
 #[test]
-fn a14_connect_gives_up_in_time_and_names_every_host() {
+fn connect_gives_up_in_time_and_names_every_host() {
     let silent = SilentPort::new();
     let free = crate::support::ports::free(1)[0];
     let hosts = format!("{},127.0.0.1:{free}", silent.address());
@@ -49,7 +49,7 @@ fn a14_connect_gives_up_in_time_and_names_every_host() {
 }
 
 #[test]
-fn a17_server_that_accepts_and_never_answers_is_left() {
+fn server_that_accepts_and_never_answers_is_left() {
     undisturbed(|| {
         let silent = Scripted::start(|_, peer| peer.hang());
         let server = yes_server();
@@ -67,7 +67,7 @@ fn a17_server_that_accepts_and_never_answers_is_left() {
 /// The server of the session and the next three hang, and the client tries them in that order. What is
 /// left of the session must do for them all.
 #[test]
-fn a17_three_of_seven_servers_hang_and_no_session_is_lost() {
+fn three_of_seven_servers_hang_and_no_session_is_lost() {
     undisturbed(|| {
         let lose = |timeout: Duration| {
             let hanging = Arc::new(AtomicBool::new(false));
@@ -112,17 +112,17 @@ fn a17_three_of_seven_servers_hang_and_no_session_is_lost() {
 }
 
 #[test]
-fn a18_server_that_closes_at_once_is_tried_with_pauses() {
-    process::alone(test_name!("a18_server_that_closes_at_once_is_tried_with_pauses"), || {
+fn server_that_closes_at_once_is_tried_with_pauses() {
+    process::alone(test_name!("server_that_closes_at_once_is_tried_with_pauses"), || {
         closes_at_once_and_is_tried_with_pauses("127.0.0.1");
     });
 }
 
 /// A name is resolved on a thread of its own, and the round must not lose its pause over that.
 #[test]
-fn s1_a18_server_given_by_name_that_closes_at_once_is_tried_with_pauses() {
+fn server_given_by_name_that_closes_at_once_is_tried_with_pauses() {
     const NAME: &str =
-        test_name!("s1_a18_server_given_by_name_that_closes_at_once_is_tried_with_pauses");
+        test_name!("server_given_by_name_that_closes_at_once_is_tried_with_pauses");
     process::alone(NAME, || closes_at_once_and_is_tried_with_pauses("localhost"));
 }
 
@@ -159,7 +159,7 @@ fn server_that_cut_the_connection_is_tried_again_first() {
 }
 
 #[test]
-fn a27_client_moves_when_its_server_leaves_the_list() {
+fn client_moves_when_its_server_leaves_the_list() {
     let (old, new) = (yes_server(), yes_server());
     let (builder, mut states) = States::of(hurried(&old.connect_string()));
     let client = builder.connect().expect("connects");
@@ -173,7 +173,7 @@ fn a27_client_moves_when_its_server_leaves_the_list() {
 }
 
 #[test]
-fn a27_empty_and_wrong_lists_are_refused_and_change_nothing() {
+fn empty_and_wrong_lists_are_refused_and_change_nothing() {
     let server = yes_server();
     let client = hurried(&server.connect_string()).connect().expect("connects");
     for wrong in ["", ",", "a:b:c", ":2181", "host:0x1"] {
@@ -185,7 +185,7 @@ fn a27_empty_and_wrong_lists_are_refused_and_change_nothing() {
 }
 
 #[test]
-fn a27_list_that_changes_while_disconnected_is_used_at_once() {
+fn list_that_changes_while_disconnected_is_used_at_once() {
     undisturbed(|| {
         // The old host refuses, or answers nothing at all.
         let silent = SilentPort::new();
@@ -217,7 +217,7 @@ fn a27_list_that_changes_while_disconnected_is_used_at_once() {
 }
 
 #[test]
-fn a27_new_list_that_keeps_the_server_may_keep_the_connection() {
+fn new_list_that_keeps_the_server_may_keep_the_connection() {
     let (one, two) = (yes_server(), yes_server());
     let client = hurried(&one.connect_string()).connect().expect("connects");
     // As many servers as before: by the rule the client stays.

@@ -42,7 +42,7 @@ fn close(client: &Client) -> (Result<(), Error>, Duration) {
 }
 
 #[test]
-fn d5_close_sends_what_was_submitted_before() {
+fn close_sends_what_was_submitted_before() {
     let server = yes_server();
     let builder = hurried(&server.connect_string()).close_timeout(scaled(20 * SECOND));
     let client = builder.connect().expect("connects");
@@ -156,7 +156,7 @@ fn detach_takes_any_close_timeout() {
 }
 
 #[test]
-fn d5_close_with_a_mute_server_completes_every_waiter() {
+fn close_with_a_mute_server_completes_every_waiter() {
     undisturbed(|| {
         let server = mute_server();
         let client = hurried(&server.connect_string())
@@ -191,7 +191,7 @@ fn d5_close_with_a_mute_server_completes_every_waiter() {
 }
 
 #[test]
-fn d5_close_twice_and_from_many_threads_at_once() {
+fn close_twice_and_from_many_threads_at_once() {
     let server = yes_server();
     let builder = hurried(&server.connect_string()).close_timeout(scaled(20 * SECOND));
     let client = builder.connect().expect("connects");
@@ -218,7 +218,7 @@ fn d5_close_twice_and_from_many_threads_at_once() {
 }
 
 #[test]
-fn d5_close_while_disconnected_or_dialing_keeps_its_limit() {
+fn close_while_disconnected_or_dialing_keeps_its_limit() {
     undisturbed(|| {
         let silent = SilentPort::new();
         for black_hole in [false, true] {
@@ -251,7 +251,7 @@ fn d5_close_while_disconnected_or_dialing_keeps_its_limit() {
 }
 
 #[test]
-fn d5_close_into_a_black_hole_keeps_its_limit() {
+fn close_into_a_black_hole_keeps_its_limit() {
     let server = yes_server();
     let proxy = Proxy::start(server.address());
     let client = hurried(&proxy.connect_string()).connect().expect("connects");
@@ -266,7 +266,7 @@ fn d5_close_into_a_black_hole_keeps_its_limit() {
 }
 
 #[test]
-fn d5_close_with_a_full_queue_wakes_those_who_wait_for_room() {
+fn close_with_a_full_queue_wakes_those_who_wait_for_room() {
     let server = mute_server();
     let client = hurried(&server.connect_string())
         .max_in_flight(5)
@@ -292,8 +292,8 @@ fn d5_close_with_a_full_queue_wakes_those_who_wait_for_room() {
 }
 
 #[test]
-fn d5_failed_connect_leaves_no_thread_and_no_descriptor() {
-    process::alone(test_name!("d5_failed_connect_leaves_no_thread_and_no_descriptor"), || {
+fn failed_connect_leaves_no_thread_and_no_descriptor() {
+    process::alone(test_name!("failed_connect_leaves_no_thread_and_no_descriptor"), || {
         let silent = SilentPort::new();
         let mute = Scripted::start(|_, peer| peer.hang());
         let hosts = format!("{},{}", silent.address(), mute.address());
@@ -315,7 +315,7 @@ fn d5_failed_connect_leaves_no_thread_and_no_descriptor() {
 }
 
 #[test]
-fn d6_handles_may_be_dropped_in_any_order_by_any_thread() {
+fn handles_may_be_dropped_in_any_order_by_any_thread() {
     let server = yes_server();
     // Every order of six things, cut to 60 by taking every twelfth.
     for seed in (0..720).step_by(12) {
@@ -356,7 +356,7 @@ fn d6_handles_may_be_dropped_in_any_order_by_any_thread() {
 }
 
 #[test]
-fn d6_last_handle_dropped_in_a_callback_closes_the_session() {
+fn last_handle_dropped_in_a_callback_closes_the_session() {
     let server = yes_server();
     let client = hurried(&server.connect_string()).connect().expect("connects");
     let own = client.clone();

@@ -64,17 +64,17 @@ fn is_expired_and_renewed(server: &Scripted) {
 }
 
 #[test]
-fn a6_another_session_on_reconnect_is_an_expiry() {
+fn another_session_on_reconnect_is_an_expiry() {
     is_expired_and_renewed(&session_lost_at_sync(|| ConnectResponse::new(0x999, 3_000)));
 }
 
 #[test]
-fn a7_timeout_zero_is_an_expiry() {
+fn timeout_zero_is_an_expiry() {
     is_expired_and_renewed(&session_lost_at_sync(ConnectResponse::expired));
 }
 
 #[test]
-fn a7_negative_timeout_is_an_expiry() {
+fn negative_timeout_is_an_expiry() {
     is_expired_and_renewed(&session_lost_at_sync(|| ConnectResponse::new(0x100, -5)));
 }
 
@@ -109,7 +109,7 @@ fn session_lost_before_it_was_announced_is_renewed_not_reported() {
 }
 
 #[test]
-fn a8_session_moved_is_an_answer_and_a_reason_to_reconnect() {
+fn session_moved_is_an_answer_and_a_reason_to_reconnect() {
     let server = Scripted::start(|number, peer| {
         peer.handshake();
         if number > 0 {
@@ -162,7 +162,7 @@ fn behind(srvr: &'static str, until_asked: usize) -> (Scripted, Scripted, Arc<At
 }
 
 #[test]
-fn a9_all_servers_behind_is_an_expiry_without_a_hot_loop() {
+fn all_servers_behind_is_an_expiry_without_a_hot_loop() {
     undisturbed(|| {
         let (one, two, asked) = behind("Zxid: 0x5\nMode: follower\n", usize::MAX);
         let hosts = format!("{},{}", one.address(), two.address());
@@ -190,7 +190,7 @@ fn a9_all_servers_behind_is_an_expiry_without_a_hot_loop() {
 }
 
 #[test]
-fn a9_servers_that_do_not_serve_yet_are_waited_for() {
+fn servers_that_do_not_serve_yet_are_waited_for() {
     undisturbed(|| {
         let (one, two, asked) =
             behind("This ZooKeeper instance is not currently serving requests\n", 4);
@@ -208,7 +208,7 @@ fn a9_servers_that_do_not_serve_yet_are_waited_for() {
 }
 
 #[test]
-fn a11_read_only_server_gives_no_session_and_is_left_for_one_that_writes() {
+fn read_only_server_gives_no_session_and_is_left_for_one_that_writes() {
     undisturbed(|| {
         let minority = Scripted::start(|_, peer| {
             if peer.word().is_some() {
@@ -257,7 +257,7 @@ fn a11_read_only_server_gives_no_session_and_is_left_for_one_that_writes() {
 
 /// The servers that have a quorum give the session up meanwhile, and its locks to others.
 #[test]
-fn a11_session_is_lost_in_time_though_a_read_only_server_answers() {
+fn session_is_lost_in_time_though_a_read_only_server_answers() {
     let server = Scripted::start(|number, peer| {
         if peer.word().is_some() {
             peer.raw(b"ro");
@@ -307,7 +307,7 @@ fn session_counts_as_lost_a_quarter_of_its_timeout_early() {
 }
 
 #[test]
-fn a11_read_only_server_is_passed_over_unless_allowed() {
+fn read_only_server_is_passed_over_unless_allowed() {
     let minority = Scripted::start(|_, peer| {
         let request = peer.read_connect();
         let response = ConnectResponse::new(0x55, request.timeout_ms);
@@ -322,7 +322,7 @@ fn a11_read_only_server_is_passed_over_unless_allowed() {
 }
 
 #[test]
-fn a12_connect_response_of_any_length() {
+fn connect_response_of_any_length() {
     for (len, accepted) in [(35, false), (36, true), (37, true), (38, true), (1_000, true)] {
         let server = Scripted::start(move |_, peer| {
             let request = peer.read_connect();
@@ -346,7 +346,7 @@ fn a12_connect_response_of_any_length() {
 }
 
 #[test]
-fn a13_no_session_without_time_to_live() {
+fn no_session_without_time_to_live() {
     undisturbed(|| {
         for timeout in [0, -1, i32::MIN] {
             let server = Scripted::start(move |_, peer| {
@@ -363,7 +363,7 @@ fn a13_no_session_without_time_to_live() {
 }
 
 #[test]
-fn a13_granted_timeout_rules_not_the_one_asked_for() {
+fn granted_timeout_rules_not_the_one_asked_for() {
     undisturbed(|| {
         let granted = i32::try_from(scaled(SECOND * 6 / 10).as_millis()).expect("a short time");
         let server = Scripted::start(move |_, peer| {
@@ -386,7 +386,7 @@ fn a13_granted_timeout_rules_not_the_one_asked_for() {
 }
 
 #[test]
-fn a13_huge_timeout_overflows_nothing() {
+fn huge_timeout_overflows_nothing() {
     let server = Scripted::start(|_, peer| {
         peer.read_connect();
         peer.grant(&ConnectResponse::new(0x100, i32::MAX));
@@ -398,7 +398,7 @@ fn a13_huge_timeout_overflows_nothing() {
 }
 
 #[test]
-fn a26_verdict_comes_soon_whatever_the_back_off() {
+fn verdict_comes_soon_whatever_the_back_off() {
     undisturbed(|| {
         let server = session_lost_at_sync(ConnectResponse::expired);
         let proxy = Proxy::start(server.address());

@@ -325,7 +325,7 @@ fn attached_session_that_another_server_swaps_is_gone_too() {
 }
 
 #[test]
-fn a20_only_sources_that_tell_others_the_time_ask_the_wall_clock() {
+fn only_sources_that_tell_others_the_time_ask_the_wall_clock() {
     // A clock that an operator or a time server sets must not end sessions or extend deadlines:
     // whatever waits or expires counts on the monotonic clock, which `Instant` is.
     fn ask(folder: &Path, asked: &mut Vec<PathBuf>) -> usize {

@@ -39,8 +39,8 @@ fn serve_quickly(listener: &TcpListener) {
 }
 
 #[test]
-fn d8_ten_thousand_clients_leave_no_thread_and_no_descriptor() {
-    process::alone(test_name!("d8_ten_thousand_clients_leave_no_thread_and_no_descriptor"), || {
+fn ten_thousand_clients_leave_no_thread_and_no_descriptor() {
+    process::alone(test_name!("ten_thousand_clients_leave_no_thread_and_no_descriptor"), || {
         let listener = ports::listen();
         let address = listener.local_addr().expect("bound");
         thread::spawn(move || serve_quickly(&listener));
@@ -149,8 +149,8 @@ impl Drop for NoDescriptors {
 }
 
 #[test]
-fn d9_descriptors_run_out_and_come_back() {
-    process::alone(test_name!("d9_descriptors_run_out_and_come_back"), || {
+fn descriptors_run_out_and_come_back() {
+    process::alone(test_name!("descriptors_run_out_and_come_back"), || {
         let server = yes_server();
         let proxy = Proxy::start(server.address());
         let (builder, mut states) = States::of(hurried(&proxy.connect_string()));
@@ -177,8 +177,8 @@ fn d9_descriptors_run_out_and_come_back() {
 }
 
 #[test]
-fn d10_stopped_and_continued_a_hundred_times_loses_nothing() {
-    process::alone(test_name!("d10_stopped_and_continued_a_hundred_times_loses_nothing"), || {
+fn stopped_and_continued_a_hundred_times_loses_nothing() {
+    process::alone(test_name!("stopped_and_continued_a_hundred_times_loses_nothing"), || {
         let server = yes_server();
         let client = hurried(&server.connect_string()).connect().expect("connects");
         // A stop interrupts every wait of every thread (EINTR), handler or not.
@@ -232,8 +232,8 @@ impl log::Log for Trap {
 }
 
 #[test]
-fn d15_io_thread_that_panics_leaves_no_zombie() {
-    process::alone(test_name!("d15_io_thread_that_panics_leaves_no_zombie"), || {
+fn io_thread_that_panics_leaves_no_zombie() {
+    process::alone(test_name!("io_thread_that_panics_leaves_no_zombie"), || {
         log::set_logger(&TRAP).expect("the only logger");
         log::set_max_level(log::LevelFilter::Trace);
         let server = yes_server();
@@ -315,8 +315,8 @@ fn logger_that_always_panics_ends_no_callbacks_and_leaves_no_zombie() {
 }
 
 #[test]
-fn d7_descriptors_are_not_inherited() {
-    process::alone(test_name!("d7_descriptors_are_not_inherited"), || {
+fn descriptors_are_not_inherited() {
+    process::alone(test_name!("descriptors_are_not_inherited"), || {
         let inherited = || {
             let listing = Command::new("ls").arg("/proc/self/fd").output().expect("ls");
             String::from_utf8_lossy(&listing.stdout).lines().count()

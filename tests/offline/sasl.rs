@@ -20,7 +20,7 @@ fn exchange(peer: &mut Peer, answer: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn s25_only_the_exchange_is_sent_until_it_is_through() {
+fn only_the_exchange_is_sent_until_it_is_through() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         let first = peer.expect(op::SASL);
@@ -47,7 +47,7 @@ fn s25_only_the_exchange_is_sent_until_it_is_through() {
 }
 
 #[test]
-fn s27_server_that_cannot_prove_that_it_knows_the_password_is_refused() {
+fn server_that_cannot_prove_that_it_knows_the_password_is_refused() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         exchange(peer, CHALLENGE);
@@ -64,7 +64,7 @@ fn s27_server_that_cannot_prove_that_it_knows_the_password_is_refused() {
 }
 
 #[test]
-fn s34_servers_that_refuse_good_credentials_are_passed_over() {
+fn servers_that_refuse_good_credentials_are_passed_over() {
     let refuses = || {
         Scripted::start(|_, peer| {
             peer.handshake();

@@ -130,7 +130,7 @@ fn error_says_what_is_wrong_with_the_files() {
 }
 
 #[test]
-fn s2_many_answers_in_one_record_arrive_at_once() {
+fn many_answers_in_one_record_arrive_at_once() {
     const COUNT: usize = 300;
     let (at, server) = serve(1, |_, peer| {
         peer.handshake();
@@ -193,7 +193,7 @@ fn values_of_all_sizes_pass_unchanged() {
 }
 
 #[test]
-fn s3_end_of_a_large_request_needs_no_other_call() {
+fn end_of_a_large_request_needs_no_other_call() {
     let (at, server) = serve(1, |_, peer| {
         peer.handshake();
         // Meanwhile the socket fills up.
@@ -214,7 +214,7 @@ fn s3_end_of_a_large_request_needs_no_other_call() {
 }
 
 #[test]
-fn s21_what_a_server_received_before_it_hung_up_is_not_sent_again() {
+fn what_a_server_received_before_it_hung_up_is_not_sent_again() {
     const ROUNDS: usize = 5;
     let (received, all) = channel();
     let (at, server) = serve(2 * ROUNDS, move |number, peer| {
@@ -254,7 +254,7 @@ fn s21_what_a_server_received_before_it_hung_up_is_not_sent_again() {
 }
 
 #[test]
-fn s4_records_without_data_are_not_the_end() {
+fn records_without_data_are_not_the_end() {
     let (at, server) = serve(1, |_, peer| {
         peer.handshake();
         while let Some(xid) = peer.request() {
@@ -275,7 +275,7 @@ fn s4_records_without_data_are_not_the_end() {
 }
 
 #[test]
-fn s5_s6_end_is_noticed_at_once_with_and_without_a_goodbye() {
+fn end_is_noticed_at_once_with_and_without_a_goodbye() {
     for says_goodbye in [true, false] {
         let (at, server) = serve(2, move |number, peer| {
             peer.handshake();
@@ -356,7 +356,7 @@ fn connection_whose_keys_are_used_up_is_replaced_without_a_loss() {
 }
 
 #[test]
-fn s14_hosts_whose_handshake_never_ends_hold_nobody_up() {
+fn hosts_whose_handshake_never_ends_hold_nobody_up() {
     // One accepts nothing, one accepts and is silent, and one sends a byte now and then.
     let full = SilentPort::new();
     let silent = ports::listen();
@@ -401,7 +401,7 @@ fn s14_hosts_whose_handshake_never_ends_hold_nobody_up() {
 }
 
 #[test]
-fn s20_port_that_speaks_the_other_protocol_is_named() {
+fn port_that_speaks_the_other_protocol_is_named() {
     // A client with TLS at a port without: it closes the connection, or answers something else.
     for answer in [&b""[..], b"HTTP/1.1 400 Bad Request\r\n\r\n"] {
         let words = refusal(answer, |builder| builder.tls(tls()));
@@ -432,7 +432,7 @@ fn refusal(answer: &'static [u8], settings: impl FnOnce(ClientBuilder) -> Client
 }
 
 #[test]
-fn s15_handshake_that_takes_a_server_long_is_not_begun_again() {
+fn handshake_that_takes_a_server_long_is_not_begun_again() {
     let listener = ports::listen();
     let at = format!("localhost:{}", ports::port_of(&listener));
     let config = server_config();

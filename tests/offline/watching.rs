@@ -30,7 +30,7 @@ fn say_yes(peer: &mut Peer, request: &Request) {
 }
 
 #[test]
-fn a10_last_zxid_only_from_replies() {
+fn last_zxid_only_from_replies() {
     // Two events of one transaction, the connection cut between them.
     let server = Scripted::start(|number, peer| {
         let greeting = peer.handshake();
@@ -57,7 +57,7 @@ fn a10_last_zxid_only_from_replies() {
 }
 
 #[test]
-fn b1_client_holds_what_the_server_holds() {
+fn client_holds_what_the_server_holds() {
     type Arm = fn(&Client) -> Result<(), Error>;
     // The handle would take its watch back: callbacks stay.
     let data: Arm = |c| c.call(ops::GetData::new("/w").watch(|_| ())).map(drop);
@@ -119,7 +119,7 @@ fn b1_client_holds_what_the_server_holds() {
 }
 
 #[test]
-fn b7_refused_persistent_watch_fails_the_reads_that_counted_on_it_and_nothing_else() {
+fn refused_persistent_watch_fails_the_reads_that_counted_on_it_and_nothing_else() {
     for counted in [true, false] {
         let server = Scripted::start(move |number, peer| {
             peer.handshake();
@@ -154,7 +154,7 @@ fn b7_refused_persistent_watch_fails_the_reads_that_counted_on_it_and_nothing_el
 }
 
 #[test]
-fn b3_event_is_queued_before_the_reply_that_came_after_it() {
+fn event_is_queued_before_the_reply_that_came_after_it() {
     const ROUNDS: usize = 500;
     let server = Scripted::start(|_, peer| {
         peer.handshake();
@@ -178,7 +178,7 @@ fn b3_event_is_queued_before_the_reply_that_came_after_it() {
 }
 
 #[test]
-fn b3_events_and_completions_share_the_servers_order() {
+fn events_and_completions_share_the_servers_order() {
     const ROUNDS: usize = 300;
     let server = Scripted::start(|_, peer| {
         peer.handshake();
@@ -212,7 +212,7 @@ fn b3_events_and_completions_share_the_servers_order() {
 }
 
 #[test]
-fn b8_events_of_unknown_kind_or_for_unknown_watches_are_no_errors() {
+fn events_of_unknown_kind_or_for_unknown_watches_are_no_errors() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         for _ in 0..2 {
@@ -240,7 +240,7 @@ fn b8_events_of_unknown_kind_or_for_unknown_watches_are_no_errors() {
 }
 
 #[test]
-fn b10_flood_on_a_slow_callback_loses_nothing_and_starves_no_ping() {
+fn flood_on_a_slow_callback_loses_nothing_and_starves_no_ping() {
     undisturbed(|| {
         const EVENTS: usize = 50_000;
         let server = Scripted::start(|_, peer| {
@@ -283,7 +283,7 @@ fn b10_flood_on_a_slow_callback_loses_nothing_and_starves_no_ping() {
 }
 
 #[test]
-fn b12_zxid_of_an_event_is_returned_if_the_server_sends_it() {
+fn zxid_of_an_event_is_returned_if_the_server_sends_it() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         let add = peer.expect(op::ADD_WATCH);

@@ -47,7 +47,7 @@ fn costs_the_connection(server: &Scripted) {
 }
 
 #[test]
-fn c1_frames_cut_to_single_bytes_are_put_together() {
+fn frames_cut_to_single_bytes_are_put_together() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
         peer.serve(yes);
@@ -66,7 +66,7 @@ fn c1_frames_cut_to_single_bytes_are_put_together() {
 }
 
 #[test]
-fn c1_events_and_replies_glued_together_are_taken_apart() {
+fn events_and_replies_glued_together_are_taken_apart() {
     let server = odd_answer(|peer, request| {
         let mut bytes = Vec::new();
         let (zxid, err, body) = yes(request);
@@ -85,7 +85,7 @@ fn c1_events_and_replies_glued_together_are_taken_apart() {
 }
 
 #[test]
-fn c2_impossible_lengths_cost_the_connection() {
+fn impossible_lengths_cost_the_connection() {
     let lengths: [&[u8]; 5] = [
         &[0xff, 0xff, 0xff, 0xff],
         &[0x80, 0, 0, 0],
@@ -105,8 +105,8 @@ fn c2_impossible_lengths_cost_the_connection() {
 }
 
 #[test]
-fn c2_claimed_length_is_not_allocated() {
-    process::alone(test_name!("c2_claimed_length_is_not_allocated"), || {
+fn claimed_length_is_not_allocated() {
+    process::alone(test_name!("claimed_length_is_not_allocated"), || {
         let server = odd_answer(|peer, request| {
             // Below the limit of 64 MiB, so it would be read if it came.
             peer.raw(&Out::new().i32(60 << 20).i32(request.xid).0);
@@ -137,7 +137,7 @@ fn resident() -> usize {
 }
 
 #[test]
-fn c4_trailing_bytes_are_a_newer_servers_business() {
+fn trailing_bytes_are_a_newer_servers_business() {
     let server = odd_answer(|peer, request| {
         let (zxid, _, mut body) = yes(request);
         body.extend([1; 100]);
@@ -148,7 +148,7 @@ fn c4_trailing_bytes_are_a_newer_servers_business() {
 }
 
 #[test]
-fn c4_torn_end_costs_the_connection() {
+fn torn_end_costs_the_connection() {
     let server = odd_answer(|peer, request| {
         let whole = Out(reply(request.xid, 7, 0, &[0; 80])).framed();
         peer.raw(&whole[..40]);
@@ -158,7 +158,7 @@ fn c4_torn_end_costs_the_connection() {
 }
 
 #[test]
-fn c5_answers_that_fit_nothing_cost_the_connection() {
+fn answers_that_fit_nothing_cost_the_connection() {
     let offsets: [fn(i32) -> i32; 6] =
         [|x| x + 1, |x| x - 1, |x| x + 1_000, |_| i32::MAX, |_| i32::MIN, |_| 0];
     for offset in offsets {
@@ -171,7 +171,7 @@ fn c5_answers_that_fit_nothing_cost_the_connection() {
 }
 
 #[test]
-fn c5_second_answer_fails_what_is_pending_and_the_next_call_works() {
+fn second_answer_fails_what_is_pending_and_the_next_call_works() {
     let server = odd_answer(|peer, request| {
         let (zxid, err, body) = yes(request);
         peer.expect(op::EXISTS);
@@ -189,7 +189,7 @@ fn c5_second_answer_fails_what_is_pending_and_the_next_call_works() {
 }
 
 #[test]
-fn c5_answer_when_nothing_is_pending_costs_the_connection() {
+fn answer_when_nothing_is_pending_costs_the_connection() {
     let server = Scripted::start(|number, peer| {
         peer.handshake();
         if number == 0 {
@@ -205,7 +205,7 @@ fn c5_answer_when_nothing_is_pending_costs_the_connection() {
 }
 
 #[test]
-fn c6_reserved_xids_are_no_answers() {
+fn reserved_xids_are_no_answers() {
     // -2 and an event are harmless at any time; -4 and -8 were not asked for.
     for (reserved, harmless) in [(xid::PING, true), (xid::AUTH, false), (xid::SET_WATCHES, false)] {
         let server = odd_answer(move |peer, request| {
@@ -221,7 +221,7 @@ fn c6_reserved_xids_are_no_answers() {
 }
 
 #[test]
-fn c6_several_batches_of_watches_are_each_acknowledged() {
+fn several_batches_of_watches_are_each_acknowledged() {
     let server = Scripted::start(|number, peer| {
         peer.handshake();
         while let Some(request) = peer.next() {
@@ -254,7 +254,7 @@ fn c6_several_batches_of_watches_are_each_acknowledged() {
 }
 
 #[test]
-fn c13_flipped_bits_kill_nothing() {
+fn flipped_bits_kill_nothing() {
     undisturbed(|| {
         let server = Scripted::start(|_, peer| {
             peer.handshake();
@@ -292,7 +292,7 @@ fn c13_flipped_bits_kill_nothing() {
 }
 
 #[test]
-fn c13_garbled_length_does_not_swallow_the_connection() {
+fn garbled_length_does_not_swallow_the_connection() {
     // A megabyte is announced, and then come pongs: bytes, but never a frame.
     let server = odd_answer(|peer, request| {
         peer.raw(&Out::new().i32(1 << 20).i32(request.xid).0);

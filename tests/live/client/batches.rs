@@ -292,7 +292,7 @@ fn paths_of_a_batch_are_those_of_the_chroot() {
 }
 
 #[test]
-fn d6_a_callback_may_submit_a_batch_and_wait_for_it() {
+fn a_callback_may_submit_a_batch_and_wait_for_it() {
     let chroot = fresh_chroot();
     // Room for less than the batch: its callback waits for room, too.
     let zk = clients::builder(&chroot.connect_string()).max_in_flight(5).connect().expect("serves");

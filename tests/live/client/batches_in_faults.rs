@@ -62,7 +62,7 @@ fn cuts_in_the_middle_of_batches_agree_with_the_results() {
 }
 
 #[test]
-fn d13_a_server_that_stops_in_the_middle_leaves_a_batch_to_its_deadline() {
+fn a_server_that_stops_in_the_middle_leaves_a_batch_to_its_deadline() {
     undisturbed(|| {
         let server = Server::start();
         let zk = clients::builder(&server.connect_string())

@@ -21,7 +21,7 @@ fn next<T>(receiver: &Receiver<T>) -> T {
 }
 
 #[test]
-fn d1_callback_that_blocks_holds_up_nobody_but_later_callbacks() {
+fn callback_that_blocks_holds_up_nobody_but_later_callbacks() {
     undisturbed(|| {
         let chroot = fresh_chroot();
         let zk = clients::builder(&chroot.connect_string())
@@ -63,7 +63,7 @@ fn d1_callback_that_blocks_holds_up_nobody_but_later_callbacks() {
 }
 
 #[test]
-fn d2_callback_that_panics_takes_nothing_down() {
+fn callback_that_panics_takes_nothing_down() {
     let zk = client(&fresh_chroot());
     zk.create("/a", "", CreateMode::Persistent).expect("new");
     let (sender, receiver) = channel();
@@ -93,7 +93,7 @@ fn d2_callback_that_panics_takes_nothing_down() {
 }
 
 #[test]
-fn d3_callback_may_make_calls_that_block_and_set_watches() {
+fn callback_may_make_calls_that_block_and_set_watches() {
     let zk = client(&fresh_chroot());
     zk.create("/a", "0", CreateMode::Persistent).expect("new");
     let (sender, receiver) = channel();
@@ -131,7 +131,7 @@ fn d3_callback_may_make_calls_that_block_and_set_watches() {
 }
 
 #[test]
-fn d4_callback_may_close_the_client() {
+fn callback_may_close_the_client() {
     let zk = client(&fresh_chroot());
     zk.create("/a", "", CreateMode::Persistent).expect("new");
     let other = zk.clone();
@@ -153,8 +153,8 @@ fn d4_callback_may_close_the_client() {
 }
 
 #[test]
-fn d4_callback_may_drop_the_last_handle() {
-    process::alone(test_name!("d4_callback_may_drop_the_last_handle"), || {
+fn callback_may_drop_the_last_handle() {
+    process::alone(test_name!("callback_may_drop_the_last_handle"), || {
         let own = || process::thread_names().iter().filter(|name| name.starts_with("zk-")).count();
         let zk = client(&fresh_chroot());
         zk.create("/own", "", CreateMode::Ephemeral).expect("new");

@@ -17,7 +17,7 @@ fn outside(chroot: &Chroot) -> Client {
 }
 
 #[test]
-fn a24_answers_have_the_paths_that_were_asked_for() {
+fn answers_have_the_paths_that_were_asked_for() {
     let chroot = fresh_chroot();
     let zk = client(&chroot);
     assert_eq!(zk.chroot(), chroot.path());
@@ -60,7 +60,7 @@ fn a24_answers_have_the_paths_that_were_asked_for() {
 }
 
 #[test]
-fn a24_errors_have_the_paths_that_were_asked_for() {
+fn errors_have_the_paths_that_were_asked_for() {
     let zk = client(&fresh_chroot());
     let error = zk.get_data("/none").expect_err("nothing there");
     assert_eq!(error.to_string(), "get_data /none: no node");
@@ -70,7 +70,7 @@ fn a24_errors_have_the_paths_that_were_asked_for() {
 }
 
 #[test]
-fn a24_events_have_the_paths_that_were_watched() {
+fn events_have_the_paths_that_were_watched() {
     let chroot = fresh_chroot();
     let zk = client(&chroot);
     let witness = outside(&chroot);
@@ -119,7 +119,7 @@ fn a24_events_have_the_paths_that_were_watched() {
 }
 
 #[test]
-fn a24_missing_chroot_is_named_by_the_first_error_and_can_be_created() {
+fn missing_chroot_is_named_by_the_first_error_and_can_be_created() {
     let chroot = fresh_chroot();
     let connect = format!("{}/not/there", chroot.connect_string());
     let zk = clients::connect(&connect).expect("a session needs no node");
@@ -154,7 +154,7 @@ fn a24_missing_chroot_is_named_by_the_first_error_and_can_be_created() {
 }
 
 #[test]
-fn a24_root_as_chroot_is_none() {
+fn root_as_chroot_is_none() {
     let chroot = fresh_chroot();
     let connect = format!("{}/", chroot.server().connect_string());
     let zk = clients::connect(&connect).expect("serves");
@@ -167,7 +167,7 @@ fn a24_root_as_chroot_is_none() {
 }
 
 #[test]
-fn a24_chroots_stack_and_the_handles_share_one_session() {
+fn chroots_stack_and_the_handles_share_one_session() {
     let chroot = fresh_chroot();
     let zk = client(&chroot);
     let a = zk.with_chroot("/a").expect("legal");
@@ -196,7 +196,7 @@ fn a24_chroots_stack_and_the_handles_share_one_session() {
 }
 
 #[test]
-fn a24_the_servers_own_nodes_keep_their_names() {
+fn the_servers_own_nodes_keep_their_names() {
     let chroot = fresh_chroot();
     let zk = client(&chroot);
     let (_, stat, watch) = zk.watch_config().expect("readable by all");

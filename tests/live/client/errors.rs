@@ -107,7 +107,7 @@ fn each_refusal_names_its_code_operation_and_path() {
 }
 
 #[test]
-fn c14_server_says_what_it_does_not_offer_and_when_it_is_full() {
+fn server_says_what_it_does_not_offer_and_when_it_is_full() {
     let options = Options::new()
         .flag("-Dzookeeper.extendedTypesEnabled=false")
         .flag("-Dzookeeper.enforceQuota=true")
@@ -132,7 +132,7 @@ fn c14_server_says_what_it_does_not_offer_and_when_it_is_full() {
 }
 
 #[test]
-fn c8_failed_transaction_names_the_member_and_changes_nothing() {
+fn failed_transaction_names_the_member_and_changes_nothing() {
     let zk = client(&fresh_chroot());
     zk.create("/a", "", CreateMode::Persistent).expect("a fresh chroot");
     // The member that fails, and how its message begins.
@@ -217,7 +217,7 @@ fn what_is_refused_here_is_never_sent() {
 }
 
 #[test]
-fn c9_answer_that_is_too_large_fails_its_call_and_no_other() {
+fn answer_that_is_too_large_fails_its_call_and_no_other() {
     let chroot = fresh_chroot();
     client(&chroot)
         .create("/large", vec![7; 10_000], CreateMode::Persistent)

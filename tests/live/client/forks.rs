@@ -10,7 +10,7 @@ use crate::support::fork::check_in_child;
 use crate::support::server::fresh_chroot;
 
 #[test]
-fn d7_calls_of_a_forked_child_fail_and_the_parent_s_session_lives() {
+fn calls_of_a_forked_child_fail_and_the_parent_s_session_lives() {
     let chroot = fresh_chroot();
     let zk = client(&chroot);
     zk.create("/mine", "", CreateMode::Ephemeral).unwrap();

@@ -19,7 +19,7 @@ use crate::support::wire;
 const GRACE: Duration = Duration::from_millis(100);
 
 #[test]
-fn d13_each_form_of_a_call_ends_at_its_deadline() {
+fn each_form_of_a_call_ends_at_its_deadline() {
     undisturbed(|| {
         let chroot = fresh_chroot();
         let proxy = Proxy::start(chroot.server().address());
@@ -114,7 +114,7 @@ fn calls_without_a_connection_wait_or_fail_as_configured() {
 }
 
 #[test]
-fn d12_requests_in_flight_are_bounded() {
+fn requests_in_flight_are_bounded() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
     let bound = 10;
@@ -145,7 +145,7 @@ fn d12_requests_in_flight_are_bounded() {
 }
 
 #[test]
-fn d12_full_client_makes_callers_wait_until_their_deadline() {
+fn full_client_makes_callers_wait_until_their_deadline() {
     undisturbed(|| {
         let chroot = fresh_chroot();
         let proxy = Proxy::start(chroot.server().address());

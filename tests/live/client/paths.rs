@@ -69,7 +69,7 @@ const BORDERS: [char; 16] = [
 ];
 
 #[test]
-fn c11_client_accepts_a_path_when_the_server_does() {
+fn client_accepts_a_path_when_the_server_does() {
     let zk = clients::connect(&shared().connect_string()).expect("serves");
     let mut raw = shared().raw();
     let config = Config { failure_persistence: None, ..Config::with_cases(1500) };
@@ -95,7 +95,7 @@ fn c11_client_accepts_a_path_when_the_server_does() {
 }
 
 #[test]
-fn c11_each_character_is_forbidden_by_both_or_by_none() {
+fn each_character_is_forbidden_by_both_or_by_none() {
     let zk = clients::connect(&shared().connect_string()).expect("serves");
     let mut raw = shared().raw();
     let sample = (0..=0x1_00ff_u32).step_by(53);
@@ -127,7 +127,7 @@ fn c11_each_character_is_forbidden_by_both_or_by_none() {
 }
 
 #[test]
-fn c11_sequential_names_are_judged_with_their_number() {
+fn sequential_names_are_judged_with_their_number() {
     let chroot = fresh_chroot();
     let zk = client(&chroot);
     let mut raw = chroot.server().raw();

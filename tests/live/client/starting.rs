@@ -55,7 +55,7 @@ fn configuration_of_a_started_client_begins_with_its_default() {
 }
 
 #[test]
-fn a11_read_only_server_without_local_sessions_says_so() {
+fn read_only_server_without_local_sessions_says_so() {
     let ensemble = Ensemble::start(3);
     let nodes = ensemble.nodes();
     nodes[0].kill();

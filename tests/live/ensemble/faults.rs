@@ -30,13 +30,13 @@ use crate::support::server::Ensemble;
 use crate::support::wait::scaled;
 
 #[test]
-fn e4_e8_e9_e11_e13_e15_e19_e22_recipes_keep_their_promises_while_servers_are_killed() {
+fn recipes_keep_their_promises_while_servers_are_killed() {
     recipes_keep_their_promises();
 }
 
 /// The same once more, side by side with the first: a round mostly waits.
 #[test]
-fn e4_e8_e9_e11_e13_e15_e19_e22_recipes_keep_their_promises_in_another_ensemble() {
+fn recipes_keep_their_promises_in_another_ensemble() {
     recipes_keep_their_promises();
 }
 

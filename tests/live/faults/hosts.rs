@@ -23,7 +23,7 @@ use crate::support::wait::eventually;
 use crate::support::wire::ConnectResponse;
 
 #[test]
-fn a9_wiped_server_is_not_hammered_and_a_new_session_is_made_once_the_old_one_is_over() {
+fn wiped_server_is_not_hammered_and_a_new_session_is_made_once_the_old_one_is_over() {
     undisturbed(|| {
         let server = Server::start();
         let proxy = Proxy::start(server.address());
@@ -59,7 +59,7 @@ fn a9_wiped_server_is_not_hammered_and_a_new_session_is_made_once_the_old_one_is
 }
 
 #[test]
-fn a11_cut_off_node_serves_reads_to_those_who_allow_it_and_is_left_when_writes_are_back() {
+fn cut_off_node_serves_reads_to_those_who_allow_it_and_is_left_when_writes_are_back() {
     undisturbed(|| {
         let options = Options::new().config("localSessionsEnabled=true");
         let options = options.config("localSessionsUpgradingEnabled=true");
@@ -121,7 +121,7 @@ fn a11_cut_off_node_serves_reads_to_those_who_allow_it_and_is_left_when_writes_a
 }
 
 #[test]
-fn a14_black_holed_hosts_beside_a_real_one_cost_a_second_at_most() {
+fn black_holed_hosts_beside_a_real_one_cost_a_second_at_most() {
     undisturbed(|| {
         let chroot = fresh_chroot();
         let silent = [SilentPort::new(), SilentPort::new()];
@@ -137,7 +137,7 @@ fn a14_black_holed_hosts_beside_a_real_one_cost_a_second_at_most() {
 }
 
 #[test]
-fn a17_server_that_accepts_and_never_answers_is_passed_by_within_a_third_of_the_timeout() {
+fn server_that_accepts_and_never_answers_is_passed_by_within_a_third_of_the_timeout() {
     undisturbed(|| {
         let (paused, chroot) = (Server::start(), fresh_chroot());
         let at = format!("{},{}", paused.address(), chroot.connect_string());
@@ -153,7 +153,7 @@ fn a17_server_that_accepts_and_never_answers_is_passed_by_within_a_third_of_the_
 }
 
 #[test]
-fn a27_client_leaves_a_host_that_is_no_longer_listed_and_keeps_its_session() {
+fn client_leaves_a_host_that_is_no_longer_listed_and_keeps_its_session() {
     undisturbed(|| {
         let ensemble = gentle_ensemble();
         let client = connect(&ensemble.connect_string(), ms(6_000));
@@ -198,7 +198,7 @@ fn a27_client_leaves_a_host_that_is_no_longer_listed_and_keeps_its_session() {
 }
 
 #[test]
-fn a25_200_clients_come_back_from_a_restart_in_time_and_not_all_at_once() {
+fn two_hundred_clients_come_back_from_a_restart_in_time_and_not_all_at_once() {
     undisturbed(|| {
         const CLIENTS: usize = 200;
         let server = Server::start();
@@ -323,7 +323,7 @@ fn word_goes_to_the_server_that_the_client_is_connected_to_though_others_have_it
 
 /// As in Kubernetes, where one name stands for all servers.
 #[test]
-fn a11_server_that_accepts_writes_is_found_though_a_read_only_one_has_the_same_name() {
+fn server_that_accepts_writes_is_found_though_a_read_only_one_has_the_same_name() {
     with_names(|_, say| {
         let listener = ports::listen();
         let port = ports::port_of(&listener);
@@ -355,7 +355,7 @@ fn a11_server_that_accepts_writes_is_found_though_a_read_only_one_has_the_same_n
 }
 
 #[test]
-fn a15_names_are_looked_up_anew_and_all_their_addresses_tried() {
+fn names_are_looked_up_anew_and_all_their_addresses_tried() {
     with_names(|target, say| {
         // Two addresses, one of which nobody listens at.
         let listener = ports::listen();

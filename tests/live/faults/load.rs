@@ -116,7 +116,7 @@ fn strike(fault: impl Fn(&Proxy)) -> (Duration, Tally) {
 const NOTICED: Duration = Duration::from_millis(1_000 + 450);
 
 #[test]
-fn a16_black_hole_is_noticed_within_two_thirds_of_the_timeout_under_load() {
+fn black_hole_is_noticed_within_two_thirds_of_the_timeout_under_load() {
     undisturbed(|| {
         let (noticed, tally) = strike(Proxy::black_hole);
         in_time(noticed, NOTICED);
@@ -126,7 +126,7 @@ fn a16_black_hole_is_noticed_within_two_thirds_of_the_timeout_under_load() {
 }
 
 #[test]
-fn a19_replies_lost_one_way_leave_calls_unknown_that_the_log_resolves() {
+fn replies_lost_one_way_leave_calls_unknown_that_the_log_resolves() {
     undisturbed(|| {
         let (noticed, tally) = strike(|proxy| proxy.lose(Way::ToClient));
         in_time(noticed, NOTICED);
@@ -137,7 +137,7 @@ fn a19_replies_lost_one_way_leave_calls_unknown_that_the_log_resolves() {
 }
 
 #[test]
-fn a19_requests_lost_one_way_never_happened() {
+fn requests_lost_one_way_never_happened() {
     undisturbed(|| {
         let (noticed, tally) = strike(|proxy| proxy.lose(Way::ToServer));
         in_time(noticed, NOTICED);
@@ -147,7 +147,7 @@ fn a19_requests_lost_one_way_never_happened() {
 }
 
 #[test]
-fn a3_versioned_write_whose_reply_is_lost_is_unknown_and_never_refused() {
+fn versioned_write_whose_reply_is_lost_is_unknown_and_never_refused() {
     let server = Server::start();
     let proxy = Proxy::start(server.address());
     let policy = RetryPolicy::default().base_delay(ms(1));
@@ -178,7 +178,7 @@ fn a3_versioned_write_whose_reply_is_lost_is_unknown_and_never_refused() {
 }
 
 #[test]
-fn a3_refused_write_fails_and_is_not_in_the_log() {
+fn refused_write_fails_and_is_not_in_the_log() {
     let server = Server::start();
     let client = connect(&server.connect_string(), TIMEOUT);
     client.create("/a", b"", CreateMode::Persistent).expect("an empty server");
@@ -189,7 +189,7 @@ fn a3_refused_write_fails_and_is_not_in_the_log() {
 }
 
 #[test]
-fn f1_rolling_restart_of_an_ensemble_under_load_loses_no_session_and_no_call() {
+fn rolling_restart_of_an_ensemble_under_load_loses_no_session_and_no_call() {
     // 3.8.0 now and then fumbles the first election after a restart ("NEWLEADER ACK from a
     // different epoch") and tries again when this time is over.
     let ensemble = Ensemble::with(3, &Options::new().config("initLimit=6"));

@@ -36,7 +36,7 @@ fn with_password(at: &str, timeout: Duration) -> (Client, SessionCredentials) {
 }
 
 #[test]
-fn a7_session_that_somebody_else_closed_expires_loudly_and_is_renewed() {
+fn session_that_somebody_else_closed_expires_loudly_and_is_renewed() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
     let at = format!("{}{}", proxy.connect_string(), chroot.path());
@@ -73,7 +73,7 @@ fn a7_session_that_somebody_else_closed_expires_loudly_and_is_renewed() {
 }
 
 #[test]
-fn a7_expired_session_closes_the_client_if_that_is_its_policy() {
+fn expired_session_closes_the_client_if_that_is_its_policy() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
     let first = connect(&proxy.connect_string(), ms(5_000));
@@ -91,7 +91,7 @@ fn a7_expired_session_closes_the_client_if_that_is_its_policy() {
 }
 
 #[test]
-fn a7_wrong_password_and_unknown_session_are_expiries_and_no_server_is_asked_twice() {
+fn wrong_password_and_unknown_session_are_expiries_and_no_server_is_asked_twice() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
     let victim = connect(&chroot.connect_string(), ms(5_000));
@@ -111,7 +111,7 @@ fn a7_wrong_password_and_unknown_session_are_expiries_and_no_server_is_asked_twi
 }
 
 #[test]
-fn a8_client_takes_a_session_back_that_another_connection_took() {
+fn client_takes_a_session_back_that_another_connection_took() {
     let chroot = fresh_chroot();
     let (client, own) = with_password(&chroot.connect_string(), ms(5_000));
     let states = client.subscribe().expect("open");
@@ -133,7 +133,7 @@ fn a8_client_takes_a_session_back_that_another_connection_took() {
 }
 
 #[test]
-fn a8_write_at_the_server_that_the_session_left_is_not_applied_and_the_client_goes_on() {
+fn write_at_the_server_that_the_session_left_is_not_applied_and_the_client_goes_on() {
     let ensemble = gentle_ensemble();
     let (here, there) = (&ensemble.nodes()[0], &ensemble.nodes()[1]);
     let (client, own) = with_password(&here.connect_string(), ms(5_000));
@@ -222,7 +222,7 @@ fn race(round: u64) -> Race {
 }
 
 #[test]
-fn a4_deadline_of_the_session_passes_before_the_server_gives_it_up() {
+fn deadline_of_the_session_passes_before_the_server_gives_it_up() {
     undisturbed(|| {
         let rounds: Vec<_> = (0..12_u64)
             .map(|round| thread::Builder::new().spawn(move || race(round)).expect("a thread"))
@@ -239,7 +239,7 @@ fn a4_deadline_of_the_session_passes_before_the_server_gives_it_up() {
 }
 
 #[test]
-fn a4_deadline_passes_before_the_leader_gives_up_an_idle_session_whose_server_died() {
+fn deadline_passes_before_the_leader_gives_up_an_idle_session_whose_server_died() {
     // The longest timeout that the servers grant, so that their rounding makes the least difference.
     let ensemble = Ensemble::with(3, &Options::new().config("tickTime=250"));
     let server = ensemble.follower();
@@ -274,7 +274,7 @@ fn a4_deadline_passes_before_the_leader_gives_up_an_idle_session_whose_server_di
 }
 
 #[test]
-fn a5_paused_server_fails_calls_by_their_deadline_and_the_client_works_again_after() {
+fn paused_server_fails_calls_by_their_deadline_and_the_client_works_again_after() {
     undisturbed(|| {
         let server = Server::start();
         let client = connect(&server.connect_string(), ms(1_000));
@@ -303,7 +303,7 @@ fn a5_paused_server_fails_calls_by_their_deadline_and_the_client_works_again_aft
 }
 
 #[test]
-fn a26_expiry_is_reported_as_soon_as_a_server_is_back_whatever_the_back_off() {
+fn expiry_is_reported_as_soon_as_a_server_is_back_whatever_the_back_off() {
     undisturbed(|| {
         let chroot = fresh_chroot();
         let proxy = Proxy::start(chroot.server().address());
@@ -328,7 +328,7 @@ fn a26_expiry_is_reported_as_soon_as_a_server_is_back_whatever_the_back_off() {
 const CHILD: &str = "ZK_TEST_PAUSED_CLIENT";
 
 #[test]
-fn a21_client_paused_longer_than_its_session_knows_so_before_it_has_asked_anybody() {
+fn client_paused_longer_than_its_session_knows_so_before_it_has_asked_anybody() {
     undisturbed(|| {
         if let Ok(at) = std::env::var(CHILD) {
             return paused_client(&at);

@@ -24,7 +24,7 @@ const TIMEOUT: Duration = ms(1_500);
 const NOTICED: Duration = ms(1_000 + 450);
 
 #[test]
-fn a16_half_open_connection_of_an_idle_client_is_noticed_within_two_thirds_of_the_timeout() {
+fn half_open_connection_of_an_idle_client_is_noticed_within_two_thirds_of_the_timeout() {
     undisturbed(|| {
         let chroot = fresh_chroot();
         let proxy = Proxy::start(chroot.server().address());
@@ -43,7 +43,7 @@ fn a16_half_open_connection_of_an_idle_client_is_noticed_within_two_thirds_of_th
 }
 
 #[test]
-fn a16_half_open_connection_with_a_full_send_buffer_is_noticed_as_soon() {
+fn half_open_connection_with_a_full_send_buffer_is_noticed_as_soon() {
     undisturbed(|| {
         let server = Server::start();
         let proxy = Proxy::start(server.address());
@@ -115,7 +115,7 @@ fn all_fail_in_time(client: &Client, when: &str) {
 }
 
 #[test]
-fn d13_every_call_keeps_its_deadline_in_every_state_of_fault() {
+fn every_call_keeps_its_deadline_in_every_state_of_fault() {
     undisturbed(|| {
         let server = Server::start();
         let proxy = Proxy::start(server.address());
@@ -174,7 +174,7 @@ fn close_amid_calls(client: &Client, limit: Duration) -> Duration {
 }
 
 #[test]
-fn d5_close_keeps_its_limit_against_servers_that_are_silent_refuse_or_lead_nowhere() {
+fn close_keeps_its_limit_against_servers_that_are_silent_refuse_or_lead_nowhere() {
     undisturbed(|| {
         let server = Server::start();
         let limit = ms(500);
@@ -213,9 +213,9 @@ fn d5_close_keeps_its_limit_against_servers_that_are_silent_refuse_or_lead_nowhe
 }
 
 #[test]
-fn d5_connect_that_finds_no_server_ends_at_its_limit_and_leaves_nothing() {
+fn connect_that_finds_no_server_ends_at_its_limit_and_leaves_nothing() {
     const NAME: &str =
-        test_name!("d5_connect_that_finds_no_server_ends_at_its_limit_and_leaves_nothing");
+        test_name!("connect_that_finds_no_server_ends_at_its_limit_and_leaves_nothing");
     alone(NAME, || {
         undisturbed(|| {
             let server = Server::start();
@@ -235,7 +235,7 @@ fn d5_connect_that_finds_no_server_ends_at_its_limit_and_leaves_nothing() {
 }
 
 #[test]
-fn d8_1_000_cycles_half_of_them_failing_leave_no_thread_descriptor_or_connection() {
+fn thousand_cycles_half_of_them_failing_leave_no_thread_descriptor_or_connection() {
     let name = thread::current().name().expect("a test has one").to_owned();
     alone(&name, || {
         let server = Server::start();

@@ -124,7 +124,7 @@ fn measure_cut(client: &Client, proxy: &Proxy) {
 }
 
 #[test]
-fn b2_100_000_watches_survive_cuts_and_each_fires_once() {
+fn hundred_thousand_watches_survive_cuts_and_each_fires_once() {
     const COUNT: usize = 100_000;
     const MISSED: usize = 1_000;
     let server = Server::start();

@@ -47,7 +47,7 @@ fn lease_of_each_is_read_renewed_and_taken_over_by_the_other() {
 }
 
 #[test]
-fn e18_kazoo_with_a_wrong_clock_takes_over_and_the_fence_shows_it() {
+fn kazoo_with_a_wrong_clock_takes_over_and_the_fence_shows_it() {
     let env = TestEnv::new();
     let python = Kazoo::start(&env.chroot.connect_string());
     let client = env.client();

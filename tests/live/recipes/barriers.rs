@@ -89,7 +89,7 @@ fn wait_passes_where_there_is_no_barrier_and_ends_when_it_is_removed() {
 }
 
 #[test]
-fn b6_wait_is_not_ended_by_cuts_and_expiry_and_is_ended_by_cancel() {
+fn wait_is_not_ended_by_cuts_and_expiry_and_is_ended_by_cancel() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let (client, session) = doomed(|| env.through(&proxy));
@@ -213,7 +213,7 @@ fn rounds_follow_each_other_and_the_price_is_small() {
 }
 
 #[test]
-fn e13_ready_node_of_an_earlier_time_lets_nobody_in() {
+fn ready_node_of_an_earlier_time_lets_nobody_in() {
     let env = TestEnv::new();
     let clients: Vec<_> = (0..3).map(|_| env.client()).collect();
     clients[0].ensure_path("/a/double/ready").expect("made");
@@ -236,7 +236,7 @@ fn e13_ready_node_of_an_earlier_time_lets_nobody_in() {
 }
 
 #[test]
-fn e13_member_that_dies_while_others_wait_counts_no_more() {
+fn member_that_dies_while_others_wait_counts_no_more() {
     let env = TestEnv::new();
     let (dying, staying) = (env.client(), env.client());
     let late = {
@@ -259,7 +259,7 @@ fn e13_member_that_dies_while_others_wait_counts_no_more() {
 }
 
 #[test]
-fn e13_member_that_dies_inside_holds_up_nobody_who_leaves() {
+fn member_that_dies_inside_holds_up_nobody_who_leaves() {
     let env = TestEnv::new();
     let clients: Vec<_> = (0..3).map(|_| env.client()).collect();
     let entering: Vec<_> = clients.iter().map(|client| enter(&double(client, 3))).collect();
@@ -282,7 +282,7 @@ fn e13_member_that_dies_inside_holds_up_nobody_who_leaves() {
 
 /// Curator GH-1290, B6.
 #[test]
-fn e13_cuts_and_foreign_events_let_nobody_in() {
+fn cuts_and_foreign_events_let_nobody_in() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
@@ -322,7 +322,7 @@ fn one_more_than_so_many_passes_too_and_those_of_the_next_round_hold_up_nobody()
 }
 
 #[test]
-fn e4_deadline_cancel_and_lost_answers_leave_no_member_behind() {
+fn deadline_cancel_and_lost_answers_leave_no_member_behind() {
     undisturbed(|| {
         let env = TestEnv::new();
         let proxy = env.proxy();
@@ -397,7 +397,7 @@ fn waiting_member_comes_again_in_the_next_session_and_after_its_node_was_deleted
 }
 
 #[test]
-fn e22_leaving_with_an_expired_session_says_so() {
+fn leaving_with_an_expired_session_says_so() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let (client, session) = doomed(|| env.through(&proxy));
@@ -424,7 +424,7 @@ fn parent_that_is_ephemeral_is_named_in_the_error() {
 }
 
 #[test]
-fn e10_acl_is_on_every_node() {
+fn acl_is_on_every_node() {
     let env = TestEnv::new();
     let client = we(&env);
     let barrier = barrier(&client).acl([Acl::creator_all()]);

@@ -240,7 +240,7 @@ fn pickers_pick_by_turn_at_random_and_the_same() {
 }
 
 #[test]
-fn e10_acl_is_on_every_node() {
+fn acl_is_on_every_node() {
     let env = TestEnv::new();
     let ours = discovery(&we(&env)).acl([Acl::creator_all()]);
     let _registration = ours.register(&mail("a")).expect("registered");

@@ -193,7 +193,7 @@ fn slots_are_taken_from_the_first_on() {
 }
 
 #[test]
-fn e18_crowd_never_has_two_holders_and_every_fence_is_larger() {
+fn crowd_never_has_two_holders_and_every_fence_is_larger() {
     let env = TestEnv::new();
     let book = crate::fixtures::locks::Book::default();
     let stop = Instant::now() + Duration::from_secs(7);
@@ -247,7 +247,7 @@ fn await_only_records(env: &TestEnv) {
 }
 
 #[test]
-fn e4_lost_answers_make_no_second_lease_and_leave_nobody_in_the_line() {
+fn lost_answers_make_no_second_lease_and_leave_nobody_in_the_line() {
     let env = TestEnv::new();
     for step in [op::CREATE2, op::GET_CHILDREN, op::SET_DATA, op::GET_DATA, op::MULTI] {
         for way in [Way::ToServer, Way::ToClient] {
@@ -296,7 +296,7 @@ fn line_node_deleted_by_hand_is_no_reason_to_give_up() {
 }
 
 #[test]
-fn e10_acl_is_set_on_every_node_and_taking_costs_three_round_trips() {
+fn acl_is_set_on_every_node_and_taking_costs_three_round_trips() {
     undisturbed(|| {
         let env = TestEnv::new();
         let proxy = env.proxy().near();

@@ -36,7 +36,7 @@ fn fill(client: &Client, path: &str, count: usize) {
 }
 
 #[test]
-fn e12_too_many_children_of_a_recipe_are_reported_and_no_contender_is_left() {
+fn too_many_children_of_a_recipe_are_reported_and_no_contender_is_left() {
     const JUNK: usize = 1_500;
     let env = TestEnv::new();
     let large = env.client();
@@ -76,7 +76,7 @@ fn e12_too_many_children_of_a_recipe_are_reported_and_no_contender_is_left() {
 
 /// 1.7 MB of names: more than Kazoo or Java take by default; and more than 16 bits count.
 #[test]
-fn e12_sixty_six_thousand_items_are_cached_taken_in_order_and_removed() {
+fn sixty_six_thousand_items_are_cached_taken_in_order_and_removed() {
     const ITEMS: usize = 66_000;
     let env = TestEnv::new();
     // More in one call than usual, on a machine that may be busy.

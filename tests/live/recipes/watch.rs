@@ -102,7 +102,7 @@ fn every_state_of_a_quiet_node_is_reported_once() {
 
 /// B5.
 #[test]
-fn b5_last_of_many_quick_writes_is_always_seen() {
+fn last_of_many_quick_writes_is_always_seen() {
     let env = TestEnv::new();
     let (client, writer) = (env.client(), env.client());
     writer.create("/node", "-", CreateMode::Persistent).expect("new");
@@ -144,7 +144,7 @@ fn b5_last_of_many_quick_writes_is_always_seen() {
 
 /// B4: what the server tells after a reconnect is coarser than what happened.
 #[test]
-fn b4_state_after_an_outage_is_seen_whatever_happened_during_it() {
+fn state_after_an_outage_is_seen_whatever_happened_during_it() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
@@ -258,7 +258,7 @@ fn existing_watch_reports_that_the_node_is_gone() {
 
 /// B9. Kazoo `test_func_stops`, `test_watcher_with_closing`; kazoo #733, #648.
 #[test]
-fn b9_dropped_watches_are_taken_back_here_and_on_the_server() {
+fn dropped_watches_are_taken_back_here_and_on_the_server() {
     let env = TestEnv::new();
     let client = env.client();
     for there in [false, true] {
@@ -295,7 +295,7 @@ fn b9_dropped_watches_are_taken_back_here_and_on_the_server() {
 
 /// B6: reconnects and foreign events end no wait.
 #[test]
-fn b6_wait_is_not_ended_by_events_that_are_not_its_turn() {
+fn wait_is_not_ended_by_events_that_are_not_its_turn() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");

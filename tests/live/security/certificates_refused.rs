@@ -28,7 +28,7 @@ fn reason(error: &Error) -> (ConnectFailure, &str) {
 }
 
 #[test]
-fn s7_refused_client_certificate_is_named_in_both_versions() {
+fn refused_client_certificate_is_named_in_both_versions() {
     let all = certificates();
     let why = "the server does not accept the client's certificate";
     let cases = [
@@ -53,8 +53,8 @@ fn s7_refused_client_certificate_is_named_in_both_versions() {
 }
 
 #[test]
-fn s9_name_with_an_underscore_is_checked_but_not_sent() {
-    const NAME: &str = test_name!("s9_name_with_an_underscore_is_checked_but_not_sent");
+fn name_with_an_underscore_is_checked_but_not_sent() {
+    const NAME: &str = test_name!("name_with_an_underscore_is_checked_but_not_sent");
     // The name of a service in Docker. No resolver of the test machine knows it.
     const RESOLVER: &str = r#"
         #define _GNU_SOURCE
@@ -84,7 +84,7 @@ fn s9_name_with_an_underscore_is_checked_but_not_sent() {
 }
 
 #[test]
-fn s10_certificates_without_a_name_or_a_ca_are_told_apart_and_can_be_pinned() {
+fn certificates_without_a_name_or_a_ca_are_told_apart_and_can_be_pinned() {
     let all = certificates();
     let java = "Java accepts such a certificate by its common name";
     let openssl = "the server's certificate is that of a CA, as `openssl req -x509` makes it";
@@ -115,7 +115,7 @@ fn pinned(identity: &Identity) -> Tls {
 }
 
 #[test]
-fn s11_only_the_name_may_be_wrong_if_the_name_is_not_checked() {
+fn only_the_name_may_be_wrong_if_the_name_is_not_checked() {
     let all = certificates();
     let tls = || trusting().crl_file(&all.crl).verify(Verify::CaOnly);
     // 127.0.0.1 is in none of these certificates, so that each bad one has two faults.
@@ -148,7 +148,7 @@ fn s11_only_the_name_may_be_wrong_if_the_name_is_not_checked() {
 }
 
 #[test]
-fn s12_pinned_certificate_without_its_key_is_refused() {
+fn pinned_certificate_without_its_key_is_refused() {
     let all = certificates();
     let read = |identity: &Identity| {
         let certificate = CertificateDer::from_pem_file(&identity.certificate).expect("PEM");
@@ -190,7 +190,7 @@ fn shakes_hands(listener: &TcpListener, config: ServerConfig) -> bool {
 }
 
 #[test]
-fn s24_certificates_that_are_all_bad_fail_connect_at_once_and_one_good_one_is_enough() {
+fn certificates_that_are_all_bad_fail_connect_at_once_and_one_good_one_is_enough() {
     undisturbed(|| {
         let all = certificates();
         let show = |identity| Server::with(&Options::new().tls().identity(identity));

@@ -54,8 +54,8 @@ fn copy(home: &Path, identity: &Identity) {
 }
 
 #[test]
-fn s17_files_are_used_again_once_they_fit_together() {
-    alone(test_name!("s17_files_are_used_again_once_they_fit_together"), || {
+fn files_are_used_again_once_they_fit_together() {
+    alone(test_name!("files_are_used_again_once_they_fit_together"), || {
         let warnings = Arc::new(Mutex::new(0));
         let count = Arc::clone(&warnings);
         log_to(move |line| {
@@ -81,7 +81,7 @@ fn s17_files_are_used_again_once_they_fit_together() {
 }
 
 #[test]
-fn s17_files_are_replaced_together_by_a_link() {
+fn files_are_replaced_together_by_a_link() {
     // As Kubernetes does: client.crt is a link to ..data/client.crt, and ..data one to a directory.
     let generation = |home: &Path, name: &str, identity: &Identity| {
         fs::create_dir(home.join(name)).expect("our own directory");
@@ -100,7 +100,7 @@ fn s17_files_are_replaced_together_by_a_link() {
 }
 
 #[test]
-fn s18_old_identity_does_not_live_on_in_resumed_sessions() {
+fn old_identity_does_not_live_on_in_resumed_sessions() {
     let renewing = Renewing::start(copy);
     let bytes = || renewing.proxy.counts().to_client.bytes;
     renewing.proxy.reset_counts();

@@ -30,8 +30,8 @@ const SHORT: &str = "3s";
 const AFTER_SHORT: Duration = Duration::from_secs(5);
 
 #[test]
-fn s35_silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
-    const NAME: &str = test_name!("s35_silent_or_missing_kdc_holds_up_no_ping_and_no_deadline");
+fn silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
+    const NAME: &str = test_name!("silent_or_missing_kdc_holds_up_no_ping_and_no_deadline");
     with_kdc(NAME, SHORT, |kdc| {
         let server = Server::with(&Options::new().kerberos(kdc));
         let proxy = Proxy::start(server.address());
@@ -82,8 +82,8 @@ fn s35_silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
 }
 
 #[test]
-fn s36_expired_ticket_is_renewed_by_the_keytab_or_by_kinit() {
-    const NAME: &str = test_name!("s36_expired_ticket_is_renewed_by_the_keytab_or_by_kinit");
+fn expired_ticket_is_renewed_by_the_keytab_or_by_kinit() {
+    const NAME: &str = test_name!("expired_ticket_is_renewed_by_the_keytab_or_by_kinit");
     with_kdc(NAME, SHORT, |kdc| {
         let server = Server::with(&Options::new().kerberos(kdc));
         let proxy = Proxy::start(server.address());
@@ -114,8 +114,8 @@ fn s36_expired_ticket_is_renewed_by_the_keytab_or_by_kinit() {
 }
 
 #[test]
-fn s37_null_token_before_the_servers_proof_is_no_success() {
-    const NAME: &str = test_name!("s37_null_token_before_the_servers_proof_is_no_success");
+fn null_token_before_the_servers_proof_is_no_success() {
+    const NAME: &str = test_name!("null_token_before_the_servers_proof_is_no_success");
     with_kdc(NAME, "1d", |kdc| {
         let server = Scripted::start(|_, peer| {
             peer.handshake();
@@ -129,8 +129,8 @@ fn s37_null_token_before_the_servers_proof_is_no_success() {
 }
 
 #[test]
-fn s38_two_users_of_one_process_keep_their_names() {
-    const NAME: &str = test_name!("s38_two_users_of_one_process_keep_their_names");
+fn two_users_of_one_process_keep_their_names() {
+    const NAME: &str = test_name!("two_users_of_one_process_keep_their_names");
     with_kdc(NAME, "1d", |kdc| {
         let server = Server::with(&Options::new().kerberos(kdc));
         let proxy = Proxy::start(server.address());
@@ -376,8 +376,8 @@ fn exit_waits_for_a_thread_in_the_library_but_not_for_a_silent_kdc() {
 }
 
 #[test]
-fn s39_missing_kerberos_library_is_named() {
-    const NAME: &str = test_name!("s39_missing_kerberos_library_is_named");
+fn missing_kerberos_library_is_named() {
+    const NAME: &str = test_name!("missing_kerberos_library_is_named");
     // A system on which no such library is found.
     const LOADER: &str = r#"
         #define _GNU_SOURCE

@@ -17,7 +17,7 @@ fn builder(at: &str) -> ClientBuilder {
 }
 
 #[test]
-fn s15_many_clients_come_back_within_their_session() {
+fn many_clients_come_back_within_their_session() {
     const COUNT: usize = 100;
     // On a busy machine, a fresh Java machine needs seconds for so many handshakes.
     let server = Server::with(&Options::new().mtls().config("maxSessionTimeout=90000"));
@@ -42,7 +42,7 @@ fn s15_many_clients_come_back_within_their_session() {
 }
 
 #[test]
-fn s16_servers_that_are_slow_at_their_first_handshake_cost_no_second_one() {
+fn servers_that_are_slow_at_their_first_handshake_cost_no_second_one() {
     // A fresh Java machine takes up to two seconds for it.
     let ensemble = Ensemble::with(3, &Options::new().mtls());
     let client = builder(&ensemble.connect_string()).connect().expect("serves");

@@ -26,7 +26,7 @@ fn auth_failed(error: &Error) -> &str {
 }
 
 #[test]
-fn s26_server_that_would_serve_the_client_as_nobody_is_not_used() {
+fn server_that_would_serve_the_client_as_nobody_is_not_used() {
     let lenient = Server::with(&Options::new().sasl().failed_logins_allowed());
     let error = refused(builder(&lenient).sasl(Sasl::digest("alice", "wrong")));
     assert!(auth_failed(&error).contains("`alice`"), "{error}");
@@ -53,7 +53,7 @@ fn server_without_digest_md5_is_named() {
 }
 
 #[test]
-fn s29_names_and_passwords_are_hashed_as_the_server_does() {
+fn names_and_passwords_are_hashed_as_the_server_does() {
     let users = [("zoë", "pässwörd€"), ("pässwörd", "zoë"), ("αβγ", "δ"), ("bob", "bob's")];
     let server = Server::with(&Options::new().users(&users));
     for (user, password) in users {
@@ -63,7 +63,7 @@ fn s29_names_and_passwords_are_hashed_as_the_server_does() {
 }
 
 #[test]
-fn s30_hostile_challenges_are_refused() {
+fn hostile_challenges_are_refused() {
     let long = format!("realm=\"zk\",nonce=\"{}\",algorithm=md5-sess", "n".repeat(1 << 20));
     let challenges = [
         "",
@@ -93,7 +93,7 @@ fn s30_hostile_challenges_are_refused() {
 }
 
 #[test]
-fn s31_cut_during_the_exchange_is_no_refusal() {
+fn cut_during_the_exchange_is_no_refusal() {
     let server = Server::with(&Options::new().sasl().login_required());
     let proxy = Proxy::start(server.address());
     let client = builder_at(&proxy.connect_string()).sasl(alice()).connect().expect("serves");
@@ -110,7 +110,7 @@ fn s31_cut_during_the_exchange_is_no_refusal() {
 }
 
 #[test]
-fn s32_each_connection_has_an_exchange_of_its_own() {
+fn each_connection_has_an_exchange_of_its_own() {
     let server = Server::with(&Options::new().sasl());
     let proxy = Proxy::start(server.address());
     let client = builder_at(&proxy.connect_string()).sasl(alice()).connect().expect("serves");
@@ -122,7 +122,7 @@ fn s32_each_connection_has_an_exchange_of_its_own() {
 }
 
 #[test]
-fn s33_client_without_a_login_where_one_is_required_says_so_and_ends() {
+fn client_without_a_login_where_one_is_required_says_so_and_ends() {
     let server = Server::with(&Options::new().sasl().login_required());
     let error = refused(builder(&server));
     assert!(auth_failed(&error).contains("the server requires authentication"), "{error}");
@@ -140,7 +140,7 @@ fn s33_client_without_a_login_where_one_is_required_says_so_and_ends() {
 }
 
 #[test]
-fn s34_one_refusal_ends_no_client_as_long_as_another_server_may_accept_it() {
+fn one_refusal_ends_no_client_as_long_as_another_server_may_accept_it() {
     let ensemble = Ensemble::with(3, &Options::new().sasl().config("maxSessionTimeout=60000"));
     let nodes = ensemble.nodes();
     let change_password = |node: usize| {

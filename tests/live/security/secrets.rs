@@ -98,8 +98,8 @@ fn finds_in_memory(is_in: impl Fn(&[u8]) -> bool) -> bool {
 }
 
 #[test]
-fn s42_passwords_of_a_dropped_client_are_not_in_memory() {
-    alone(test_name!("s42_passwords_of_a_dropped_client_are_not_in_memory"), || {
+fn passwords_of_a_dropped_client_are_not_in_memory() {
+    alone(test_name!("passwords_of_a_dropped_client_are_not_in_memory"), || {
         let server = Server::with(&Options::new().sasl());
         let (own, login, kept, added) = (Marked(1), Marked(2), Marked(3), Marked(4));
         // The scan finds what is there.
@@ -166,8 +166,8 @@ impl log::Log for Log {
 }
 
 #[test]
-fn s43_no_output_contains_a_secret() {
-    alone(test_name!("s43_no_output_contains_a_secret"), || {
+fn no_output_contains_a_secret() {
+    alone(test_name!("no_output_contains_a_secret"), || {
         let said = Arc::new(Mutex::new(Vec::new()));
         log::set_boxed_logger(Box::new(Log(said.clone()))).expect("the only logger");
         log::set_max_level(log::LevelFilter::Trace);
@@ -215,8 +215,8 @@ fn s43_no_output_contains_a_secret() {
 }
 
 #[test]
-fn s44_password_in_clear_text_is_warned_of_once() {
-    alone(test_name!("s44_password_in_clear_text_is_warned_of_once"), || {
+fn password_in_clear_text_is_warned_of_once() {
+    alone(test_name!("password_in_clear_text_is_warned_of_once"), || {
         let said = Arc::new(Mutex::new(Vec::new()));
         log::set_boxed_logger(Box::new(Log(said.clone()))).expect("the only logger");
         log::set_max_level(log::LevelFilter::Warn);

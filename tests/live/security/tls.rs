@@ -36,7 +36,7 @@ fn long_sessions(options: Options) -> Options {
 const MINUTE: Duration = Duration::from_secs(60);
 
 #[test]
-fn s8_session_moves_between_servers_of_tls_1_2_and_1_3() {
+fn session_moves_between_servers_of_tls_1_2_and_1_3() {
     let options = long_sessions(Options::new().tls().both_tls_versions());
     let ensemble = Ensemble::with(3, &options);
     let nodes = ensemble.nodes();
@@ -75,7 +75,7 @@ fn versions_without_one_in_common_are_named() {
 }
 
 #[test]
-fn s19_certificates_of_the_servers_and_their_ca_are_replaced_one_by_one() {
+fn certificates_of_the_servers_and_their_ca_are_replaced_one_by_one() {
     let all = certificates();
     let both = temporary_directory().join("both.pem");
     let text = [&all.ca, &all.other_ca].map(|ca| fs::read_to_string(ca).expect("ours"));
@@ -100,7 +100,7 @@ fn s19_certificates_of_the_servers_and_their_ca_are_replaced_one_by_one() {
 }
 
 #[test]
-fn s20_tls_and_plain_ports_mixed_up_are_named() {
+fn tls_and_plain_ports_mixed_up_are_named() {
     let secured = Server::with(&Options::new().tls().tls_port());
     fails_with("the port may require TLS", || builder(&secured));
     let plain = Server::start();
@@ -126,7 +126,7 @@ fn fails_with(reason: &str, builder: impl Fn() -> ClientBuilder) {
 }
 
 #[test]
-fn s21_read_only_client_finds_the_other_servers_by_tls() {
+fn read_only_client_finds_the_other_servers_by_tls() {
     let options = Options::new().tls().tls_port().config("localSessionsEnabled=true");
     let options = options.config("localSessionsUpgradingEnabled=true");
     let ensemble = Ensemble::with(3, &options);
@@ -146,7 +146,7 @@ fn s21_read_only_client_finds_the_other_servers_by_tls() {
 }
 
 #[test]
-fn s22_verifier_that_blocks_delays_no_deadline() {
+fn verifier_that_blocks_delays_no_deadline() {
     let server = Server::with(&Options::new().tls());
     let (verifier, release) = Slow::new();
     let config = ClientConfig::builder_with_provider(provider())
@@ -220,7 +220,7 @@ impl ServerCertVerifier for Slow {
 }
 
 #[test]
-fn s23_session_outlives_an_answer_that_takes_longer_than_its_timeout() {
+fn session_outlives_an_answer_that_takes_longer_than_its_timeout() {
     let server = Server::with(&Options::new().tls());
     let proxy = Proxy::start(server.address());
     let connect = |port| at_port(port).tls(trusting());

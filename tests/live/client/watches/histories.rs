@@ -78,7 +78,7 @@ fn redo(witness: &Client, path: &str, did: Did) {
 }
 
 #[test]
-fn b4_each_history_of_a_disconnect_leaves_its_mark() {
+fn each_history_of_a_disconnect_leaves_its_mark() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
     let (zk, witness) = (through(&proxy, &chroot).connect().expect("serves"), client(&chroot));
@@ -150,7 +150,7 @@ fn b4_each_history_of_a_disconnect_leaves_its_mark() {
 /// At a parent that has counted 2^31 creates the server's note of the last change of children
 /// stands still, so it finds nothing to tell: the client must look for itself after a reconnect.
 #[test]
-fn b11_children_of_an_exhausted_parent_change_unseen_while_disconnected() {
+fn children_of_an_exhausted_parent_change_unseen_while_disconnected() {
     let log = Forge::new()
         .create("/q", b"", AUTO)
         .create("/q/old", b"", i32::MAX)

@@ -243,7 +243,7 @@ fn compare(clients: &Clients, root: &str, steps: &[Step]) -> Result<usize, TestC
 }
 
 #[test]
-fn b7_each_watch_gets_the_events_that_it_would_get_alone() {
+fn each_watch_gets_the_events_that_it_would_get_alone() {
     // Side by side: each gap costs the pause of a client that is cut again and again.
     let heard = thread::scope(|scope| {
         let parts: Vec<_> = (0..5).map(|_| scope.spawn(|| compare_cases(20))).collect();
@@ -270,7 +270,7 @@ fn compare_cases(count: u32) -> usize {
 
 /// What the test above has found, so that it is found each time.
 #[test]
-fn b7_what_went_wrong_once() {
+fn what_went_wrong_once() {
     use Kind::{Child, Data, Exist, Persistent, Recursive};
     let clients = Clients::new(&fresh_chroot());
     let found: [&[Step]; 6] = [

@@ -10,7 +10,7 @@ use crate::fixtures::clients::{client, patience};
 use crate::support::server::fresh_chroot;
 
 #[test]
-fn b3_event_is_queued_before_the_new_data_is_returned() {
+fn event_is_queued_before_the_new_data_is_returned() {
     let chroot = fresh_chroot();
     let (zk, writer) = (client(&chroot), client(&chroot));
     zk.create("/a", "", CreateMode::Persistent).expect("new");
@@ -49,7 +49,7 @@ impl Drop for Stop<'_> {
 }
 
 #[test]
-fn b3_completions_and_events_share_one_order() {
+fn completions_and_events_share_one_order() {
     let chroot = fresh_chroot();
     let (zk, writer) = (client(&chroot), client(&chroot));
     zk.create("/a", "", CreateMode::Persistent).expect("new");
@@ -124,7 +124,7 @@ fn pipelined_answers_come_in_the_order_of_submission() {
 }
 
 #[test]
-fn b5_last_of_many_writes_is_seen() {
+fn last_of_many_writes_is_seen() {
     let chroot = fresh_chroot();
     let (zk, writer) = (client(&chroot), client(&chroot));
     zk.create("/a", "0", CreateMode::Persistent).expect("new");

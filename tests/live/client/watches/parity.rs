@@ -55,7 +55,7 @@ enum Fate {
 }
 
 #[test]
-fn b1_client_and_server_hold_the_same_watches() {
+fn client_and_server_hold_the_same_watches() {
     use Fate::{Answered, BadPath, Late, NoAuth, NoNode, ReplyLost, RequestLost};
     let server = Server::start();
     let version = server.version();
@@ -135,7 +135,7 @@ fn how_long(work: impl FnOnce()) -> Duration {
 }
 
 #[test]
-fn b9_neither_dropped_handles_nor_calls_out_of_time_leave_watches_behind() {
+fn neither_dropped_handles_nor_calls_out_of_time_leave_watches_behind() {
     let server = Server::start();
     let zk = clients::connect(&server.connect_string()).expect("serves");
     zk.create("/there", "", CreateMode::Persistent).expect("new");
@@ -166,7 +166,7 @@ fn b9_neither_dropped_handles_nor_calls_out_of_time_leave_watches_behind() {
 }
 
 #[test]
-fn b9_handles_dropped_by_many_threads_leave_the_watch_of_one() {
+fn handles_dropped_by_many_threads_leave_the_watch_of_one() {
     let server = Server::start();
     let zk = clients::connect(&server.connect_string()).expect("serves");
     zk.create("/there", "", CreateMode::Persistent).expect("new");

@@ -160,7 +160,7 @@ fn snapshot_and_the_events_after_it_are_one_view() {
 }
 
 #[test]
-fn e19_reconnect_costs_few_requests_and_reads_large_data_only_if_it_changed() {
+fn reconnect_costs_few_requests_and_reads_large_data_only_if_it_changed() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
@@ -225,7 +225,7 @@ fn cache_is_not_fresh_before_it_has_read_what_it_missed() {
 
 /// E19: churn and cuts, then quiet: the same, byte for byte, and no event out of order.
 #[test]
-fn e19_cache_is_the_tree_after_churn_and_cuts() {
+fn cache_is_the_tree_after_churn_and_cuts() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
@@ -277,7 +277,7 @@ fn e19_cache_is_the_tree_after_churn_and_cuts() {
 
 /// E19: what changes while the tree is read for the first time is in it, too.
 #[test]
-fn e19_tree_that_changes_while_it_is_read_is_read_as_it_is() {
+fn tree_that_changes_while_it_is_read_is_read_as_it_is() {
     let env = TestEnv::new();
     let writer = env.client();
     writer.create("/t", "", CreateMode::Persistent).expect("new");
@@ -310,7 +310,7 @@ fn e19_tree_that_changes_while_it_is_read_is_read_as_it_is() {
 
 /// E8: versions wrap, and so does nothing that goes by them.
 #[test]
-fn e8_node_whose_version_wraps_is_followed() {
+fn node_whose_version_wraps_is_followed() {
     let log = Forge::new().create("/t", b"", AUTO).create("/t/n", b"", AUTO);
     let server = Place::start_with_log(log.set_data("/t/n", b"0", i32::MAX - 2).finish());
     let client = clients::connect(&server.connect_string()).expect("serves");

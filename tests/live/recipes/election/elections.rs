@@ -246,7 +246,7 @@ fn candidate_whose_node_was_deleted_stands_again() {
 }
 
 #[test]
-fn e1_cut_and_expired_candidates_never_lead_together() {
+fn cut_and_expired_candidates_never_lead_together() {
     let env = TestEnv::new();
     let (book, stop) = (Book::default(), AtomicBool::new(false));
     let proxies: Vec<Proxy> = (0..3).map(|_| env.proxy()).collect();
@@ -296,7 +296,7 @@ fn e1_cut_and_expired_candidates_never_lead_together() {
 
 /// `ZK_TEST_CHURN_S` says how many seconds (4 by default).
 #[test]
-fn e2_cuts_bring_no_storm_of_nodes_and_a_leader_is_found_soon_after_the_last() {
+fn cuts_bring_no_storm_of_nodes_and_a_leader_is_found_soon_after_the_last() {
     undisturbed(|| {
         const CANDIDATES: usize = 5;
         let env = TestEnv::new();

@@ -36,7 +36,7 @@ fn await_free(env: &TestEnv) {
 }
 
 #[test]
-fn e21_lock_stays_closed_after_a_failure_for_the_holders_delay() {
+fn lock_stays_closed_after_a_failure_for_the_holders_delay() {
     undisturbed(|| {
         let env = TestEnv::new();
         let delay = scaled(ms(600));
@@ -209,7 +209,7 @@ fn unreadable_seal_counts_as_our_own_delay() {
 }
 
 #[test]
-fn e4_lost_answers_seal_once_and_leave_nothing_behind() {
+fn lost_answers_seal_once_and_leave_nothing_behind() {
     for way in [Way::ToServer, Way::ToClient] {
         for step in [op::CREATE2, op::MULTI] {
             for is_dropped in [false, true] {
@@ -233,7 +233,7 @@ fn e4_lost_answers_seal_once_and_leave_nothing_behind() {
 }
 
 #[test]
-fn e4_wait_that_is_given_up_while_the_seal_is_on_its_way_leaves_nothing_behind() {
+fn wait_that_is_given_up_while_the_seal_is_on_its_way_leaves_nothing_behind() {
     for way in [Way::ToServer, Way::ToClient] {
         let env = TestEnv::new();
         let proxy = env.proxy();
@@ -254,7 +254,7 @@ fn e4_wait_that_is_given_up_while_the_seal_is_on_its_way_leaves_nothing_behind()
 }
 
 #[test]
-fn e9_lock_that_is_removed_during_the_delay_is_made_again() {
+fn lock_that_is_removed_during_the_delay_is_made_again() {
     let env = TestEnv::new();
     let _lost = failed(&env, Duration::from_secs(60));
     let client = env.client();
@@ -290,7 +290,7 @@ fn release_reports_that_the_lock_was_lost() {
 }
 
 #[test]
-fn e10_acl_is_on_the_seal_too() {
+fn acl_is_on_the_seal_too() {
     let env = TestEnv::new();
     let client = we(&env);
     let lock = lock(&client).acl([Acl::creator_all()]);

@@ -31,7 +31,7 @@ fn await_free(lock: &Lock) {
 }
 
 #[test]
-fn e16_several_locks_are_had_together_or_not_at_all() {
+fn several_locks_are_had_together_or_not_at_all() {
     let env = TestEnv::new();
     let (one, two) = (env.client(), env.client());
     let guard = both(&one).acquire().expect("free");
@@ -65,7 +65,7 @@ fn e16_several_locks_are_had_together_or_not_at_all() {
 }
 
 #[test]
-fn e16_locks_added_in_any_order_never_wait_for_each_other() {
+fn locks_added_in_any_order_never_wait_for_each_other() {
     let env = TestEnv::new();
     let inside = AtomicUsize::new(0);
     thread::scope(|scope| {
@@ -110,7 +110,7 @@ fn readers_and_writers_may_be_among_several() {
 }
 
 #[test]
-fn e16_several_locks_are_lost_with_one_of_them() {
+fn several_locks_are_lost_with_one_of_them() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let (client, session) = doomed(|| env.through(&proxy));
@@ -125,7 +125,7 @@ fn e16_several_locks_are_lost_with_one_of_them() {
 }
 
 #[test]
-fn e16_thread_takes_its_reentrant_lock_again_and_others_wait_for_the_last_guard() {
+fn thread_takes_its_reentrant_lock_again_and_others_wait_for_the_last_guard() {
     let env = TestEnv::new();
     let lock = ReentrantLock::new(env.lock());
     let outer = lock.acquire().expect("free");
@@ -150,7 +150,7 @@ fn e16_thread_takes_its_reentrant_lock_again_and_others_wait_for_the_last_guard(
 }
 
 #[test]
-fn e16_threads_of_one_reentrant_lock_exclude_each_other() {
+fn threads_of_one_reentrant_lock_exclude_each_other() {
     let env = TestEnv::new();
     let lock = ReentrantLock::new(env.lock());
     let inside = AtomicUsize::new(0);
@@ -172,7 +172,7 @@ fn e16_threads_of_one_reentrant_lock_exclude_each_other() {
 }
 
 #[test]
-fn e16_reentrant_lock_that_was_lost_is_not_had_by_asking_again() {
+fn reentrant_lock_that_was_lost_is_not_had_by_asking_again() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let (client, session) = doomed(|| env.through(&proxy));

@@ -38,7 +38,7 @@ fn assert_dead(guard: LockGuard, loss: Loss) {
 }
 
 #[test]
-fn e22_guard_of_an_expired_session_is_dead_while_the_client_goes_on() {
+fn guard_of_an_expired_session_is_dead_while_the_client_goes_on() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let (client, session) = doomed(|| env.through(&proxy));
@@ -73,7 +73,7 @@ fn closed_client_ends_its_guards() {
 }
 
 #[test]
-fn e20_fence_is_that_of_the_create_and_never_changes() {
+fn fence_is_that_of_the_create_and_never_changes() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let guard = env.lock_through(&proxy).acquire().expect("free");
@@ -128,7 +128,7 @@ fn black_holed(env: &TestEnv, way: Option<Way>) -> (Instant, Instant, Duration) 
 }
 
 #[test]
-fn a4_silence_is_reported_as_loss_before_another_client_can_acquire() {
+fn silence_is_reported_as_loss_before_another_client_can_acquire() {
     undisturbed(|| {
         let (mut rounds, mut least) = (0, Duration::MAX);
         for way in [None, Some(Way::ToServer), Some(Way::ToClient)] {
@@ -202,7 +202,7 @@ fn start_child(name: &str, connect: &str) -> Ward {
 }
 
 #[test]
-fn a21_process_that_stood_still_knows_it_first_thing_and_cannot_write() {
+fn process_that_stood_still_knows_it_first_thing_and_cannot_write() {
     undisturbed(|| {
         if let Ok(connect) = std::env::var(CHILD) {
             return child(&connect);
@@ -210,7 +210,7 @@ fn a21_process_that_stood_still_knows_it_first_thing_and_cannot_write() {
         let env = TestEnv::new();
         let client = env.client();
         client.create("/state", b"", CreateMode::Persistent).expect("new");
-        let name = test_name!("a21_process_that_stood_still_knows_it_first_thing_and_cannot_write");
+        let name = test_name!("process_that_stood_still_knows_it_first_thing_and_cannot_write");
         let mut stopped = start_child(name, &env.chroot.connect_string());
         let (sender, said) = channel();
         let output = BufReader::new(stopped.stdout.take().expect("piped"));
@@ -271,7 +271,7 @@ fn contend(
 }
 
 #[test]
-fn e1_suspended_and_resumed_clients_never_hold_together_and_lose_no_update() {
+fn suspended_and_resumed_clients_never_hold_together_and_lose_no_update() {
     let env = Arc::new(TestEnv::new());
     let setup = env.client();
     setup.create("/count", b"0", CreateMode::Persistent).expect("new");

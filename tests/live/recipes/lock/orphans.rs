@@ -25,7 +25,7 @@ use crate::support::wire::op;
 const STEPS: [i32; 3] = [op::CREATE2, op::GET_CHILDREN, op::GET_DATA];
 
 #[test]
-fn a1_create_whose_reply_is_lost_is_found_again_and_never_doubled() {
+fn create_whose_reply_is_lost_is_found_again_and_never_doubled() {
     let env = TestEnv::new();
     let path = env.path();
     env.lock().acquire().expect("free").release().expect("held");
@@ -73,7 +73,7 @@ fn asked_after_cut(proxy: &Proxy) -> Vec<i32> {
 }
 
 #[test]
-fn a1_create_that_never_arrived_is_made_once() {
+fn create_that_never_arrived_is_made_once() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let lock = env.lock_through(&proxy);
@@ -86,7 +86,7 @@ fn a1_create_that_never_arrived_is_made_once() {
 }
 
 #[test]
-fn a2_node_of_our_name_with_another_owner_is_not_adopted() {
+fn node_of_our_name_with_another_owner_is_not_adopted() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let lock = env.lock_through(&proxy);
@@ -117,7 +117,7 @@ fn a2_node_of_our_name_with_another_owner_is_not_adopted() {
 }
 
 #[test]
-fn a2_expiry_after_a_lost_create_lines_up_anew_with_the_next_session() {
+fn expiry_after_a_lost_create_lines_up_anew_with_the_next_session() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let (client, session) = doomed(|| env.through(&proxy));
@@ -176,14 +176,14 @@ fn leaves_no_orphan(away: bool, exit: impl Fn(&Lock, &Proxy) -> Result<(), Error
 }
 
 #[test]
-fn e4_timeout_leaves_no_orphan_at_any_step() {
+fn timeout_leaves_no_orphan_at_any_step() {
     undisturbed(|| {
         leaves_no_orphan(false, |lock, _| lock.acquire_timeout(scaled(ms(300))).map(drop));
     });
 }
 
 #[test]
-fn e4_timeout_while_disconnected_leaves_no_orphan_at_any_step() {
+fn timeout_while_disconnected_leaves_no_orphan_at_any_step() {
     undisturbed(|| {
         leaves_no_orphan(true, |lock, _| lock.acquire_timeout(scaled(ms(300))).map(drop));
     });
@@ -198,12 +198,12 @@ fn cancelled(lock: &Lock, proxy: &Proxy) -> Result<(), Error> {
 }
 
 #[test]
-fn e4_cancel_leaves_no_orphan_at_any_step() {
+fn cancel_leaves_no_orphan_at_any_step() {
     leaves_no_orphan(false, cancelled);
 }
 
 #[test]
-fn e4_cancel_while_disconnected_leaves_no_orphan_at_any_step() {
+fn cancel_while_disconnected_leaves_no_orphan_at_any_step() {
     leaves_no_orphan(true, cancelled);
 }
 
@@ -227,12 +227,12 @@ fn gives_up_the_lock(exit: impl Fn(Lock, &Proxy)) {
 }
 
 #[test]
-fn e4_release_repeats_a_delete_that_was_lost() {
+fn release_repeats_a_delete_that_was_lost() {
     gives_up_the_lock(|lock, _| lock.acquire().expect("free").release().expect("held"));
 }
 
 #[test]
-fn e4_dropped_guard_gives_the_lock_up_after_the_reconnect() {
+fn dropped_guard_gives_the_lock_up_after_the_reconnect() {
     undisturbed(|| {
         gives_up_the_lock(|lock, proxy| {
             let guard = lock.acquire().expect("free");
@@ -246,7 +246,7 @@ fn e4_dropped_guard_gives_the_lock_up_after_the_reconnect() {
 }
 
 #[test]
-fn e4_release_that_runs_out_of_time_goes_on_behind() {
+fn release_that_runs_out_of_time_goes_on_behind() {
     gives_up_the_lock(|lock, proxy| {
         let guard = lock.acquire().expect("free");
         proxy.refuse();
@@ -256,7 +256,7 @@ fn e4_release_that_runs_out_of_time_goes_on_behind() {
 }
 
 #[test]
-fn e4_panic_of_the_holder_gives_the_lock_up() {
+fn panic_of_the_holder_gives_the_lock_up() {
     gives_up_the_lock(|lock, _| {
         let holder = thread::Builder::new().name("to panic".into());
         let holder = holder.spawn(move || {
@@ -268,7 +268,7 @@ fn e4_panic_of_the_holder_gives_the_lock_up() {
 }
 
 #[test]
-fn e4_release_into_a_full_client_loses_nothing() {
+fn release_into_a_full_client_loses_nothing() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let client = env
@@ -289,7 +289,7 @@ fn e4_release_into_a_full_client_loses_nothing() {
 }
 
 #[test]
-fn e4_closed_client_leaves_no_node() {
+fn closed_client_leaves_no_node() {
     let env = TestEnv::new();
     let client = env.client();
     let guard = lock(&client).acquire().expect("free");
@@ -304,7 +304,7 @@ fn e4_closed_client_leaves_no_node() {
 }
 
 #[test]
-fn e4_last_handle_dropped_with_the_guard_leaves_no_node() {
+fn last_handle_dropped_with_the_guard_leaves_no_node() {
     let env = TestEnv::new();
     // The guard is the last handle: its drop queues the delete, then closes the client.
     let guard = env.lock().acquire().expect("free");
@@ -314,7 +314,7 @@ fn e4_last_handle_dropped_with_the_guard_leaves_no_node() {
 }
 
 #[test]
-fn e4_error_leaves_no_orphan() {
+fn error_leaves_no_orphan() {
     let env = TestEnv::new();
     // Everybody may create and delete here, nobody may list: an error in the middle of the way.
     let owner = env.client();
@@ -329,7 +329,7 @@ fn e4_error_leaves_no_orphan() {
 }
 
 #[test]
-fn e4_try_acquire_that_loses_its_answers_leaves_no_orphan() {
+fn try_acquire_that_loses_its_answers_leaves_no_orphan() {
     for (way, op) in [
         (Way::ToClient, op::CREATE2),
         (Way::ToServer, op::CREATE2),

@@ -27,7 +27,7 @@ use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{Out, op};
 
 #[test]
-fn e3_death_in_the_middle_of_the_queue_lets_nobody_in() {
+fn death_in_the_middle_of_the_queue_lets_nobody_in() {
     let env = TestEnv::new();
     let holder = env.lock();
     let held = holder.acquire().expect("free");
@@ -59,7 +59,7 @@ fn e3_death_in_the_middle_of_the_queue_lets_nobody_in() {
 }
 
 #[test]
-fn b6_events_that_are_not_its_turn_let_no_waiter_in() {
+fn events_that_are_not_its_turn_let_no_waiter_in() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let holder = env.lock();
@@ -85,7 +85,7 @@ fn b6_events_that_are_not_its_turn_let_no_waiter_in() {
 }
 
 #[test]
-fn e5_one_release_wakes_one_of_two_hundred_waiters() {
+fn one_release_wakes_one_of_two_hundred_waiters() {
     const WAITERS: usize = 200;
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -129,7 +129,7 @@ fn e5_one_release_wakes_one_of_two_hundred_waiters() {
 }
 
 #[test]
-fn e6_names_of_all_clients_queue_by_number_and_junk_is_passed_by() {
+fn names_of_all_clients_queue_by_number_and_junk_is_passed_by() {
     let env = TestEnv::new();
     let path = env.path();
     let mut raw = env.raw();
@@ -200,7 +200,7 @@ fn crowd(connect: &str, path: &str, times: usize) -> (Book, Vec<Error>) {
 }
 
 #[test]
-fn e7_numbers_that_run_out_never_make_two_holders_and_the_lock_heals() {
+fn numbers_that_run_out_never_make_two_holders_and_the_lock_heals() {
     let log = Forge::new()
         .create("/wrap", b"", AUTO)
         .create("/wrap/x", b"", i32::MAX - 20)
@@ -245,7 +245,7 @@ fn e7_numbers_that_run_out_never_make_two_holders_and_the_lock_heals() {
 }
 
 #[test]
-fn e7_holder_with_a_sound_number_is_never_joined_by_one_with_a_used_up_number() {
+fn holder_with_a_sound_number_is_never_joined_by_one_with_a_used_up_number() {
     undisturbed(|| {
         let log = Forge::new()
             .create("/wrap", b"", AUTO)
@@ -294,7 +294,7 @@ fn e7_holder_with_a_sound_number_is_never_joined_by_one_with_a_used_up_number() 
 }
 
 #[test]
-fn e7_those_with_used_up_numbers_who_come_and_go_are_waited_for() {
+fn those_with_used_up_numbers_who_come_and_go_are_waited_for() {
     let log =
         Forge::new().create("/wrap", b"", AUTO).create("/wrap/x", b"", i32::MAX).delete("/wrap/x");
     let server = Place::start_with_log(log.finish());
@@ -320,7 +320,7 @@ fn e7_those_with_used_up_numbers_who_come_and_go_are_waited_for() {
 }
 
 #[test]
-fn e9_parent_deleted_under_waiters_is_made_again_and_they_go_on() {
+fn parent_deleted_under_waiters_is_made_again_and_they_go_on() {
     let env = TestEnv::new();
     let holder = env.lock();
     let held = holder.acquire().expect("free");
@@ -354,7 +354,7 @@ fn e9_parent_deleted_under_waiters_is_made_again_and_they_go_on() {
 }
 
 #[test]
-fn e9_parent_deleted_between_place_and_look_is_made_again() {
+fn parent_deleted_between_place_and_look_is_made_again() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let lock = env.lock_through(&proxy);
@@ -376,7 +376,7 @@ fn e9_parent_deleted_between_place_and_look_is_made_again() {
 }
 
 #[test]
-fn e9_container_that_expired_is_made_again() {
+fn container_that_expired_is_made_again() {
     let env = TestEnv::new();
     let client = env.client();
     let container = zookeeper_blocking::op::Create::new("/lock").mode(CreateMode::Container);
@@ -415,7 +415,7 @@ fn acl_of(raw: &mut crate::support::raw::Raw, path: &str) -> Vec<(i32, String, S
 }
 
 #[test]
-fn e10_acl_is_set_on_the_node_and_on_every_parent() {
+fn acl_is_set_on_the_node_and_on_every_parent() {
     let env = TestEnv::new();
     let builder = Client::builder(&env.chroot.connect_string());
     let client = builder.auth("digest", "we:secret").connect().expect("serves");
@@ -434,7 +434,7 @@ fn e10_acl_is_set_on_the_node_and_on_every_parent() {
 }
 
 #[test]
-fn e10_contender_without_permission_gets_an_error_and_does_not_try_again() {
+fn contender_without_permission_gets_an_error_and_does_not_try_again() {
     let env = TestEnv::new();
     let builder = Client::builder(&env.chroot.connect_string());
     let owner = builder.auth("digest", "we:secret").connect().expect("serves");
@@ -451,7 +451,7 @@ fn e10_contender_without_permission_gets_an_error_and_does_not_try_again() {
 }
 
 #[test]
-fn e10_parents_that_exist_need_no_right_to_make_them() {
+fn parents_that_exist_need_no_right_to_make_them() {
     let env = TestEnv::new();
     let builder = Client::builder(&env.chroot.connect_string());
     let owner = builder.auth("digest", "we:secret").connect().expect("serves");

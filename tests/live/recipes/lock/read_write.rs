@@ -67,7 +67,7 @@ fn readers_share_and_a_writer_is_alone() {
 }
 
 #[test]
-fn e15_reader_that_came_before_a_writer_goes_before_it() {
+fn reader_that_came_before_a_writer_goes_before_it() {
     // Kazoo #649: the reader watched the later writer, which waited for the reader.
     let env = TestEnv::new();
     let (one, two, three) = (env.client(), env.client(), env.client());
@@ -88,7 +88,7 @@ fn e15_reader_that_came_before_a_writer_goes_before_it() {
 }
 
 #[test]
-fn e15_waiting_writer_is_not_passed_by_readers_that_come_later() {
+fn waiting_writer_is_not_passed_by_readers_that_come_later() {
     let env = TestEnv::new();
     let (one, two) = (env.client(), env.client());
     let reading = read(&one).acquire().expect("free");
@@ -132,7 +132,7 @@ fn plain_lock_passes_readers_by_and_keeps_them_out_a_write_lock_waits_for_them()
 }
 
 #[test]
-fn e15_crowd_of_readers_and_writers_is_never_mixed() {
+fn crowd_of_readers_and_writers_is_never_mixed() {
     let env = TestEnv::new();
     let (readers, writers) = (AtomicI64::new(0), AtomicI64::new(0));
     let (last_writer, together) = (AtomicI64::new(0), AtomicI64::new(0));
@@ -175,7 +175,7 @@ fn e15_crowd_of_readers_and_writers_is_never_mixed() {
 }
 
 #[test]
-fn e5_writer_that_leaves_wakes_the_readers_behind_it_and_a_reader_one_writer() {
+fn writer_that_leaves_wakes_the_readers_behind_it_and_a_reader_one_writer() {
     const READERS: usize = 40;
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -221,7 +221,7 @@ fn e5_writer_that_leaves_wakes_the_readers_behind_it_and_a_reader_one_writer() {
 }
 
 #[test]
-fn e7_numbers_that_run_out_never_mix_readers_and_writers_and_the_lock_heals() {
+fn numbers_that_run_out_never_mix_readers_and_writers_and_the_lock_heals() {
     let log = Forge::new()
         .create("/lock", b"", AUTO)
         .create("/lock/x", b"", i32::MAX - 15)
@@ -332,7 +332,7 @@ fn downgrade_is_for_held_write_locks_of_the_path_only() {
 }
 
 #[test]
-fn e4_downgrade_whose_reply_is_lost_is_found_done_or_done_again() {
+fn downgrade_whose_reply_is_lost_is_found_done_or_done_again() {
     let env = TestEnv::new();
     for act in [Way::ToServer, Way::ToClient] {
         let proxy = env.proxy();
@@ -350,7 +350,7 @@ fn e4_downgrade_whose_reply_is_lost_is_found_done_or_done_again() {
 }
 
 #[test]
-fn e4_no_reader_or_writer_is_left_behind_whatever_answer_is_lost() {
+fn no_reader_or_writer_is_left_behind_whatever_answer_is_lost() {
     let env = TestEnv::new();
     let held = write(&env.client()).acquire().expect("free");
     for step in [op::CREATE2, op::GET_CHILDREN, op::GET_DATA] {
@@ -420,7 +420,7 @@ fn nodes_have_the_names_of_each_style_and_queue_together() {
 }
 
 #[test]
-fn read_lock_costs_one_round_trip_and_e9_its_parent_is_made_again() {
+fn read_lock_costs_one_round_trip_and_its_parent_is_made_again() {
     undisturbed(|| {
         let env = TestEnv::new();
         let proxy = env.proxy().near();

@@ -342,7 +342,7 @@ fn holder_whose_session_expires_is_notified_and_its_lease_goes_to_the_next() {
 }
 
 #[test]
-fn e4_no_lease_and_no_waiter_is_left_behind_whatever_answer_is_lost() {
+fn no_lease_and_no_waiter_is_left_behind_whatever_answer_is_lost() {
     for style in STYLES {
         let env = TestEnv::new();
         let proxy = env.proxy();
@@ -371,7 +371,7 @@ fn e4_no_lease_and_no_waiter_is_left_behind_whatever_answer_is_lost() {
 }
 
 #[test]
-fn e4_wait_that_is_given_up_without_a_connection_is_cleaned_up_after() {
+fn wait_that_is_given_up_without_a_connection_is_cleaned_up_after() {
     undisturbed(|| {
         let env = TestEnv::new();
         let proxy = env.proxy();
@@ -392,7 +392,7 @@ fn e4_wait_that_is_given_up_without_a_connection_is_cleaned_up_after() {
 }
 
 #[test]
-fn e5_lease_that_is_given_back_wakes_one_of_fifty_waiters() {
+fn lease_that_is_given_back_wakes_one_of_fifty_waiters() {
     for style in STYLES {
         const WAITERS: usize = 50;
         let env = TestEnv::new();
@@ -425,7 +425,7 @@ fn e5_lease_that_is_given_back_wakes_one_of_fifty_waiters() {
 }
 
 #[test]
-fn e14_crowd_under_faults_never_holds_more_than_the_maximum_and_all_leases_are_usable_at_the_end() {
+fn crowd_under_faults_never_holds_more_than_the_maximum_and_all_leases_are_usable_at_the_end() {
     const MAX: usize = 3;
     for style in STYLES {
         let env = TestEnv::new();
@@ -515,7 +515,7 @@ fn e14_crowd_under_faults_never_holds_more_than_the_maximum_and_all_leases_are_u
 }
 
 #[test]
-fn e7_numbers_that_run_out_let_in_no_more_than_the_maximum() {
+fn numbers_that_run_out_let_in_no_more_than_the_maximum() {
     let mut log = Forge::new().create("/sem", b"", AUTO);
     for parent in ["/sem-__lock__", "/sem/locks", "/sem/leases"] {
         let child = format!("{parent}/x");
@@ -543,7 +543,7 @@ fn e7_numbers_that_run_out_let_in_no_more_than_the_maximum() {
 }
 
 #[test]
-fn e9_nodes_deleted_under_waiters_are_made_again_and_they_go_on() {
+fn nodes_deleted_under_waiters_are_made_again_and_they_go_on() {
     for style in STYLES {
         let env = TestEnv::new();
         let client = env.client();
@@ -564,7 +564,7 @@ fn e9_nodes_deleted_under_waiters_are_made_again_and_they_go_on() {
 }
 
 #[test]
-fn e6_children_that_are_no_leases_are_not_counted() {
+fn children_that_are_no_leases_are_not_counted() {
     let env = TestEnv::new();
     let client = env.client();
     for style in STYLES {
@@ -582,7 +582,7 @@ fn e6_children_that_are_no_leases_are_not_counted() {
 }
 
 #[test]
-fn e10_acl_is_set_on_every_node() {
+fn acl_is_set_on_every_node() {
     let env = TestEnv::new();
     let builder = Client::builder(&env.chroot.connect_string());
     let owner = builder.auth("digest", "we:secret").connect().expect("serves");

@@ -98,7 +98,7 @@ fn sequencer_of_an_expired_session_is_false_before_its_holder_knows() {
 
 /// E20: a node that somebody made by hand under the same name is another.
 #[test]
-fn e20_node_of_the_same_name_is_not_the_holders() {
+fn node_of_the_same_name_is_not_the_holders() {
     let env = TestEnv::new();
     let client = env.client();
     let guard = lock(&client).acquire().expect("free");

@@ -78,7 +78,7 @@ fn node_that_another_client_deletes_is_created_again_and_reported() {
 }
 
 #[test]
-fn e9_node_whose_parents_were_removed_is_made_again() {
+fn node_whose_parents_were_removed_is_made_again() {
     let env = TestEnv::new();
     let client = env.client();
     let kept = node(&client).keep().expect("made");
@@ -165,7 +165,7 @@ fn name_of_another_session_is_waited_for() {
 }
 
 #[test]
-fn e4_lost_answers_make_no_second_node_and_leave_none() {
+fn lost_answers_make_no_second_node_and_leave_none() {
     undisturbed(|| {
         let env = TestEnv::new();
         let proxy = env.proxy();
@@ -206,7 +206,7 @@ fn close_reports_that_the_node_was_gone() {
 }
 
 #[test]
-fn e10_acl_is_on_the_node_and_its_parents_and_refusal_is_reported() {
+fn acl_is_on_the_node_and_its_parents_and_refusal_is_reported() {
     let env = TestEnv::new();
     let kept = node(&we(&env)).acl([Acl::creator_all()]).keep().expect("made");
     assert_ours(&env, &["/a", "/a/node"]);
@@ -370,7 +370,7 @@ fn shallow_party_reads_names_only() {
 }
 
 #[test]
-fn e22_member_joins_again_after_expiry_and_reports_it() {
+fn member_joins_again_after_expiry_and_reports_it() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let (client, session) = doomed(|| env.through(&proxy));

@@ -218,7 +218,7 @@ fn share_survives_a_lost_connection_and_still_follows_the_party() {
 
 /// kazoo #392: an item that an outsider has keeps us waiting, but not for ever.
 #[test]
-fn e4_wait_for_an_item_that_is_not_given_up_ends_and_leaves_nothing_behind() {
+fn wait_for_an_item_that_is_not_given_up_ends_and_leaves_nothing_behind() {
     let env = TestEnv::new();
     let client = env.client();
     let outsider = Lock::new(&env.client(), "/set/locks/d").expect("legal");
@@ -316,7 +316,7 @@ fn two_members_of_one_name_have_nothing_together() {
 }
 
 #[test]
-fn e4_lost_answers_leave_one_node_for_each_item_and_none_after() {
+fn lost_answers_leave_one_node_for_each_item_and_none_after() {
     for step in [op::CREATE2, op::GET_CHILDREN] {
         for nth in 1..=3 {
             for way in [Way::ToServer, Way::ToClient] {
@@ -341,7 +341,7 @@ fn e4_lost_answers_leave_one_node_for_each_item_and_none_after() {
 }
 
 #[test]
-fn e9_members_go_on_when_everything_was_removed_under_them() {
+fn members_go_on_when_everything_was_removed_under_them() {
     let env = TestEnv::new();
     let client = env.client();
     let member = join(&client, "m");
@@ -360,7 +360,7 @@ fn e9_members_go_on_when_everything_was_removed_under_them() {
 }
 
 #[test]
-fn e10_acl_is_on_every_node() {
+fn acl_is_on_every_node() {
     let env = TestEnv::new();
     let client = we(&env);
     let member = partitioner(&client, "m").acl([Acl::creator_all()]).join().expect("joined");

@@ -126,7 +126,7 @@ fn mark(partition: &Partition<usize>) -> Vec<Pending<Stat>> {
 }
 
 #[test]
-fn e17_churn_never_overlaps_with_equal_tokens_and_ends_with_all_items_owned() {
+fn churn_never_overlaps_with_equal_tokens_and_ends_with_all_items_owned() {
     let ensemble = Ensemble::start(3);
     let (lines, upsets): (Vec<_>, _) =
         ((0..WORKERS).map(|_| Lines::new(&ensemble)).collect(), Upsets::default());

@@ -280,7 +280,7 @@ fn queue_is_never_larger_than_its_bound_with_many_who_put_and_take() {
 }
 
 #[test]
-fn e11_lost_replies_to_a_bounded_put_are_reported_and_nothing_is_put_twice() {
+fn lost_replies_to_a_bounded_put_are_reported_and_nothing_is_put_twice() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let ours = queue(&env.through(&proxy).connect().expect("serves"), 9);

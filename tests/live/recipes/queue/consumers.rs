@@ -256,7 +256,7 @@ fn consumer_continues_in_the_next_session_and_reports_an_item_that_it_lost() {
 }
 
 #[test]
-fn e11_lost_answers_do_not_have_an_item_worked_on_twice() {
+fn lost_answers_do_not_have_an_item_worked_on_twice() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
@@ -475,7 +475,7 @@ fn consumer_costs_four_round_trips_an_item_that_is_held_and_none_while_it_waits(
 
 /// Whoever was not told that an item is to come again has not had it twice.
 #[test]
-fn e11_all_items_are_worked_on_under_cuts() {
+fn all_items_are_worked_on_under_cuts() {
     const ITEMS: usize = 60;
     let env = TestEnv::new();
     let proxy = env.proxy();

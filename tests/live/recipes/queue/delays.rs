@@ -191,7 +191,7 @@ fn one_of_many_waiters_has_the_item_that_becomes_due() {
 }
 
 #[test]
-fn e9_waiter_goes_on_when_the_queue_was_removed_under_it() {
+fn waiter_goes_on_when_the_queue_was_removed_under_it() {
     let env = TestEnv::new();
     let own = queue(&env.client());
     own.put(Item::new("gone").delay(HOUR)).expect("put");
@@ -205,7 +205,7 @@ fn e9_waiter_goes_on_when_the_queue_was_removed_under_it() {
 }
 
 #[test]
-fn e11_lost_replies_are_reported_and_nothing_is_done_twice() {
+fn lost_replies_are_reported_and_nothing_is_done_twice() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let queue = queue(&env.through(&proxy).connect().expect("serves"));

@@ -153,12 +153,12 @@ macro_rules! sorts {
         $(#[$about])*
         mod $name {
             #[test]
-            fn e11_each_item_is_had_once_under_cuts() {
+            fn each_item_is_had_once_under_cuts() {
                 super::each_item_is_had_once(&super::$sort);
             }
 
             #[test]
-            fn e11_each_item_is_had_once_under_other_cuts() {
+            fn each_item_is_had_once_under_other_cuts() {
                 super::each_item_is_had_once(&super::$sort);
             }
         }
@@ -179,7 +179,7 @@ sorts! {
 /// The two items of each node are taken one by one, also by different consumers: so a node is
 /// written once, and deleted once.
 #[test]
-fn e11_each_item_of_a_shared_node_is_had_once_under_cuts() {
+fn each_item_of_a_shared_node_is_had_once_under_cuts() {
     fn queue(client: &Client) -> Queue {
         Queue::new(client, PATH).expect("legal").kind(QueueKind::CuratorPriority)
     }
@@ -250,7 +250,7 @@ fn e11_each_item_of_a_shared_node_is_had_once_under_cuts() {
 /// The transaction that consumes was sent, its answer is lost, and what asks for its outcome finds
 /// the session gone: nobody knows, and that is what has to be told.
 #[test]
-fn e11_consumption_whose_session_ends_before_its_outcome_is_known_is_unknown() {
+fn consumption_whose_session_ends_before_its_outcome_is_known_is_unknown() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let (client, session) = doomed(|| env.through(&proxy));

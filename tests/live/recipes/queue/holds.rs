@@ -207,7 +207,7 @@ fn several_items_cost_few_round_trips() {
 }
 
 #[test]
-fn e4_several_items_are_held_once_when_answers_are_lost() {
+fn several_items_are_held_once_when_answers_are_lost() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");

@@ -148,7 +148,7 @@ fn removers_and_consumers_share_the_items() {
 }
 
 #[test]
-fn e11_lost_replies_to_a_removal_are_reported_and_it_is_not_done_twice() {
+fn lost_replies_to_a_removal_are_reported_and_it_is_not_done_twice() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let own = queue(&env.through(&proxy).connect().expect("serves"));

@@ -113,7 +113,7 @@ fn wait_goes_by_the_first_item_that_nobody_holds_and_asks_nothing_meanwhile() {
 
 /// Curator `testSafetyWithCrash`.
 #[test]
-fn e11_item_of_a_dead_consumer_returns_of_either_sort() {
+fn item_of_a_dead_consumer_returns_of_either_sort() {
     let env = TestEnv::new();
     for is_delay in [true, false] {
         let proxy = env.proxy();
@@ -217,7 +217,7 @@ fn removers_and_holders_share_the_items() {
 }
 
 #[test]
-fn e11_lost_replies_to_a_removal_beside_holders_are_reported_and_it_is_not_done_twice() {
+fn lost_replies_to_a_removal_beside_holders_are_reported_and_it_is_not_done_twice() {
     let env = TestEnv::new();
     let proxy = env.proxy().near();
     let own = ids(&env.through(&proxy).connect().expect("serves"));

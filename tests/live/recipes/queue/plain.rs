@@ -97,7 +97,7 @@ fn take_waits_for_an_item_to_its_deadline_and_is_cancelled() {
 
 /// Curator `testHangFromContainerLoss`.
 #[test]
-fn e9_consumer_goes_on_when_the_queue_was_removed_under_it() {
+fn consumer_goes_on_when_the_queue_was_removed_under_it() {
     let env = TestEnv::new();
     let client = env.client();
     let waiting = {
@@ -122,7 +122,7 @@ fn e9_consumer_goes_on_when_the_queue_was_removed_under_it() {
 }
 
 #[test]
-fn e11_lost_replies_to_puts_and_takes_are_reported_and_nothing_is_done_twice() {
+fn lost_replies_to_puts_and_takes_are_reported_and_nothing_is_done_twice() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let queue = queue(&env.through(&proxy).connect().expect("serves"));
@@ -179,7 +179,7 @@ fn queues_cost_few_round_trips_however_many_items() {
 }
 
 #[test]
-fn e10_acl_is_on_every_node() {
+fn acl_is_on_every_node() {
     let env = TestEnv::new();
     let client = we(&env);
     queue(&client).acl([Acl::creator_all()]).put("x").expect("put");
@@ -279,7 +279,7 @@ fn consumers_of_one_client_and_of_many_share_the_items() {
 
 /// Curator `testSafetyWithCrash`.
 #[test]
-fn e11_item_of_a_dead_consumer_returns() {
+fn item_of_a_dead_consumer_returns() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let (client, session) = doomed(|| env.through(&proxy));
@@ -329,7 +329,7 @@ fn lost_hold_is_reported_and_consumes_nothing() {
 }
 
 #[test]
-fn e4_lost_answers_hold_an_item_once_and_leave_no_hold_behind() {
+fn lost_answers_hold_an_item_once_and_leave_no_hold_behind() {
     undisturbed(|| {
         let env = TestEnv::new();
         let proxy = env.proxy();
@@ -397,7 +397,7 @@ fn queues_work_in_callbacks() {
 
 /// E12: the list of the items must fit into an answer; else it is told, at once.
 #[test]
-fn e12_too_many_items_are_reported_and_can_be_taken_with_a_larger_limit() {
+fn too_many_items_are_reported_and_can_be_taken_with_a_larger_limit() {
     let env = TestEnv::new();
     let small = clients::builder(&env.chroot.connect_string()).max_reply(20_000);
     let small = queue(&small.connect().expect("serves"));

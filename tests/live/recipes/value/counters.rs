@@ -225,7 +225,7 @@ fn deadline_and_cancel_end_a_change_that_always_loses() {
 
 /// The answer is lost with the connection: the addition was made, or it was not.
 #[test]
-fn e8_lost_reply_is_reported_and_lost_request_is_repeated_and_nothing_counts_twice() {
+fn lost_reply_is_reported_and_lost_request_is_repeated_and_nothing_counts_twice() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
@@ -254,7 +254,7 @@ fn e8_lost_reply_is_reported_and_lost_request_is_repeated_and_nothing_counts_twi
 }
 
 #[test]
-fn e8_deadline_while_a_write_is_on_its_way_says_that_it_was_sent() {
+fn deadline_while_a_write_is_on_its_way_says_that_it_was_sent() {
     undisturbed(|| {
         let env = TestEnv::new();
         let proxy = env.proxy();
@@ -324,23 +324,23 @@ fn assert_sum_under_random_cuts<N: Number + Into<i64>>(counter: fn(&Client) -> C
 }
 
 #[test]
-fn e8_sum_is_that_of_the_books_under_random_cuts() {
+fn sum_is_that_of_the_books_under_random_cuts() {
     assert_sum_under_random_cuts(counter::<i64>, 1);
 }
 
 #[test]
-fn e8_sum_of_four_bytes_is_that_of_the_books_under_random_cuts() {
+fn sum_of_four_bytes_is_that_of_the_books_under_random_cuts() {
     assert_sum_under_random_cuts(binary::<i32>, 1);
 }
 
 #[test]
-fn e8_sum_of_eight_bytes_is_that_of_the_books_under_random_cuts() {
+fn sum_of_eight_bytes_is_that_of_the_books_under_random_cuts() {
     assert_sum_under_random_cuts(binary::<i64>, 1);
 }
 
 /// ZOOKEEPER-4743: version -1 means any version to servers before 3.9.
 #[test]
-fn e8_version_minus_one_is_refused_and_not_overwritten_blindly() {
+fn version_minus_one_is_refused_and_not_overwritten_blindly() {
     let log = Forge::new()
         .create("/counter", b"7", AUTO)
         .set_data("/counter", b"7", -2)
@@ -356,7 +356,7 @@ fn e8_version_minus_one_is_refused_and_not_overwritten_blindly() {
 }
 
 #[test]
-fn e9_parents_are_made_again_when_somebody_removed_them() {
+fn parents_are_made_again_when_somebody_removed_them() {
     let env = TestEnv::new();
     let client = env.client();
     let counter: Counter = Counter::new(&client, "/a/b/counter").expect("legal");
@@ -369,7 +369,7 @@ fn e9_parents_are_made_again_when_somebody_removed_them() {
 }
 
 #[test]
-fn e10_acl_is_on_the_node_and_on_every_parent() {
+fn acl_is_on_the_node_and_on_every_parent() {
     let env = TestEnv::new();
     let counter: Counter = Counter::new(&we(&env), "/a/counter").expect("legal");
     counter.acl([Acl::creator_all()]).add(1).expect("counted");
@@ -399,7 +399,7 @@ fn counters_work_in_callbacks_and_cost_two_round_trips() {
 }
 
 #[test]
-fn e22_counter_on_a_pinned_session_does_not_go_on_in_the_next() {
+fn counter_on_a_pinned_session_does_not_go_on_in_the_next() {
     let env = TestEnv::new();
     let client = env.client();
     let session = client.session().expect("connected");
