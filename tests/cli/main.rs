@@ -2,15 +2,16 @@
 //! it prints, and its exit codes. `terminal.rs` says how.
 
 mod access;
+mod barriers_and_counters;
 mod elections;
 mod help;
+mod interactive;
 mod interrupted;
-mod lock_under_fire;
+mod lock_faults;
 mod locks;
 mod members;
 mod nodes;
 mod operations;
-mod people;
 mod queues;
 mod refusals;
 mod screen;
@@ -20,7 +21,6 @@ mod subtrees;
 #[path = "../support/mod.rs"]
 mod support;
 mod terminal;
-mod together;
 mod transfer;
 mod ui;
 mod waiting;

@@ -10,7 +10,7 @@ use zookeeper_blocking::{
     Applied, Code, Error, RetryPolicy, SessionState, Version, WhenDisconnected, WhenFull, op as ops,
 };
 
-use crate::answers::{States, hurried, serve_yes, yes};
+use crate::fixtures::{States, hurried, serve_yes, yes};
 use crate::support::fork::check_in_child;
 use crate::support::process;
 use crate::support::scripted::Scripted;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::SessionState::Disconnected;
 use zookeeper_blocking::{Client, Code, Error, op as ops};
 
-use crate::answers::{States, hurried, yes, yes_server};
+use crate::fixtures::{States, hurried, yes, yes_server};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::scripted::{Peer, Request, Scripted, reply};
 use crate::support::time_limits::{in_time, undisturbed};

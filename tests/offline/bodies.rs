@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::{Applied, Code, Error, Transaction, Version, op as ops};
 
-use crate::answers::{hurried, yes, yes_server};
+use crate::fixtures::{hurried, yes, yes_server};
 use crate::support::scripted::Scripted;
 use crate::support::wire::{Out, Stat, code, op};
 use crate::wire::{connect, odd_answer};

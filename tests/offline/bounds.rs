@@ -12,7 +12,7 @@ use zookeeper_blocking::{
     op as ops,
 };
 
-use crate::answers::{hurried, soon, yes, yes_server};
+use crate::fixtures::{hurried, soon, yes, yes_server};
 use crate::support::ports;
 use crate::support::scripted::{Request, Scripted};
 use crate::support::wait::{eventually, scaled};

@@ -12,7 +12,7 @@ use zookeeper_blocking::recipes::{
 };
 use zookeeper_blocking::{Client, Result};
 
-use crate::answers::{States, hurried, soon, yes};
+use crate::fixtures::{States, hurried, soon, yes};
 use crate::support::scripted::{Request, Scripted};
 use crate::support::wire::{ConnectResponse, Out, Stat, code, event, op};
 

@@ -11,7 +11,7 @@ use zookeeper_blocking::SessionState::{Closed, Connected, Connecting, Expired};
 use zookeeper_blocking::op::GetData;
 use zookeeper_blocking::{Error, ExpiryPolicy, SessionCredentials, WhenDisconnected};
 
-use crate::answers::{States, hurried, serve_yes, soon, yes, yes_server};
+use crate::fixtures::{States, hurried, serve_yes, soon, yes, yes_server};
 use crate::support::log_lines::log_to;
 use crate::support::ports::{self, SilentPort};
 use crate::support::process;

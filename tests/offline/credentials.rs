@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::SessionState::{AuthFailed, Connected, Disconnected};
 use zookeeper_blocking::{Acl, Client, CreateMode, Error, WhenDisconnected, WhenFull};
 
-use crate::answers::{States, hurried, soon, yes, yes_server};
+use crate::fixtures::{States, hurried, soon, yes, yes_server};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::{HANDSHAKE, Scripted};
 use crate::support::wait::{eventually, scaled};

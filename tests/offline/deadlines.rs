@@ -13,7 +13,7 @@ use zookeeper_blocking::{
     WatcherType, WhenFull, op as ops,
 };
 
-use crate::answers::{States, hurried, serve_yes, soon, yes, yes_server};
+use crate::fixtures::{States, hurried, serve_yes, soon, yes, yes_server};
 use crate::support::ports::SilentPort;
 use crate::support::proxy::{Proxy, Way};
 use crate::support::scripted::{Scripted, reply};

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::SessionState::{Connected, Disconnected};
 use zookeeper_blocking::{Error, SessionCredentials, WatcherType, op as ops};
 
-use crate::answers::{States, hurried, serve_yes, soon, yes, yes_server};
+use crate::fixtures::{States, hurried, serve_yes, soon, yes, yes_server};
 use crate::support::ports::SilentPort;
 use crate::support::process;
 use crate::support::process::test_name;
@@ -121,8 +121,7 @@ fn server_that_closes_at_once_is_tried_with_pauses() {
 /// A name is resolved on a thread of its own, and the round must not lose its pause over that.
 #[test]
 fn server_given_by_name_that_closes_at_once_is_tried_with_pauses() {
-    const NAME: &str =
-        test_name!("server_given_by_name_that_closes_at_once_is_tried_with_pauses");
+    const NAME: &str = test_name!("server_given_by_name_that_closes_at_once_is_tried_with_pauses");
     process::alone(NAME, || closes_at_once_and_is_tried_with_pauses("localhost"));
 }
 

@@ -10,7 +10,7 @@ use zookeeper_blocking::{
     Client, Error, Pending, SessionCredentials, Transaction, WatchMode, op as ops,
 };
 
-use crate::answers::{States, hurried, soon, yes, yes_server};
+use crate::fixtures::{States, hurried, soon, yes, yes_server};
 use crate::support::ports::SilentPort;
 use crate::support::process;
 use crate::support::process::test_name;

@@ -11,7 +11,7 @@ use zookeeper_blocking::{
     Error, Loss, Pending, Result, WatchWait, WatcherType, op as ops, recipes,
 };
 
-use crate::answers::{hurried, yes_server};
+use crate::fixtures::{hurried, yes_server};
 use crate::support::fork::check_in_child;
 use crate::support::process;
 use crate::support::process::test_name;

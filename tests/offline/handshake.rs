@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::SessionState::{Connected, Connecting, Disconnected, Expired, ReadOnly};
 use zookeeper_blocking::{Applied, Code, Error, Loss};
 
-use crate::answers::{States, hurried, yes, yes_server};
+use crate::fixtures::{States, hurried, yes, yes_server};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::{HANDSHAKE, Scripted};
 use crate::support::time_limits::{in_time, undisturbed};

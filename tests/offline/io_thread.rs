@@ -11,7 +11,7 @@ use std::time::Duration;
 use zookeeper_blocking::SessionState::Disconnected;
 use zookeeper_blocking::{Client, Error, Version, WhenFull, op as ops};
 
-use crate::answers::{States, hurried, yes, yes_server};
+use crate::fixtures::{States, hurried, yes, yes_server};
 use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::proxy::Proxy;

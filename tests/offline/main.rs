@@ -1,7 +1,6 @@
 //! Tests that need no ZooKeeper, but a server that follows a script, or plain sockets.
 //! `tests/README.md` says where a new test belongs.
 
-mod answers;
 mod applied;
 mod batches;
 mod bodies;
@@ -12,6 +11,7 @@ mod credentials;
 mod deadlines;
 mod dialing;
 mod ending;
+mod fixtures;
 mod forks;
 mod handshake;
 mod io_thread;

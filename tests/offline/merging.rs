@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::{Code, Error, op as ops};
 
-use crate::answers::{hurried, yes};
+use crate::fixtures::{hurried, yes};
 use crate::support::scripted::{Peer, Request, Scripted, reply};
 use crate::support::wire::{In, Out, Stat, code, op};
 

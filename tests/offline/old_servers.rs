@@ -2,7 +2,7 @@
 
 use zookeeper_blocking::recipes::Cache;
 
-use crate::answers::hurried;
+use crate::fixtures::hurried;
 use crate::support::scripted::Scripted;
 use crate::support::wait::eventually;
 use crate::support::wire::{Out, Stat, code, op};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::{Applied, Client, Error, Version, WhenDisconnected, WhenFull, op as ops};
 
-use crate::answers::{hurried, serve_yes, yes};
+use crate::fixtures::{hurried, serve_yes, yes};
 use crate::support::ports;
 use crate::support::scripted::Scripted;
 use crate::support::wait::scaled;

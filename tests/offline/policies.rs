@@ -10,7 +10,7 @@ use zookeeper_blocking::{
     WatchMode, WatchWait, WatcherType, WhenDisconnected, op as ops,
 };
 
-use crate::answers::{States, hurried, soon, yes, yes_server};
+use crate::fixtures::{States, hurried, soon, yes, yes_server};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::{HANDSHAKE, Scripted};
 use crate::support::wait::{eventually, scaled};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use zookeeper_blocking::recipes::{Lock, PersistentNode};
 use zookeeper_blocking::{Applied, CreateMode, Error, op as ops};
 
-use crate::answers::{hurried, soon};
+use crate::fixtures::{hurried, soon};
 use crate::support::scripted::Scripted;
 use crate::support::wait::scaled;
 use crate::support::wire::{ConnectResponse, Out, Stat, code, op};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::{SessionState, op as ops};
 
-use crate::answers::{States, hurried, yes, yes_server};
+use crate::fixtures::{States, hurried, yes, yes_server};
 use crate::support::process::{self, test_name};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::Scripted;

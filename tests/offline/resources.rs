@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::SessionState::{Closed, Connected, Disconnected};
 use zookeeper_blocking::{Error, Pending, WatchMode, WatchedEvent, op as ops};
 
-use crate::answers::{States, hurried, serve_yes, soon, yes, yes_server};
+use crate::fixtures::{States, hurried, serve_yes, soon, yes, yes_server};
 use crate::support::log_lines::log_to;
 use crate::support::process::test_name;
 use crate::support::proxy::{Proxy, Way};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::{Error, Sasl, SessionCredentials};
 
-use crate::answers::{hurried, soon};
+use crate::fixtures::{hurried, soon};
 use crate::support::scripted::{HANDSHAKE, Peer, Scripted};
 use crate::support::wait::scaled;
 use crate::support::wire::{In, Out, op};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::{Error, Loss, Session, Version};
 
-use crate::answers::{hurried, yes};
+use crate::fixtures::{hurried, yes};
 use crate::support::scripted::{Request, Scripted};
 use crate::support::wire::{Out, code, op};
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use zookeeper_blocking::SessionState::{Connected, ReadOnly};
 use zookeeper_blocking::{Client, ConnectFailure, Error, four_letter_word};
 
-use crate::answers::{States, hurried, serve_yes, soon, yes, yes_server};
+use crate::fixtures::{States, hurried, serve_yes, soon, yes, yes_server};
 use crate::support::ports;
 use crate::support::process::{alone_with, preloaded, test_name};
 use crate::support::scripted::Scripted;

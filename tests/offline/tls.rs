@@ -17,7 +17,7 @@ use rustls::{
 use zookeeper_blocking::SessionState::{Connected, Disconnected};
 use zookeeper_blocking::{ClientBuilder, Error, Tls, TlsVersion, Version, op as ops};
 
-use crate::answers::{States, hurried, soon};
+use crate::fixtures::{States, hurried, soon};
 use crate::support::certificates::{Identity, certificates};
 use crate::support::ports::{self, SilentPort};
 use crate::support::scripted::reply;

@@ -7,7 +7,7 @@ use std::thread;
 use rustls::{ServerConnection, StreamOwned};
 use zookeeper_blocking::{ConnectFailure, Error, Tls, Verify};
 
-use crate::answers::{hurried, soon};
+use crate::fixtures::{hurried, soon};
 use crate::support::certificates::{Identity, certificates};
 use crate::support::ports;
 use crate::tls::{Peer, config_with, short_lived_keys, tls};

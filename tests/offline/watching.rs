@@ -9,7 +9,7 @@ use zookeeper_blocking::{
     Client, Code, Error, EventKind, WatchMode, WatchWait, WatchedEvent, op as ops,
 };
 
-use crate::answers::{States, hurried, yes};
+use crate::fixtures::{States, hurried, yes};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::{Peer, Request, Scripted, notification, reply};
 use crate::support::time_limits::undisturbed;

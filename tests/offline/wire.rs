@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::SessionState::{Connected, Disconnected};
 use zookeeper_blocking::{Applied, Client, Error, op as ops};
 
-use crate::answers::{States, hurried, soon, yes};
+use crate::fixtures::{States, hurried, soon, yes};
 use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::proxy::{Act, Pick, Proxy, Way};

@@ -5,8 +5,8 @@
 //! | each of its requests fails, in each way | `each_step.rs` |
 //! | the only server is killed and restarted | `outages.rs` |
 //! | its session ends between two of its steps | `between_sessions.rs` |
-//! | another client acts between two of its steps | `overtaken.rs`, `between_steps.rs` |
-//! | other clients delete, overwrite or protect its nodes | `disturbed.rs`, `private_nodes.rs` |
+//! | another client acts between two of its steps | `between_steps.rs` |
+//! | other clients delete, overwrite or protect its nodes | `interference.rs` |
 //! | the server refuses temporarily | `refusals.rs` |
 //! | its deadline passes while a request is in flight | `deadlines.rs` |
 //! | it is cancelled, closed or dropped | `handles.rs` |
@@ -21,19 +21,17 @@ mod chroots;
 mod containers;
 mod deadlines;
 mod discovery;
-mod disturbed;
 mod docs;
 mod each_step;
 mod election;
 mod handles;
+mod interference;
 mod leases;
 mod limits;
 mod lock;
 mod membership;
 mod outages;
-mod overtaken;
 mod paused;
-mod private_nodes;
 mod queue;
 mod refusals;
 mod value;

@@ -37,8 +37,7 @@ use crate::support::wire::op;
 
 const ACTORS: usize = 4;
 const RECIPES: [&str; 4] = ["lead", "lease", "lock", "sem"];
-const TEST: &str =
-    test_name!("no_two_holders_with_equal_or_non_increasing_fences_under_a_nemesis");
+const TEST: &str = test_name!("no_two_holders_with_equal_or_non_increasing_fences_under_a_nemesis");
 
 /// When an actor believed to hold, by its own word.
 #[derive(Clone, Copy, Debug)]
