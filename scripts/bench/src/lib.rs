@@ -1,5 +1,5 @@
-//! The code that the benchmarks share: the null server, the measured clients, and the figures of
-//! one run.
+//! The code that the benchmark, the other Rust clients' drivers and the counting gates share: the
+//! null server, the measured clients, and the figures of one run.
 
 pub mod cipher;
 pub mod cue;

@@ -41,8 +41,7 @@ pub fn list_node(count: usize) -> String {
     format!("/zk-bench-list-{count}")
 }
 
-/// The `i`th of the watched nodes. All names have the same length. If a read sets a watch here, the
-/// null server sends an event after the reply.
+/// The `i`th of the watched nodes. All names have the same length.
 pub fn watched_node(i: usize) -> String {
     format!("/w{i:06}")
 }

@@ -1,6 +1,6 @@
 //! The replies of the null server. It stores nothing, and reads the sizes from the paths.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use crate::wire::{
     ADD_WATCH, AUTH, CHECK, CLOSE, CREATE, CREATE2, DELETE, EXISTS, GET_CHILDREN, GET_CHILDREN2,
@@ -13,11 +13,8 @@ pub(super) struct Answers {
     ok: Vec<u8>,
     stat: Vec<u8>,
     unknown: Vec<u8>,
-    /// The replies to reads, by path.
-    reads: HashMap<(i32, Vec<u8>), Vec<u8>>,
-    /// The latest read and its reply, since most clients repeat the same read.
-    last: (i32, Vec<u8>),
-    last_answer: Vec<u8>,
+    /// The replies to reads, by opcode and size.
+    reads: BTreeMap<(i32, usize), Vec<u8>>,
 }
 
 const STAT: [u8; STAT_LEN] = [0; STAT_LEN];
@@ -28,13 +25,11 @@ impl Answers {
             ok: reply(OK, &[]),
             stat: reply(OK, &[&STAT]),
             unknown: reply(UNIMPLEMENTED, &[]),
-            reads: HashMap::new(),
-            last: (0, vec![]),
-            last_answer: vec![],
+            reads: BTreeMap::new(),
         }
     }
 
-    /// Appends the reply to `request`, and an event if the request set a watch that must fire.
+    /// Appends the reply to `request`, and an event if the request set a watch on data.
     pub(super) fn answer(&mut self, request: &[u8], out: &mut Vec<u8>) {
         let (xid, op) = (int(request, 0), int(request, 4));
         let start = out.len();
@@ -67,20 +62,14 @@ impl Answers {
         }
         out[start + 4..start + 8].copy_from_slice(&xid.to_be_bytes());
         let path = buffer(request, 8);
-        if matches!(op, GET_DATA | EXISTS) && path.starts_with(b"/w") && watches(request, path) {
+        if op == GET_DATA && watches(request, path) {
             out.extend_from_slice(&event(path));
         }
     }
 
     fn read(&mut self, op: i32, path: &[u8], out: &mut Vec<u8>) {
-        // All watched nodes have the same data.
-        let path = if path.starts_with(b"/w") { b"/w" } else { path };
-        if self.last.0 != op || self.last.1 != path {
-            self.last = (op, path.to_vec());
-            let answers = self.reads.entry(self.last.clone());
-            self.last_answer = answers.or_insert_with(|| encode(op, size(path))).clone();
-        }
-        out.extend_from_slice(&self.last_answer);
+        let size = size(path);
+        out.extend_from_slice(self.reads.entry((op, size)).or_insert_with(|| encode(op, size)));
     }
 }
 

@@ -10,14 +10,16 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Barrier, Mutex};
 use std::thread::{self, Thread};
 
+use zk_bench::null_server::{Arrived, arrived};
 use zookeeper_blocking::{Client, Pending, Version, op};
 
 use crate::Result;
 use crate::allocator::{self, allocations};
-use crate::null_server::{Arrived, arrived};
 use crate::sites;
 use crate::usage::Usage;
-use crate::wire::{DATA, NODE};
+
+pub const NODE: &str = "/zk-gates";
+pub const DATA: [u8; 100] = [b'x'; 100];
 
 /// What is done, from the main thread but for `Threads`.
 #[derive(Clone, Copy, Debug)]

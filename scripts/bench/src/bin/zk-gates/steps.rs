@@ -3,10 +3,11 @@
 
 use std::hint::black_box;
 
+use zk_bench::wire::{OK, STAT_LEN, connect_response, reply, text};
 use zookeeper_blocking::counted::{Codec, Cutter, Session, hand_off};
 
 use crate::Result;
-use crate::wire::{DATA, NODE, connect_response, reply, text};
+use crate::work::{DATA, NODE};
 
 /// All steps, in the order in which a request takes them.
 pub const STEPS: [&str; 7] =
@@ -15,7 +16,7 @@ pub const STEPS: [&str; 7] =
 /// Takes a step so often.
 pub fn run(step: &str, times: u64) -> Result<()> {
     let codec = Codec::default();
-    let body = [&*text(&DATA), &[0; 68]].concat();
+    let body = [&*text(&DATA), &[0; STAT_LEN]].concat();
     match step {
         "encode-get" => repeat(times, &mut || codec.get(black_box(NODE))),
         "encode-set" => repeat(times, &mut || codec.set(black_box(NODE), &DATA)),
@@ -24,14 +25,14 @@ pub fn run(step: &str, times: u64) -> Result<()> {
         "hand-off" => repeat(times, &mut || hand_off().into()),
         // As many frames as a full read brings, and a part of one.
         "cut" => {
-            let stream = reply(0, &body).repeat(AT_ONCE);
+            let stream = reply(OK, &[&body]).repeat(AT_ONCE);
             let mut cutter = Cutter::default();
             repeat(times / AT_ONCE as u64, &mut || cutter.cut(black_box(&stream)));
         }
         // A window of requests goes out in one write, its answers come in one read.
         "session" => {
-            let mut session = Session::new(&connect_response(7));
-            let mut stream = reply(0, &body).repeat(AT_ONCE);
+            let mut session = Session::new(&connect_response(30_000, 7, true));
+            let mut stream = reply(OK, &[&body]).repeat(AT_ONCE);
             let len = stream.len() / AT_ONCE;
             let mut next = 1_i32;
             for turn in 0..times / AT_ONCE as u64 + 1 {

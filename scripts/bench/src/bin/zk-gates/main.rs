@@ -4,7 +4,6 @@
 mod allocator;
 mod callgrind;
 mod gates;
-mod null_server;
 mod probes;
 mod recorded;
 mod server;
@@ -12,7 +11,6 @@ mod sites;
 mod steps;
 mod strace;
 mod usage;
-mod wire;
 mod work;
 
 use std::env;
@@ -21,8 +19,7 @@ use std::process::ExitCode;
 use callgrind::Role;
 use server::Server;
 use work::Work;
-
-pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+use zk_bench::{Result, null_server};
 
 #[global_allocator]
 static ALLOCATOR: allocator::Counting = allocator::Counting;
