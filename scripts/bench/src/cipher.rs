@@ -4,7 +4,8 @@
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 
 use crate::measure::measure;
-use crate::wire::{REPLY_HEADER_LEN, STAT_LEN, node};
+use crate::nodes::Nodes;
+use crate::wire::{REPLY_HEADER_LEN, STAT_LEN};
 use crate::{Job, NoSuchCall, Result};
 
 pub fn run(job: &Job) -> Result<()> {
@@ -14,7 +15,7 @@ pub fn run(job: &Job) -> Result<()> {
     let key = UnboundKey::new(&AES_256_GCM, &[7; 32]).map_err(|_| "no key")?;
     let key = LessSafeKey::new(key);
     // Lengths, xid, opcode, path and the flag for a watch; lengths, header, data and stat.
-    let request = 4 + 8 + 4 + node(job.size).len() + 1;
+    let request = 4 + 8 + 4 + Nodes::new(job.size).random().len() + 1;
     let reply = 4 + REPLY_HEADER_LEN + 4 + job.size + STAT_LEN;
     // Replies are encrypted too, since decrypting takes as long but needs a new text each time.
     let texts = [vec![0; request * job.n], vec![0; reply * job.n]];

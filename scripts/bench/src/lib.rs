@@ -6,6 +6,7 @@ pub mod cue;
 pub mod empty;
 pub mod latency;
 pub mod measure;
+pub mod nodes;
 pub mod null_server;
 pub mod ours;
 pub mod raw;

@@ -14,6 +14,7 @@ use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::{Client, CreateMode, EventKind, Tls, Version};
 
 use crate::measure::{Tally, measure};
+use crate::nodes::Nodes;
 use crate::wire::{CREATED, LOCK, list_node, node, watched_node};
 use crate::{Job, NoSuchCall, Result, cue};
 
@@ -58,7 +59,10 @@ fn rate(job: &Job, zk: &Client, batch: bool) -> Result<Option<String>> {
     let data = vec![b'x'; job.size];
     let data = data.as_slice();
     let figures = match job.work.as_str() {
-        "sync-get" => sync(job, || same(zk.get_data(&path)?.0.len(), job.size)),
+        "sync-get" => {
+            let nodes = Nodes::new(job.size);
+            sync(job, || same(zk.get_data(nodes.random())?.0.len(), job.size))
+        }
         "sync-set" => sync(job, || Ok(zk.set_data(&path, data, Version::Any).map(drop)?)),
         "sync-list" => {
             let path = list_node(job.size);
@@ -68,13 +72,11 @@ fn rate(job: &Job, zk: &Client, batch: bool) -> Result<Option<String>> {
             let path = list_node(job.size);
             sync(job, || same(zk.call(op::GetChildren::new(&*path))?.len(), job.size))
         }
-        "pipe-get" => pipe(
-            job,
-            zk,
-            batch,
-            || op::GetData::new(path.as_str()),
-            |(got, _)| same(got.len(), job.size),
-        ),
+        "pipe-get" => {
+            let nodes = Nodes::new(job.size);
+            let get = || op::GetData::new(nodes.random());
+            pipe(job, zk, batch, get, |(got, _)| same(got.len(), job.size))
+        }
         "pipe-set" => pipe(job, zk, batch, || op::SetData::new(path.as_str(), data), |_| Ok(())),
         "pipe-create" => {
             let mode = CreateMode::EphemeralSequential;
@@ -136,6 +138,7 @@ fn pipe<O: Operation>(
 
 /// Like [`pipe`], with gets and, as each `every`th request, a set.
 fn mix(job: &Job, zk: &Client, every: usize, path: &str, data: &[u8]) -> Result<String> {
+    let nodes = Nodes::new(job.size);
     measure(1, job.length, |tally| {
         let (mut gets, mut sets) = (VecDeque::new(), VecDeque::new());
         let (mut asked, mut answered) = (0, 0);
@@ -145,7 +148,7 @@ fn mix(job: &Job, zk: &Client, every: usize, path: &str, data: &[u8]) -> Result<
                 if asked % every == 0 {
                     sets.push_back(zk.submit(op::SetData::new(path, data))?);
                 } else {
-                    gets.push_back(zk.submit(op::GetData::new(path))?);
+                    gets.push_back(zk.submit(op::GetData::new(nodes.random()))?);
                 }
             }
             answered += 1;

@@ -7,6 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::measure::{Tally, measure};
+use crate::nodes::Nodes;
 use crate::wire::{
     CLOSE, CREATE, CREATED, GET_CHILDREN, GET_DATA, OK, REPLY_HEADER_LEN, SET_DATA, SET_WATCHES2,
     STAT_LEN, XID_EVENT, connect_request, first_frame, int, list_node, long, missing_node, node,
@@ -32,16 +33,19 @@ pub fn run(job: &Job) -> Result<()> {
 fn rate(job: &Job) -> Result<()> {
     let session = Session::new(&job.address)?;
     let (one, answer_len) = request_of(job)?;
-    // Twice the window, so that any sequence of requests in it is contiguous.
-    let requests: Vec<u8> = (0..2 * job.n).flat_map(|i| one(i % job.n)).collect();
-    let len = requests.len() / job.n / 2;
+    // The requests repeat after so many.
+    let cycle = if job.work.ends_with("-get") { RANDOM_GETS.max(job.n) } else { job.n };
+    let mut requests: Vec<u8> = (0..cycle).flat_map(one).collect();
+    let len = requests.len() / cycle;
+    // The first window once more, so that the requests of any write are contiguous.
+    requests.extend_from_within(..job.n * len);
     // With a watch, an event follows the reply.
     let frames_per_call = if job.work == "watch" { 2 } else { 1 };
     let figures = measure(1, job.length, |tally: Tally<'_>| {
         let mut stream = &session.stream;
         let mut answers = Answers::new(answer_len, frames_per_call == 2);
         let mut buffer = vec![0; 256 * 1024];
-        let mut next = 0;
+        let mut next = job.n % cycle;
         let mut start = Instant::now();
         stream.write_all(&requests[..job.n * len])?;
         loop {
@@ -60,13 +64,16 @@ fn rate(job: &Job) -> Result<()> {
                 return Ok(());
             }
             stream.write_all(&requests[next * len..(next + calls) * len])?;
-            next = (next + calls) % job.n;
+            next = (next + calls) % cycle;
         }
     })?;
     cue::say(&figures)?;
     cue::wait_end()?;
     session.close()
 }
+
+/// The number of gets that are encoded in advance.
+const RANDOM_GETS: usize = 50_000;
 
 /// Returns the `i`th request, and the length of its reply, if that is known.
 #[expect(clippy::type_complexity)]
@@ -77,7 +84,9 @@ fn request_of(job: &Job) -> Result<(Box<dyn Fn(usize) -> Vec<u8>>, Option<usize>
     let data_len = REPLY_HEADER_LEN + 4 + size + STAT_LEN;
     Ok(match job.work.as_str() {
         "sync-get" | "pipe-get" => {
-            (Box::new(move |_| request(1, GET_DATA, &[&path, &[0]])), Some(data_len))
+            let nodes = Nodes::new(size);
+            let get = move |_| request(1, GET_DATA, &[&text(nodes.random().as_bytes()), &[0]]);
+            (Box::new(get), Some(data_len))
         }
         "sync-set" | "pipe-set" => {
             let any = (-1_i32).to_be_bytes();

@@ -31,7 +31,8 @@ pub const STAT_LEN: usize = 68;
 /// The length of a reply's header, without the length of the frame.
 pub const REPLY_HEADER_LEN: usize = 16;
 
-/// The node whose data has `size` bytes. The null server reads the size from the name.
+/// The node that sets write `size` bytes to, and that single gets read. The null server reads the
+/// size from the name.
 pub fn node(size: usize) -> String {
     format!("/zk-bench-{size}")
 }

@@ -30,6 +30,25 @@ static char *data;
 static atomic_int stage;
 static sem_t connected, room, over;
 
+/* ---- the nodes that gets read, as in src/nodes.rs ---- */
+
+enum { MOST_NODES = 20000 };
+static char nodes[MOST_NODES][24];
+static int node_count;
+
+static void name_nodes(void) {
+    node_count = (64 << 20) / (size ? size : 1);
+    if (node_count > MOST_NODES) node_count = MOST_NODES;
+    for (int i = 0; i < node_count; i++) snprintf(nodes[i], sizeof *nodes, "/zk-read/%05d-%d", i, size);
+}
+
+static const char *random_node(void) {
+    static atomic_uint threads;
+    static _Thread_local unsigned seed;
+    if (!seed) seed = getpid() * 1000 + ++threads;
+    return nodes[rand_r(&seed) % node_count];
+}
+
 /* ---- time, and what the process used ---- */
 
 static double now(void) {
@@ -121,7 +140,7 @@ static void *sync_worker(void *arg) {
         int got = size;
         start = now();
         if (!strcmp(work, "sync-get")) {
-            int rc = zoo_get(zk, path, 0, buffer, &got, &stat);
+            int rc = zoo_get(zk, random_node(), 0, buffer, &got, &stat);
             check_length(rc, got, size);
         } else if (!strcmp(work, "sync-set")) {
             check_length(zoo_set2(zk, path, data, size, -1, &stat), 0, 0);
@@ -162,7 +181,7 @@ static void got_name(int rc, const char *name, const void *ctx) {
 static void issue(void) {
     static long issued;
     int rc, set = mix && ++issued % mix == 0;
-    if (!strcmp(work, "pipe-get") || (mix && !set)) rc = zoo_aget(zk, path, 0, got_data, &size);
+    if (!strcmp(work, "pipe-get") || (mix && !set)) rc = zoo_aget(zk, random_node(), 0, got_data, &size);
     else if (!strcmp(work, "pipe-set") || set) rc = zoo_aset(zk, path, data, size, -1, got_stat, NULL);
     else rc = zoo_acreate(zk, "/zk-bench/e-", data, size, &ZOO_OPEN_ACL_UNSAFE,
                           ZOO_EPHEMERAL | ZOO_SEQUENCE, got_name, NULL);
@@ -336,6 +355,7 @@ int main(int argc, char **argv) {
     sem_wait(&connected);
     if (!blocking && !many && !watching) once();
 
+    name_nodes();
     worker_count = blocking ? n : 1;
     workers = aligned_alloc(128, worker_count * sizeof *workers);
     memset(workers, 0, worker_count * sizeof *workers);

@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicLongArray;
 import java.util.stream.Stream;
@@ -39,6 +40,7 @@ public class Driver {
     static String work, path;
     static int n, size;
     static byte[] data;
+    static String[] nodes;
     static volatile int stage = WARMING_UP;
     static volatile boolean rearming;
     static long limit = Long.MAX_VALUE;
@@ -110,12 +112,23 @@ public class Driver {
         Runtime.getRuntime().halt(0);
     }
 
+    // ---- the nodes that gets read, as in src/nodes.rs ----
+
+    static void nameNodes() {
+        nodes = new String[Math.min(20_000, (64 << 20) / Math.max(size, 1))];
+        Arrays.setAll(nodes, i -> String.format("/zk-read/%05d-%d", i, size));
+    }
+
+    static String randomNode() {
+        return nodes[ThreadLocalRandom.current().nextInt(nodes.length)];
+    }
+
     // ---- one call after the other ----
 
     static Call blocking() {
         switch (work) {
             case "sync-get":
-                return () -> check(zk.getData(path, false, null).length, size);
+                return () -> check(zk.getData(randomNode(), false, null).length, size);
             case "sync-set":
                 return () -> zk.setData(path, data, -1);
             case "sync-list":
@@ -151,7 +164,7 @@ public class Driver {
             room.acquire();
             switch (mix == 0 ? work : i % mix == 0 ? "pipe-set" : "pipe-get") {
                 case "pipe-get":
-                    zk.getData(path, false, got, null);
+                    zk.getData(randomNode(), false, got, null);
                     break;
                 case "pipe-set":
                     zk.setData(path, data, -1, set, null);
@@ -398,6 +411,7 @@ public class Driver {
             }
         });
         connected.await();
+        if (work.endsWith("-get") || work.startsWith("pipe-mix-")) nameNodes();
         Call call = blocking();
         if (call != null) {
             Worker[] workers = workers(n);

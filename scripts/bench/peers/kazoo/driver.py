@@ -6,6 +6,7 @@
 import gc
 import logging
 import os
+import random
 import resource
 import sys
 import threading
@@ -67,7 +68,7 @@ class Worker:
 
 def sync(worker):
     call = {
-        "sync-get": lambda: check(len(zk.get(path)[0]), size),
+        "sync-get": lambda: check(len(zk.get(random.choice(nodes))[0]), size),
         "sync-set": lambda: zk.set(path, data),
         "sync-list": lambda: check(len(zk.get_children(f"/zk-bench-list-{size}")), size),
     }[work]
@@ -80,7 +81,7 @@ def sync(worker):
 
 def pipe(worker):
     issue = {
-        "pipe-get": lambda: zk.get_async(path),
+        "pipe-get": lambda: zk.get_async(random.choice(nodes)),
         "pipe-set": lambda: zk.set_async(path, data),
         "pipe-create": lambda: zk.create_async(
             "/zk-bench/e-", data, ephemeral=True, sequence=True
@@ -277,6 +278,8 @@ run = {"lock": lock, "watch": watch}.get(work)
 run = run or (sync if work.startswith("sync-") else pipe if work.startswith("pipe-") else None)
 if run is None:
     once()
+# The nodes that gets read, as in src/nodes.rs.
+nodes = [f"/zk-read/{i:05}-{size}" for i in range(min(20_000, (64 << 20) // max(size, 1)))]
 workers = [Worker() for _ in range(n if run in (sync, lock) else 1)]
 
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use zookeeper_blocking::recipes::Cache;
 use zookeeper_blocking::{Client, Code, CreateMode, Error, SessionState, Transaction, Version, op};
 
+use crate::nodes::{self, Nodes};
 use crate::null_server::child;
 use crate::wire::{CREATED, LOCK, TREE, list_node, missing_node, node};
 use crate::{Job, NoSuchCall, Result, cue};
@@ -142,16 +143,16 @@ fn set_watches(job: &Job, zk: &Client) -> Result<()> {
 pub fn prepare(address: &str, sizes: &[usize], children: usize) -> Result<()> {
     // A busy machine may need longer.
     let zk = Client::connect(address)?.with_timeout(None);
-    for &size in sizes {
-        let data = vec![b'x'; size];
-        let create = op::Create::new(node(size)).data(data.as_slice());
-        ignore_existing(zk.call(create))?;
-    }
     let parent = CREATED.rsplit_once('/').map_or("", |(parent, _)| parent);
-    for path in [parent, LOCK, &list_node(children)] {
+    for path in [parent, LOCK, nodes::PARENT, &list_node(children)] {
         ignore_existing(zk.create(path, "", CreateMode::Persistent))?;
     }
-    make(&zk, &list_node(children), children)?;
+    for &size in sizes {
+        let paths = Nodes::new(size).all().map(str::to_owned).chain([node(size)]);
+        make(&zk, paths, &vec![b'x'; size])?;
+    }
+    let list = list_node(children);
+    make(&zk, (0..children).map(|i| format!("{list}/{}", child(i))), &[])?;
     Ok(zk.close()?)
 }
 
@@ -197,14 +198,10 @@ pub fn change(address: &str, data: &str) -> Result<()> {
     Ok(zk.close()?)
 }
 
-/// Creates the children of a node.
-fn make(zk: &Client, parent: &str, children: usize) -> Result<()> {
-    let create = |i| zk.submit(op::Create::new(format!("{parent}/{}", child(i))));
-    let pending: Vec<_> = (0..children).map(create).collect::<zookeeper_blocking::Result<_>>()?;
-    for pending in pending {
-        ignore_existing(pending.wait())?;
-    }
-    Ok(())
+/// Creates those of the nodes that do not exist.
+fn make(zk: &Client, paths: impl Iterator<Item = String>, data: &[u8]) -> Result<()> {
+    let created = zk.write_many(paths.map(|path| op::Create::new(path).data(data)));
+    created.into_iter().try_for_each(ignore_existing)
 }
 
 fn ignore_existing<T>(created: zookeeper_blocking::Result<T>) -> Result<()> {

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Runtime;
+use zk_bench::nodes::Nodes;
 use zk_bench::wire::{CREATED, LOCK, list_node, missing_node, node, watched_node};
 use zk_bench::{Job, NoSuchCall, Result, cue, measure};
 use zookeeper_client::{
@@ -45,8 +46,8 @@ pub fn run_threads(job: &Job, runtime: &Runtime) -> Result<()> {
         return Err(NoSuchCall.into());
     }
     let zk = runtime.block_on(connect(job))?;
+    let target = Target::new(job);
     let figures = measure::measure(job.n, job.length, |tally| {
-        let target = Target::new(job);
         loop {
             let start = Instant::now();
             runtime.block_on(target.call(&zk))?;
@@ -62,8 +63,10 @@ pub fn run_threads(job: &Job, runtime: &Runtime) -> Result<()> {
 }
 
 /// What the blocking calls are about.
+#[derive(Clone)]
 struct Target {
     job: Job,
+    nodes: Nodes,
     path: String,
     data: Vec<u8>,
 }
@@ -71,12 +74,12 @@ struct Target {
 impl Target {
     fn new(job: &Job) -> Self {
         let path = if job.work == "sync-list" { list_node(job.size) } else { node(job.size) };
-        Self { job: job.clone(), path, data: vec![b'x'; job.size] }
+        Self { job: job.clone(), nodes: Nodes::new(job.size), path, data: vec![b'x'; job.size] }
     }
 
     async fn call(&self, zk: &Client) -> Result<()> {
         match self.job.work.as_str() {
-            "sync-get" => same(zk.get_data(&self.path).await?.0.len(), self.job.size),
+            "sync-get" => same(zk.get_data(self.nodes.random()).await?.0.len(), self.job.size),
             "sync-set" => Ok(zk.set_data(&self.path, &self.data, None).await.map(drop)?),
             "sync-list" => same(zk.list_children(&self.path).await?.len(), self.job.size),
             _ => {
@@ -91,8 +94,9 @@ impl Target {
 }
 
 async fn sync(job: &Job, zk: &Client) -> Result<String> {
+    let target = Target::new(job);
     tasks::measure(job.n, job.length, |meter, i| {
-        let (zk, target) = (zk.clone(), Target::new(job));
+        let (zk, target) = (zk.clone(), target.clone());
         async move {
             let tally = meter.tally(i);
             loop {
@@ -137,6 +141,7 @@ macro_rules! keep {
 type Length = Pin<Box<dyn Future<Output = Result<usize, zookeeper_client::Error>> + Send>>;
 
 async fn pipe(job: &Job, zk: &Client) -> Result<String> {
+    let nodes = Nodes::new(job.size);
     if let Some(every) = job.mix() {
         static ASKED: AtomicUsize = AtomicUsize::new(1);
         let ask = move |zk: &Client, path: &str, data: &[u8]| -> Length {
@@ -144,7 +149,7 @@ async fn pipe(job: &Job, zk: &Client) -> Result<String> {
                 let (set, len) = (zk.set_data(path, data, None), data.len());
                 Box::pin(async move { set.await.map(|_| len) })
             } else {
-                let get = zk.get_data(path);
+                let get = zk.get_data(nodes.random());
                 Box::pin(async move { get.await.map(|(data, _)| data.len()) })
             }
         };
@@ -152,10 +157,15 @@ async fn pipe(job: &Job, zk: &Client) -> Result<String> {
     }
     match job.work.as_str() {
         "pipe-get" => {
-            keep!(job, zk, |zk, path, _data| zk.get_data(&path), |got: (Vec<u8>, _), size| {
-                let _: &Stat = &got.1;
-                same(got.0.len(), size)
-            })
+            keep!(
+                job,
+                zk,
+                |zk, _path, _data| zk.get_data(nodes.random()),
+                |got: (Vec<u8>, _), size| {
+                    let _: &Stat = &got.1;
+                    same(got.0.len(), size)
+                }
+            )
         }
         "pipe-set" => {
             keep!(job, zk, |zk, path, data| zk.set_data(&path, &data, None), |_, _| {

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Semaphore;
 use tokio_zookeeper::{Acl, CreateMode, ZooKeeper, ZooKeeperBuilder};
+use zk_bench::nodes::Nodes;
 use zk_bench::wire::{CREATED, list_node, missing_node, node, watched_node};
 use zk_bench::{Job, NoSuchCall, Result, cue};
 
@@ -29,6 +30,7 @@ pub async fn run(job: &Job) -> Result<()> {
 /// `n` tasks, each of which waits for its answer before it asks again.
 async fn calls(job: &Job, zk: &ZooKeeper) -> Result<String> {
     let blocking = job.work.starts_with("sync-");
+    let nodes = Nodes::new(job.size);
     tasks::measure(job.n, job.length, |meter, i| {
         let (zk, job) = (zk.clone(), job.clone());
         async move {
@@ -46,7 +48,7 @@ async fn calls(job: &Job, zk: &ZooKeeper) -> Result<String> {
                 match work {
                     "sync-get" | "pipe-get" => {
                         same(
-                            zk.get_data(&path).await?.map_or(0, |(data, _)| data.len()),
+                            zk.get_data(nodes.random()).await?.map_or(0, |(data, _)| data.len()),
                             job.size,
                         )?;
                     }

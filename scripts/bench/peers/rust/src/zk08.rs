@@ -6,6 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use zk_bench::measure::measure;
+use zk_bench::nodes::Nodes;
 use zk_bench::wire::{TREE, list_node, missing_node, node, watched_node};
 use zk_bench::{Job, NoSuchCall, Result, cue};
 use zookeeper::{WatchedEvent, WatchedEventType, ZkState, ZooKeeper, ZooKeeperExt};
@@ -21,7 +22,10 @@ pub fn run(job: &Job) -> Result<()> {
     let data = vec![b'x'; job.size];
     let list = list_node(job.size);
     let figures = match job.work.as_str() {
-        "sync-get" => sync(job, || same(zk.get_data(&path, false)?.0.len(), job.size))?,
+        "sync-get" => {
+            let nodes = Nodes::new(job.size);
+            sync(job, || same(zk.get_data(nodes.random(), false)?.0.len(), job.size))?
+        }
         "sync-set" => sync(job, || Ok(zk.set_data(&path, data.clone(), None).map(drop)?))?,
         "sync-list" => sync(job, || same(zk.get_children(&list, false)?.len(), job.size))?,
         "watch" => watch(job, &zk)?,
