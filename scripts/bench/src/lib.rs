@@ -1,6 +1,7 @@
 //! The code that the benchmark, the other Rust clients' drivers and the counting gates share: the
 //! null server, the measured clients, and the figures of one run.
 
+#[cfg(feature = "ours")]
 pub mod cipher;
 pub mod cue;
 pub mod empty;
@@ -8,6 +9,7 @@ pub mod latency;
 pub mod measure;
 pub mod nodes;
 pub mod null_server;
+#[cfg(feature = "ours")]
 pub mod ours;
 pub mod raw;
 pub mod wire;
