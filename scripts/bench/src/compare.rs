@@ -11,15 +11,15 @@ pub mod rows;
 mod servers;
 
 use std::collections::HashSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use zk_bench::Result;
 
-use crate::record::{Record, Sink};
+use crate::record::{Record, Run, Sink};
 use crate::report;
 use driver::{Driver, Ended};
-use peers::Peer;
+use peers::{NAMES, Peer};
 use place::Place;
 use rows::{CHILDREN, Cell, SIZES};
 use servers::Servers;
@@ -35,19 +35,23 @@ pub struct Options {
     place: Place,
     /// The directory in which scripts/bench/peers/build has put the other clients.
     programs: PathBuf,
+    /// The directory for the figures of each round, and for the tables.
     results: PathBuf,
+    /// The command line that started the run.
+    command: String,
 }
 
 impl Options {
     fn parse(args: &[&str]) -> Result<Self> {
         let mut options = Self {
-            rounds: 5,
+            rounds: 3,
             seconds: 0.4,
             only: vec![],
             peers: vec![],
             place: Place::Pinned(0),
             programs: "target/peers".into(),
-            results: "results".into(),
+            results: "target/bench".into(),
+            command: "zk-bench compare".into(),
         };
         let list = |text: &str| text.split(',').map(str::to_owned).collect();
         let mut args = args.iter();
@@ -65,6 +69,7 @@ impl Options {
                 "--cpu" => options.place = Place::Pinned(value.parse()?),
                 "--programs" => options.programs = value.into(),
                 "--results" => options.results = value.into(),
+                "--command" => options.command = value.trim().into(),
                 _ => return Err(format!("unknown option {arg}").into()),
             }
         }
@@ -76,28 +81,40 @@ impl Options {
         self.only.is_empty() || self.only.iter().any(|part| key.contains(part.as_str()))
     }
 
-    /// Whether everything is measured.
+    /// Whether this client is measured in this row.
+    fn measures(&self, cell: &Cell, peer: &Peer) -> bool {
+        let everywhere = !self.peers.is_empty() || IN_ALL_ROWS.contains(&peer.name.as_str());
+        cell.is_for(peer) && (everywhere || cell.is_main())
+    }
+
+    /// Whether no rows or clients were selected.
     fn whole(&self) -> bool {
         self.only.is_empty() && self.peers.is_empty()
     }
 }
 
+/// Without `--peers`, all other clients are measured only in the [main rows](Cell::is_main).
+const IN_ALL_ROWS: [&str; 3] = ["ours", "before", "cipher"];
+
+/// The directory of RESULTS.md.
+const HOME: &str = env!("CARGO_MANIFEST_DIR");
+
 pub fn run(args: &[&str]) -> Result<()> {
     let options = Options::parse(args)?;
     let mut peers = peers::found(&options.programs)?;
-    peers.retain(|peer| options.peers.is_empty() || options.peers.contains(&peer.name));
+    let has_all = NAMES
+        .iter()
+        .all(|name| name.starts_with("before") || peers.iter().any(|peer| peer.name == *name));
+    let is_named = |peer: &Peer| options.peers.iter().any(|n| *n == peer.name || n == "all");
+    peers.retain(|peer| options.peers.is_empty() || is_named(peer));
     let mut rates = [rows::rates(), rows::tls()].concat();
     rates.retain(|cell| options.wants(cell));
     let mut once = [rows::once(), rows::trees()].concat();
     once.retain(|cell| options.wants(cell));
     let is_wanted = |server: &str| rates.iter().chain(&once).any(|cell| cell.server == server);
 
-    let file = options.results.join(format!(
-        "{}-{}{}.tsv",
-        place::date()?,
-        options.place.name(),
-        if options.whole() { "" } else { "-part" }
-    ));
+    let is_full = options.whole() && has_all && peers::is_clean()?;
+    let file = options.results.join(format!("{}.tsv", place::time()?));
     std::fs::create_dir_all(&options.results)?;
     let mut sink = Sink::create(&file)?;
     sink.facts(&options.facts(&peers)?)?;
@@ -116,7 +133,12 @@ pub fn run(args: &[&str]) -> Result<()> {
         bench.once(cell)?;
     }
     drop(bench);
-    report::run(&file)
+    report::run(&file)?;
+    if !is_full {
+        eprintln!("RESULTS.md is left as it is: it takes a full run from a clean commit");
+        return Ok(());
+    }
+    report::page(&Run::read(&file)?, &Path::new(HOME).join("RESULTS.md"))
 }
 
 /// A run.
@@ -144,10 +166,11 @@ impl Bench {
 
     fn rates(&mut self, cell: &Cell, round: usize) -> Result<()> {
         let mut peers: Vec<Peer> = self.peers.clone();
+        peers.retain(|peer| self.options.measures(cell, peer));
         // The order changes, so that no client always follows the slowest one.
         let first = round % peers.len().max(1);
         peers.rotate_left(first);
-        for peer in peers.iter().filter(|peer| cell.is_for(peer)) {
+        for peer in &peers {
             self.rate(cell, cell, peer, round)?;
         }
         Ok(())
@@ -203,7 +226,8 @@ impl Bench {
 impl Options {
     /// The notes for readers of the results.
     fn facts(&self, peers: &[Peer]) -> Result<Vec<(String, String)>> {
-        let mut facts = place::facts(&self.place)?;
+        let mut facts = vec![("command".into(), format!("`{}`", self.command))];
+        facts.extend(place::facts(&self.place)?);
         let seconds = format!(
             "{} rounds of {} s a cell; whole trees: one round for a client that needs over {} s",
             self.rounds,

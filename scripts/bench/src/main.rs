@@ -11,7 +11,7 @@ use zk_bench::{Job, Result, cipher, empty, null_server, ours, raw};
 
 const USAGE: &str = "\
 zk-bench compare [OPTION VALUE]...      all cells, all clients: see scripts/bench/run
-zk-bench report FILE.tsv                the table and the plot of a run, once more
+zk-bench report FILE.tsv                the tables and the plot of a run, once more
 zk-bench null-server                    answers at once; prints its address
 zk-bench proxy HOST:PORT                cuts its connections at each line of input
 zk-bench grow HOST:PORT N               makes a tree of so many nodes on a real server, if needed

@@ -100,6 +100,19 @@ impl Run {
         Ok(Self { facts, records })
     }
 
+    /// Returns the run without the clients whose names begin with `name`.
+    pub fn without(&self, name: &str) -> Self {
+        let facts = self.facts.iter().filter(|(fact, _)| !fact.starts_with(name));
+        let records = self.records.iter().filter(|record| !record.peer.starts_with(name));
+        Self { facts: facts.cloned().collect(), records: records.cloned().collect() }
+    }
+
+    /// Whether a client other than this crate's has a figure for the cell.
+    pub fn has_others(&self, cell: &Cell) -> bool {
+        let key = cell.to_string();
+        self.records.iter().any(|record| record.cell == key && record.peer != "ours")
+    }
+
     pub fn has(&self, cell: &Cell) -> bool {
         let key = cell.to_string();
         self.records.iter().any(|record| record.cell == key)

@@ -1,5 +1,6 @@
 //! The tables of a run, in Markdown.
 
+mod before;
 mod plot;
 
 use std::fmt::Write;
@@ -11,57 +12,103 @@ use crate::compare::peers::{Kind, NAMES};
 use crate::compare::rows::{self, Cell};
 use crate::record::{Run, Spread};
 
-/// Writes the table and the plot beside the file of figures.
+/// Writes the page and the plot beside the file of figures, and the comparison with an earlier
+/// commit if the run has one.
 pub fn run(file: &Path) -> Result<()> {
     let run = Run::read(file)?;
-    let table = file.with_extension("md");
-    let mut link = String::new();
-    if rows::rates().iter().any(|cell| run.has(cell)) {
-        let plot = file.with_extension("svg");
-        std::fs::write(&plot, plot::draw(&run))?;
-        let name = plot.file_name().map(|name| name.to_string_lossy().into_owned());
-        link = format!("\n![All rates]({})\n", name.unwrap_or_default());
-        eprintln!("{}", plot.display());
+    page(&run, &file.with_extension("md"))?;
+    if let Some(table) = before::table(&run) {
+        write(&file.with_extension("before.md"), &table)?;
     }
-    std::fs::write(&table, tables(&run, &link))?;
-    eprintln!("{}", table.display());
     Ok(())
 }
 
+/// Writes the tables to `file`, and the plot beside it.
+pub fn page(run: &Run, file: &Path) -> Result<()> {
+    let run = run.without("before");
+    let mut link = String::new();
+    if !compared(&run, rows::rates()).is_empty() {
+        let plot = file.with_extension("svg");
+        write(&plot, &plot::draw(&run))?;
+        let name = plot.file_name().unwrap_or_default().to_string_lossy();
+        link = format!("\n![Calls per second of all clients]({name})\n");
+    }
+    write(file, &tables(&run, &link))
+}
+
+fn write(file: &Path, text: &str) -> Result<()> {
+    std::fs::write(file, text)?;
+    eprintln!("{}", file.display());
+    Ok(())
+}
+
+/// Returns those of the cells in which other clients were measured too.
+fn compared(run: &Run, mut cells: Vec<Cell>) -> Vec<Cell> {
+    cells.retain(|cell| run.has_others(cell));
+    cells
+}
+
 fn tables(run: &Run, plot: &str) -> String {
-    let mut out = "# Measured\n\n".to_owned();
+    let mut out = "# Benchmark results\n\n".to_owned();
     for (name, value) in &run.facts {
         out += &format!("- {name}: {value}\n");
     }
-    out += "\nMedians of the rounds. \"CPU\" is that of the client process, user and system, in \
-            microseconds a call.\nA dash: the client has no such call.\n";
+    out += "\nThe figures are medians of the rounds. \"CPU\" is the user and system time of the \
+            client process, in\nmicroseconds per call. A dash means that the client has no such \
+            call, or was not measured there.\n`scripts/bench/README.md` describes the clients and \
+            the method.\n";
     out += plot;
-    for (server, title) in [("null", "A server that answers at once"), ("real", "A real server")] {
+    for (server, title) in [("real", "A real server"), ("null", "The null server")] {
         let cells: Vec<Cell> =
             rows::rates().into_iter().filter(|c| c.server == server && run.has(c)).collect();
-        if cells.is_empty() {
-            continue;
-        }
-        let _ = write!(out, "\n## {title}\n\n{}", summary(run, &cells));
-        let _ = write!(out, "\n### All, calls per second (CPU)\n\n{}", rates(run, &cells));
-        out += &latencies(run, &cells);
-        out += &peaks(run, &cells);
+        out += &chapter(title, rated(run, &cells) + &timed(run, &cells));
     }
-    out += &trees(run);
-    out += &tls(run);
-    out += &counts(run);
-    out += &once(run);
-    out
+    out += &chapter("Trees on a real server", trees(run));
+    out += &chapter("TLS", tls(run));
+    out += &chapter("The cost of a call", counts(run));
+    out + &chapter("Connecting, memory and recovery", once(run))
+}
+
+/// The rates of this crate's client, and of the others where they were measured.
+fn rated(run: &Run, cells: &[Cell]) -> String {
+    let compared = compared(run, cells.to_vec());
+    section("Beside the best other clients, calls per second (CPU)", summary(run, &compared))
+        + &section("All clients, calls per second (CPU)", rates(run, &compared))
+        + &section("This crate", ours(run, cells))
+}
+
+/// The latencies and the memory of all clients.
+fn timed(run: &Run, cells: &[Cell]) -> String {
+    let compared = compared(run, cells.to_vec());
+    latencies(run, &compared) + &peaks(run, &compared)
+}
+
+/// The figures of this crate's client alone.
+fn ours(run: &Run, cells: &[Cell]) -> String {
+    let mut out = String::new();
+    for cell in cells {
+        let Some(rate) = run.spread(cell, "ours", "rate") else {
+            let _ = writeln!(out, "| {} | {} | | | |", cell.name(), missing(run, cell, "ours"));
+            continue;
+        };
+        let (name, cpu) = (cell.name(), run.median(cell, "ours", "cpu").unwrap_or(0.0));
+        let _ = writeln!(
+            out,
+            "| {name} | {} | {}-{} | {cpu:.*} | {} |",
+            short(rate.median),
+            short(rate.least),
+            short(rate.most),
+            rounding(cpu, 1),
+            latency(run, cell, "ours"),
+        );
+    }
+    headed("| work | calls per second | min-max | CPU | median / 99th percentile, us |", out)
 }
 
 /// Work on a whole tree of a real server.
 fn trees(run: &Run) -> String {
     let cells: Vec<Cell> = rows::trees().into_iter().filter(|cell| run.has(cell)).collect();
-    if cells.is_empty() {
-        return String::new();
-    }
-    let mut out = format!("\n## A tree, nodes per second\n\n{}", summary(run, &cells));
-    out += &section("All, nodes per second (CPU)", rates(run, &cells));
+    let mut out = rated(run, &cells);
     let caches: Vec<Cell> = cells.into_iter().filter(|cell| cell.work == "cache").collect();
     let heap = |cell: &Cell, peer: &str| {
         run.spread(cell, peer, "bytes_each").map_or("-".to_owned(), |s| range("bytes_each", s))
@@ -93,20 +140,14 @@ fn tls(run: &Run) -> String {
             );
         }
     }
-    if out.is_empty() {
-        return out;
-    }
     let head = "| work | client | plain | TLS | CPU, TLS / plain | with the cipher alone | \
-                rate, TLS / plain |\n|---|---|---|---|---|---|---|\n";
-    section("A real server over TLS, calls per second (CPU)", format!("{head}{out}"))
+                rate, TLS / plain |";
+    section("A real server, calls per second (CPU)", headed(head, out))
 }
 
 /// Compares this crate's client with the floor, and with the best of the others.
 fn summary(run: &Run, cells: &[Cell]) -> String {
-    let mut out = "| work | raw | ours (CPU) | min-max | ours, in batches | best with threads (CPU) | ours / it | \
-                   best with tasks (CPU) | ours / it | ours / raw |\n\
-                   |---|---|---|---|---|---|---|---|---|---|\n"
-        .to_owned();
+    let mut out = String::new();
     for cell in cells {
         let rate = |peer: &str| run.median(cell, peer, "rate");
         let best = |kind: Kind| {
@@ -123,25 +164,22 @@ fn summary(run: &Run, cells: &[Cell]) -> String {
             Some((peer, _)) => format!("{peer} {}", rate_cpu(run, cell, peer)),
             None => "-".to_owned(),
         };
-        let range = run.spread(cell, "ours", "rate");
-        let range =
-            range.map_or("-".to_owned(), |s| format!("{}-{}", short(s.least), short(s.most)));
         let (threads, tasks) = (best(Kind::Threads), best(Kind::Tasks));
         let _ = writeln!(
             out,
-            "| {} | {} | {} | {range} | {} | {} | {} | {} | {} | {} |",
+            "| {} | {} | {} | {} | {} | {} | {} |",
             cell.name(),
             rate_cpu(run, cell, "raw"),
             rate_cpu(run, cell, "ours"),
-            rate_cpu(run, cell, "ours-batch"),
             named(threads),
             ratio(threads.map(|(_, rate)| rate)),
             named(tasks),
             ratio(tasks.map(|(_, rate)| rate)),
-            ratio(rate("raw")),
         );
     }
-    out
+    let head =
+        "| work | raw | ours | best with threads | ours / it | best with tasks | ours / it |";
+    headed(head, out)
 }
 
 fn rates(run: &Run, cells: &[Cell]) -> String {
@@ -154,14 +192,16 @@ fn latencies(run: &Run, cells: &[Cell]) -> String {
         .filter(|cell| cell.work.starts_with("sync-") || ["lock", "beside"].contains(&cell.work))
         .cloned()
         .collect();
-    let show = |cell: &Cell, peer: &str| {
-        let percentile = |figure| run.median(cell, peer, figure);
-        match (percentile("p50_us"), percentile("p99_us")) {
-            (Some(p50), Some(p99)) => format!("{} / {}", micros(p50), micros(p99)),
-            _ => "-".to_owned(),
-        }
-    };
+    let show = |cell: &Cell, peer: &str| latency(run, cell, peer);
     section("How long a call takes, median / 99th percentile, us", matrix(&timed, show))
+}
+
+fn latency(run: &Run, cell: &Cell, peer: &str) -> String {
+    let percentile = |figure| run.median(cell, peer, figure);
+    match (percentile("p50_us"), percentile("p99_us")) {
+        (Some(p50), Some(p99)) => format!("{} / {}", micros(p50), micros(p99)),
+        _ => "-".to_owned(),
+    }
 }
 
 fn peaks(run: &Run, cells: &[Cell]) -> String {
@@ -253,14 +293,23 @@ fn rounding(value: f64, digits: usize) -> usize {
     }
 }
 
+fn chapter(title: &str, sections: String) -> String {
+    if sections.is_empty() { sections } else { format!("\n## {title}\n{sections}") }
+}
+
+/// Puts the head above the rows of a table, if there are any.
+fn headed(head: &str, rows: String) -> String {
+    let rule = "---|".repeat(head.matches('|').count() - 1);
+    if rows.is_empty() { rows } else { format!("{head}\n|{rule}\n{rows}") }
+}
+
 fn section(title: &str, table: String) -> String {
     if table.is_empty() { table } else { format!("\n### {title}\n\n{table}") }
 }
 
 /// A table with a row for each kind of work, and a column for each client that has a figure.
 fn matrix(cells: &[Cell], show: impl Fn(&Cell, &str) -> String) -> String {
-    let told =
-        |peer: &&str| cells.iter().any(|cell| !["-", "failed"].contains(&&*show(cell, peer)));
+    let told = |peer: &&str| cells.iter().any(|cell| show(cell, peer) != "-");
     let peers: Vec<&str> = NAMES.into_iter().filter(|peer| told(peer)).collect();
     if cells.is_empty() || peers.is_empty() {
         return String::new();

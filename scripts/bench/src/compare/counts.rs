@@ -9,7 +9,7 @@ use zk_bench::{NO_SUCH_CALL, Result};
 
 use super::Bench;
 use super::driver::Driver;
-use super::peers::Peer;
+use super::peers::{Peer, today};
 use super::rows::Cell;
 use crate::record::Record;
 
@@ -54,7 +54,8 @@ impl Bench {
     pub(super) fn served(&mut self, cell: &Cell, peer: &Peer, round: usize) -> Result<()> {
         let real = self.servers.real.as_ref().ok_or("no real server")?;
         // Enough for the clock, which ticks every 10 ms. Merged reads take little of it.
-        let calls = if peer.name.starts_with("ours") && cell.n > 1 { 200_000 } else { 10_000 };
+        let calls =
+            if today(&peer.name).starts_with("ours") && cell.n > 1 { 200_000 } else { 10_000 };
         let job = cell.job(&real.address, &calls.to_string());
         let cpu = real.cpu()?;
         let mut driver = Driver::start(peer, &self.options.place, &job, None)?;

@@ -52,7 +52,7 @@ impl Bench {
         for round in 1..=repeats {
             for peer in self.peers.clone() {
                 let long = peer.slow && matches!(cell.work, "inflight" | "watched");
-                if !cell.is_for(&peer) || (round > 1 && long) {
+                if !self.options.measures(cell, &peer) || (round > 1 && long) {
                     continue;
                 }
                 if let Some(window) = cell.window(&peer) {

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use zk_bench::Result;
 
+use super::HOME;
 use super::place::say;
 
 #[derive(Clone, Debug)]
@@ -29,7 +30,7 @@ impl Kind {
     pub fn of(name: &str) -> Self {
         match name {
             "empty" | "cipher" | "raw" => Self::Floor,
-            "ours" | "ours-batch" | "ours-c" | "before" => Self::Ours,
+            "ours" | "ours-batch" | "ours-c" | "before" | "before-batch" => Self::Ours,
             "kezhuw-mt" | "kezhuw-ct" | "tokiozk-mt" | "tokiozk-ct" => Self::Tasks,
             _ => Self::Threads,
         }
@@ -37,7 +38,7 @@ impl Kind {
 }
 
 /// All of them, in the order of the tables.
-pub const NAMES: [&str; 18] = [
+pub const NAMES: [&str; 19] = [
     "empty",
     "cipher",
     "raw",
@@ -45,6 +46,7 @@ pub const NAMES: [&str; 18] = [
     "ours-batch",
     "ours-c",
     "before",
+    "before-batch",
     "c-nodns",
     "c",
     "java",
@@ -58,13 +60,18 @@ pub const NAMES: [&str; 18] = [
     "tokiozk-ct",
 ];
 
+/// Returns the name of a client, with "ours" for "before": both do the same work.
+pub fn today(name: &str) -> String {
+    name.replace("before", "ours")
+}
+
 /// Returns the clients that are built, and prints the missing ones.
 pub(super) fn found(programs: &Path) -> Result<Vec<Peer>> {
     let mut found = vec![];
     for name in NAMES {
         let (needs, program) = program(name, programs)?;
         if needs.as_ref().is_some_and(|path| !path.exists()) {
-            if name == "before" {
+            if name.starts_with("before") {
                 continue;
             }
             eprintln!("left out: {name} (scripts/bench/peers/build tells why)");
@@ -91,9 +98,9 @@ fn program(name: &str, programs: &Path) -> Result<(Option<std::path::PathBuf>, V
             let exe = own(&std::env::current_exe()?);
             (None, vec![exe, "client".to_owned(), name.to_owned()])
         }
-        "before" => {
+        "before" | "before-batch" => {
             let file = programs.join("before");
-            (Some(file.clone()), vec![own(&file), "client".to_owned(), "ours".to_owned()])
+            (Some(file.clone()), vec![own(&file), "client".to_owned(), today(name)])
         }
         "c" | "c-nodns" => {
             let file = programs.join("c-driver");
@@ -121,12 +128,17 @@ fn program(name: &str, programs: &Path) -> Result<(Option<std::path::PathBuf>, V
     })
 }
 
+/// Whether the tree is that of its commit, except for the results of an earlier run.
+pub(super) fn is_clean() -> Result<bool> {
+    let git = ["git", "-C", HOME, "status", "--porcelain", "--branch", "--", ":/", ":!RESULTS.*"];
+    // The first line names the branch. Without it, git has failed.
+    Ok(say(&git)?.lines().count() == 1)
+}
+
 /// Returns the exact versions.
 pub(super) fn versions(programs: &Path, peers: &[Peer]) -> Result<Vec<(String, String)>> {
-    let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
-    let commit = say(&["git", "-C", root, "rev-parse", "--short=12", "HEAD"])?;
-    let changed = say(&["git", "-C", root, "status", "--porcelain", "--", "src", "Cargo.lock"])?;
-    let changed = if changed.is_empty() { "" } else { ", with changes" };
+    let commit = say(&["git", "-C", HOME, "rev-parse", "--short=12", "HEAD"])?;
+    let changed = if is_clean()? { "" } else { ", with changes" };
     let mut versions = vec![
         ("ours".to_owned(), format!("zookeeper-blocking at {commit}{changed}")),
         ("Rust".to_owned(), say(&["rustc", "--version"])?),

@@ -15,13 +15,6 @@ pub(super) enum Place {
 }
 
 impl Place {
-    pub(super) fn name(&self) -> &'static str {
-        match self {
-            Self::Pinned(_) => "pinned",
-            Self::Free => "free",
-        }
-    }
-
     /// Returns a command that runs there.
     pub(super) fn command(&self, program: &[String]) -> Command {
         let mut words = vec![];
@@ -49,8 +42,9 @@ impl Place {
     }
 }
 
-pub(super) fn date() -> Result<String> {
-    say(&["date", "-u", "+%F"])
+/// The time, for the name of a file.
+pub(super) fn time() -> Result<String> {
+    say(&["date", "-u", "+%F-%H%M%S"])
 }
 
 pub(super) fn facts(place: &Place) -> Result<Vec<(String, String)>> {

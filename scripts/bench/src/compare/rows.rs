@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::peers::Peer;
+use super::peers::{Peer, today};
 
 /// One kind of work against one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,17 +126,29 @@ impl Cell {
             "get-many" => "pipe-get",
             _ => return None,
         };
-        (peer.name != "ours").then(|| Self { work, n: 1000, ..self.clone() })
+        (today(&peer.name) != "ours").then(|| Self { work, n: 1000, ..self.clone() })
     }
 
-    /// Whether this row is measured for that client. The C client that resolves names is measured
-    /// only where that matters, and async clients need no rows for two threads.
+    /// Whether a full run measures all clients in this row.
+    pub fn is_main(&self) -> bool {
+        self.size == 100
+            && matches!(
+                (self.server, self.work, self.n),
+                ("null" | "real", "sync-get", 1)
+                    | ("null" | "real", "pipe-get", 1000)
+                    | ("real", "sync-get", 8 | 64 | 500)
+                    | ("real", "sync-set", 64)
+                    | ("null", "inflight" | "watched", _)
+            )
+    }
+
+    /// Whether this row can be measured for that client. The C client that resolves names is
+    /// measured only where that matters, and async clients need no rows for two threads.
     pub(super) fn is_for(&self, peer: &Peer) -> bool {
-        match (self.work, peer.name.as_str()) {
+        match (self.work, today(&peer.name).as_str()) {
             // Debian's C client is built without TLS, and the other crates are not measured with it.
             (_, name) if [PLAIN, TLS].contains(&self.server) => {
-                matches!(name, "ours" | "before" | "java" | "kazoo")
-                    || (self.server, name) == (TLS, "cipher")
+                matches!(name, "ours" | "java" | "kazoo") || (self.server, name) == (TLS, "cipher")
             }
             (_, "cipher") => false,
             ("connect", "empty") => self.server == "null",

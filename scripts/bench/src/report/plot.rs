@@ -73,7 +73,7 @@ impl Scale {
 }
 
 pub(super) fn draw(run: &Run) -> String {
-    let cells: Vec<Cell> = rows::rates().into_iter().filter(|cell| run.has(cell)).collect();
+    let cells: Vec<Cell> = super::compared(run, rows::rates());
     let rates: Vec<Vec<(&str, f64)>> = cells.iter().map(|cell| rates(run, cell)).collect();
     let all: Vec<f64> = rates.iter().flatten().map(|&(_, rate)| rate).collect();
     let scale = Scale::of(&all);
@@ -84,8 +84,7 @@ pub(super) fn draw(run: &Run) -> String {
     for (cell, rates) in cells.iter().zip(&rates) {
         if cell.server != server {
             server = cell.server;
-            let target =
-                if server == "null" { "a server that answers at once" } else { "a real server" };
+            let target = if server == "null" { "the null server" } else { "a real server" };
             let title = format!("Calls per second, against {target}");
             y += 22.0;
             let _ = writeln!(body, "<text class='title' x='16' y='{y:.0}'>{title}</text>");
@@ -105,7 +104,9 @@ pub(super) fn draw(run: &Run) -> String {
 }
 
 fn rates(run: &Run, cell: &Cell) -> Vec<(&'static str, f64)> {
-    NAMES.into_iter().filter_map(|peer| Some((peer, run.median(cell, peer, "rate")?))).collect()
+    // Threads without a client make no calls.
+    let clients = NAMES.into_iter().filter(|peer| *peer != "empty");
+    clients.filter_map(|peer| Some((peer, run.median(cell, peer, "rate")?))).collect()
 }
 
 /// The bars of one row.
