@@ -10,7 +10,7 @@ use zookeeper_blocking::{Client, Code, Error, op as ops};
 use crate::fixtures::{States, hurried, yes, yes_server};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::scripted::{Peer, Request, Scripted, reply};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{Out, Stat, code, op};
 
@@ -238,30 +238,29 @@ fn an_answer_that_cannot_be_read_fails_one_of_its_batch() {
 
 #[test]
 fn at_the_deadline_the_replies_that_arrived_are_returned() {
-    undisturbed(|| {
-        // A part has up to 256 operations; the second lacks its last answer.
-        let server = first(600, |peer, requests| {
-            let answers: Vec<u8> = requests[..511].iter().flat_map(answer).collect();
-            peer.raw(&answers);
-            peer.delay(SECOND);
-            let late: Vec<u8> = requests[511..].iter().flat_map(answer).collect();
-            peer.raw(&late);
-        });
-        let client = hurried(&server.connect_string()).connect().expect("connects");
-        let limit = scaled(SECOND / 4);
-        let start = Instant::now();
-        let ended = submit(&client.with_timeout(limit), 600);
-        let took = start.elapsed();
-        assert!(took >= limit, "{took:?}");
-        in_time(took, limit + scaled(SECOND / 5));
-        assert_answered(&ended[..256], 0);
-        for ended in &ended[256..] {
-            assert!(matches!(ended, Err(Error::Timeout { sent: true, .. })), "{ended:?}");
-        }
-        // The late answers reach nobody else.
-        assert_answered(&submit(&client, 300), 0);
-        assert_eq!(server.connections(), 1);
+    measure_stalls();
+    // A part has up to 256 operations; the second lacks its last answer.
+    let server = first(600, |peer, requests| {
+        let answers: Vec<u8> = requests[..511].iter().flat_map(answer).collect();
+        peer.raw(&answers);
+        peer.delay(SECOND);
+        let late: Vec<u8> = requests[511..].iter().flat_map(answer).collect();
+        peer.raw(&late);
     });
+    let client = hurried(&server.connect_string()).connect().expect("connects");
+    let limit = scaled(SECOND / 4);
+    let start = Instant::now();
+    let ended = submit(&client.with_timeout(limit), 600);
+    let took = start.elapsed();
+    assert!(took >= limit, "{took:?}");
+    in_time(took, limit + scaled(SECOND / 5));
+    assert_answered(&ended[..256], 0);
+    for ended in &ended[256..] {
+        assert!(matches!(ended, Err(Error::Timeout { sent: true, .. })), "{ended:?}");
+    }
+    // The late answers reach nobody else.
+    assert_answered(&submit(&client, 300), 0);
+    assert_eq!(server.connections(), 1);
 }
 
 #[test]

@@ -17,7 +17,7 @@ use crate::support::ports::{self, SilentPort};
 use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::scripted::{HANDSHAKE, Scripted, reply};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{ConnectResponse, code, op};
 
@@ -25,6 +25,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
 fn connect_takes_its_timeout_and_no_more() {
+    measure_stalls();
     let limit = SECOND * 3 / 10;
     let silent = SilentPort::new();
     // A session that is made, but whose credentials are never acknowledged.
@@ -32,18 +33,16 @@ fn connect_takes_its_timeout_and_no_more() {
         peer.handshake();
         peer.hang();
     });
-    undisturbed(|| {
-        let nowhere = || hurried(&silent.address().to_string());
-        let session = SessionCredentials::new(0x777, [7; 16]);
-        let half_way = hurried(&deaf.connect_string()).auth("digest", "bob:secret");
-        for builder in [nowhere(), nowhere().attach(session), half_way] {
-            let start = Instant::now();
-            builder.connect_timeout(limit).connect().expect_err("nobody answers");
-            let took = start.elapsed();
-            assert!(took >= limit, "{took:?}");
-            in_time(took, limit + SECOND / 2);
-        }
-    });
+    let nowhere = || hurried(&silent.address().to_string());
+    let session = SessionCredentials::new(0x777, [7; 16]);
+    let half_way = hurried(&deaf.connect_string()).auth("digest", "bob:secret");
+    for builder in [nowhere(), nowhere().attach(session), half_way] {
+        let start = Instant::now();
+        builder.connect_timeout(limit).connect().expect_err("nobody answers");
+        let took = start.elapsed();
+        assert!(took >= limit, "{took:?}");
+        in_time(took, limit + SECOND / 2);
+    }
 }
 
 #[test]
@@ -160,6 +159,7 @@ fn started_client_that_must_not_wait_refuses_calls_until_it_is_connected() {
 
 #[test]
 fn started_client_closes_at_once_and_fails_what_waits() {
+    measure_stalls();
     let silent = SilentPort::new();
     let client = hurried(&silent.address().to_string()).start().expect("starts");
     let waiting = client.submit(GetData::new("/a")).expect("queued");
@@ -167,7 +167,7 @@ fn started_client_closes_at_once_and_fails_what_waits() {
     client.close().expect("there is no session to end");
     let error = waiting.wait().expect_err("closed");
     assert!(matches!(error, Error::Closed { sent: false, .. }), "{error}");
-    assert!(start.elapsed() < scaled(SECOND), "{:?}", start.elapsed());
+    in_time(start.elapsed(), scaled(SECOND));
     let error = client.wait_connected(soon()).expect_err("closed");
     assert!(matches!(error, Error::Closed { .. }), "{error}");
 }

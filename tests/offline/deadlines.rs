@@ -17,7 +17,7 @@ use crate::fixtures::{States, hurried, serve_yes, soon, yes, yes_server};
 use crate::support::ports::SilentPort;
 use crate::support::proxy::{Proxy, Way};
 use crate::support::scripted::{Scripted, reply};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{Out, Stat, code, op};
 
@@ -98,6 +98,7 @@ fn all_end_in_time(state: &str, client: &Client) {
 
 #[test]
 fn every_call_ends_by_its_deadline_in_every_fault() {
+    measure_stalls();
     type Fault = fn(&Proxy);
     let faults: [(&str, Fault); 6] = [
         ("black hole", |proxy| proxy.black_hole()),
@@ -115,14 +116,12 @@ fn every_call_ends_by_its_deadline_in_every_fault() {
     ];
     let server = yes_server();
     for (name, fault) in faults {
-        undisturbed(|| {
-            let proxy = Proxy::start(server.address());
-            let client = hurried(&proxy.connect_string()).connect().expect("connects");
-            fault(&proxy);
-            all_end_in_time(name, &client);
-            drop(proxy);
-            let _ = client.close_timeout(Duration::ZERO);
-        });
+        let proxy = Proxy::start(server.address());
+        let client = hurried(&proxy.connect_string()).connect().expect("connects");
+        fault(&proxy);
+        all_end_in_time(name, &client);
+        drop(proxy);
+        let _ = client.close_timeout(Duration::ZERO);
     }
 }
 
@@ -156,19 +155,18 @@ fn requests_of_one_call_share_its_deadline() {
 
 #[test]
 fn every_call_ends_by_its_deadline_when_the_host_is_gone() {
-    undisturbed(|| {
-        let server = Scripted::start(|_, peer| {
-            peer.handshake();
-            peer.expect(op::SYNC);
-            peer.close();
-        });
-        let silent = SilentPort::new();
-        let (builder, mut states) = States::of(hurried(&server.connect_string()));
-        let client = builder.connect().expect("connects");
-        client.set_hosts(&silent.address().to_string()).expect("a list");
-        states.wait_for(Disconnected);
-        all_end_in_time("silent host", &client);
+    measure_stalls();
+    let server = Scripted::start(|_, peer| {
+        peer.handshake();
+        peer.expect(op::SYNC);
+        peer.close();
     });
+    let silent = SilentPort::new();
+    let (builder, mut states) = States::of(hurried(&server.connect_string()));
+    let client = builder.connect().expect("connects");
+    client.set_hosts(&silent.address().to_string()).expect("a list");
+    states.wait_for(Disconnected);
+    all_end_in_time("silent host", &client);
 }
 
 #[test]
@@ -315,137 +313,131 @@ fn idle_client_sends_pings() {
 
 #[test]
 fn bulk_answers_do_not_starve_pings() {
-    undisturbed(|| {
-        let body = Out::new().buffer(&vec![7; 90 << 10]).stat(&Stat::default());
-        let body = Arc::new(body.0);
-        let server = Scripted::start(move |_, peer| {
-            peer.handshake();
-            while let Some(request) = peer.next() {
-                if request.op != op::GET_DATA {
-                    let (zxid, err, body) = yes(&request);
-                    peer.reply_with(request.xid, zxid, err, &body);
-                    continue;
-                }
-                // A line of some 4 MB/s, always full.
-                let bytes = Out(reply(request.xid, 7, 0, &body)).framed();
-                for piece in bytes.chunks(64 << 10) {
-                    peer.raw(piece);
-                    thread::sleep(Duration::from_millis(15));
-                }
+    let body = Out::new().buffer(&vec![7; 90 << 10]).stat(&Stat::default());
+    let body = Arc::new(body.0);
+    let server = Scripted::start(move |_, peer| {
+        peer.handshake();
+        while let Some(request) = peer.next() {
+            if request.op != op::GET_DATA {
+                let (zxid, err, body) = yes(&request);
+                peer.reply_with(request.xid, zxid, err, &body);
+                continue;
             }
-        });
-        let timeout = scaled(SECOND);
-        // The server reads no ping before it has answered what came first: the proxy sees them sent.
-        let proxy = Proxy::start(server.address());
-        let (builder, mut states) =
-            States::of(hurried(&proxy.connect_string()).session_timeout(timeout));
-        let client = builder.connect().expect("connects");
-        let start = Instant::now();
-        let pending: Vec<_> =
-            (0..100).map(|_| client.submit(ops::GetData::new("/a")).expect("queued")).collect();
-        for pending in pending {
-            assert_eq!(pending.wait().expect("in the end").0.len(), 90 << 10);
+            // A line of some 4 MB/s, always full.
+            let bytes = Out(reply(request.xid, 7, 0, &body)).framed();
+            for piece in bytes.chunks(64 << 10) {
+                peer.raw(piece);
+                thread::sleep(Duration::from_millis(15));
+            }
         }
-        assert_eq!(states.seen(), [Connected], "never lost");
-        let took = start.elapsed();
-        assert!(took > timeout, "{took:?}: too fast to show anything");
-        // The server counts the time since it last heard the client, whose pongs are stuck.
-        let pings = proxy.counts().to_server.pings;
-        let least = (took.as_secs_f64() / timeout.as_secs_f64() * 2.0) as usize;
-        assert!(pings >= least, "{pings} pings in {took:?}, not {least}");
     });
+    let timeout = scaled(SECOND);
+    // The server reads no ping before it has answered what came first: the proxy sees them sent.
+    let proxy = Proxy::start(server.address());
+    let (builder, mut states) =
+        States::of(hurried(&proxy.connect_string()).session_timeout(timeout));
+    let client = builder.connect().expect("connects");
+    let start = Instant::now();
+    let pending: Vec<_> =
+        (0..100).map(|_| client.submit(ops::GetData::new("/a")).expect("queued")).collect();
+    for pending in pending {
+        assert_eq!(pending.wait().expect("in the end").0.len(), 90 << 10);
+    }
+    assert_eq!(states.seen(), [Connected], "never lost");
+    let took = start.elapsed();
+    assert!(took > timeout, "{took:?}: too fast to show anything");
+    // The server counts the time since it last heard the client, whose pongs are stuck.
+    let pings = proxy.counts().to_server.pings;
+    let least = (took.as_secs_f64() / timeout.as_secs_f64() * 2.0) as usize;
+    assert!(pings >= least, "{pings} pings in {took:?}, not {least}");
 }
 
 #[test]
 fn requests_without_pause_do_not_starve_answers() {
-    undisturbed(|| {
-        let server = yes_server();
-        let client = hurried(&server.connect_string())
-            .session_timeout(scaled(SECOND))
-            .max_in_flight(10_000)
-            .connect()
-            .expect("connects");
-        let end = Instant::now() + scaled(SECOND * 3 / 2);
-        let mut sent = 0;
-        while Instant::now() < end {
-            let pending: Vec<_> =
-                (0..500).map(|_| client.submit(ops::GetData::new("/a")).expect("queued")).collect();
-            for pending in pending {
-                pending.wait().expect("answered");
-                sent += 1;
-            }
+    let server = yes_server();
+    let client = hurried(&server.connect_string())
+        .session_timeout(scaled(SECOND))
+        .max_in_flight(10_000)
+        .connect()
+        .expect("connects");
+    let end = Instant::now() + scaled(SECOND * 3 / 2);
+    let mut sent = 0;
+    while Instant::now() < end {
+        let pending: Vec<_> =
+            (0..500).map(|_| client.submit(ops::GetData::new("/a")).expect("queued")).collect();
+        for pending in pending {
+            pending.wait().expect("answered");
+            sent += 1;
         }
-        assert!(sent > 500);
-        assert_eq!(server.connections(), 1);
-    });
+    }
+    assert!(sent > 500);
+    assert_eq!(server.connections(), 1);
 }
 
 #[test]
 fn silent_server_is_left_after_two_thirds_of_the_session_busy_or_idle() {
-    undisturbed(|| {
-        for busy in [false, true] {
-            let server = Scripted::start(|number, peer| match number {
-                0 => {
-                    peer.handshake();
-                    peer.hang();
-                }
-                _ => serve_yes(peer),
-            });
-            let timeout = scaled(SECOND * 6 / 5);
-            let (builder, mut states) =
-                States::of(hurried(&server.connect_string()).session_timeout(timeout));
-            let client = builder.connect().expect("connects");
-            let start = Instant::now();
-            let talks = Arc::new(AtomicBool::new(busy));
-            let talker = busy.then(|| {
-                let (client, talks) = (client.clone(), talks.clone());
-                thread::spawn(move || {
-                    while talks.load(Ordering::Relaxed) {
-                        let _ = client.submit(ops::GetData::new("/a"));
-                        thread::sleep(Duration::from_millis(5));
-                    }
-                })
-            });
-            let took = states.wait_for(Disconnected) - start;
-            let due = timeout * 2 / 3;
-            assert!(took + scaled(SECOND / 20) >= due, "busy {busy}: {took:?}");
-            in_time(took, due + scaled(SECOND / 5));
-            states.wait_for(Connected);
-            talks.store(false, Ordering::Relaxed);
-            if let Some(talker) = talker {
-                talker.join().expect("no panic");
+    measure_stalls();
+    for busy in [false, true] {
+        let server = Scripted::start(|number, peer| match number {
+            0 => {
+                peer.handshake();
+                peer.hang();
             }
-            client.get_data("/a").expect("on the next connection");
+            _ => serve_yes(peer),
+        });
+        let timeout = scaled(SECOND * 6 / 5);
+        let (builder, mut states) =
+            States::of(hurried(&server.connect_string()).session_timeout(timeout));
+        let client = builder.connect().expect("connects");
+        let start = Instant::now();
+        let talks = Arc::new(AtomicBool::new(busy));
+        let talker = busy.then(|| {
+            let (client, talks) = (client.clone(), talks.clone());
+            thread::spawn(move || {
+                while talks.load(Ordering::Relaxed) {
+                    let _ = client.submit(ops::GetData::new("/a"));
+                    thread::sleep(Duration::from_millis(5));
+                }
+            })
+        });
+        let took = states.wait_for(Disconnected) - start;
+        let due = timeout * 2 / 3;
+        assert!(took + scaled(SECOND / 20) >= due, "busy {busy}: {took:?}");
+        in_time(took, due + scaled(SECOND / 5));
+        states.wait_for(Connected);
+        talks.store(false, Ordering::Relaxed);
+        if let Some(talker) = talker {
+            talker.join().expect("no panic");
         }
-    });
+        client.get_data("/a").expect("on the next connection");
+    }
 }
 
 #[test]
 fn client_blocked_in_a_write_leaves_a_silent_server() {
-    undisturbed(|| {
-        let server = yes_server();
-        let proxy = Proxy::start(server.address());
-        let (builder, mut states) =
-            States::of(hurried(&proxy.connect_string()).session_timeout(scaled(SECOND)));
-        let client = builder.connect().expect("connects");
-        proxy.hold(Way::ToServer);
-        let big = vec![0; 1 << 19];
-        let pending: Vec<_> = (0..40)
-            .map(|_| client.submit(ops::SetData::new("/a", big.clone())).expect("queued"))
-            .collect();
-        let start = Instant::now();
-        let took = states.wait_for(Disconnected) - start;
-        in_time(took, scaled(SECOND));
-        proxy.heal();
-        proxy.cut();
-        for pending in pending {
-            // Those that were not sent go out on the next connection.
-            if let Err(error) = pending.wait() {
-                assert_eq!(error.applied(), Applied::Unknown, "{error}");
-            }
+    measure_stalls();
+    let server = yes_server();
+    let proxy = Proxy::start(server.address());
+    let (builder, mut states) =
+        States::of(hurried(&proxy.connect_string()).session_timeout(scaled(SECOND)));
+    let client = builder.connect().expect("connects");
+    proxy.hold(Way::ToServer);
+    let big = vec![0; 1 << 19];
+    let pending: Vec<_> = (0..40)
+        .map(|_| client.submit(ops::SetData::new("/a", big.clone())).expect("queued"))
+        .collect();
+    let start = Instant::now();
+    let took = states.wait_for(Disconnected) - start;
+    in_time(took, scaled(SECOND));
+    proxy.heal();
+    proxy.cut();
+    for pending in pending {
+        // Those that were not sent go out on the next connection.
+        if let Err(error) = pending.wait() {
+            assert_eq!(error.applied(), Applied::Unknown, "{error}");
         }
-        eventually("the client works", 5 * SECOND, || client.get_data("/a").is_ok());
-    });
+    }
+    eventually("the client works", 5 * SECOND, || client.get_data("/a").is_ok());
 }
 
 #[test]

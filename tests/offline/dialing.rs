@@ -14,7 +14,7 @@ use crate::support::ports::SilentPort;
 use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::scripted::Scripted;
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{ConnectResponse, op};
 
@@ -22,15 +22,14 @@ const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
 fn two_black_holes_cost_a_second_at_most() {
-    undisturbed(|| {
-        let (first, second, server) = (SilentPort::new(), SilentPort::new(), yes_server());
-        let hosts = format!("{},{},{}", first.address(), second.address(), server.address());
-        let start = Instant::now();
-        let client = hurried(&hosts).connect().expect("connects to the third");
-        let took = start.elapsed();
-        in_time(took, scaled(SECOND));
-        assert_eq!(client.connected_host(), Some(server.connect_string()));
-    });
+    measure_stalls();
+    let (first, second, server) = (SilentPort::new(), SilentPort::new(), yes_server());
+    let hosts = format!("{},{},{}", first.address(), second.address(), server.address());
+    let start = Instant::now();
+    let client = hurried(&hosts).connect().expect("connects to the third");
+    let took = start.elapsed();
+    in_time(took, scaled(SECOND));
+    assert_eq!(client.connected_host(), Some(server.connect_string()));
 }
 
 #[test]
@@ -50,64 +49,58 @@ fn connect_gives_up_in_time_and_names_every_host() {
 
 #[test]
 fn server_that_accepts_and_never_answers_is_left() {
-    undisturbed(|| {
-        let silent = Scripted::start(|_, peer| peer.hang());
-        let server = yes_server();
-        let hosts = format!("{},{}", silent.address(), server.address());
-        let start = Instant::now();
-        let builder = hurried(&hosts).session_timeout(scaled(3 * SECOND));
-        let client = builder.connect().expect("connects to the second");
-        let took = start.elapsed();
-        // A third of the session of 3 s, and a little.
-        in_time(took, scaled(SECOND * 3 / 2));
-        assert_eq!(client.connected_host(), Some(server.connect_string()));
-    });
+    measure_stalls();
+    let silent = Scripted::start(|_, peer| peer.hang());
+    let server = yes_server();
+    let hosts = format!("{},{}", silent.address(), server.address());
+    let start = Instant::now();
+    let builder = hurried(&hosts).session_timeout(scaled(3 * SECOND));
+    let client = builder.connect().expect("connects to the second");
+    let took = start.elapsed();
+    // A third of the session of 3 s, and a little.
+    in_time(took, scaled(SECOND * 3 / 2));
+    assert_eq!(client.connected_host(), Some(server.connect_string()));
 }
 
 /// The server of the session and the next three hang, and the client tries them in that order. What is
 /// left of the session must do for them all.
 #[test]
 fn three_of_seven_servers_hang_and_no_session_is_lost() {
-    undisturbed(|| {
-        let lose = |timeout: Duration| {
-            let hanging = Arc::new(AtomicBool::new(false));
-            let may_hang = || {
-                let hanging = Arc::clone(&hanging);
-                Scripted::start(move |_, peer| {
-                    if hanging.load(Ordering::SeqCst) {
-                        return peer.hang();
-                    }
-                    peer.handshake();
-                    // The last answer that the client gets.
-                    let request = peer.expect(op::GET_DATA);
-                    hanging.store(true, Ordering::SeqCst);
-                    peer.reply(&request, 7, &yes(&request).2);
-                    peer.hang();
-                })
-            };
-            let mut servers = vec![may_hang(), may_hang(), may_hang()];
-            servers.extend((0..4).map(|_| yes_server()));
-            let hosts: Vec<_> = servers.iter().map(Scripted::connect_string).collect();
-            let (builder, mut states) =
-                States::of(hurried(&hosts.join(",")).session_timeout(timeout));
-            let client = builder.connect().expect("connects to the first");
-            let id = client.session_id();
-            client.get_data("/a").expect("the last answer");
-            let answered = Instant::now();
-            states.wait_for(Disconnected);
-            let took = states.wait_for(Connected) - answered;
-            in_time(took, timeout);
-            assert_eq!(
-                (client.session_id(), client.connected_host()),
-                (id, Some(hosts[3].clone()))
-            );
+    measure_stalls();
+    let lose = |timeout: Duration| {
+        let hanging = Arc::new(AtomicBool::new(false));
+        let may_hang = || {
+            let hanging = Arc::clone(&hanging);
+            Scripted::start(move |_, peer| {
+                if hanging.load(Ordering::SeqCst) {
+                    return peer.hang();
+                }
+                peer.handshake();
+                // The last answer that the client gets.
+                let request = peer.expect(op::GET_DATA);
+                hanging.store(true, Ordering::SeqCst);
+                peer.reply(&request, 7, &yes(&request).2);
+                peer.hang();
+            })
         };
-        thread::scope(|scope| {
-            let both = [4, 10].map(|seconds| scope.spawn(move || lose(seconds * SECOND)));
-            for one in both {
-                one.join().expect("the session is kept");
-            }
-        });
+        let mut servers = vec![may_hang(), may_hang(), may_hang()];
+        servers.extend((0..4).map(|_| yes_server()));
+        let hosts: Vec<_> = servers.iter().map(Scripted::connect_string).collect();
+        let (builder, mut states) = States::of(hurried(&hosts.join(",")).session_timeout(timeout));
+        let client = builder.connect().expect("connects to the first");
+        let id = client.session_id();
+        client.get_data("/a").expect("the last answer");
+        let answered = Instant::now();
+        states.wait_for(Disconnected);
+        let took = states.wait_for(Connected) - answered;
+        in_time(took, timeout);
+        assert_eq!((client.session_id(), client.connected_host()), (id, Some(hosts[3].clone())));
+    };
+    thread::scope(|scope| {
+        let both = [4, 10].map(|seconds| scope.spawn(move || lose(seconds * SECOND)));
+        for one in both {
+            one.join().expect("the session is kept");
+        }
     });
 }
 
@@ -185,34 +178,33 @@ fn empty_and_wrong_lists_are_refused_and_change_nothing() {
 
 #[test]
 fn list_that_changes_while_disconnected_is_used_at_once() {
-    undisturbed(|| {
-        // The old host refuses, or answers nothing at all.
-        let silent = SilentPort::new();
-        for black_hole in [false, true] {
-            let old = Scripted::start(|number, peer| {
-                if number == 0 {
-                    peer.handshake();
-                    peer.expect(op::SYNC);
-                }
-                peer.close();
-            });
-            let new = yes_server();
-            let (builder, mut states) = States::of(hurried(&old.connect_string()));
-            let client = builder.connect().expect("connects");
-            if black_hole {
-                client.set_hosts(&silent.address().to_string()).expect("a list");
-            } else {
-                client.sync("/").expect_err("cut");
+    measure_stalls();
+    // The old host refuses, or answers nothing at all.
+    let silent = SilentPort::new();
+    for black_hole in [false, true] {
+        let old = Scripted::start(|number, peer| {
+            if number == 0 {
+                peer.handshake();
+                peer.expect(op::SYNC);
             }
-            states.wait_for(Disconnected);
-            thread::sleep(scaled(SECOND / 2));
-            let start = Instant::now();
-            client.set_hosts(&new.connect_string()).expect("a list");
-            let took = states.wait_for(Connected) - start;
-            in_time(took, scaled(SECOND * 3 / 4));
-            assert_eq!(client.connected_host(), Some(new.connect_string()));
+            peer.close();
+        });
+        let new = yes_server();
+        let (builder, mut states) = States::of(hurried(&old.connect_string()));
+        let client = builder.connect().expect("connects");
+        if black_hole {
+            client.set_hosts(&silent.address().to_string()).expect("a list");
+        } else {
+            client.sync("/").expect_err("cut");
         }
-    });
+        states.wait_for(Disconnected);
+        thread::sleep(scaled(SECOND / 2));
+        let start = Instant::now();
+        client.set_hosts(&new.connect_string()).expect("a list");
+        let took = states.wait_for(Connected) - start;
+        in_time(took, scaled(SECOND * 3 / 4));
+        assert_eq!(client.connected_host(), Some(new.connect_string()));
+    }
 }
 
 #[test]
@@ -329,22 +321,21 @@ fn server_that_left_the_list_is_not_tried_again_though_it_cuts_the_connection() 
 
 #[test]
 fn server_that_answers_nothing_but_pings_is_left() {
+    measure_stalls();
     for credentials in [None, Some("a:b")] {
-        undisturbed(|| {
-            let mute = Scripted::start(|_, peer| {
-                peer.handshake();
-                peer.idle();
-            });
-            let (mute, server) = (mute.merging(None), yes_server());
-            let hosts = format!("{},{}", mute.address(), server.address());
-            let builder = hurried(&hosts).session_timeout(scaled(3 * SECOND));
-            let builder = credentials.into_iter().fold(builder, |b, auth| b.auth("digest", auth));
-            let start = Instant::now();
-            let client = builder.connect().expect("connects to the second");
-            // Two thirds of the session of 3 s, and a little.
-            in_time(start.elapsed(), scaled(3 * SECOND));
-            assert_eq!(client.connected_host(), Some(server.connect_string()));
+        let mute = Scripted::start(|_, peer| {
+            peer.handshake();
+            peer.idle();
         });
+        let (mute, server) = (mute.merging(None), yes_server());
+        let hosts = format!("{},{}", mute.address(), server.address());
+        let builder = hurried(&hosts).session_timeout(scaled(3 * SECOND));
+        let builder = credentials.into_iter().fold(builder, |b, auth| b.auth("digest", auth));
+        let start = Instant::now();
+        let client = builder.connect().expect("connects to the second");
+        // Two thirds of the session of 3 s, and a little.
+        in_time(start.elapsed(), scaled(3 * SECOND));
+        assert_eq!(client.connected_host(), Some(server.connect_string()));
     }
 }
 
@@ -363,13 +354,12 @@ fn server_that_left_the_list_is_not_named_among_those_that_cannot_be_reached() {
 
 #[test]
 fn server_that_hangs_has_its_share_of_the_attached_session_only() {
-    undisturbed(|| {
-        let silent = Scripted::start(|_, peer| peer.hang());
-        let server = yes_server();
-        let hosts = format!("{},{}", silent.address(), server.address());
-        let session = SessionCredentials::new(7, vec![0; 16]).with_timeout(4 * SECOND);
-        let start = Instant::now();
-        let _client = hurried(&hosts).attach(session).connect().expect("connects to the second");
-        in_time(start.elapsed(), 4 * SECOND);
-    });
+    measure_stalls();
+    let silent = Scripted::start(|_, peer| peer.hang());
+    let server = yes_server();
+    let hosts = format!("{},{}", silent.address(), server.address());
+    let session = SessionCredentials::new(7, vec![0; 16]).with_timeout(4 * SECOND);
+    let start = Instant::now();
+    let _client = hurried(&hosts).attach(session).connect().expect("connects to the second");
+    in_time(start.elapsed(), 4 * SECOND);
 }

@@ -16,7 +16,7 @@ use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::proxy::Proxy;
 use crate::support::scripted::Scripted;
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{ConnectResponse, op};
 
@@ -157,37 +157,33 @@ fn detach_takes_any_close_timeout() {
 
 #[test]
 fn close_with_a_mute_server_completes_every_waiter() {
-    undisturbed(|| {
-        let server = mute_server();
-        let client = hurried(&server.connect_string())
-            .close_timeout(scaled(SECOND / 2))
-            .connect()
-            .expect("connects");
-        let pending = submit(&client, 100);
-        let (sender, done) = mpsc::channel();
-        client
-            .submit_with(ops::GetData::new("/a"), move |result| drop(sender.send(result)))
-            .expect("queued");
-        let waiting = thread::spawn({
-            let client = client.clone();
-            move || client.get_data("/b")
-        });
-        server.wait_for(op::GET_DATA, 102);
-        let (result, took) = close(&client);
-        assert!(
-            matches!(result, Err(Error::ConnectionLoss { .. })),
-            "nobody acknowledged: {result:?}"
-        );
-        in_time(took, soon());
-        for pending in pending {
-            let error = pending.wait().expect_err("never answered");
-            assert!(matches!(error, Error::Closed { sent: true, .. }), "{error}");
-        }
-        let error = waiting.join().expect("no panic").expect_err("never answered");
-        assert!(matches!(error, Error::Closed { .. }), "{error}");
-        let error = done.recv().expect("exactly once").expect_err("never answered");
-        assert!(matches!(error, Error::Closed { sent: true, .. }), "{error}");
+    measure_stalls();
+    let server = mute_server();
+    let client = hurried(&server.connect_string())
+        .close_timeout(scaled(SECOND / 2))
+        .connect()
+        .expect("connects");
+    let pending = submit(&client, 100);
+    let (sender, done) = mpsc::channel();
+    client
+        .submit_with(ops::GetData::new("/a"), move |result| drop(sender.send(result)))
+        .expect("queued");
+    let waiting = thread::spawn({
+        let client = client.clone();
+        move || client.get_data("/b")
     });
+    server.wait_for(op::GET_DATA, 102);
+    let (result, took) = close(&client);
+    assert!(matches!(result, Err(Error::ConnectionLoss { .. })), "nobody acknowledged: {result:?}");
+    in_time(took, soon());
+    for pending in pending {
+        let error = pending.wait().expect_err("never answered");
+        assert!(matches!(error, Error::Closed { sent: true, .. }), "{error}");
+    }
+    let error = waiting.join().expect("no panic").expect_err("never answered");
+    assert!(matches!(error, Error::Closed { .. }), "{error}");
+    let error = done.recv().expect("exactly once").expect_err("never answered");
+    assert!(matches!(error, Error::Closed { sent: true, .. }), "{error}");
 }
 
 #[test]
@@ -219,35 +215,34 @@ fn close_twice_and_from_many_threads_at_once() {
 
 #[test]
 fn close_while_disconnected_or_dialing_keeps_its_limit() {
-    undisturbed(|| {
-        let silent = SilentPort::new();
-        for black_hole in [false, true] {
-            let server = Scripted::start(|number, peer| {
-                if number == 0 {
-                    peer.handshake();
-                    peer.expect(op::SYNC);
-                }
-                peer.close();
-            });
-            let (builder, mut states) =
-                States::of(hurried(&server.connect_string()).close_timeout(scaled(SECOND)));
-            let client = builder.connect().expect("connects");
-            if black_hole {
-                client.set_hosts(&silent.address().to_string()).expect("a list");
-            } else {
-                client.sync("/").expect_err("cut");
+    measure_stalls();
+    let silent = SilentPort::new();
+    for black_hole in [false, true] {
+        let server = Scripted::start(|number, peer| {
+            if number == 0 {
+                peer.handshake();
+                peer.expect(op::SYNC);
             }
-            states.wait_for(Disconnected);
-            let pending = submit(&client, 10);
-            let (result, took) = close(&client);
-            assert!(matches!(result, Err(Error::ConnectionLoss { .. })), "{result:?}");
-            in_time(took, scaled(SECOND) + soon());
-            for pending in pending {
-                let error = pending.wait().expect_err("never sent");
-                assert!(matches!(error, Error::Closed { sent: false, .. }), "{error}");
-            }
+            peer.close();
+        });
+        let (builder, mut states) =
+            States::of(hurried(&server.connect_string()).close_timeout(scaled(SECOND)));
+        let client = builder.connect().expect("connects");
+        if black_hole {
+            client.set_hosts(&silent.address().to_string()).expect("a list");
+        } else {
+            client.sync("/").expect_err("cut");
         }
-    });
+        states.wait_for(Disconnected);
+        let pending = submit(&client, 10);
+        let (result, took) = close(&client);
+        assert!(matches!(result, Err(Error::ConnectionLoss { .. })), "{result:?}");
+        in_time(took, scaled(SECOND) + soon());
+        for pending in pending {
+            let error = pending.wait().expect_err("never sent");
+            assert!(matches!(error, Error::Closed { sent: false, .. }), "{error}");
+        }
+    }
 }
 
 #[test]

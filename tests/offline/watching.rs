@@ -12,7 +12,6 @@ use zookeeper_blocking::{
 use crate::fixtures::{States, hurried, yes};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::{Peer, Request, Scripted, notification, reply};
-use crate::support::time_limits::undisturbed;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{In, Out, code, event, op, xid};
 
@@ -241,45 +240,43 @@ fn events_of_unknown_kind_or_for_unknown_watches_are_no_errors() {
 
 #[test]
 fn flood_on_a_slow_callback_loses_nothing_and_starves_no_ping() {
-    undisturbed(|| {
-        const EVENTS: usize = 50_000;
-        let server = Scripted::start(|_, peer| {
-            peer.handshake();
-            let add = peer.expect(op::ADD_WATCH);
-            say_yes(peer, &add);
-            let mut burst = Vec::new();
-            for n in 0..EVENTS {
-                burst.extend(Out(notification(event::CREATED, &format!("/f/{n}"))).framed());
-            }
-            peer.raw(&burst);
-            peer.serve(yes);
-        });
-        let client = hurried(&server.connect_string())
-            .session_timeout(scaled(3 * SECOND))
-            .connect()
-            .expect("connects");
-        let (release, gate) = channel::<()>();
-        let heard = Arc::new(Mutex::new(Vec::with_capacity(EVENTS)));
-        let for_callback = heard.clone();
-        let callback = move |event: WatchedEvent| {
-            if for_callback.lock().expect("one thread").is_empty() {
-                gate.recv().expect("released");
-            }
-            for_callback.lock().expect("one thread").push(event.path);
-        };
-        client.add_watch_with("/f", WatchMode::Recursive, callback).expect("yes");
-        // The callback blocks for longer than the session lives without pings.
-        server.wait_for(op::PING, 4);
-        client.get_data("/a").expect("other threads are served");
-        assert_eq!(server.connections(), 1, "the session lives on");
-        assert!(heard.lock().expect("one thread").is_empty());
-        release.send(()).expect("the callback waits");
-        eventually("all events are heard", 5 * SECOND, || {
-            heard.lock().expect("one thread").len() == EVENTS
-        });
-        let heard = heard.lock().expect("one thread");
-        assert!(heard.iter().enumerate().all(|(n, path)| **path == format!("/f/{n}")), "in order");
+    const EVENTS: usize = 50_000;
+    let server = Scripted::start(|_, peer| {
+        peer.handshake();
+        let add = peer.expect(op::ADD_WATCH);
+        say_yes(peer, &add);
+        let mut burst = Vec::new();
+        for n in 0..EVENTS {
+            burst.extend(Out(notification(event::CREATED, &format!("/f/{n}"))).framed());
+        }
+        peer.raw(&burst);
+        peer.serve(yes);
     });
+    let client = hurried(&server.connect_string())
+        .session_timeout(scaled(3 * SECOND))
+        .connect()
+        .expect("connects");
+    let (release, gate) = channel::<()>();
+    let heard = Arc::new(Mutex::new(Vec::with_capacity(EVENTS)));
+    let for_callback = heard.clone();
+    let callback = move |event: WatchedEvent| {
+        if for_callback.lock().expect("one thread").is_empty() {
+            gate.recv().expect("released");
+        }
+        for_callback.lock().expect("one thread").push(event.path);
+    };
+    client.add_watch_with("/f", WatchMode::Recursive, callback).expect("yes");
+    // The callback blocks for longer than the session lives without pings.
+    server.wait_for(op::PING, 4);
+    client.get_data("/a").expect("other threads are served");
+    assert_eq!(server.connections(), 1, "the session lives on");
+    assert!(heard.lock().expect("one thread").is_empty());
+    release.send(()).expect("the callback waits");
+    eventually("all events are heard", 5 * SECOND, || {
+        heard.lock().expect("one thread").len() == EVENTS
+    });
+    let heard = heard.lock().expect("one thread");
+    assert!(heard.iter().enumerate().all(|(n, path)| **path == format!("/f/{n}")), "in order");
 }
 
 #[test]

@@ -10,7 +10,6 @@ use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::scripted::{Peer, Scripted, reply};
-use crate::support::time_limits::undisturbed;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{Out, code, event, op, xid};
 
@@ -255,40 +254,38 @@ fn several_batches_of_watches_are_each_acknowledged() {
 
 #[test]
 fn flipped_bits_kill_nothing() {
-    undisturbed(|| {
-        let server = Scripted::start(|_, peer| {
-            peer.handshake();
-            // The server has its own troubles with flipped requests: it closes.
-            peer.serve(|request| match request.op {
-                op::GET_DATA if request.body.len() == 7 => yes(request),
-                _ => (7, code::UNIMPLEMENTED, Vec::new()),
-            });
+    let server = Scripted::start(|_, peer| {
+        peer.handshake();
+        // The server has its own troubles with flipped requests: it closes.
+        peer.serve(|request| match request.op {
+            op::GET_DATA if request.body.len() == 7 => yes(request),
+            _ => (7, code::UNIMPLEMENTED, Vec::new()),
         });
-        let proxy = Proxy::start(server.address());
-        let client = hurried(&proxy.connect_string())
-            .session_timeout(scaled(SECOND * 3 / 5))
-            .connect()
-            .expect("connects");
-        let quick = client.with_timeout(scaled(SECOND / 5));
-        let start = Instant::now();
-        let (mut good, mut bad) = (0, 0);
-        for place in (0..).take_while(|_| start.elapsed() < 3 * SECOND) {
-            // Length, header, code, length of the data, data, stat.
-            let byte = place * 13 % 93;
-            proxy.once(Way::ToClient, Pick::AnyOp, 1, Act::Flip(byte, 1 << (place % 8)));
-            match quick.get_data("/a") {
-                Ok(_) => good += 1,
-                Err(error) => {
-                    assert!(!error.is_terminal(), "{error}");
-                    bad += 1;
-                }
-            }
-            proxy.heal();
-            eventually("all is well again", SECOND * 5, || client.get_data("/a").is_ok());
-        }
-        assert!(good > 0 && bad > 0, "{good} good, {bad} bad");
-        client.close().expect("in good order");
     });
+    let proxy = Proxy::start(server.address());
+    let client = hurried(&proxy.connect_string())
+        .session_timeout(scaled(SECOND * 3 / 5))
+        .connect()
+        .expect("connects");
+    let quick = client.with_timeout(scaled(SECOND / 5));
+    let start = Instant::now();
+    let (mut good, mut bad) = (0, 0);
+    for place in (0..).take_while(|_| start.elapsed() < 3 * SECOND) {
+        // Length, header, code, length of the data, data, stat.
+        let byte = place * 13 % 93;
+        proxy.once(Way::ToClient, Pick::AnyOp, 1, Act::Flip(byte, 1 << (place % 8)));
+        match quick.get_data("/a") {
+            Ok(_) => good += 1,
+            Err(error) => {
+                assert!(!error.is_terminal(), "{error}");
+                bad += 1;
+            }
+        }
+        proxy.heal();
+        eventually("all is well again", SECOND * 5, || client.get_data("/a").is_ok());
+    }
+    assert!(good > 0 && bad > 0, "{good} good, {bad} bad");
+    client.close().expect("in good order");
 }
 
 #[test]

@@ -1,14 +1,7 @@
 //! Waiting until a condition is true, instead of sleeping.
-//!
-//! | form | for what | how long |
-//! |---|---|---|
-//! | [`eventually`], [`eventually_some`] | happens, nobody promised when | 20 s at least |
-//! | [`promised`] | happens within a time that the library promises | exactly so long |
 
 use std::thread;
 use std::time::{Duration, Instant};
-
-use super::time_limits::in_time;
 
 /// Waits until `condition` holds; panics with its name when `timeout` (scaled) has passed, and 20 s
 /// at least: only a test that fails waits so long, and a busy machine may need it.
@@ -25,15 +18,6 @@ pub(crate) fn eventually_some<T>(
     find: impl FnMut() -> Option<T>,
 ) -> T {
     within(what, scaled(timeout.max(Duration::from_secs(20))), find)
-}
-
-/// Waits until `condition` holds, and panics if that takes longer than `limit` (scaled): a limit as
-/// [`in_time`] has them.
-#[track_caller]
-pub(crate) fn promised(what: &str, limit: Duration, mut condition: impl FnMut() -> bool) {
-    let start = Instant::now();
-    eventually(what, limit, &mut condition);
-    in_time(start.elapsed(), scaled(limit));
 }
 
 /// Waits until `find` gives a value; panics with its name when `timeout` has passed, exactly.

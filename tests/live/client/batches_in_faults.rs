@@ -11,7 +11,7 @@ use crate::fixtures::clients::{await_state, client, doomed, expire, through};
 use crate::fixtures::history::{Book, judge};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::server::{Server, fresh_chroot};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op as opcode;
 
@@ -63,41 +63,40 @@ fn cuts_in_the_middle_of_batches_agree_with_the_results() {
 
 #[test]
 fn a_server_that_stops_in_the_middle_leaves_a_batch_to_its_deadline() {
-    undisturbed(|| {
-        let server = Server::start();
-        let zk = clients::builder(&server.connect_string())
-            .session_timeout(scaled(10 * SECOND))
-            .connect()
-            .expect("serves");
-        zk.create("/a", "", CreateMode::Persistent).expect("new");
-        let mut book = Book::default();
-        let limit = scaled(SECOND);
-        let short = zk.with_timeout(limit);
-        // Until one is caught by the stop in its middle.
-        let mut next = 0;
-        eventually("a batch that was stopped in its middle", 60 * SECOND, || {
-            let sets = (next..next + 3_000).map(|n| op::SetData::new("/a", value(n)));
-            let start = Instant::now();
-            let mut batch = short.submit_all(sets).expect("room");
-            let first = batch.next().expect("3,000");
-            server.pause();
-            let ended: Vec<_> = std::iter::once(first).chain(batch).collect();
-            let took = start.elapsed();
-            server.resume();
-            in_time(took, limit + scaled(SECOND / 2));
-            let mut done = 0;
-            for (n, ended) in (next..).zip(ended) {
-                done += usize::from(ended.is_ok());
-                let error = book.note(value(n), ended.map(|stat| stat.mzxid));
-                assert!(matches!(error, None | Some(Error::Timeout { .. })), "{error:?}");
-            }
-            next += 3_000;
-            done > 0 && done < 3_000
-        });
-        zk.get_data("/a").expect("goes on");
-        let tally = judge(&server.data(), &[book]);
-        assert!(tally.done > 0 && tally.unknown() > 0, "{tally:?}");
+    measure_stalls();
+    let server = Server::start();
+    let zk = clients::builder(&server.connect_string())
+        .session_timeout(scaled(10 * SECOND))
+        .connect()
+        .expect("serves");
+    zk.create("/a", "", CreateMode::Persistent).expect("new");
+    let mut book = Book::default();
+    let limit = scaled(SECOND);
+    let short = zk.with_timeout(limit);
+    // Until one is caught by the stop in its middle.
+    let mut next = 0;
+    eventually("a batch that was stopped in its middle", 60 * SECOND, || {
+        let sets = (next..next + 3_000).map(|n| op::SetData::new("/a", value(n)));
+        let start = Instant::now();
+        let mut batch = short.submit_all(sets).expect("room");
+        let first = batch.next().expect("3,000");
+        server.pause();
+        let ended: Vec<_> = std::iter::once(first).chain(batch).collect();
+        let took = start.elapsed();
+        server.resume();
+        in_time(took, limit + scaled(SECOND / 2));
+        let mut done = 0;
+        for (n, ended) in (next..).zip(ended) {
+            done += usize::from(ended.is_ok());
+            let error = book.note(value(n), ended.map(|stat| stat.mzxid));
+            assert!(matches!(error, None | Some(Error::Timeout { .. })), "{error:?}");
+        }
+        next += 3_000;
+        done > 0 && done < 3_000
     });
+    zk.get_data("/a").expect("goes on");
+    let tally = judge(&server.data(), &[book]);
+    assert!(tally.done > 0 && tally.unknown() > 0, "{tally:?}");
 }
 
 #[test]

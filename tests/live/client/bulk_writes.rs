@@ -11,7 +11,7 @@ use zookeeper_blocking::{
 use crate::fixtures::clients::{await_state, builder, client, doomed, expire, through};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::server::fresh_chroot;
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::scaled;
 use crate::support::wire::op as opcode;
 
@@ -257,25 +257,24 @@ fn operations_of_an_expired_session_do_not_continue_in_the_next() {
 
 #[test]
 fn all_operations_share_one_deadline() {
-    undisturbed(|| {
-        let chroot = fresh_chroot();
-        let proxy = Proxy::start(chroot.server().address());
-        let zk = through(&proxy, &chroot).connect().expect("serves");
-        proxy.once(Way::ToClient, Pick::Op(opcode::MULTI), 3, Act::Hold);
-        let limit = scaled(SECOND * 2);
-        let start = Instant::now();
-        let results = zk.with_timeout(limit).write_many(creates(6_000));
-        in_time(start.elapsed(), limit + scaled(SECOND / 2));
-        proxy.heal();
-        assert!(results[..1_000].iter().all(Result::is_ok));
-        let sent = |result: &Result<OpResult>| match result {
-            Err(Error::Timeout { sent, at, .. }) => (*sent, at.op == "create"),
-            other => panic!("{other:?}"),
-        };
-        assert_eq!(sent(&results[1_000]), (true, true));
-        assert_eq!(sent(&results[5_999]), (false, true));
-        assert_eq!(zk.exists(&path(5_999)).expect("serves"), None);
-    });
+    measure_stalls();
+    let chroot = fresh_chroot();
+    let proxy = Proxy::start(chroot.server().address());
+    let zk = through(&proxy, &chroot).connect().expect("serves");
+    proxy.once(Way::ToClient, Pick::Op(opcode::MULTI), 3, Act::Hold);
+    let limit = scaled(SECOND * 2);
+    let start = Instant::now();
+    let results = zk.with_timeout(limit).write_many(creates(6_000));
+    in_time(start.elapsed(), limit + scaled(SECOND / 2));
+    proxy.heal();
+    assert!(results[..1_000].iter().all(Result::is_ok));
+    let sent = |result: &Result<OpResult>| match result {
+        Err(Error::Timeout { sent, at, .. }) => (*sent, at.op == "create"),
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(sent(&results[1_000]), (true, true));
+    assert_eq!(sent(&results[5_999]), (false, true));
+    assert_eq!(zk.exists(&path(5_999)).expect("serves"), None);
 }
 
 #[test]

@@ -12,7 +12,6 @@ use crate::fixtures::clients::{client, patience, soon};
 use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::server::fresh_chroot;
-use crate::support::time_limits::undisturbed;
 use crate::support::wait::eventually;
 
 #[track_caller]
@@ -22,44 +21,42 @@ fn next<T>(receiver: &Receiver<T>) -> T {
 
 #[test]
 fn callback_that_blocks_holds_up_nobody_but_later_callbacks() {
-    undisturbed(|| {
-        let chroot = fresh_chroot();
-        let zk = clients::builder(&chroot.connect_string())
-            .session_timeout(Duration::from_secs(1))
-            .connect()
-            .expect("serves");
-        let id = zk.session_id();
-        assert_eq!(zk.session_timeout(), Duration::from_secs(1));
-        zk.create("/a", "", CreateMode::Ephemeral).expect("new");
-        let (release, held) = channel::<()>();
-        let (sender, receiver) = channel();
-        zk.call(op::Exists::new("/a").watch(move |_| {
-            let _ = sender.send(());
-            let _ = held.recv();
-        }))
+    let chroot = fresh_chroot();
+    let zk = clients::builder(&chroot.connect_string())
+        .session_timeout(Duration::from_secs(1))
+        .connect()
         .expect("serves");
-        let watch = zk.add_watch("/a", WatchMode::Persistent).expect("there");
-        zk.set_data("/a", "", Version::Any).expect("there");
-        next(&receiver);
-        // Blocked from here on, for longer than the session lives without pings.
-        let start = Instant::now();
-        let (done, completed) = channel();
-        zk.submit_with(op::Exists::new("/a"), move |_| {
-            let _ = done.send(());
-        })
-        .expect("room");
-        while start.elapsed() < Duration::from_millis(1500) {
-            zk.set_data("/a", "", Version::Any).expect("others go on");
-            let event = watch.recv_timeout(patience()).expect("handles go on");
-            assert_eq!(event.kind, EventKind::DataChanged);
-            thread::sleep(Duration::from_millis(50));
-        }
-        assert_eq!(completed.try_recv().ok(), None);
-        drop(release);
-        next(&completed);
-        assert_eq!(zk.session_id(), id);
-        assert_eq!(zk.exists("/a").expect("serves").map(|stat| stat.ephemeral_owner), Some(id));
-    });
+    let id = zk.session_id();
+    assert_eq!(zk.session_timeout(), Duration::from_secs(1));
+    zk.create("/a", "", CreateMode::Ephemeral).expect("new");
+    let (release, held) = channel::<()>();
+    let (sender, receiver) = channel();
+    zk.call(op::Exists::new("/a").watch(move |_| {
+        let _ = sender.send(());
+        let _ = held.recv();
+    }))
+    .expect("serves");
+    let watch = zk.add_watch("/a", WatchMode::Persistent).expect("there");
+    zk.set_data("/a", "", Version::Any).expect("there");
+    next(&receiver);
+    // Blocked from here on, for longer than the session lives without pings.
+    let start = Instant::now();
+    let (done, completed) = channel();
+    zk.submit_with(op::Exists::new("/a"), move |_| {
+        let _ = done.send(());
+    })
+    .expect("room");
+    while start.elapsed() < Duration::from_millis(1500) {
+        zk.set_data("/a", "", Version::Any).expect("others go on");
+        let event = watch.recv_timeout(patience()).expect("handles go on");
+        assert_eq!(event.kind, EventKind::DataChanged);
+        thread::sleep(Duration::from_millis(50));
+    }
+    assert_eq!(completed.try_recv().ok(), None);
+    drop(release);
+    next(&completed);
+    assert_eq!(zk.session_id(), id);
+    assert_eq!(zk.exists("/a").expect("serves").map(|stat| stat.ephemeral_owner), Some(id));
 }
 
 #[test]

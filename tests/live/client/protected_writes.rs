@@ -11,7 +11,6 @@ use crate::fixtures::clients::{doomed, expire, patience};
 use crate::fixtures::locks::{TestEnv, assert_code, ms};
 use crate::fixtures::nodes::{await_children, children};
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::time_limits::undisturbed;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op as ops;
 
@@ -55,21 +54,19 @@ fn protected_node_is_made_once_whether_request_or_answer_is_lost() {
 
 #[test]
 fn protected_create_costs_one_round_trip_and_four_after_a_lost_answer() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy().near();
-        let client = env.through(&proxy).connect().expect("serves");
-        client.ensure_path("/q").expect("made");
-        proxy.far();
-        for (loses, trips) in [(false, 1), (true, 4)] {
-            if loses {
-                proxy.once(Way::ToClient, Pick::Op(ops::CREATE), 1, Act::LoseAndCut);
-            }
-            proxy.reset_counts();
-            client.create_protected(item(CreateMode::Ephemeral)).expect("made");
-            assert_eq!(proxy.counts().round_trips, trips, "{:?}", proxy.counts());
+    let env = TestEnv::new();
+    let proxy = env.proxy().near();
+    let client = env.through(&proxy).connect().expect("serves");
+    client.ensure_path("/q").expect("made");
+    proxy.far();
+    for (loses, trips) in [(false, 1), (true, 4)] {
+        if loses {
+            proxy.once(Way::ToClient, Pick::Op(ops::CREATE), 1, Act::LoseAndCut);
         }
-    });
+        proxy.reset_counts();
+        client.create_protected(item(CreateMode::Ephemeral)).expect("made");
+        assert_eq!(proxy.counts().round_trips, trips, "{:?}", proxy.counts());
+    }
 }
 
 #[test]
@@ -96,22 +93,20 @@ fn protected_node_of_a_session_that_ended_is_not_taken_for_ours() {
 
 #[test]
 fn protected_create_that_gives_up_leaves_no_node() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        let client = env.through(&proxy).connect().expect("serves");
-        client.ensure_path("/q").expect("made");
-        for mode in MODES {
-            proxy.hold(Way::ToClient);
-            let hurried = client.with_timeout(scaled(ms(200)));
-            let late = hurried.create_protected(item(mode));
-            assert!(matches!(late, Err(Error::Timeout { .. })), "{late:?}");
-            // The server did it, if a little later on a busy machine.
-            await_children(&env, "/q", 1);
-            proxy.release(Way::ToClient);
-            await_children(&env, "/q", 0);
-        }
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).connect().expect("serves");
+    client.ensure_path("/q").expect("made");
+    for mode in MODES {
+        proxy.hold(Way::ToClient);
+        let hurried = client.with_timeout(scaled(ms(200)));
+        let late = hurried.create_protected(item(mode));
+        assert!(matches!(late, Err(Error::Timeout { .. })), "{late:?}");
+        // The server did it, if a little later on a busy machine.
+        await_children(&env, "/q", 1);
+        proxy.release(Way::ToClient);
+        await_children(&env, "/q", 0);
+    }
 }
 
 #[test]

@@ -18,231 +18,218 @@ use crate::support::proxy::Proxy;
 use crate::support::raw::Raw;
 use crate::support::scripted::Scripted;
 use crate::support::server::{Ensemble, Options, Server, fresh_chroot, shared};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::eventually;
 use crate::support::wire::ConnectResponse;
 
 #[test]
 fn wiped_server_is_not_hammered_and_a_new_session_is_made_once_the_old_one_is_over() {
-    undisturbed(|| {
-        let server = Server::start();
-        let proxy = Proxy::start(server.address());
-        let client = connect(&proxy.connect_string(), ms(2_000));
-        for number in 0..20 {
-            client
-                .create(&format!("/{number}"), b"", CreateMode::Persistent)
-                .expect("an empty server");
-        }
-        let (old, states) = (client.session_id(), client.subscribe().expect("open"));
-        let killed = Instant::now();
-        server.kill();
-        fs::remove_dir_all(server.data()).expect("the server's own directory");
-        let lost = await_state(&states, SessionState::Disconnected);
-        server.launch();
-        server.wait_ready();
-        proxy.reset_counts();
-        let counted = Instant::now();
-        let expired = await_state(&states, SessionState::Expired);
-        let connections = proxy.counts().connections;
-        await_state(&states, SessionState::Connected);
-        assert_ne!(client.session_id(), old);
-        assert_eq!(client.exists("/0").expect("a new world"), None);
-        client.create("/0", b"", CreateMode::Persistent).expect("a new world");
-        // Not before the session's time is over: a server that is merely behind may catch up.
-        assert!(expired - killed >= ms(2_000), "{:?}", expired - killed);
-        in_time(expired - lost, ms(8_000));
-        let seconds = (expired - counted).as_secs_f64();
-        assert!(connections as f64 <= 5.0 * seconds + 3.0, "{connections} in {seconds} s");
-        figure("a9, data wiped: loss to Expired, T 2 s", expired - lost);
-        figure("a9, connections to the wiped server, and seconds", (connections, seconds));
-    });
+    measure_stalls();
+    let server = Server::start();
+    let proxy = Proxy::start(server.address());
+    let client = connect(&proxy.connect_string(), ms(2_000));
+    for number in 0..20 {
+        client.create(&format!("/{number}"), b"", CreateMode::Persistent).expect("an empty server");
+    }
+    let (old, states) = (client.session_id(), client.subscribe().expect("open"));
+    let killed = Instant::now();
+    server.kill();
+    fs::remove_dir_all(server.data()).expect("the server's own directory");
+    let lost = await_state(&states, SessionState::Disconnected);
+    server.launch();
+    server.wait_ready();
+    proxy.reset_counts();
+    let counted = Instant::now();
+    let expired = await_state(&states, SessionState::Expired);
+    let connections = proxy.counts().connections;
+    await_state(&states, SessionState::Connected);
+    assert_ne!(client.session_id(), old);
+    assert_eq!(client.exists("/0").expect("a new world"), None);
+    client.create("/0", b"", CreateMode::Persistent).expect("a new world");
+    // Not before the session's time is over: a server that is merely behind may catch up.
+    assert!(expired - killed >= ms(2_000), "{:?}", expired - killed);
+    in_time(expired - lost, ms(8_000));
+    let seconds = (expired - counted).as_secs_f64();
+    assert!(connections as f64 <= 5.0 * seconds + 3.0, "{connections} in {seconds} s");
+    figure("a9, data wiped: loss to Expired, T 2 s", expired - lost);
+    figure("a9, connections to the wiped server, and seconds", (connections, seconds));
 }
 
 #[test]
 fn cut_off_node_serves_reads_to_those_who_allow_it_and_is_left_when_writes_are_back() {
-    undisturbed(|| {
-        let options = Options::new().config("localSessionsEnabled=true");
-        let options = options.config("localSessionsUpgradingEnabled=true");
-        let ensemble = Ensemble::with(3, &options);
-        let at = ensemble.connect_string();
-        let reader = || builder(&at, ms(6_000)).read_only(true).connect().expect("serves");
-        let owner = reader();
-        owner.create("/a", b"x", CreateMode::Persistent).expect("an empty ensemble");
-        // Makes the session a global one; a local one is known to its own server only.
-        let own =
-            owner.create("/a/own", b"", CreateMode::Ephemeral).expect("nothing is broken yet");
-        let id = owner.session_id();
-        let strict = connect(&at, ms(6_000));
+    measure_stalls();
+    let options = Options::new().config("localSessionsEnabled=true");
+    let options = options.config("localSessionsUpgradingEnabled=true");
+    let ensemble = Ensemble::with(3, &options);
+    let at = ensemble.connect_string();
+    let reader = || builder(&at, ms(6_000)).read_only(true).connect().expect("serves");
+    let owner = reader();
+    owner.create("/a", b"x", CreateMode::Persistent).expect("an empty ensemble");
+    // Makes the session a global one; a local one is known to its own server only.
+    let own = owner.create("/a/own", b"", CreateMode::Ephemeral).expect("nothing is broken yet");
+    let id = owner.session_id();
+    let strict = connect(&at, ms(6_000));
 
-        let nodes = ensemble.nodes();
-        // A sync, so that the one that stays has the nodes.
-        let mut witness = nodes[2].raw();
-        witness.sync("/a").expect("quorum");
-        nodes[0].kill();
-        nodes[1].kill();
-        eventually("the third is read-only", Duration::from_secs(30), || {
-            nodes[2].four_letter("isro").is_ok_and(|text| text == "ro")
-        });
-        // One that has never seen the quorum has no session that others know, and so no id.
-        let fresh = reader();
-        assert_eq!((fresh.state(), fresh.session_id()), (SessionState::ReadOnly, 0));
-        assert_eq!(fresh.get_data("/a").expect("a read").0, b"x");
-        assert!(fresh.exists(&own).expect("a read").is_some());
-        for _ in 0..3 {
-            let error = fresh.set_data("/a", b"y", Version::Any).expect_err("read-only");
-            assert_eq!(error.code(), Some(Code::NotReadOnly), "{error}");
-            assert_eq!(error.applied(), Applied::No);
-        }
-        assert_eq!(fresh.state(), SessionState::ReadOnly, "a refusal is no fault");
-        let states = fresh.subscribe().expect("open");
-        // Since 3.7 a read-only server refuses a session of the quorum, by closing: the client keeps
-        // the session, and has no server. One that wants writes has none either.
-        for client in [&owner, &strict] {
-            let error = client.with_timeout(ms(300)).exists("/a").expect_err("nowhere");
-            assert!(error.is_connection(), "{error}");
-        }
-        assert_eq!((owner.state(), owner.session_id()), (SessionState::Disconnected, id));
-
-        nodes[0].launch();
-        let leads = || nodes.iter().any(|node| node.mode().as_deref() == Some("leader"));
-        eventually("two of three elect", Duration::from_secs(30), leads);
-        let healed = Instant::now();
-        let back = await_state(&states, SessionState::Connected).saturating_duration_since(healed);
-        figure("a11, quorum back to read-write", back);
-        in_time(back, ms(2_500));
-        assert_ne!(fresh.session_id(), 0);
-        fresh.set_data("/a", b"y", Version::Any).expect("read-write");
-        await_connected(&owner);
-        assert_eq!(owner.session_id(), id);
-        let stat = owner.exists(&own).expect("back").expect("kept");
-        assert_eq!(stat.ephemeral_owner, id);
-        await_connected(&strict);
+    let nodes = ensemble.nodes();
+    // A sync, so that the one that stays has the nodes.
+    let mut witness = nodes[2].raw();
+    witness.sync("/a").expect("quorum");
+    nodes[0].kill();
+    nodes[1].kill();
+    eventually("the third is read-only", Duration::from_secs(30), || {
+        nodes[2].four_letter("isro").is_ok_and(|text| text == "ro")
     });
+    // One that has never seen the quorum has no session that others know, and so no id.
+    let fresh = reader();
+    assert_eq!((fresh.state(), fresh.session_id()), (SessionState::ReadOnly, 0));
+    assert_eq!(fresh.get_data("/a").expect("a read").0, b"x");
+    assert!(fresh.exists(&own).expect("a read").is_some());
+    for _ in 0..3 {
+        let error = fresh.set_data("/a", b"y", Version::Any).expect_err("read-only");
+        assert_eq!(error.code(), Some(Code::NotReadOnly), "{error}");
+        assert_eq!(error.applied(), Applied::No);
+    }
+    assert_eq!(fresh.state(), SessionState::ReadOnly, "a refusal is no fault");
+    let states = fresh.subscribe().expect("open");
+    // Since 3.7 a read-only server refuses a session of the quorum, by closing: the client keeps
+    // the session, and has no server. One that wants writes has none either.
+    for client in [&owner, &strict] {
+        let error = client.with_timeout(ms(300)).exists("/a").expect_err("nowhere");
+        assert!(error.is_connection(), "{error}");
+    }
+    assert_eq!((owner.state(), owner.session_id()), (SessionState::Disconnected, id));
+
+    nodes[0].launch();
+    let leads = || nodes.iter().any(|node| node.mode().as_deref() == Some("leader"));
+    eventually("two of three elect", Duration::from_secs(30), leads);
+    let healed = Instant::now();
+    let back = await_state(&states, SessionState::Connected).saturating_duration_since(healed);
+    figure("a11, quorum back to read-write", back);
+    in_time(back, ms(2_500));
+    assert_ne!(fresh.session_id(), 0);
+    fresh.set_data("/a", b"y", Version::Any).expect("read-write");
+    await_connected(&owner);
+    assert_eq!(owner.session_id(), id);
+    let stat = owner.exists(&own).expect("back").expect("kept");
+    assert_eq!(stat.ephemeral_owner, id);
+    await_connected(&strict);
 }
 
 #[test]
 fn black_holed_hosts_beside_a_real_one_cost_a_second_at_most() {
-    undisturbed(|| {
-        let chroot = fresh_chroot();
-        let silent = [SilentPort::new(), SilentPort::new()];
-        let at =
-            format!("{},{},{}", silent[0].address(), silent[1].address(), chroot.connect_string());
-        let start = Instant::now();
-        let client = connect(&at, ms(10_000));
-        let took = start.elapsed();
-        client.exists("/").expect("connected");
-        figure("a14, connect with two of three hosts black-holed", took);
-        in_time(took, ms(1_000 + 250));
-    });
+    measure_stalls();
+    let chroot = fresh_chroot();
+    let silent = [SilentPort::new(), SilentPort::new()];
+    let at = format!("{},{},{}", silent[0].address(), silent[1].address(), chroot.connect_string());
+    let start = Instant::now();
+    let client = connect(&at, ms(10_000));
+    let took = start.elapsed();
+    client.exists("/").expect("connected");
+    figure("a14, connect with two of three hosts black-holed", took);
+    in_time(took, ms(1_000 + 250));
 }
 
 #[test]
 fn server_that_accepts_and_never_answers_is_passed_by_within_a_third_of_the_timeout() {
-    undisturbed(|| {
-        let (paused, chroot) = (Server::start(), fresh_chroot());
-        let at = format!("{},{}", paused.address(), chroot.connect_string());
-        paused.pause();
-        let start = Instant::now();
-        let client = connect(&at, ms(3_000));
-        let took = start.elapsed();
-        let host = client.connected_host().expect("connected");
-        assert!(host.ends_with(&format!(":{}", chroot.server().address().port())), "{host}");
-        figure("a17, connect past a paused server, T 3 s", took);
-        in_time(took, ms(1_000 + 300));
-    });
+    measure_stalls();
+    let (paused, chroot) = (Server::start(), fresh_chroot());
+    let at = format!("{},{}", paused.address(), chroot.connect_string());
+    paused.pause();
+    let start = Instant::now();
+    let client = connect(&at, ms(3_000));
+    let took = start.elapsed();
+    let host = client.connected_host().expect("connected");
+    assert!(host.ends_with(&format!(":{}", chroot.server().address().port())), "{host}");
+    figure("a17, connect past a paused server, T 3 s", took);
+    in_time(took, ms(1_000 + 300));
 }
 
 #[test]
 fn client_leaves_a_host_that_is_no_longer_listed_and_keeps_its_session() {
-    undisturbed(|| {
-        let ensemble = gentle_ensemble();
-        let client = connect(&ensemble.connect_string(), ms(6_000));
-        let (id, states) = (client.session_id(), client.subscribe().expect("open"));
-        let own = client
-            .create("/a27-", b"", CreateMode::EphemeralSequential)
-            .expect("nobody else's name");
-        let first = client.connected_host().expect("connected");
-        let rest: Vec<String> = ensemble
-            .nodes()
-            .iter()
-            .map(|node| node.connect_string())
-            .filter(|host| *host != first)
-            .collect();
-        client.set_hosts(&rest.join(",")).expect("hosts");
-        await_state(&states, SessionState::Connected);
-        let second = client.connected_host().expect("connected");
-        assert!(rest.contains(&second), "{second} is not of {rest:?}");
-        assert_eq!(client.session_id(), id);
-        let stat = client.exists(&own).expect("connected").expect("kept");
-        assert_eq!(stat.ephemeral_owner, id);
+    measure_stalls();
+    let ensemble = gentle_ensemble();
+    let client = connect(&ensemble.connect_string(), ms(6_000));
+    let (id, states) = (client.session_id(), client.subscribe().expect("open"));
+    let own =
+        client.create("/a27-", b"", CreateMode::EphemeralSequential).expect("nobody else's name");
+    let first = client.connected_host().expect("connected");
+    let rest: Vec<String> = ensemble
+        .nodes()
+        .iter()
+        .map(|node| node.connect_string())
+        .filter(|host| *host != first)
+        .collect();
+    client.set_hosts(&rest.join(",")).expect("hosts");
+    await_state(&states, SessionState::Connected);
+    let second = client.connected_host().expect("connected");
+    assert!(rest.contains(&second), "{second} is not of {rest:?}");
+    assert_eq!(client.session_id(), id);
+    let stat = client.exists(&own).expect("connected").expect("kept");
+    assert_eq!(stat.ephemeral_owner, id);
 
-        // A list without a host is refused and changes nothing.
-        assert!(matches!(client.set_hosts(""), Err(Error::Invalid { .. })));
-        client.exists("/").expect("connected");
+    // A list without a host is refused and changes nothing.
+    assert!(matches!(client.set_hosts(""), Err(Error::Invalid { .. })));
+    client.exists("/").expect("connected");
 
-        // All new, while connected nowhere.
-        let proxy = Proxy::start(ensemble.nodes()[0].address());
-        client.set_hosts(&proxy.connect_string()).expect("hosts");
-        await_state(&states, SessionState::Connected);
-        assert_eq!(client.connected_host(), Some(proxy.connect_string()));
-        proxy.refuse();
-        proxy.cut();
-        await_state(&states, SessionState::Disconnected);
-        client.set_hosts(&rest.join(",")).expect("hosts");
-        let changed = Instant::now();
-        let back = await_state(&states, SessionState::Connected) - changed;
-        figure("a27, list replaced while disconnected to connected", back);
-        in_time(back, ms(2_000));
-        assert_eq!(client.session_id(), id);
-    });
+    // All new, while connected nowhere.
+    let proxy = Proxy::start(ensemble.nodes()[0].address());
+    client.set_hosts(&proxy.connect_string()).expect("hosts");
+    await_state(&states, SessionState::Connected);
+    assert_eq!(client.connected_host(), Some(proxy.connect_string()));
+    proxy.refuse();
+    proxy.cut();
+    await_state(&states, SessionState::Disconnected);
+    client.set_hosts(&rest.join(",")).expect("hosts");
+    let changed = Instant::now();
+    let back = await_state(&states, SessionState::Connected) - changed;
+    figure("a27, list replaced while disconnected to connected", back);
+    in_time(back, ms(2_000));
+    assert_eq!(client.session_id(), id);
 }
 
 #[test]
 fn two_hundred_clients_come_back_from_a_restart_in_time_and_not_all_at_once() {
-    undisturbed(|| {
-        const CLIENTS: usize = 200;
-        let server = Server::start();
-        let back = Arc::new(Mutex::new(Vec::new()));
-        let clients: Vec<Client> = (0..CLIENTS)
-            .map(|_| {
-                let back = Arc::clone(&back);
-                let client = builder(&server.connect_string(), ms(10_000)).on_state(move |state| {
-                    if state == SessionState::Connected {
-                        back.lock().expect("no panic").push(Instant::now());
-                    }
-                });
-                client.connect().expect("serves")
-            })
-            .collect();
-        let ids: Vec<i64> = clients.iter().map(Client::session_id).collect();
-        eventually("all have said so", ms(5_000), || {
-            back.lock().expect("no panic").len() == CLIENTS
-        });
-        back.lock().expect("no panic").clear();
-        let start = Instant::now();
-        server.kill();
-        // Down for longer than the first tries take, so that all are in their back-off.
-        thread::sleep(ms(1_000));
-        server.launch();
-        server.wait_ready();
-        eventually("all are back", ms(10_000), || back.lock().expect("no panic").len() >= CLIENTS);
-        let mut times = back.lock().expect("no panic").clone();
-        times.sort();
-        let (first, last) = (times[0] - start, times[CLIENTS - 1] - start);
-        in_time(last, ms(10_000));
-        let now: Vec<i64> = clients.iter().map(Client::session_id).collect();
-        assert_eq!(now, ids, "no session was lost");
-        // Two of three wait less than a second; what is left of the herd is its densest tenth.
-        let densest = (0..CLIENTS)
-            .map(|at| {
-                let until = times[at] + ms(50);
-                times[at..].iter().take_while(|time| **time <= until).count()
-            })
-            .max();
-        figure("a25, 200 clients: first and last back after the kill", (first, last));
-        figure("a25, most of 200 within 50 ms", densest);
-        assert!(densest <= Some(CLIENTS / 2), "a herd of {densest:?}");
-    });
+    const CLIENTS: usize = 200;
+    measure_stalls();
+    let server = Server::start();
+    let back = Arc::new(Mutex::new(Vec::new()));
+    let clients: Vec<Client> = (0..CLIENTS)
+        .map(|_| {
+            let back = Arc::clone(&back);
+            let client = builder(&server.connect_string(), ms(10_000)).on_state(move |state| {
+                if state == SessionState::Connected {
+                    back.lock().expect("no panic").push(Instant::now());
+                }
+            });
+            client.connect().expect("serves")
+        })
+        .collect();
+    let ids: Vec<i64> = clients.iter().map(Client::session_id).collect();
+    eventually("all have said so", ms(5_000), || back.lock().expect("no panic").len() == CLIENTS);
+    back.lock().expect("no panic").clear();
+    let start = Instant::now();
+    server.kill();
+    // Down for longer than the first tries take, so that all are in their back-off.
+    thread::sleep(ms(1_000));
+    server.launch();
+    server.wait_ready();
+    eventually("all are back", ms(10_000), || back.lock().expect("no panic").len() >= CLIENTS);
+    let mut times = back.lock().expect("no panic").clone();
+    times.sort();
+    let (first, last) = (times[0] - start, times[CLIENTS - 1] - start);
+    in_time(last, ms(10_000));
+    let now: Vec<i64> = clients.iter().map(Client::session_id).collect();
+    assert_eq!(now, ids, "no session was lost");
+    // Two of three wait less than a second; what is left of the herd is its densest tenth.
+    let densest = (0..CLIENTS)
+        .map(|at| {
+            let until = times[at] + ms(50);
+            times[at..].iter().take_while(|time| **time <= until).count()
+        })
+        .max();
+    figure("a25, 200 clients: first and last back after the kill", (first, last));
+    figure("a25, most of 200 within 50 ms", densest);
+    assert!(densest <= Some(CLIENTS / 2), "a herd of {densest:?}");
 }
 
 /// Runs `body` in a process of its own that sees `hosts` instead of the machine's own /etc/hosts,

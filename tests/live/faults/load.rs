@@ -13,7 +13,7 @@ use crate::fixtures::history::{Load, Tally, first_done_after, judge, judge_all};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::raw::Raw;
 use crate::support::server::{Ensemble, Options, Server};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::txnlog;
 use crate::support::wait::scaled;
 use crate::support::wire::op;
@@ -104,6 +104,7 @@ fn strike(fault: impl Fn(&Proxy)) -> (Duration, Tally) {
     let start = Instant::now();
     fault(&proxy);
     let noticed = await_state(&states, SessionState::Disconnected) - start;
+    in_time(noticed, NOTICED);
     proxy.heal();
     load.wait_more(200);
     let books = load.finish();
@@ -117,33 +118,27 @@ const NOTICED: Duration = Duration::from_millis(1_000 + 450);
 
 #[test]
 fn black_hole_is_noticed_within_two_thirds_of_the_timeout_under_load() {
-    undisturbed(|| {
-        let (noticed, tally) = strike(Proxy::black_hole);
-        in_time(noticed, NOTICED);
-        figure("black hole under load, T 1.5 s, noticed after", noticed);
-        figure("black hole under load", tally);
-    });
+    measure_stalls();
+    let (noticed, tally) = strike(Proxy::black_hole);
+    figure("black hole under load, T 1.5 s, noticed after", noticed);
+    figure("black hole under load", tally);
 }
 
 #[test]
 fn replies_lost_one_way_leave_calls_unknown_that_the_log_resolves() {
-    undisturbed(|| {
-        let (noticed, tally) = strike(|proxy| proxy.lose(Way::ToClient));
-        in_time(noticed, NOTICED);
-        assert!(tally.unknown_applied > 0, "{tally:?}");
-        figure("replies lost, T 1.5 s, noticed after", noticed);
-        figure("replies lost", tally);
-    });
+    measure_stalls();
+    let (noticed, tally) = strike(|proxy| proxy.lose(Way::ToClient));
+    assert!(tally.unknown_applied > 0, "{tally:?}");
+    figure("replies lost, T 1.5 s, noticed after", noticed);
+    figure("replies lost", tally);
 }
 
 #[test]
 fn requests_lost_one_way_never_happened() {
-    undisturbed(|| {
-        let (noticed, tally) = strike(|proxy| proxy.lose(Way::ToServer));
-        in_time(noticed, NOTICED);
-        assert!(tally.unknown_not > 0, "{tally:?}");
-        figure("requests lost", tally);
-    });
+    measure_stalls();
+    let (_, tally) = strike(|proxy| proxy.lose(Way::ToServer));
+    assert!(tally.unknown_not > 0, "{tally:?}");
+    figure("requests lost", tally);
 }
 
 #[test]

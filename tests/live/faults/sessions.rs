@@ -20,7 +20,7 @@ use crate::support::process::signal;
 use crate::support::proxy::{Proxy, Way};
 use crate::support::raw::{Raw, expire};
 use crate::support::server::{Ensemble, Options, Server, fresh_chroot};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::txnlog;
 use crate::support::wait::{eventually, eventually_some};
 use crate::support::wire::{ConnectRequest, code, op};
@@ -223,19 +223,17 @@ fn race(round: u64) -> Race {
 
 #[test]
 fn deadline_of_the_session_passes_before_the_server_gives_it_up() {
-    undisturbed(|| {
-        let rounds: Vec<_> = (0..12_u64)
-            .map(|round| thread::Builder::new().spawn(move || race(round)).expect("a thread"))
-            .collect();
-        let mut margins = Vec::new();
-        for round in rounds {
-            let race = round.join().expect("a race that ends");
-            let margin = race.there_until.checked_duration_since(race.held_until);
-            margins.push(margin.expect("held by us and gone on the server"));
-        }
-        figure("a4, server's expiry after our deadline, least", margins.iter().min());
-        figure("a4, server's expiry after our deadline, most", margins.iter().max());
-    });
+    let rounds: Vec<_> = (0..12_u64)
+        .map(|round| thread::Builder::new().spawn(move || race(round)).expect("a thread"))
+        .collect();
+    let mut margins = Vec::new();
+    for round in rounds {
+        let race = round.join().expect("a race that ends");
+        let margin = race.there_until.checked_duration_since(race.held_until);
+        margins.push(margin.expect("held by us and gone on the server"));
+    }
+    figure("a4, server's expiry after our deadline, least", margins.iter().min());
+    figure("a4, server's expiry after our deadline, most", margins.iter().max());
 }
 
 #[test]
@@ -275,53 +273,51 @@ fn deadline_passes_before_the_leader_gives_up_an_idle_session_whose_server_died(
 
 #[test]
 fn paused_server_fails_calls_by_their_deadline_and_the_client_works_again_after() {
-    undisturbed(|| {
-        let server = Server::start();
-        let client = connect(&server.connect_string(), ms(1_000));
-        client.create("/a", b"", CreateMode::Persistent).expect("an empty server");
-        server.pause();
-        let start = Instant::now();
-        let mut calls = 0;
-        // Several session timeouts long: before the loss is noticed, in the dial, in the back-off.
-        while start.elapsed() < ms(3_500) {
-            let limit = ms(150);
-            let begin = Instant::now();
-            let error = client.with_timeout(limit).exists("/a").expect_err("paused");
-            let took = begin.elapsed();
-            assert!(error.is_connection(), "{error}");
-            in_time(took, limit + ms(250));
-            calls += 1;
-        }
-        server.resume();
-        let resumed = Instant::now();
-        eventually("a call succeeds", ms(10_000), || client.exists("/a").is_ok());
-        figure("a5, server resumed to first answered call", resumed.elapsed());
-        figure("a5, calls that failed by their deadline", calls);
-        await_connected(&client);
-        client.set_data("/a", b"again", Version::Any).expect("works without our doing");
-    });
+    measure_stalls();
+    let server = Server::start();
+    let client = connect(&server.connect_string(), ms(1_000));
+    client.create("/a", b"", CreateMode::Persistent).expect("an empty server");
+    server.pause();
+    let start = Instant::now();
+    let mut calls = 0;
+    // Several session timeouts long: before the loss is noticed, in the dial, in the back-off.
+    while start.elapsed() < ms(3_500) {
+        let limit = ms(150);
+        let begin = Instant::now();
+        let error = client.with_timeout(limit).exists("/a").expect_err("paused");
+        let took = begin.elapsed();
+        assert!(error.is_connection(), "{error}");
+        in_time(took, limit + ms(250));
+        calls += 1;
+    }
+    server.resume();
+    let resumed = Instant::now();
+    eventually("a call succeeds", ms(10_000), || client.exists("/a").is_ok());
+    figure("a5, server resumed to first answered call", resumed.elapsed());
+    figure("a5, calls that failed by their deadline", calls);
+    await_connected(&client);
+    client.set_data("/a", b"again", Version::Any).expect("works without our doing");
 }
 
 #[test]
 fn expiry_is_reported_as_soon_as_a_server_is_back_whatever_the_back_off() {
-    undisturbed(|| {
-        let chroot = fresh_chroot();
-        let proxy = Proxy::start(chroot.server().address());
-        let (client, own) = with_password(&proxy.connect_string(), ms(5_000));
-        let states = client.subscribe().expect("open");
-        proxy.refuse();
-        proxy.cut();
-        await_state(&states, SessionState::Disconnected);
-        expire(chroot.server().address(), own.id(), own.password());
-        // Until the waits between attempts are at their longest.
-        thread::sleep(ms(2_500));
-        let start = Instant::now();
-        proxy.accept();
-        let elapsed = await_state(&states, SessionState::Expired) - start;
-        figure("a26, server reachable to Expired", elapsed);
-        in_time(elapsed, ms(1_500));
-        await_state(&states, SessionState::Connected);
-    });
+    measure_stalls();
+    let chroot = fresh_chroot();
+    let proxy = Proxy::start(chroot.server().address());
+    let (client, own) = with_password(&proxy.connect_string(), ms(5_000));
+    let states = client.subscribe().expect("open");
+    proxy.refuse();
+    proxy.cut();
+    await_state(&states, SessionState::Disconnected);
+    expire(chroot.server().address(), own.id(), own.password());
+    // Until the waits between attempts are at their longest.
+    thread::sleep(ms(2_500));
+    let start = Instant::now();
+    proxy.accept();
+    let elapsed = await_state(&states, SessionState::Expired) - start;
+    figure("a26, server reachable to Expired", elapsed);
+    in_time(elapsed, ms(1_500));
+    await_state(&states, SessionState::Connected);
 }
 
 /// Set for the child of the next test, to where it shall connect.
@@ -329,45 +325,43 @@ const CHILD: &str = "ZK_TEST_PAUSED_CLIENT";
 
 #[test]
 fn client_paused_longer_than_its_session_knows_so_before_it_has_asked_anybody() {
-    undisturbed(|| {
-        if let Ok(at) = std::env::var(CHILD) {
-            return paused_client(&at);
-        }
-        let chroot = fresh_chroot();
-        let own = std::env::current_exe().expect("the test binary");
-        let name = thread::current().name().expect("a test has one").to_owned();
-        // It knows no certificates of this process.
-        let child = Command::new(own)
-            .env_remove("ZK_TEST_SECURED")
-            .args([name.as_str(), "--exact", "--nocapture", "--test-threads=1"])
-            .env(CHILD, chroot.connect_string())
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .spawn();
-        let mut child = Ours(child.expect("starts"));
-        let mut lines = BufReader::new(child.0.stdout.take().expect("piped")).lines();
-        let mut said = || {
-            let mut lines = lines.by_ref().map_while(Result::ok);
-            let line = lines.find_map(|line| Some(line.split_once("child: ")?.1.to_owned()));
-            line.unwrap_or_default()
-        };
-        let ready = said();
-        let token = ready.strip_prefix("holds ").and_then(|token| token.parse().ok());
-        signal(child.0.id(), "STOP");
-        let mut witness = Raw::connect(chroot.server().address());
-        let node = format!("{}/lease", chroot.path());
-        eventually("the session expires on the server", ms(10_000), || {
-            witness.exists(&node) == Err(code::NO_NODE)
-        });
-        // Another takes over, and its token is the larger.
-        witness.create(&node, b"next holder", 0).expect("free now");
-        let next = witness.exists(&node).expect("just created").czxid;
-        assert!(token < Some(next) && token.is_some(), "{ready}");
-        signal(child.0.id(), "CONT");
-        assert_eq!(said(), "first check: lost");
-        assert_eq!(said(), "fenced write: session expired");
-        assert!(child.0.wait().expect("our own child").success());
+    if let Ok(at) = std::env::var(CHILD) {
+        return paused_client(&at);
+    }
+    let chroot = fresh_chroot();
+    let own = std::env::current_exe().expect("the test binary");
+    let name = thread::current().name().expect("a test has one").to_owned();
+    // It knows no certificates of this process.
+    let child = Command::new(own)
+        .env_remove("ZK_TEST_SECURED")
+        .args([name.as_str(), "--exact", "--nocapture", "--test-threads=1"])
+        .env(CHILD, chroot.connect_string())
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .spawn();
+    let mut child = Ours(child.expect("starts"));
+    let mut lines = BufReader::new(child.0.stdout.take().expect("piped")).lines();
+    let mut said = || {
+        let mut lines = lines.by_ref().map_while(Result::ok);
+        let line = lines.find_map(|line| Some(line.split_once("child: ")?.1.to_owned()));
+        line.unwrap_or_default()
+    };
+    let ready = said();
+    let token = ready.strip_prefix("holds ").and_then(|token| token.parse().ok());
+    signal(child.0.id(), "STOP");
+    let mut witness = Raw::connect(chroot.server().address());
+    let node = format!("{}/lease", chroot.path());
+    eventually("the session expires on the server", ms(10_000), || {
+        witness.exists(&node) == Err(code::NO_NODE)
     });
+    // Another takes over, and its token is the larger.
+    witness.create(&node, b"next holder", 0).expect("free now");
+    let next = witness.exists(&node).expect("just created").czxid;
+    assert!(token < Some(next) && token.is_some(), "{ready}");
+    signal(child.0.id(), "CONT");
+    assert_eq!(said(), "first check: lost");
+    assert_eq!(said(), "fenced write: session expired");
+    assert!(child.0.wait().expect("our own child").success());
 }
 
 /// A process that goes with the test, even if the test fails while it is stopped.

@@ -16,7 +16,7 @@ use crate::support::ports;
 use crate::support::process::{self, alone, test_name};
 use crate::support::proxy::Proxy;
 use crate::support::server::{Server, fresh_chroot};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::eventually;
 
 /// T, and 2/3 of it with less than the other third for a busy machine.
@@ -25,55 +25,53 @@ const NOTICED: Duration = ms(1_000 + 450);
 
 #[test]
 fn half_open_connection_of_an_idle_client_is_noticed_within_two_thirds_of_the_timeout() {
-    undisturbed(|| {
-        let chroot = fresh_chroot();
-        let proxy = Proxy::start(chroot.server().address());
-        let client = connect(&proxy.connect_string(), TIMEOUT);
-        let (id, states) = (client.session_id(), client.subscribe().expect("open"));
-        let start = Instant::now();
-        proxy.black_hole();
-        let noticed = await_state(&states, SessionState::Disconnected) - start;
-        proxy.heal();
-        let back = await_state(&states, SessionState::Connected) - start;
-        figure("a16, idle, T 1.5 s, noticed after", noticed);
-        figure("a16, idle, T 1.5 s, back after", back);
-        in_time(noticed, NOTICED);
-        assert_eq!(client.session_id(), id, "the session was saved");
-    });
+    measure_stalls();
+    let chroot = fresh_chroot();
+    let proxy = Proxy::start(chroot.server().address());
+    let client = connect(&proxy.connect_string(), TIMEOUT);
+    let (id, states) = (client.session_id(), client.subscribe().expect("open"));
+    let start = Instant::now();
+    proxy.black_hole();
+    let noticed = await_state(&states, SessionState::Disconnected) - start;
+    in_time(noticed, NOTICED);
+    proxy.heal();
+    let back = await_state(&states, SessionState::Connected) - start;
+    figure("a16, idle, T 1.5 s, noticed after", noticed);
+    figure("a16, idle, T 1.5 s, back after", back);
+    assert_eq!(client.session_id(), id, "the session was saved");
 }
 
 #[test]
 fn half_open_connection_with_a_full_send_buffer_is_noticed_as_soon() {
-    undisturbed(|| {
-        let server = Server::start();
-        let proxy = Proxy::start(server.address());
-        let client = connect(&proxy.connect_string(), TIMEOUT * 2);
-        client.create("/a", b"", CreateMode::Persistent).expect("an empty server");
-        let states = client.subscribe().expect("open");
-        let start = Instant::now();
-        proxy.hold_both();
-        // More than the 4 MB that the sockets' buffers take; but so little more that a server on a slow
-        // disk, which answers a batch only when it has logged all of it, does so within 2/3 of the
-        // timeout afterwards.
-        let pending: Vec<_> = (0..60)
-            .map(|_| client.submit(op::SetData::new("/a", vec![0; 100_000])).expect("room"))
-            .collect();
-        let noticed = await_state(&states, SessionState::Disconnected) - start;
-        figure("a16, send buffer full, T 3 s, noticed after", noticed);
-        in_time(noticed, NOTICED * 2);
-        // Those that were not sent are not lost: they wait for the next connection.
-        proxy.cut();
-        proxy.heal();
-        let (mut done, mut lost) = (0, 0);
-        for pending in pending {
-            match pending.wait() {
-                Ok(_) => done += 1,
-                Err(Error::ConnectionLoss { sent: true, .. }) => lost += 1,
-                Err(error) => panic!("{error}"),
-            }
+    measure_stalls();
+    let server = Server::start();
+    let proxy = Proxy::start(server.address());
+    let client = connect(&proxy.connect_string(), TIMEOUT * 2);
+    client.create("/a", b"", CreateMode::Persistent).expect("an empty server");
+    let states = client.subscribe().expect("open");
+    let start = Instant::now();
+    proxy.hold_both();
+    // More than the 4 MB that the sockets' buffers take; but so little more that a server on a slow
+    // disk, which answers a batch only when it has logged all of it, does so within 2/3 of the
+    // timeout afterwards.
+    let pending: Vec<_> = (0..60)
+        .map(|_| client.submit(op::SetData::new("/a", vec![0; 100_000])).expect("room"))
+        .collect();
+    let noticed = await_state(&states, SessionState::Disconnected) - start;
+    figure("a16, send buffer full, T 3 s, noticed after", noticed);
+    in_time(noticed, NOTICED * 2);
+    // Those that were not sent are not lost: they wait for the next connection.
+    proxy.cut();
+    proxy.heal();
+    let (mut done, mut lost) = (0, 0);
+    for pending in pending {
+        match pending.wait() {
+            Ok(_) => done += 1,
+            Err(Error::ConnectionLoss { sent: true, .. }) => lost += 1,
+            Err(error) => panic!("{error}"),
         }
-        assert!(done > 0 && lost > 0, "{done} done, {lost} lost");
-    });
+    }
+    assert!(done > 0 && lost > 0, "{done} done, {lost} lost");
 }
 
 type Call = fn(&Client) -> Result<()>;
@@ -108,7 +106,8 @@ fn all_fail_in_time(client: &Client, when: &str) {
                 let took = start.elapsed();
                 assert!(error.is_connection(), "{name}, {when}: {error}");
                 // 100 ms is the promise; the rest is for a machine busy with other tests.
-                assert!(took <= ms(200 + 100 + 200), "{name}, {when}: {took:?}");
+                eprintln!("{name}, {when}: {took:?}");
+                in_time(took, ms(200 + 100 + 200));
             });
         }
     });
@@ -116,24 +115,23 @@ fn all_fail_in_time(client: &Client, when: &str) {
 
 #[test]
 fn every_call_keeps_its_deadline_in_every_state_of_fault() {
-    undisturbed(|| {
-        let server = Server::start();
-        let proxy = Proxy::start(server.address());
-        let client = connect(&proxy.connect_string(), TIMEOUT);
-        server.pause();
-        all_fail_in_time(&client, "the server is paused");
-        eventually("the loss is noticed", ms(5_000), || !client.state().is_connected());
-        all_fail_in_time(&client, "the server takes connections and does not answer");
-        server.resume();
-        proxy.refuse();
-        proxy.cut();
-        all_fail_in_time(&client, "connections are refused");
-        proxy.black_hole();
-        proxy.accept();
-        all_fail_in_time(&client, "connections lead nowhere");
-        server.kill();
-        all_fail_in_time(&client, "the server is dead");
-    });
+    measure_stalls();
+    let server = Server::start();
+    let proxy = Proxy::start(server.address());
+    let client = connect(&proxy.connect_string(), TIMEOUT);
+    server.pause();
+    all_fail_in_time(&client, "the server is paused");
+    eventually("the loss is noticed", ms(5_000), || !client.state().is_connected());
+    all_fail_in_time(&client, "the server takes connections and does not answer");
+    server.resume();
+    proxy.refuse();
+    proxy.cut();
+    all_fail_in_time(&client, "connections are refused");
+    proxy.black_hole();
+    proxy.accept();
+    all_fail_in_time(&client, "connections lead nowhere");
+    server.kill();
+    all_fail_in_time(&client, "the server is dead");
 }
 
 /// Closes with a limit, beside threads that wait for calls, and gives how long it took.
@@ -175,41 +173,38 @@ fn close_amid_calls(client: &Client, limit: Duration) -> Duration {
 
 #[test]
 fn close_keeps_its_limit_against_servers_that_are_silent_refuse_or_lead_nowhere() {
-    undisturbed(|| {
-        let server = Server::start();
-        let limit = ms(500);
-        let check = |when: &str, client: &Client| {
-            let took = close_amid_calls(client, limit);
-            figure(&format!("d5, close with a limit of 0.5 s, {when}"), took);
-            in_time(took, limit + ms(300));
-        };
-        let direct = connect(&server.connect_string(), TIMEOUT);
-        let (refused, nowhere) = (Proxy::start(server.address()), Proxy::start(server.address()));
-        let (second, third) = (
-            connect(&refused.connect_string(), TIMEOUT),
-            connect(&nowhere.connect_string(), TIMEOUT),
-        );
-        server.pause();
-        check("the server is paused", &direct);
-        server.resume();
-        refused.refuse();
-        refused.cut();
-        eventually("the loss is noticed", ms(5_000), || !second.state().is_connected());
-        check("connections are refused", &second);
-        nowhere.black_hole();
-        eventually("the loss is noticed", ms(5_000), || !third.state().is_connected());
-        check("connections lead nowhere", &third);
+    measure_stalls();
+    let server = Server::start();
+    let limit = ms(500);
+    let check = |when: &str, client: &Client| {
+        let took = close_amid_calls(client, limit);
+        figure(&format!("d5, close with a limit of 0.5 s, {when}"), took);
+        in_time(took, limit + ms(300));
+    };
+    let direct = connect(&server.connect_string(), TIMEOUT);
+    let (refused, nowhere) = (Proxy::start(server.address()), Proxy::start(server.address()));
+    let (second, third) =
+        (connect(&refused.connect_string(), TIMEOUT), connect(&nowhere.connect_string(), TIMEOUT));
+    server.pause();
+    check("the server is paused", &direct);
+    server.resume();
+    refused.refuse();
+    refused.cut();
+    eventually("the loss is noticed", ms(5_000), || !second.state().is_connected());
+    check("connections are refused", &second);
+    nowhere.black_hole();
+    eventually("the loss is noticed", ms(5_000), || !third.state().is_connected());
+    check("connections lead nowhere", &third);
 
-        // And a healthy server: the session ends there too, at once.
-        let healthy = connect(&server.connect_string(), TIMEOUT);
-        healthy.create("/own", b"", CreateMode::Ephemeral).expect("an empty server");
-        let start = Instant::now();
-        healthy.close().expect("acknowledged");
-        figure("close, healthy server", start.elapsed());
-        in_time(start.elapsed(), ms(1_000));
-        assert!(server.raw().exists("/own").is_err());
-        healthy.close().expect("again, as often as you like");
-    });
+    // And a healthy server: the session ends there too, at once.
+    let healthy = connect(&server.connect_string(), TIMEOUT);
+    healthy.create("/own", b"", CreateMode::Ephemeral).expect("an empty server");
+    let start = Instant::now();
+    healthy.close().expect("acknowledged");
+    figure("close, healthy server", start.elapsed());
+    in_time(start.elapsed(), ms(1_000));
+    assert!(server.raw().exists("/own").is_err());
+    healthy.close().expect("again, as often as you like");
 }
 
 #[test]
@@ -217,20 +212,19 @@ fn connect_that_finds_no_server_ends_at_its_limit_and_leaves_nothing() {
     const NAME: &str =
         test_name!("connect_that_finds_no_server_ends_at_its_limit_and_leaves_nothing");
     alone(NAME, || {
-        undisturbed(|| {
-            let server = Server::start();
-            server.pause();
-            let attempt = builder(&server.connect_string(), TIMEOUT).connect_timeout(ms(400));
-            let start = Instant::now();
-            let error = attempt.connect().expect_err("paused");
-            let took = start.elapsed();
-            assert!(matches!(error, Error::Connect { .. }), "{error}");
-            in_time(took, ms(400 + 300));
-            eventually("its threads end", ms(20_000), || {
-                !process::thread_names().iter().any(|name| name.starts_with("zk-"))
-            });
-            server.resume();
+        measure_stalls();
+        let server = Server::start();
+        server.pause();
+        let attempt = builder(&server.connect_string(), TIMEOUT).connect_timeout(ms(400));
+        let start = Instant::now();
+        let error = attempt.connect().expect_err("paused");
+        let took = start.elapsed();
+        assert!(matches!(error, Error::Connect { .. }), "{error}");
+        in_time(took, ms(400 + 300));
+        eventually("its threads end", ms(20_000), || {
+            !process::thread_names().iter().any(|name| name.starts_with("zk-"))
         });
+        server.resume();
     });
 }
 

@@ -22,7 +22,7 @@ use crate::fixtures::nodes::{
     assert_ours, await_children, await_watchers, await_watching, children, in_callback, we, whole,
 };
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -323,53 +323,52 @@ fn one_more_than_so_many_passes_too_and_those_of_the_next_round_hold_up_nobody()
 
 #[test]
 fn deadline_cancel_and_lost_answers_leave_no_member_behind() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        let client = env.through(&proxy).connect().expect("serves");
-        let barrier = double(&client, 2);
-        let start = Instant::now();
-        assert_late(barrier.enter_timeout(scaled(ms(100))));
-        in_time(start.elapsed(), scaled(ms(250)));
-        await_members(&env, 0);
-        let ended = cancelled(|| barrier.cancel(), || barrier.enter());
-        assert_recipe(ended, RecipeError::Cancelled, Instant::now(), ms(2_000));
-        await_members(&env, 0);
-        eventually("no watch left", patience(), || client.watch_count() == 0);
-        // Lost answers make no second member.
-        for code in [op::CREATE2, op::EXISTS, op::GET_CHILDREN, op::GET_DATA] {
-            proxy.drop_reply_to(code);
-            let waiting = enter(&barrier);
-            await_members(&env, 1);
-            thread::sleep(ms(30));
-            assert_eq!(members(&env).len(), 1);
-            let second = double(&env.client(), 2).enter().expect("complete");
-            proxy.drop_reply_to(op::DELETE);
-            let first = waiting.join().expect("no panic");
-            let leaving = thread::spawn(move || second.leave());
-            first.leave().expect("all leave");
-            leaving.join().expect("no panic").expect("all leave");
-        }
-        // The last one's word to all is lost.
-        proxy.drop_reply_to(op::MULTI);
-        let waiting = enter(&double(&env.client(), 2));
+    measure_stalls();
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).connect().expect("serves");
+    let barrier = double(&client, 2);
+    let start = Instant::now();
+    assert_late(barrier.enter_timeout(scaled(ms(100))));
+    in_time(start.elapsed(), scaled(ms(250)));
+    await_members(&env, 0);
+    let ended = cancelled(|| barrier.cancel(), || barrier.enter());
+    assert_recipe(ended, RecipeError::Cancelled, Instant::now(), ms(2_000));
+    await_members(&env, 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
+    // Lost answers make no second member.
+    for code in [op::CREATE2, op::EXISTS, op::GET_CHILDREN, op::GET_DATA] {
+        proxy.drop_reply_to(code);
+        let waiting = enter(&barrier);
         await_members(&env, 1);
-        drop((barrier.enter().expect("complete"), waiting.join().expect("no panic")));
-        await_members(&env, 0);
-        // Whoever was the last to leave did so otherwise: that answer was not lost.
+        thread::sleep(ms(30));
+        assert_eq!(members(&env).len(), 1);
+        let second = double(&env.client(), 2).enter().expect("complete");
+        proxy.drop_reply_to(op::DELETE);
+        let first = waiting.join().expect("no panic");
+        let leaving = thread::spawn(move || second.leave());
+        first.leave().expect("all leave");
+        leaving.join().expect("no panic").expect("all leave");
+    }
+    // The last one's word to all is lost.
+    proxy.drop_reply_to(op::MULTI);
+    let waiting = enter(&double(&env.client(), 2));
+    await_members(&env, 1);
+    drop((barrier.enter().expect("complete"), waiting.join().expect("no panic")));
+    await_members(&env, 0);
+    // Whoever was the last to leave did so otherwise: that answer was not lost.
+    proxy.heal();
+    client.sync("/").or_else(|_| client.sync("/")).expect("connected");
+    // Given up with the create on its way.
+    for code in [op::CREATE2, op::EXISTS] {
+        let caught = proxy.caught().len();
+        proxy.once(Way::ToServer, Pick::Op(code), 1, Act::Hold);
+        assert_late(barrier.enter_timeout(scaled(ms(100))));
+        proxy.wait_caught(caught + 1);
         proxy.heal();
-        client.sync("/").or_else(|_| client.sync("/")).expect("connected");
-        // Given up with the create on its way.
-        for code in [op::CREATE2, op::EXISTS] {
-            let caught = proxy.caught().len();
-            proxy.once(Way::ToServer, Pick::Op(code), 1, Act::Hold);
-            assert_late(barrier.enter_timeout(scaled(ms(100))));
-            proxy.wait_caught(caught + 1);
-            proxy.heal();
-            client.sync("/").expect("served");
-            await_members(&env, 0);
-        }
-    });
+        client.sync("/").expect("served");
+        await_members(&env, 0);
+    }
 }
 
 #[test]

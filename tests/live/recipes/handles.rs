@@ -16,7 +16,7 @@ use crate::fixtures::clients::{builder, patience, soon};
 use crate::fixtures::locks::{TestEnv, cancelled, ms};
 use crate::fixtures::nodes::{await_children, children};
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::in_time;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{code, op};
 
@@ -102,39 +102,37 @@ fn cancel_and_close_end_a_wait_for_a_place_among_the_requests_in_flight() {
 /// Its thread waits for a place among the requests in flight when the session is lost.
 #[test]
 fn leader_is_told_of_its_loss_though_no_request_can_be_sent() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        let builder = env.through(&proxy).max_in_flight(1).session_timeout(ms(4_000));
-        let client = builder.connect().expect("serves");
-        let (sender, receiver) = channel();
-        let (go, gone) = channel::<()>();
-        let election = Election::new(&client, "/leader").expect("legal");
-        let latch = election.latch(move |leadership| {
-            let _ = sender.send(leadership.is_some());
-            if leadership.is_some() {
-                let _ = gone.recv();
-            }
-        });
-        let latch = latch.expect("a thread");
-        assert_eq!(receiver.recv_timeout(patience()), Ok(true));
-        proxy.refuse();
-        proxy.cut();
-        eventually("disconnected", patience(), || !client.state().is_connected());
-        let lock = Lock::new(&client, "/lock").expect("legal");
-        let waiting = {
-            let lock = lock.clone();
-            thread::spawn(move || lock.acquire_timeout(Duration::MAX))
-        };
-        // It has the only place by then.
-        thread::sleep(ms(300));
-        go.send(()).expect("waits");
-        assert_eq!(receiver.recv_timeout(scaled(ms(10_000))), Ok(false), "still believes to lead");
-        proxy.accept();
-        lock.cancel();
-        drop(waiting.join());
-        drop(latch);
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let builder = env.through(&proxy).max_in_flight(1).session_timeout(ms(4_000));
+    let client = builder.connect().expect("serves");
+    let (sender, receiver) = channel();
+    let (go, gone) = channel::<()>();
+    let election = Election::new(&client, "/leader").expect("legal");
+    let latch = election.latch(move |leadership| {
+        let _ = sender.send(leadership.is_some());
+        if leadership.is_some() {
+            let _ = gone.recv();
+        }
     });
+    let latch = latch.expect("a thread");
+    assert_eq!(receiver.recv_timeout(patience()), Ok(true));
+    proxy.refuse();
+    proxy.cut();
+    eventually("disconnected", patience(), || !client.state().is_connected());
+    let lock = Lock::new(&client, "/lock").expect("legal");
+    let waiting = {
+        let lock = lock.clone();
+        thread::spawn(move || lock.acquire_timeout(Duration::MAX))
+    };
+    // It has the only place by then.
+    thread::sleep(ms(300));
+    go.send(()).expect("waits");
+    assert_eq!(receiver.recv_timeout(scaled(ms(10_000))), Ok(false), "still believes to lead");
+    proxy.accept();
+    lock.cancel();
+    drop(waiting.join());
+    drop(latch);
 }
 
 #[test]

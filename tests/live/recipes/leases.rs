@@ -14,7 +14,6 @@ use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, assert_recipe, ms};
 use crate::fixtures::nodes::await_watchers;
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::time_limits::undisturbed;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{code, op};
 
@@ -36,29 +35,27 @@ fn await_record_alone(env: &TestEnv) {
 
 #[test]
 fn lease_is_refused_to_others_renewed_by_its_holder_and_taken_over_at_its_end() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let (one, two) = (env.client(), env.client());
-        let (short, other) = (lease(&one, "one", ms(2_000)), lease(&two, "two", LONG));
-        assert_eq!(other.holder().expect("answered"), None);
-        let first = take(&short).expect("free");
-        assert!(first.is_held() && take(&other).is_none());
-        let holder = other.holder().expect("answered").expect("one");
-        assert_eq!((&*holder.identifier, holder.fence), ("one", first.fence()));
-        // Renewed before its end: the end moves.
-        thread::sleep(ms(1_100));
-        let again = take(&short).expect("ours");
-        assert!(again.fence() > first.fence() && again.end() > first.end());
-        assert!(take(&other).is_none());
-        eventually("the end", patience(), || take(&other).is_some());
-        assert!(!again.is_held(), "taken over before its end");
-        let second = other.holder().expect("answered").expect("one");
-        assert!(second.identifier == "two" && second.fence > again.fence());
-        // The one that was overtaken is refused, the one that overtook renews.
-        assert!(take(&short).is_none());
-        assert!(take(&other).expect("its own").fence() > second.fence);
-        await_record_alone(&env);
-    });
+    let env = TestEnv::new();
+    let (one, two) = (env.client(), env.client());
+    let (short, other) = (lease(&one, "one", ms(2_000)), lease(&two, "two", LONG));
+    assert_eq!(other.holder().expect("answered"), None);
+    let first = take(&short).expect("free");
+    assert!(first.is_held() && take(&other).is_none());
+    let holder = other.holder().expect("answered").expect("one");
+    assert_eq!((&*holder.identifier, holder.fence), ("one", first.fence()));
+    // Renewed before its end: the end moves.
+    thread::sleep(ms(1_100));
+    let again = take(&short).expect("ours");
+    assert!(again.fence() > first.fence() && again.end() > first.end());
+    assert!(take(&other).is_none());
+    eventually("the end", patience(), || take(&other).is_some());
+    assert!(!again.is_held(), "taken over before its end");
+    let second = other.holder().expect("answered").expect("one");
+    assert!(second.identifier == "two" && second.fence > again.fence());
+    // The one that was overtaken is refused, the one that overtook renews.
+    assert!(take(&short).is_none());
+    assert!(take(&other).expect("its own").fence() > second.fence);
+    await_record_alone(&env);
 }
 
 #[test]
@@ -171,25 +168,21 @@ fn newer_version_is_left_alone_and_invalid_data_is_reported() {
 
 #[test]
 fn slots_are_taken_from_the_first_on() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let clients: Vec<_> = (0..3).map(|_| env.client()).collect();
-        let multi = |number: usize, duration| {
-            let name = format!("{number}");
-            MultiLease::new(&clients[number], "/slots", 2, duration)
-                .expect("legal")
-                .identifier(&name)
-        };
-        let taken = |lease: &MultiLease| lease.try_acquire().expect("answered");
-        let first = taken(&multi(0, LONG)).expect("free");
-        let second = taken(&multi(1, ms(1_200))).expect("free");
-        assert!(taken(&multi(2, LONG)).is_none());
-        assert!(taken(&multi(0, LONG)).expect("its own").fence() > first.fence());
-        assert_eq!(clients[0].get_children("/slots").expect("there").len(), 2);
-        eventually("the end of one", patience(), || taken(&multi(2, LONG)).is_some());
-        assert!(!second.is_held());
-        assert!(taken(&multi(1, LONG)).is_none());
-    });
+    let env = TestEnv::new();
+    let clients: Vec<_> = (0..3).map(|_| env.client()).collect();
+    let multi = |number: usize, duration| {
+        let name = format!("{number}");
+        MultiLease::new(&clients[number], "/slots", 2, duration).expect("legal").identifier(&name)
+    };
+    let taken = |lease: &MultiLease| lease.try_acquire().expect("answered");
+    let first = taken(&multi(0, LONG)).expect("free");
+    let second = taken(&multi(1, ms(1_200))).expect("free");
+    assert!(taken(&multi(2, LONG)).is_none());
+    assert!(taken(&multi(0, LONG)).expect("its own").fence() > first.fence());
+    assert_eq!(clients[0].get_children("/slots").expect("there").len(), 2);
+    eventually("the end of one", patience(), || taken(&multi(2, LONG)).is_some());
+    assert!(!second.is_held());
+    assert!(taken(&multi(1, LONG)).is_none());
 }
 
 #[test]
@@ -297,28 +290,26 @@ fn line_node_deleted_by_hand_is_no_reason_to_give_up() {
 
 #[test]
 fn acl_is_set_on_every_node_and_taking_costs_three_round_trips() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy().near();
-        let builder = env.through(&proxy).auth("digest", "we:secret");
-        let owner = builder.connect().expect("serves");
-        let own = lease(&owner, "one", LONG).acl([Acl::creator_all()]);
-        assert!(take(&own).is_some());
-        for node in ["/lock", "/lock/lease_holder"] {
-            let (acl, _) = owner.get_acl(node).expect("ours");
-            assert!(acl.len() == 1 && acl[0].id.starts_with("we:"), "{node}: {acl:?}");
-        }
-        owner.sync("/").expect("served");
-        proxy.far();
-        proxy.reset_counts();
-        assert!(take(&own).is_some());
-        // The node of the lock that was held meanwhile is deleted in the background: one more.
-        let is_released = || proxy.counts().to_server.ops.contains_key(&op::DELETE);
-        eventually("the lock is released", patience(), is_released);
-        let taken = proxy.counts().round_trips - 1;
-        assert_eq!(taken, 3, "{:?}", proxy.counts());
-        figure("round trips: lease", taken);
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy().near();
+    let builder = env.through(&proxy).auth("digest", "we:secret");
+    let owner = builder.connect().expect("serves");
+    let own = lease(&owner, "one", LONG).acl([Acl::creator_all()]);
+    assert!(take(&own).is_some());
+    for node in ["/lock", "/lock/lease_holder"] {
+        let (acl, _) = owner.get_acl(node).expect("ours");
+        assert!(acl.len() == 1 && acl[0].id.starts_with("we:"), "{node}: {acl:?}");
+    }
+    owner.sync("/").expect("served");
+    proxy.far();
+    proxy.reset_counts();
+    assert!(take(&own).is_some());
+    // The node of the lock that was held meanwhile is deleted in the background: one more.
+    let is_released = || proxy.counts().to_server.ops.contains_key(&op::DELETE);
+    eventually("the lock is released", patience(), is_released);
+    let taken = proxy.counts().round_trips - 1;
+    assert_eq!(taken, 3, "{:?}", proxy.counts());
+    figure("round trips: lease", taken);
 }
 
 #[test]

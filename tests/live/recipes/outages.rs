@@ -19,7 +19,7 @@ use crate::fixtures::clients::patience;
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::support::server::Server;
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 
 fn connect(server: &Server, timeout: Duration) -> Client {
@@ -148,31 +148,30 @@ fn holders_hold_and_waiters_wait_over_a_server_that_is_killed_and_comes_back() {
 /// Away for longer than the session lives: whoever held knows it before, and goes on after.
 #[test]
 fn leader_of_a_server_that_is_gone_for_long_stops_and_leads_again_when_it_is_back() {
-    undisturbed(|| {
-        let server = Server::start();
-        let client = connect(&server, ms(1_000));
-        let (sender, receiver) = channel();
-        let office = Election::new(&client, "/office").expect("legal");
-        let latch = office.latch(move |leadership| {
-            // The test may have heard enough.
-            let _ = sender.send((leadership.map(|it| it.fence()), Instant::now()));
-        });
-        let latch = latch.expect("a thread");
-        let hear = || receiver.recv_timeout(patience()).expect("told in time");
-        let (fence, _) = hear();
-        let timeout = client.session_timeout();
-        let killed = Instant::now();
-        server.kill();
-        let (none, stopped) = hear();
-        assert_eq!(none, None);
-        // By our own clock; the rest is for a busy machine.
-        in_time(stopped - killed, timeout + scaled(ms(500)));
-        assert!(!latch.has_leadership());
-        server.launch();
-        server.wait_ready();
-        let (again, _) = hear();
-        assert!(again > fence && again.is_some());
-        latch.close(CloseMode::NotifyLeader).expect("led");
-        assert_eq!(hear().0, None);
+    measure_stalls();
+    let server = Server::start();
+    let client = connect(&server, ms(1_000));
+    let (sender, receiver) = channel();
+    let office = Election::new(&client, "/office").expect("legal");
+    let latch = office.latch(move |leadership| {
+        // The test may have heard enough.
+        let _ = sender.send((leadership.map(|it| it.fence()), Instant::now()));
     });
+    let latch = latch.expect("a thread");
+    let hear = || receiver.recv_timeout(patience()).expect("told in time");
+    let (fence, _) = hear();
+    let timeout = client.session_timeout();
+    let killed = Instant::now();
+    server.kill();
+    let (none, stopped) = hear();
+    assert_eq!(none, None);
+    // By our own clock; the rest is for a busy machine.
+    in_time(stopped - killed, timeout + scaled(ms(500)));
+    assert!(!latch.has_leadership());
+    server.launch();
+    server.wait_ready();
+    let (again, _) = hear();
+    assert!(again > fence && again.is_some());
+    latch.close(CloseMode::NotifyLeader).expect("led");
+    assert_eq!(hear().0, None);
 }

@@ -23,7 +23,7 @@ use crate::fixtures::clients::{doomed, expire, is_late, patience, soon};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, cancelled, ms};
 use crate::fixtures::nodes::{in_callback, whole};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 
 fn data_watch(client: &Client) -> DataWatch {
@@ -318,27 +318,26 @@ fn wait_is_not_ended_by_events_that_are_not_its_turn() {
 
 #[test]
 fn wait_is_ended_by_cancel_and_at_its_deadline_also_behind_another() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let client = env.client();
-        let watch = data_watch(&client);
-        watch.recv().expect("answered");
-        let waiting: Vec<_> = (0..3)
-            .map(|_| {
-                let watch = watch.clone();
-                thread::spawn(move || {
-                    assert_recipe(watch.recv(), RecipeError::Cancelled, Instant::now(), patience());
-                })
+    measure_stalls();
+    let env = TestEnv::new();
+    let client = env.client();
+    let watch = data_watch(&client);
+    watch.recv().expect("answered");
+    let waiting: Vec<_> = (0..3)
+        .map(|_| {
+            let watch = watch.clone();
+            thread::spawn(move || {
+                assert_recipe(watch.recv(), RecipeError::Cancelled, Instant::now(), patience());
             })
-            .collect();
-        thread::sleep(ms(30));
-        let start = Instant::now();
-        let late = watch.recv_timeout(scaled(ms(100)));
-        assert!(is_late(&late), "{late:?}");
-        in_time(start.elapsed(), scaled(ms(200)));
-        let all = || waiting.into_iter().for_each(|one| one.join().expect("no panic"));
-        cancelled(|| watch.cancel(), all);
-    });
+        })
+        .collect();
+    thread::sleep(ms(30));
+    let start = Instant::now();
+    let late = watch.recv_timeout(scaled(ms(100)));
+    assert!(is_late(&late), "{late:?}");
+    in_time(start.elapsed(), scaled(ms(200)));
+    let all = || waiting.into_iter().for_each(|one| one.join().expect("no panic"));
+    cancelled(|| watch.cancel(), all);
 }
 
 #[test]
@@ -456,30 +455,28 @@ fn children_are_reported_sorted_whenever_they_have_changed() {
 /// Kazoo `test_patient_children_watch`.
 #[test]
 fn settled_children_are_those_that_did_not_change_for_a_while() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let (client, writer) = (env.client(), env.client());
-        writer.create("/node", "", CreateMode::Persistent).expect("new");
-        let watch = ChildrenWatch::new(&client, "/node").expect("legal");
-        let quiet = scaled(ms(800));
-        let arriving = thread::spawn(move || {
-            for n in 0..8 {
-                writer.create(&format!("/node/{n}"), "", CreateMode::Persistent).expect("new");
-                thread::sleep(scaled(ms(40)));
-            }
-            writer
-        });
-        let start = Instant::now();
-        let seen = watch.wait_settled(quiet, patience()).expect("settled").expect("there");
-        assert_eq!(seen.names.len(), 8);
-        assert!(start.elapsed() >= scaled(ms(40 * 7 + 800)));
-        let writer = arriving.join().expect("no panic");
-        let late = watch.wait_settled(quiet, quiet * 2);
-        assert!(is_late(&late), "{late:?}");
-        writer.delete("/node/3", Version::Any).expect("there");
-        let seen = watch.wait_settled(quiet, patience()).expect("settled").expect("there");
-        assert_eq!(seen.names.len(), 7);
+    let env = TestEnv::new();
+    let (client, writer) = (env.client(), env.client());
+    writer.create("/node", "", CreateMode::Persistent).expect("new");
+    let watch = ChildrenWatch::new(&client, "/node").expect("legal");
+    let quiet = scaled(ms(800));
+    let arriving = thread::spawn(move || {
+        for n in 0..8 {
+            writer.create(&format!("/node/{n}"), "", CreateMode::Persistent).expect("new");
+            thread::sleep(scaled(ms(40)));
+        }
+        writer
     });
+    let start = Instant::now();
+    let seen = watch.wait_settled(quiet, patience()).expect("settled").expect("there");
+    assert_eq!(seen.names.len(), 8);
+    assert!(start.elapsed() >= scaled(ms(40 * 7 + 800)));
+    let writer = arriving.join().expect("no panic");
+    let late = watch.wait_settled(quiet, quiet * 2);
+    assert!(is_late(&late), "{late:?}");
+    writer.delete("/node/3", Version::Any).expect("there");
+    let seen = watch.wait_settled(quiet, patience()).expect("settled").expect("there");
+    assert_eq!(seen.names.len(), 7);
 }
 
 #[test]

@@ -17,7 +17,7 @@ use crate::support::process::{alone_with, preloaded, test_name, thread_names};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::Scripted;
 use crate::support::server::{Options, Server, Ward, temporary_directory};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{ConnectRequest, ConnectResponse, Out, code, op};
 
@@ -33,6 +33,7 @@ const AFTER_SHORT: Duration = Duration::from_secs(5);
 fn silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
     const NAME: &str = test_name!("silent_or_missing_kdc_holds_up_no_ping_and_no_deadline");
     with_kdc(NAME, SHORT, |kdc| {
+        measure_stalls();
         let server = Server::with(&Options::new().kerberos(kdc));
         let proxy = Proxy::start(server.address());
         let builder = at_port(proxy.address().port()).session_timeout(Duration::from_secs(4));
@@ -51,13 +52,11 @@ fn silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
             assert_eq!(client.session_id(), id);
             proxy.cut();
             await_state(&states, SessionState::Disconnected);
-            undisturbed(|| {
-                let start = Instant::now();
-                let limit = Duration::from_millis(300);
-                let error = client.with_timeout(limit).exists("/").expect_err("no ticket");
-                assert!(matches!(error, Error::Timeout { sent: false, .. }), "{error}");
-                in_time(start.elapsed(), 2 * limit);
-            });
+            let start = Instant::now();
+            let limit = Duration::from_millis(300);
+            let error = client.with_timeout(limit).exists("/").expect_err("no ticket");
+            assert!(matches!(error, Error::Timeout { sent: false, .. }), "{error}");
+            in_time(start.elapsed(), 2 * limit);
             // Not even as nobody.
             assert_eq!(client.state(), SessionState::Disconnected);
             if is_silent {
@@ -72,11 +71,9 @@ fn silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
         thread::sleep(AFTER_SHORT);
         proxy.cut();
         await_state(&states, SessionState::Disconnected);
-        undisturbed(|| {
-            let start = Instant::now();
-            let _ = client.clone().close();
-            in_time(start.elapsed(), Duration::from_secs(3));
-        });
+        let start = Instant::now();
+        let _ = client.clone().close();
+        in_time(start.elapsed(), Duration::from_secs(3));
         kdc.resume();
     });
 }

@@ -21,7 +21,7 @@ use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{Book, TestEnv, assert_recipe, cancelled, ms, wait_for};
 use crate::support::proxy::{Proxy, Way};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -173,28 +173,32 @@ fn observer_goes_on_in_the_next_session() {
 
 #[test]
 fn lost_leadership_is_reported_before_another_leads_and_publishes_nothing() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        let client = env.through(&proxy).session_timeout(ms(1_000)).connect().expect("serves");
-        let first = election(&client).identifier("first").campaign().expect("free");
-        let second = candidate(&env, "second");
-        let elected = thread::spawn(move || (second.campaign().expect("elected"), Instant::now()));
-        env.await_nodes(2);
-        proxy.black_hole();
-        assert_eq!(first.wait_lost(patience()), Some(Loss::Silence));
-        let lost = Instant::now();
-        let (second, at) = elected.join().expect("no panic");
-        in_time(lost.saturating_duration_since(at), Duration::ZERO);
-        assert!(second.fence() > first.fence() && !first.is_held());
-        proxy.heal();
-        let refused = first.proclaim("late");
-        assert!(matches!(refused, Err(Error::SessionExpired { .. })), "{refused:?}");
-        let leader = election(&env.client()).leader().expect("answered").expect("one");
-        assert_eq!(leader.identifier_text(), "second");
-        second.resign().expect("held");
-        figure("election: from loss to the next leader", at - lost);
+    measure_stalls();
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).session_timeout(ms(1_000)).connect().expect("serves");
+    let first = Arc::new(election(&client).identifier("first").campaign().expect("free"));
+    let (second, former) = (candidate(&env, "second"), Arc::clone(&first));
+    let elected = thread::spawn(move || {
+        let leadership = second.campaign().expect("elected");
+        assert!(!former.is_held(), "two leaders");
+        (leadership, Instant::now())
     });
+    env.await_nodes(2);
+    let from = Instant::now();
+    proxy.black_hole();
+    assert_eq!(first.wait_lost(patience()), Some(Loss::Silence));
+    let lost = Instant::now();
+    let (second, at) = elected.join().expect("no panic");
+    in_time(lost - from, at - from);
+    assert!(second.fence() > first.fence() && !first.is_held());
+    proxy.heal();
+    let refused = first.proclaim("late");
+    assert!(matches!(refused, Err(Error::SessionExpired { .. })), "{refused:?}");
+    let leader = election(&env.client()).leader().expect("answered").expect("one");
+    assert_eq!(leader.identifier_text(), "second");
+    second.resign().expect("held");
+    figure("election: from loss to the next leader", at - lost);
 }
 
 #[test]
@@ -297,56 +301,54 @@ fn cut_and_expired_candidates_never_lead_together() {
 /// `ZK_TEST_CHURN_S` says how many seconds (4 by default).
 #[test]
 fn cuts_bring_no_storm_of_nodes_and_a_leader_is_found_soon_after_the_last() {
-    undisturbed(|| {
-        const CANDIDATES: usize = 5;
-        let env = TestEnv::new();
-        let proxies: Vec<Proxy> = (0..CANDIDATES).map(|_| env.proxy()).collect();
-        let stop = AtomicBool::new(false);
-        let (faults, elected) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        let timeout = scaled(ms(4_000));
-        thread::scope(|scope| {
-            let _over = OverWhenDropped(&stop);
-            for proxy in &proxies {
-                let client = env.through(proxy).session_timeout(timeout).connect().expect("serves");
-                let (stop, elected) = (&stop, &elected);
-                scope.spawn(move || {
-                    let election = election(&client);
-                    while !stop.load(Ordering::SeqCst) {
-                        let Ok(lead) = election.campaign_timeout(scaled(ms(500))) else { continue };
-                        elected.fetch_add(1, Ordering::SeqCst);
-                        // Leads until it is lost, or the test is over.
-                        while lead.is_held() && !stop.load(Ordering::SeqCst) {
-                            thread::sleep(ms(2));
-                        }
+    const CANDIDATES: usize = 5;
+    let env = TestEnv::new();
+    let proxies: Vec<Proxy> = (0..CANDIDATES).map(|_| env.proxy()).collect();
+    let stop = AtomicBool::new(false);
+    let (faults, elected) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let timeout = scaled(ms(4_000));
+    thread::scope(|scope| {
+        let _over = OverWhenDropped(&stop);
+        for proxy in &proxies {
+            let client = env.through(proxy).session_timeout(timeout).connect().expect("serves");
+            let (stop, elected) = (&stop, &elected);
+            scope.spawn(move || {
+                let election = election(&client);
+                while !stop.load(Ordering::SeqCst) {
+                    let Ok(lead) = election.campaign_timeout(scaled(ms(500))) else { continue };
+                    elected.fetch_add(1, Ordering::SeqCst);
+                    // Leads until it is lost, or the test is over.
+                    while lead.is_held() && !stop.load(Ordering::SeqCst) {
+                        thread::sleep(ms(2));
                     }
-                });
-            }
-            let created = || -> usize {
-                let ops = |proxy: &Proxy| proxy.counts().to_server.ops.get(&op::CREATE2).copied();
-                proxies.iter().filter_map(ops).sum()
-            };
-            eventually("the first leader", patience(), || elected.load(Ordering::SeqCst) == 1);
-            let started = Instant::now();
-            let mut rng = 7_usize;
-            let time = churn_time(4);
-            while started.elapsed() < time {
-                rng = rng.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                proxies[(rng >> 33) % CANDIDATES].cut();
-                faults.fetch_add(1, Ordering::SeqCst);
-                thread::sleep(ms(20 + ((rng >> 40) % 60) as u64));
-            }
-            let outside = election(&env.client());
-            eventually("a leader", 2 * timeout, || outside.leader().is_ok_and(|it| it.is_some()));
-            let (created, faults) = (created(), faults.load(Ordering::SeqCst));
-            // Those that gave up after 500 ms and stood again made nodes too.
-            let turns = CANDIDATES * (started.elapsed().as_millis() as usize / 500 + 1);
-            assert!(created <= 2 * faults + turns, "{created} nodes, {faults} faults");
-            assert_eq!(elected.load(Ordering::SeqCst), 1, "a cut costs no leadership");
-            let leaders = elected.load(Ordering::SeqCst);
-            figure("e2: cuts, nodes created, leaders", (faults, created, leaders));
-        });
-        env.await_nodes(0);
+                }
+            });
+        }
+        let created = || -> usize {
+            let ops = |proxy: &Proxy| proxy.counts().to_server.ops.get(&op::CREATE2).copied();
+            proxies.iter().filter_map(ops).sum()
+        };
+        eventually("the first leader", patience(), || elected.load(Ordering::SeqCst) == 1);
+        let started = Instant::now();
+        let mut rng = 7_usize;
+        let time = churn_time(4);
+        while started.elapsed() < time {
+            rng = rng.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            proxies[(rng >> 33) % CANDIDATES].cut();
+            faults.fetch_add(1, Ordering::SeqCst);
+            thread::sleep(ms(20 + ((rng >> 40) % 60) as u64));
+        }
+        let outside = election(&env.client());
+        eventually("a leader", 2 * timeout, || outside.leader().is_ok_and(|it| it.is_some()));
+        let (created, faults) = (created(), faults.load(Ordering::SeqCst));
+        // Those that gave up after 500 ms and stood again made nodes too.
+        let turns = CANDIDATES * (started.elapsed().as_millis() as usize / 500 + 1);
+        assert!(created <= 2 * faults + turns, "{created} nodes, {faults} faults");
+        assert_eq!(elected.load(Ordering::SeqCst), 1, "a cut costs no leadership");
+        let leaders = elected.load(Ordering::SeqCst);
+        figure("e2: cuts, nodes created, leaders", (faults, created, leaders));
     });
+    env.await_nodes(0);
 }
 
 #[test]
@@ -368,70 +370,67 @@ fn nodes_have_the_names_of_each_style_and_queue_together_with_locks() {
 
 #[test]
 fn hand_over_is_one_notification_and_one_look() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy().near();
-        let client = env.through(&proxy).connect().expect("serves");
-        let first = candidate(&env, "first").campaign().expect("free");
-        let waiting: Vec<_> = (0..20)
-            .map(|number| {
-                let waiting = campaign(&election(&client));
-                env.await_nodes(number + 2);
-                waiting
-            })
-            .collect();
-        eventually("all wait", patience(), || client.watch_count() == 20);
-        proxy.far();
-        proxy.reset_counts();
-        first.resign().expect("held");
-        let mut waiting = waiting.into_iter();
-        let second = waiting.next().expect("twenty").join().expect("no panic");
-        let counts = proxy.counts();
-        assert_eq!(counts.to_client.notifications, 1);
-        assert_eq!((counts.to_server.requests(), counts.round_trips), (1, 1), "{counts:?}");
-        figure("round trips: election hand-over", counts.round_trips);
-        drop(second);
-        for next in waiting {
-            next.join().expect("no panic").resign().expect("held");
-        }
-        let counts = proxy.counts();
-        assert!(counts.to_client.notifications <= 20, "{counts:?}");
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy().near();
+    let client = env.through(&proxy).connect().expect("serves");
+    let first = candidate(&env, "first").campaign().expect("free");
+    let waiting: Vec<_> = (0..20)
+        .map(|number| {
+            let waiting = campaign(&election(&client));
+            env.await_nodes(number + 2);
+            waiting
+        })
+        .collect();
+    eventually("all wait", patience(), || client.watch_count() == 20);
+    proxy.far();
+    proxy.reset_counts();
+    first.resign().expect("held");
+    let mut waiting = waiting.into_iter();
+    let second = waiting.next().expect("twenty").join().expect("no panic");
+    let counts = proxy.counts();
+    assert_eq!(counts.to_client.notifications, 1);
+    assert_eq!((counts.to_server.requests(), counts.round_trips), (1, 1), "{counts:?}");
+    figure("round trips: election hand-over", counts.round_trips);
+    drop(second);
+    for next in waiting {
+        next.join().expect("no panic").resign().expect("held");
+    }
+    let counts = proxy.counts();
+    assert!(counts.to_client.notifications <= 20, "{counts:?}");
 }
 
 #[test]
 fn election_may_be_held_in_a_callback_and_timed_out_candidates_leave_nothing() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let client = env.client();
-        let first = candidate(&env, "first").campaign().expect("free");
-        let timed_out = election(&client).campaign_timeout(scaled(ms(80)));
-        assert!(is_late(&timed_out), "{timed_out:?}");
-        env.await_nodes(1);
-        eventually("no watch is left", patience(), || client.watch_count() == 0);
-        let (sender, receiver) = channel();
-        let inner = election(&client);
-        client
-            .submit_with(zookeeper_blocking::op::Exists::new("/"), move |_| {
-                sender.send(inner.run(|leadership| leadership.fence())).expect("the test waits");
-            })
-            .expect("open");
-        env.await_nodes(2);
-        let fence = first.fence();
-        first.resign().expect("held");
-        let led = receiver.recv_timeout(patience()).expect("not stuck").expect("elected");
-        assert!(led > fence);
-        env.await_nodes(0);
-        // The hold of both directions at once, for a deadline without any answer.
-        let proxy = env.proxy();
-        let client = env.through(&proxy).connect().expect("serves");
-        proxy.hold(Way::ToServer);
-        let started = Instant::now();
-        let timed_out = election(&client).campaign_timeout(scaled(ms(100)));
-        assert!(matches!(timed_out, Err(Error::Timeout { .. })), "{timed_out:?}");
-        in_time(started.elapsed(), scaled(ms(300)));
-        proxy.heal();
-        client.sync("/").expect("served");
-        env.await_nodes(0);
-    });
+    measure_stalls();
+    let env = TestEnv::new();
+    let client = env.client();
+    let first = candidate(&env, "first").campaign().expect("free");
+    let timed_out = election(&client).campaign_timeout(scaled(ms(80)));
+    assert!(is_late(&timed_out), "{timed_out:?}");
+    env.await_nodes(1);
+    eventually("no watch is left", patience(), || client.watch_count() == 0);
+    let (sender, receiver) = channel();
+    let inner = election(&client);
+    client
+        .submit_with(zookeeper_blocking::op::Exists::new("/"), move |_| {
+            sender.send(inner.run(|leadership| leadership.fence())).expect("the test waits");
+        })
+        .expect("open");
+    env.await_nodes(2);
+    let fence = first.fence();
+    first.resign().expect("held");
+    let led = receiver.recv_timeout(patience()).expect("not stuck").expect("elected");
+    assert!(led > fence);
+    env.await_nodes(0);
+    // The hold of both directions at once, for a deadline without any answer.
+    let proxy = env.proxy();
+    let client = env.through(&proxy).connect().expect("serves");
+    proxy.hold(Way::ToServer);
+    let started = Instant::now();
+    let timed_out = election(&client).campaign_timeout(scaled(ms(100)));
+    assert!(matches!(timed_out, Err(Error::Timeout { .. })), "{timed_out:?}");
+    in_time(started.elapsed(), scaled(ms(300)));
+    proxy.heal();
+    client.sync("/").expect("served");
+    env.await_nodes(0);
 }

@@ -20,7 +20,7 @@ use crate::fixtures::locks::{
     TestEnv, assert_recipe, await_contenders, cancelled, lock, ms, sequence, wait_for,
 };
 use crate::support::proxy::Way;
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -140,92 +140,88 @@ fn a_thread_that_asks_twice_waits_for_itself() {
 
 #[test]
 fn deadline_is_kept_in_all_however_often_the_waiter_is_woken() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let lock = env.lock();
-        // Kazoo waits its whole time-out again after each wake-up.
-        let holders: Vec<_> = (0..6)
-            .map(|number| {
-                let waiting = wait_for(&lock);
-                await_contenders(&lock, number + 1);
-                waiting
-            })
-            .collect();
-        let started = Instant::now();
-        let last = thread::spawn(move || (lock.acquire_timeout(scaled(ms(400))), Instant::now()));
-        for holder in holders {
-            thread::sleep(scaled(ms(90)));
-            drop(holder.join().expect("no panic").expect("not cancelled"));
-        }
-        let (result, at) = last.join().expect("no panic");
-        assert!(is_late(&result), "{result:?}");
-        let took = at - started;
-        assert!(took >= scaled(ms(400)), "{took:?}");
-        in_time(took, scaled(ms(500)));
-        env.await_nodes(0);
-    });
+    measure_stalls();
+    let env = TestEnv::new();
+    let lock = env.lock();
+    // Kazoo waits its whole time-out again after each wake-up.
+    let holders: Vec<_> = (0..6)
+        .map(|number| {
+            let waiting = wait_for(&lock);
+            await_contenders(&lock, number + 1);
+            waiting
+        })
+        .collect();
+    let started = Instant::now();
+    let last = thread::spawn(move || (lock.acquire_timeout(scaled(ms(400))), Instant::now()));
+    for holder in holders {
+        thread::sleep(scaled(ms(90)));
+        drop(holder.join().expect("no panic").expect("not cancelled"));
+    }
+    let (result, at) = last.join().expect("no panic");
+    assert!(is_late(&result), "{result:?}");
+    let took = at - started;
+    assert!(took >= scaled(ms(400)), "{took:?}");
+    in_time(took, scaled(ms(500)));
+    env.await_nodes(0);
 }
 
 #[test]
 fn deadline_is_kept_when_no_answer_comes_at_any_step() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        // The lock's parents are missing too: their creation is one of the steps.
-        for (step, path) in [
-            (op::CREATE2, "/a/b/c"),
-            (op::CREATE, "/d/e/f"),
-            (op::GET_CHILDREN, "/g"),
-            (op::GET_DATA, "/g"),
-        ] {
-            let proxy = env.proxy();
-            let client = env.through(&proxy).connect().expect("serves");
-            let lock = Lock::new(&client, path).expect("legal");
-            let held = Lock::new(&env.client(), "/g").expect("legal").acquire().expect("free");
-            let caught = proxy.caught().len();
-            proxy.once(
-                Way::ToServer,
-                crate::support::proxy::Pick::Op(step),
-                1,
-                crate::support::proxy::Act::Hold,
-            );
-            let started = Instant::now();
-            // Much longer than the answers before took: else it counts as waiting for others.
-            let result = lock.acquire_timeout(scaled(ms(600)));
-            let took = started.elapsed();
-            assert!(matches!(result, Err(Error::Timeout { .. })), "{step}: {result:?}");
-            in_time(took, scaled(ms(700)));
-            proxy.wait_caught(caught + 1);
-            proxy.heal();
-            // What was held is carried out now, and cleaned up after.
-            client.sync("/").expect("served");
-            held.release().expect("held");
-            let mut raw = env.raw();
-            let whole = format!("{}{path}", env.chroot.path());
-            eventually("no contender left", Duration::from_secs(10), || {
-                raw.children(&whole).unwrap_or_default().is_empty()
-            });
-        }
-    });
+    measure_stalls();
+    let env = TestEnv::new();
+    // The lock's parents are missing too: their creation is one of the steps.
+    for (step, path) in [
+        (op::CREATE2, "/a/b/c"),
+        (op::CREATE, "/d/e/f"),
+        (op::GET_CHILDREN, "/g"),
+        (op::GET_DATA, "/g"),
+    ] {
+        let proxy = env.proxy();
+        let client = env.through(&proxy).connect().expect("serves");
+        let lock = Lock::new(&client, path).expect("legal");
+        let held = Lock::new(&env.client(), "/g").expect("legal").acquire().expect("free");
+        let caught = proxy.caught().len();
+        proxy.once(
+            Way::ToServer,
+            crate::support::proxy::Pick::Op(step),
+            1,
+            crate::support::proxy::Act::Hold,
+        );
+        let started = Instant::now();
+        // Much longer than the answers before took: else it counts as waiting for others.
+        let result = lock.acquire_timeout(scaled(ms(600)));
+        let took = started.elapsed();
+        assert!(matches!(result, Err(Error::Timeout { .. })), "{step}: {result:?}");
+        in_time(took, scaled(ms(700)));
+        proxy.wait_caught(caught + 1);
+        proxy.heal();
+        // What was held is carried out now, and cleaned up after.
+        client.sync("/").expect("served");
+        held.release().expect("held");
+        let mut raw = env.raw();
+        let whole = format!("{}{path}", env.chroot.path());
+        eventually("no contender left", Duration::from_secs(10), || {
+            raw.children(&whole).unwrap_or_default().is_empty()
+        });
+    }
 }
 
 #[test]
 fn deadline_is_kept_while_too_many_requests_are_in_flight() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        let client = env.through(&proxy).max_in_flight(1).connect().expect("serves");
-        proxy.hold(Way::ToServer);
-        let in_flight =
-            client.submit(zookeeper_blocking::op::Sync::new("/")).expect("room for one");
-        let started = Instant::now();
-        let result = lock(&client).acquire_timeout(scaled(ms(150)));
-        let took = started.elapsed();
-        assert!(matches!(result, Err(Error::Timeout { .. })), "{result:?}");
-        in_time(took, scaled(ms(250)));
-        proxy.heal();
-        in_flight.wait().expect("answered late");
-        lock(&client).acquire().expect("free").release().expect("held");
-    });
+    measure_stalls();
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).max_in_flight(1).connect().expect("serves");
+    proxy.hold(Way::ToServer);
+    let in_flight = client.submit(zookeeper_blocking::op::Sync::new("/")).expect("room for one");
+    let started = Instant::now();
+    let result = lock(&client).acquire_timeout(scaled(ms(150)));
+    let took = started.elapsed();
+    assert!(matches!(result, Err(Error::Timeout { .. })), "{result:?}");
+    in_time(took, scaled(ms(250)));
+    proxy.heal();
+    in_flight.wait().expect("answered late");
+    lock(&client).acquire().expect("free").release().expect("held");
 }
 
 #[test]
@@ -324,34 +320,32 @@ fn closed_client_ends_the_wait() {
 
 #[test]
 fn acquire_costs_one_round_trip_and_release_one() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy().near();
-        let lock = env.lock_through(&proxy);
-        lock.acquire().expect("free").release().expect("held");
-        proxy.far();
-        proxy.reset_counts();
-        let guard = lock.acquire().expect("free");
-        let acquired = proxy.counts();
-        guard.release().expect("held");
-        let released = proxy.counts();
-        assert_eq!((acquired.round_trips, released.round_trips), (1, 2), "{released:?}");
-        assert_eq!((acquired.to_server.requests(), released.to_server.requests()), (2, 3));
-        figure("round trips: acquire", acquired.round_trips);
-        figure("round trips: release", released.round_trips - acquired.round_trips);
-        // Contended: one more, for the watch; then one look after the wake-up.
-        let other = env.lock().acquire().expect("free");
-        proxy.reset_counts();
-        let waiting = wait_for(&lock);
-        eventually("the watch is set", Duration::from_secs(10), || {
-            proxy.counts().to_client.ops.contains_key(&op::GET_DATA)
-        });
-        other.release().expect("held");
-        let guard = waiting.join().expect("no panic").expect("not cancelled");
-        assert_eq!(proxy.counts().round_trips, 3, "{:?}", proxy.counts());
-        figure("round trips: contended acquire", proxy.counts().round_trips);
-        drop(guard);
+    let env = TestEnv::new();
+    let proxy = env.proxy().near();
+    let lock = env.lock_through(&proxy);
+    lock.acquire().expect("free").release().expect("held");
+    proxy.far();
+    proxy.reset_counts();
+    let guard = lock.acquire().expect("free");
+    let acquired = proxy.counts();
+    guard.release().expect("held");
+    let released = proxy.counts();
+    assert_eq!((acquired.round_trips, released.round_trips), (1, 2), "{released:?}");
+    assert_eq!((acquired.to_server.requests(), released.to_server.requests()), (2, 3));
+    figure("round trips: acquire", acquired.round_trips);
+    figure("round trips: release", released.round_trips - acquired.round_trips);
+    // Contended: one more, for the watch; then one look after the wake-up.
+    let other = env.lock().acquire().expect("free");
+    proxy.reset_counts();
+    let waiting = wait_for(&lock);
+    eventually("the watch is set", Duration::from_secs(10), || {
+        proxy.counts().to_client.ops.contains_key(&op::GET_DATA)
     });
+    other.release().expect("held");
+    let guard = waiting.join().expect("no panic").expect("not cancelled");
+    assert_eq!(proxy.counts().round_trips, 3, "{:?}", proxy.counts());
+    figure("round trips: contended acquire", proxy.counts().round_trips);
+    drop(guard);
 }
 
 #[test]

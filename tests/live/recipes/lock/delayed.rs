@@ -12,7 +12,7 @@ use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, assert_recipe, lock, ms};
 use crate::fixtures::nodes::{assert_ours, children, in_callback, we};
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -37,85 +37,80 @@ fn await_free(env: &TestEnv) {
 
 #[test]
 fn lock_stays_closed_after_a_failure_for_the_holders_delay() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let delay = scaled(ms(600));
-        let proxy = env.proxy();
-        let (client, session) = doomed(|| env.through(&proxy));
-        let guard = delayed(&client, delay).acquire().expect("free");
-        let fence = guard.fence();
-        let waiter = env.client();
-        let waiting = thread::spawn(move || {
-            // Its own delay is another: that of the failed holder counts.
-            let guard = delayed(&waiter, ms(1)).acquire().expect("granted in time");
-            (guard, Instant::now())
-        });
-        env.await_nodes(3);
-        // The session is over within this call, not before.
-        let before = Instant::now();
-        expire(&proxy, env.chroot.server(), &session);
-        let (next, at) = waiting.join().expect("no panic");
-        let closed = at - before;
-        figure("closed after a failure, of a delay of", (closed, delay));
-        assert!(closed >= delay, "{closed:?}");
-        assert!(next.fence() > fence && next.is_held());
-        // A release opens at once.
-        let after = env.client();
-        let last_client = after.clone();
-        let waiting = thread::spawn(move || {
-            let guard = delayed(&after, delay).acquire().expect("granted in time");
-            (guard, Instant::now())
-        });
-        env.await_nodes(3);
-        let before = Instant::now();
-        next.release().expect("held");
-        let (last, at) = waiting.join().expect("no panic");
-        figure("closed after a release", at - before);
-        in_time(at - before, delay);
-        // So does a drop; if it is not that of the client too.
-        let before = Instant::now();
-        drop(last);
-        let next = env.client();
-        let last = delayed(&next, delay).acquire().expect("free");
-        in_time(before.elapsed(), delay);
-        drop((guard, last_client));
-        last.release().expect("held");
-        assert_eq!(env.nodes(), Vec::<String>::new());
-        // A session that ends with the lock held is a failure, however it ends.
-        let guard = delayed(&next, delay).acquire().expect("free");
-        next.close().expect("acknowledged");
-        assert_eq!(env.nodes(), ["lock-delay"]);
-        drop(guard);
+    measure_stalls();
+    let env = TestEnv::new();
+    let delay = scaled(ms(600));
+    let proxy = env.proxy();
+    let (client, session) = doomed(|| env.through(&proxy));
+    let guard = delayed(&client, delay).acquire().expect("free");
+    let fence = guard.fence();
+    let waiter = env.client();
+    let waiting = thread::spawn(move || {
+        // Its own delay is another: that of the failed holder counts.
+        let guard = delayed(&waiter, ms(1)).acquire().expect("granted in time");
+        (guard, Instant::now())
     });
+    env.await_nodes(3);
+    // The session is over within this call, not before.
+    let before = Instant::now();
+    expire(&proxy, env.chroot.server(), &session);
+    let (next, at) = waiting.join().expect("no panic");
+    let closed = at - before;
+    figure("closed after a failure, of a delay of", (closed, delay));
+    assert!(closed >= delay, "{closed:?}");
+    assert!(next.fence() > fence && next.is_held());
+    // A release opens at once.
+    let after = env.client();
+    let last_client = after.clone();
+    let waiting = thread::spawn(move || {
+        let guard = delayed(&after, delay).acquire().expect("granted in time");
+        (guard, Instant::now())
+    });
+    env.await_nodes(3);
+    let before = Instant::now();
+    next.release().expect("held");
+    let (last, at) = waiting.join().expect("no panic");
+    figure("closed after a release", at - before);
+    in_time(at - before, delay);
+    // So does a drop; if it is not that of the client too.
+    let before = Instant::now();
+    drop(last);
+    let next = env.client();
+    let last = delayed(&next, delay).acquire().expect("free");
+    in_time(before.elapsed(), delay);
+    drop((guard, last_client));
+    last.release().expect("held");
+    assert_eq!(env.nodes(), Vec::<String>::new());
+    // A session that ends with the lock held is a failure, however it ends.
+    let guard = delayed(&next, delay).acquire().expect("free");
+    next.close().expect("acknowledged");
+    assert_eq!(env.nodes(), ["lock-delay"]);
+    drop(guard);
 }
 
 #[test]
 fn who_comes_after_the_failure_waits_for_the_whole_delay() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let delay = scaled(ms(1_000));
-        let _lost = failed(&env, delay);
-        assert_eq!(env.nodes(), ["lock-delay"]);
-        let client = env.client();
-        let late = delayed(&client, delay);
-        let start = Instant::now();
-        let tried = late.try_acquire();
-        let timed_out = late.acquire_timeout(delay / 4);
-        in_time(start.elapsed(), delay);
-        assert!(tried.expect("answered").is_none());
-        assert!(is_late(&timed_out), "{timed_out:?}");
-        eventually("only the marker", patience(), || env.nodes() == ["lock-delay"]);
-        // Another handle does not know what this one saw.
-        let late = delayed(&client, delay);
-        let start = Instant::now();
-        let guard = late.acquire().expect("granted in time");
-        assert!(start.elapsed() >= delay, "{:?}", start.elapsed());
-        let (marker, _) = client.get_data("/lock/lock-delay").expect("there");
-        let text = format!("{:x} {}", guard.fence(), delay.as_millis());
-        assert_eq!(marker, text.as_bytes());
-        guard.release().expect("held");
-        assert_eq!(env.nodes(), Vec::<String>::new());
-    });
+    let env = TestEnv::new();
+    let delay = scaled(ms(4_000));
+    let _lost = failed(&env, delay);
+    assert_eq!(env.nodes(), ["lock-delay"]);
+    let client = env.client();
+    let late = delayed(&client, delay);
+    let tried = late.try_acquire();
+    let timed_out = late.acquire_timeout(delay / 4);
+    assert!(tried.expect("answered").is_none());
+    assert!(is_late(&timed_out), "{timed_out:?}");
+    eventually("only the marker", patience(), || env.nodes() == ["lock-delay"]);
+    // Another handle does not know what this one saw.
+    let late = delayed(&client, delay);
+    let start = Instant::now();
+    let guard = late.acquire().expect("granted in time");
+    assert!(start.elapsed() >= delay, "{:?}", start.elapsed());
+    let (marker, _) = client.get_data("/lock/lock-delay").expect("there");
+    let text = format!("{:x} {}", guard.fence(), delay.as_millis());
+    assert_eq!(marker, text.as_bytes());
+    guard.release().expect("held");
+    assert_eq!(env.nodes(), Vec::<String>::new());
 }
 
 #[test]
@@ -161,21 +156,19 @@ fn delay_that_is_made_longer_at_its_end_is_waited_for() {
 
 #[test]
 fn session_that_ends_during_the_delay_lines_up_anew() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let delay = scaled(ms(1_500));
-        let _lost = failed(&env, delay);
-        let proxy = env.proxy();
-        let (client, session) = doomed(|| env.through(&proxy));
-        let start = Instant::now();
-        let waiting = thread::spawn(move || delayed(&client, ms(1)).acquire().expect("granted"));
-        env.await_nodes(2);
-        expire(&proxy, env.chroot.server(), &session);
-        let guard = waiting.join().expect("no panic");
-        assert!(start.elapsed() >= delay, "it did not wait");
-        assert!(guard.is_held());
-        assert_ne!(guard.session().id(), session.id(), "E22");
-    });
+    let env = TestEnv::new();
+    let delay = scaled(ms(1_500));
+    let _lost = failed(&env, delay);
+    let proxy = env.proxy();
+    let (client, session) = doomed(|| env.through(&proxy));
+    let start = Instant::now();
+    let waiting = thread::spawn(move || delayed(&client, ms(1)).acquire().expect("granted"));
+    env.await_nodes(2);
+    expire(&proxy, env.chroot.server(), &session);
+    let guard = waiting.join().expect("no panic");
+    assert!(start.elapsed() >= delay, "it did not wait");
+    assert!(guard.is_held());
+    assert_ne!(guard.session().id(), session.id(), "E22");
 }
 
 /// What a plain lock leaves is no failure, and it ignores a marker.

@@ -21,7 +21,7 @@ use crate::fixtures::locks::{Book, TestEnv, lock, ms, wait_for};
 use crate::support::process::{signal, test_name};
 use crate::support::proxy::{Proxy, Way};
 use crate::support::server::Ward;
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -98,11 +98,12 @@ fn fence_is_that_of_the_create_and_never_changes() {
 fn black_holed(env: &TestEnv, way: Option<Way>) -> (Instant, Instant, Duration) {
     let proxy = env.proxy();
     let client = env.through(&proxy).session_timeout(ms(1_000)).connect().expect("serves");
-    let guard = lock(&client).acquire().expect("free");
+    let guard = Arc::new(lock(&client).acquire().expect("free"));
     let timeout = client.session_timeout();
-    let rival = env.lock();
+    let (rival, first) = (env.lock(), Arc::clone(&guard));
     let waiting = thread::spawn(move || {
         let guard = rival.acquire().expect("granted in time");
+        assert!(!first.is_held(), "two holders");
         (guard, Instant::now())
     });
     env.await_nodes(2);
@@ -115,13 +116,14 @@ fn black_holed(env: &TestEnv, way: Option<Way>) -> (Instant, Instant, Duration) 
     assert_eq!(guard.wait_lost(patience()), Some(Loss::Silence));
     let lost = Instant::now();
     assert!(!guard.is_held());
-    assert!(lost - from <= timeout, "{:?} of {timeout:?}", lost - from);
+    in_time(lost - from, timeout);
     let (second, granted) = waiting.join().expect("no panic");
+    in_time(lost - from, granted - from);
     assert!(second.fence() > fence);
     proxy.heal();
     // The server's word comes later, and does not change what was said.
     eventually("the next session", patience(), || client.state() == SessionState::Connected);
-    let released = guard.release();
+    let released = Arc::into_inner(guard).expect("the rival has ended").release();
     assert!(matches!(released, Err(Error::SessionExpired { .. })), "{released:?}");
     second.release().expect("held");
     (lost, granted, timeout)
@@ -129,20 +131,18 @@ fn black_holed(env: &TestEnv, way: Option<Way>) -> (Instant, Instant, Duration) 
 
 #[test]
 fn silence_is_reported_as_loss_before_another_client_can_acquire() {
-    undisturbed(|| {
-        let (mut rounds, mut least) = (0, Duration::MAX);
-        for way in [None, Some(Way::ToServer), Some(Way::ToClient)] {
-            // Four at a time: each is nearly all waiting.
-            let each = (0..4).map(|_| thread::spawn(move || black_holed(&TestEnv::new(), way)));
-            for round in each.collect::<Vec<_>>() {
-                let (lost, granted, _) = round.join().expect("no panic");
-                in_time(lost.saturating_duration_since(granted), Duration::ZERO);
-                least = least.min(granted.saturating_duration_since(lost));
-                rounds += 1;
-            }
+    measure_stalls();
+    let (mut rounds, mut least) = (0, Duration::MAX);
+    for way in [None, Some(Way::ToServer), Some(Way::ToClient)] {
+        // Four at a time: each is nearly all waiting.
+        let each = (0..4).map(|_| thread::spawn(move || black_holed(&TestEnv::new(), way)));
+        for round in each.collect::<Vec<_>>() {
+            let (lost, granted, _) = round.join().expect("no panic");
+            least = least.min(granted.saturating_duration_since(lost));
+            rounds += 1;
         }
-        figure("a4: rounds, least time from loss to the rival's acquire", (rounds, least));
-    });
+    }
+    figure("a4: rounds, least time from loss to the rival's acquire", (rounds, least));
 }
 
 #[test]
@@ -203,44 +203,42 @@ fn start_child(name: &str, connect: &str) -> Ward {
 
 #[test]
 fn process_that_stood_still_knows_it_first_thing_and_cannot_write() {
-    undisturbed(|| {
-        if let Ok(connect) = std::env::var(CHILD) {
-            return child(&connect);
-        }
-        let env = TestEnv::new();
-        let client = env.client();
-        client.create("/state", b"", CreateMode::Persistent).expect("new");
-        let name = test_name!("process_that_stood_still_knows_it_first_thing_and_cannot_write");
-        let mut stopped = start_child(name, &env.chroot.connect_string());
-        let (sender, said) = channel();
-        let output = BufReader::new(stopped.stdout.take().expect("piped"));
-        let reader = thread::spawn(move || {
-            for line in output.lines().map_while(Result::ok) {
-                // The harness prints its own words on the same line.
-                if let Some((_, word)) = line.split_once("child: ") {
-                    sender.send(word.to_owned()).expect("the test waits");
-                }
+    if let Ok(connect) = std::env::var(CHILD) {
+        return child(&connect);
+    }
+    let env = TestEnv::new();
+    let client = env.client();
+    client.create("/state", b"", CreateMode::Persistent).expect("new");
+    let name = test_name!("process_that_stood_still_knows_it_first_thing_and_cannot_write");
+    let mut stopped = start_child(name, &env.chroot.connect_string());
+    let (sender, said) = channel();
+    let output = BufReader::new(stopped.stdout.take().expect("piped"));
+    let reader = thread::spawn(move || {
+        for line in output.lines().map_while(Result::ok) {
+            // The harness prints its own words on the same line.
+            if let Some((_, word)) = line.split_once("child: ") {
+                sender.send(word.to_owned()).expect("the test waits");
             }
-        });
-        let hear = || said.recv_timeout(patience()).expect("the child speaks");
-        let held = hear();
-        let fence: i64 = held.strip_prefix("held ").and_then(|n| n.parse().ok()).expect("a fence");
-        signal(stopped.id(), "STOP");
-        let rival = lock(&client).acquire().expect("granted after the session's end");
-        assert!(rival.fence() > fence);
-        client.set_data("/state", "rival", Version::Any).expect("there");
-        // Told before it goes on, so that it looks at once.
-        let mut input = stopped.stdin.take().expect("piped");
-        input.write_all(b"go on\n").expect("the pipe takes it");
-        signal(stopped.id(), "CONT");
-        assert_eq!(hear(), "is_held false");
-        assert_eq!(hear(), "lost Some(Silence)");
-        assert_eq!(hear(), "refused true");
-        assert!(stopped.wait().expect("our own child").success());
-        reader.join().expect("no panic");
-        assert_eq!(client.get_data("/state").expect("there").0, b"rival");
-        rival.release().expect("held");
+        }
     });
+    let hear = || said.recv_timeout(patience()).expect("the child speaks");
+    let held = hear();
+    let fence: i64 = held.strip_prefix("held ").and_then(|n| n.parse().ok()).expect("a fence");
+    signal(stopped.id(), "STOP");
+    let rival = lock(&client).acquire().expect("granted after the session's end");
+    assert!(rival.fence() > fence);
+    client.set_data("/state", "rival", Version::Any).expect("there");
+    // Told before it goes on, so that it looks at once.
+    let mut input = stopped.stdin.take().expect("piped");
+    input.write_all(b"go on\n").expect("the pipe takes it");
+    signal(stopped.id(), "CONT");
+    assert_eq!(hear(), "is_held false");
+    assert_eq!(hear(), "lost Some(Silence)");
+    assert_eq!(hear(), "refused true");
+    assert!(stopped.wait().expect("our own child").success());
+    reader.join().expect("no panic");
+    assert_eq!(client.get_data("/state").expect("there").0, b"rival");
+    rival.release().expect("held");
 }
 
 // ---- many faults, several holders ----

@@ -18,7 +18,7 @@ use crate::fixtures::locks::{TestEnv, assert_code, lock, ms, wait_for};
 use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::proxy::{Act, Kind, Pick, Proxy, Way};
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -177,16 +177,12 @@ fn leaves_no_orphan(away: bool, exit: impl Fn(&Lock, &Proxy) -> Result<(), Error
 
 #[test]
 fn timeout_leaves_no_orphan_at_any_step() {
-    undisturbed(|| {
-        leaves_no_orphan(false, |lock, _| lock.acquire_timeout(scaled(ms(300))).map(drop));
-    });
+    leaves_no_orphan(false, |lock, _| lock.acquire_timeout(scaled(ms(300))).map(drop));
 }
 
 #[test]
 fn timeout_while_disconnected_leaves_no_orphan_at_any_step() {
-    undisturbed(|| {
-        leaves_no_orphan(true, |lock, _| lock.acquire_timeout(scaled(ms(300))).map(drop));
-    });
+    leaves_no_orphan(true, |lock, _| lock.acquire_timeout(scaled(ms(300))).map(drop));
 }
 
 fn cancelled(lock: &Lock, proxy: &Proxy) -> Result<(), Error> {
@@ -233,15 +229,14 @@ fn release_repeats_a_delete_that_was_lost() {
 
 #[test]
 fn dropped_guard_gives_the_lock_up_after_the_reconnect() {
-    undisturbed(|| {
-        gives_up_the_lock(|lock, proxy| {
-            let guard = lock.acquire().expect("free");
-            proxy.refuse();
-            let started = Instant::now();
-            drop(guard);
-            in_time(started.elapsed(), scaled(ms(100)));
-            proxy.wait_caught(1);
-        });
+    measure_stalls();
+    gives_up_the_lock(|lock, proxy| {
+        let guard = lock.acquire().expect("free");
+        proxy.refuse();
+        let started = Instant::now();
+        drop(guard);
+        in_time(started.elapsed(), scaled(ms(100)));
+        proxy.wait_caught(1);
     });
 }
 

@@ -22,7 +22,7 @@ use crate::fixtures::locks::{
 };
 use crate::support::forge::{AUTO, Forge};
 use crate::support::server::Place;
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{Out, op};
 
@@ -246,51 +246,50 @@ fn numbers_that_run_out_never_make_two_holders_and_the_lock_heals() {
 
 #[test]
 fn holder_with_a_sound_number_is_never_joined_by_one_with_a_used_up_number() {
-    undisturbed(|| {
-        let log = Forge::new()
-            .create("/wrap", b"", AUTO)
-            .create("/wrap/x", b"", i32::MAX - 1)
-            .delete("/wrap/x");
-        let server = Place::start_with_log(log.finish());
-        let locks: Vec<Lock> = (0..3)
-            .map(|_| {
-                let client = clients::connect(&server.connect_string()).expect("serves");
-                Lock::new(&client, "/wrap").expect("legal")
-            })
-            .collect();
-        let guard = locks[0].acquire().expect("the last sound number");
-        assert!(guard.path().ends_with("2147483646"), "{guard:?}");
-        // They wait for it, without a node, and keep their deadline.
-        let waiting: Vec<_> = locks[1..].iter().map(wait_for).collect();
-        let started = Instant::now();
-        let timed_out = locks[1].acquire_timeout(scaled(ms(200)));
-        assert!(is_late(&timed_out), "{timed_out:?}");
-        in_time(started.elapsed(), scaled(ms(300)));
-        assert!(locks[2].try_acquire().expect("answered").is_none());
-        assert!(guard.is_held() && waiting.iter().all(|waiting| !waiting.is_finished()));
-        let fence = guard.fence();
-        guard.release().expect("held");
-        eventually("one of them is served", patience(), || {
-            waiting.iter().any(thread::JoinHandle::is_finished)
-        });
-        let (served, left): (Vec<_>, Vec<_>) =
-            waiting.into_iter().partition(thread::JoinHandle::is_finished);
-        let join = |waiting: thread::JoinHandle<Option<LockGuard>>| {
-            waiting.join().expect("no panic").expect("not cancelled")
-        };
-        let guards: Vec<_> = served.into_iter().map(join).collect();
-        assert_eq!(guards.len(), 1, "{guards:?}");
-        assert!(guards[0].fence() > fence && guards[0].is_held());
-        drop(guards);
-        left.into_iter().map(join).for_each(|guard| guard.release().expect("held"));
-        // All at once, with the parent empty: one after the other, none fails.
-        let (book, errors) = crowd(&server.connect_string(), "/wrap", 12);
-        assert!(errors.is_empty(), "{errors:?}");
-        assert!(book.judge() >= 12);
-        let next = locks[1].acquire().expect("healed");
-        assert!(next.fence() > fence);
-        next.release().expect("held");
+    measure_stalls();
+    let log = Forge::new()
+        .create("/wrap", b"", AUTO)
+        .create("/wrap/x", b"", i32::MAX - 1)
+        .delete("/wrap/x");
+    let server = Place::start_with_log(log.finish());
+    let locks: Vec<Lock> = (0..3)
+        .map(|_| {
+            let client = clients::connect(&server.connect_string()).expect("serves");
+            Lock::new(&client, "/wrap").expect("legal")
+        })
+        .collect();
+    let guard = locks[0].acquire().expect("the last sound number");
+    assert!(guard.path().ends_with("2147483646"), "{guard:?}");
+    // They wait for it, without a node, and keep their deadline.
+    let waiting: Vec<_> = locks[1..].iter().map(wait_for).collect();
+    let started = Instant::now();
+    let timed_out = locks[1].acquire_timeout(scaled(ms(200)));
+    assert!(is_late(&timed_out), "{timed_out:?}");
+    in_time(started.elapsed(), scaled(ms(300)));
+    assert!(locks[2].try_acquire().expect("answered").is_none());
+    assert!(guard.is_held() && waiting.iter().all(|waiting| !waiting.is_finished()));
+    let fence = guard.fence();
+    guard.release().expect("held");
+    eventually("one of them is served", patience(), || {
+        waiting.iter().any(thread::JoinHandle::is_finished)
     });
+    let (served, left): (Vec<_>, Vec<_>) =
+        waiting.into_iter().partition(thread::JoinHandle::is_finished);
+    let join = |waiting: thread::JoinHandle<Option<LockGuard>>| {
+        waiting.join().expect("no panic").expect("not cancelled")
+    };
+    let guards: Vec<_> = served.into_iter().map(join).collect();
+    assert_eq!(guards.len(), 1, "{guards:?}");
+    assert!(guards[0].fence() > fence && guards[0].is_held());
+    drop(guards);
+    left.into_iter().map(join).for_each(|guard| guard.release().expect("held"));
+    // All at once, with the parent empty: one after the other, none fails.
+    let (book, errors) = crowd(&server.connect_string(), "/wrap", 12);
+    assert!(errors.is_empty(), "{errors:?}");
+    assert!(book.judge() >= 12);
+    let next = locks[1].acquire().expect("healed");
+    assert!(next.fence() > fence);
+    next.release().expect("held");
 }
 
 #[test]

@@ -18,7 +18,6 @@ use crate::fixtures::locks::{TestEnv, assert_recipe, await_contenders, lock, ms,
 use crate::support::forge::{AUTO, Forge};
 use crate::support::proxy::{Act, Pick, Way};
 use crate::support::server::Place;
-use crate::support::time_limits::undisturbed;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -421,23 +420,21 @@ fn nodes_have_the_names_of_each_style_and_queue_together() {
 
 #[test]
 fn read_lock_costs_one_round_trip_and_its_parent_is_made_again() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy().near();
-        let client = env.through(&proxy).connect().expect("serves");
-        let first = read(&client).acquire().expect("free");
-        proxy.far();
-        proxy.reset_counts();
-        let second = read(&client).acquire().expect("shared");
-        assert_eq!(proxy.counts().round_trips, 1);
-        figure("round trips: read lock beside another", proxy.counts().round_trips);
-        for guard in [first, second] {
-            guard.release().expect("held");
-        }
-        client.delete("/lock", Version::Any).expect("empty");
-        let writing = write(&client).acquire().expect("made again");
-        client.create("/other", "", CreateMode::Persistent).expect("new");
-        assert!(write(&client).try_acquire().expect("answered").is_none());
-        writing.release().expect("held");
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy().near();
+    let client = env.through(&proxy).connect().expect("serves");
+    let first = read(&client).acquire().expect("free");
+    proxy.far();
+    proxy.reset_counts();
+    let second = read(&client).acquire().expect("shared");
+    assert_eq!(proxy.counts().round_trips, 1);
+    figure("round trips: read lock beside another", proxy.counts().round_trips);
+    for guard in [first, second] {
+        guard.release().expect("held");
+    }
+    client.delete("/lock", Version::Any).expect("empty");
+    let writing = write(&client).acquire().expect("made again");
+    client.create("/other", "", CreateMode::Persistent).expect("new");
+    assert!(write(&client).try_acquire().expect("answered").is_none());
+    writing.release().expect("held");
 }

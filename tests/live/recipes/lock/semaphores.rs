@@ -19,7 +19,6 @@ use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, ms};
 use crate::support::forge::{AUTO, Forge};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::server::Place;
-use crate::support::time_limits::undisturbed;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -372,23 +371,21 @@ fn no_lease_and_no_waiter_is_left_behind_whatever_answer_is_lost() {
 
 #[test]
 fn wait_that_is_given_up_without_a_connection_is_cleaned_up_after() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        let client = env.through(&proxy).connect().expect("serves");
-        let style = NameStyle::Kazoo;
-        let held = semaphore(&env.client(), style, 1).acquire().expect("free");
-        let own = semaphore(&client, style, 1);
-        let waiting = thread::spawn(move || own.acquire_timeout(scaled(ms(400))));
-        await_seen(&env, style, [1, 1]);
-        proxy.refuse();
-        proxy.cut();
-        let timed_out = waiting.join().expect("no panic");
-        assert!(matches!(timed_out, Err(Error::Timeout { .. })), "{timed_out:?}");
-        proxy.accept();
-        await_seen(&env, style, [1, 0]);
-        held.release().expect("held");
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).connect().expect("serves");
+    let style = NameStyle::Kazoo;
+    let held = semaphore(&env.client(), style, 1).acquire().expect("free");
+    let own = semaphore(&client, style, 1);
+    let waiting = thread::spawn(move || own.acquire_timeout(scaled(ms(400))));
+    await_seen(&env, style, [1, 1]);
+    proxy.refuse();
+    proxy.cut();
+    let timed_out = waiting.join().expect("no panic");
+    assert!(matches!(timed_out, Err(Error::Timeout { .. })), "{timed_out:?}");
+    proxy.accept();
+    await_seen(&env, style, [1, 0]);
+    held.release().expect("held");
 }
 
 #[test]
@@ -605,28 +602,26 @@ fn acl_is_set_on_every_node() {
 
 #[test]
 fn acquire_costs_three_round_trips_and_release_one() {
-    undisturbed(|| {
-        for style in STYLES {
-            let env = TestEnv::new();
-            let proxy = env.proxy().near();
-            let client = env.through(&proxy).connect().expect("serves");
-            let semaphore = semaphore(&client, style, 2);
-            semaphore.acquire().expect("free").release().expect("held");
-            proxy.far();
-            proxy.reset_counts();
-            let lease = semaphore.acquire().expect("free");
-            // The lock under which leases are taken is released in the background: that is the last one.
-            let is_released = || proxy.counts().to_server.ops.contains_key(&op::DELETE);
-            eventually("the lock is released", patience(), is_released);
-            let acquired = proxy.counts().round_trips - 1;
-            client.sync("/").expect("served");
-            proxy.reset_counts();
-            lease.release().expect("held");
-            let released = proxy.counts().round_trips;
-            assert_eq!((acquired, released), (3, 1));
-            figure("round trips: semaphore acquire, release", (acquired, released));
-        }
-    });
+    for style in STYLES {
+        let env = TestEnv::new();
+        let proxy = env.proxy().near();
+        let client = env.through(&proxy).connect().expect("serves");
+        let semaphore = semaphore(&client, style, 2);
+        semaphore.acquire().expect("free").release().expect("held");
+        proxy.far();
+        proxy.reset_counts();
+        let lease = semaphore.acquire().expect("free");
+        // The lock under which leases are taken is released in the background: that is the last one.
+        let is_released = || proxy.counts().to_server.ops.contains_key(&op::DELETE);
+        eventually("the lock is released", patience(), is_released);
+        let acquired = proxy.counts().round_trips - 1;
+        client.sync("/").expect("served");
+        proxy.reset_counts();
+        lease.release().expect("held");
+        let released = proxy.counts().round_trips;
+        assert_eq!((acquired, released), (3, 1));
+        figure("round trips: semaphore acquire, release", (acquired, released));
+    }
 }
 
 #[test]

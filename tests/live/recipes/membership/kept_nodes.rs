@@ -22,7 +22,6 @@ use crate::fixtures::nodes::{assert_ours, await_children, children, in_callback,
 use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::time_limits::undisturbed;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{code, op};
 
@@ -166,33 +165,31 @@ fn name_of_another_session_is_waited_for() {
 
 #[test]
 fn lost_answers_make_no_second_node_and_leave_none() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        let client = env.through(&proxy).connect().expect("serves");
-        client.ensure_path("/a").expect("made");
-        for code in [op::CREATE, op::EXISTS] {
-            proxy.drop_reply_to(code);
-            let kept = node(&client).keep().expect("made");
-            assert_eq!(kept.presence().made, 1);
-            proxy.drop_reply_to(op::DELETE);
-            kept.close().expect("deleted");
-            assert_eq!(children(&env, "/a"), Vec::<String>::new());
-        }
-        // Given up while the create is on its way.
-        for code in [op::CREATE, op::EXISTS] {
-            let caught = proxy.caught().len();
-            proxy.once(Way::ToServer, Pick::Op(code), 1, Act::Hold);
-            let late = node(&client).keep_timeout(scaled(ms(150)));
-            assert!(matches!(late, Err(Error::Timeout { .. })), "{late:?}");
-            proxy.wait_caught(caught + 1);
-            proxy.heal();
-            client.sync("/").expect("served");
-            await_children(&env, "/a", 0);
-            thread::sleep(ms(50));
-            assert_eq!(children(&env, "/a"), Vec::<String>::new());
-        }
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).connect().expect("serves");
+    client.ensure_path("/a").expect("made");
+    for code in [op::CREATE, op::EXISTS] {
+        proxy.drop_reply_to(code);
+        let kept = node(&client).keep().expect("made");
+        assert_eq!(kept.presence().made, 1);
+        proxy.drop_reply_to(op::DELETE);
+        kept.close().expect("deleted");
+        assert_eq!(children(&env, "/a"), Vec::<String>::new());
+    }
+    // Given up while the create is on its way.
+    for code in [op::CREATE, op::EXISTS] {
+        let caught = proxy.caught().len();
+        proxy.once(Way::ToServer, Pick::Op(code), 1, Act::Hold);
+        let late = node(&client).keep_timeout(scaled(ms(150)));
+        assert!(matches!(late, Err(Error::Timeout { .. })), "{late:?}");
+        proxy.wait_caught(caught + 1);
+        proxy.heal();
+        client.sync("/").expect("served");
+        await_children(&env, "/a", 0);
+        thread::sleep(ms(50));
+        assert_eq!(children(&env, "/a"), Vec::<String>::new());
+    }
 }
 
 #[test]
@@ -238,24 +235,22 @@ fn persistent_node_outlives_sessions_and_goes_with_its_handle() {
 /// Curator `TestPersistentTtlNode.testBasic`, `testForcedDeleteOfTouchNode`.
 #[test]
 fn node_with_a_time_to_live_is_touched_and_expires_when_nobody_touches_it() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let client = env.client();
-        let kept = node(&client).ttl(scaled(ms(600))).keep().expect("made");
-        let start = Instant::now();
-        while start.elapsed() < scaled(ms(1_500)) {
-            // As long as this is there, so is the node.
-            assert!(client.exists("/a/node/touch").expect("answered").is_some());
-            thread::sleep(ms(20));
-        }
-        client.delete("/a/node/touch", Version::Any).expect("there");
-        eventually("touched again", patience(), || {
-            client.exists("/a/node/touch").expect("answered").is_some()
-        });
-        kept.close().expect("stopped");
-        assert!(client.exists("/a/node").expect("answered").is_some());
-        await_children(&env, "/a", 0);
+    let env = TestEnv::new();
+    let client = env.client();
+    let kept = node(&client).ttl(scaled(ms(600))).keep().expect("made");
+    let start = Instant::now();
+    while start.elapsed() < scaled(ms(1_500)) {
+        // As long as this is there, so is the node.
+        assert!(client.exists("/a/node/touch").expect("answered").is_some());
+        thread::sleep(ms(20));
+    }
+    client.delete("/a/node/touch", Version::Any).expect("there");
+    eventually("touched again", patience(), || {
+        client.exists("/a/node/touch").expect("answered").is_some()
     });
+    kept.close().expect("stopped");
+    assert!(client.exists("/a/node").expect("answered").is_some());
+    await_children(&env, "/a", 0);
 }
 
 #[test]

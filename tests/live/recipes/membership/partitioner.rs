@@ -23,7 +23,6 @@ use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, ms};
 use crate::fixtures::nodes::{assert_ours, await_children, children, in_callback, we};
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::time_limits::undisturbed;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -278,29 +277,27 @@ fn party_that_changes_during_the_wait_for_a_lock_is_shared_anew() {
 
 #[test]
 fn party_that_does_not_settle_is_waited_for() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let client = env.client();
-        let settle = scaled(ms(300));
-        let member = partitioner(&client, "m").settle(settle).join().expect("joined");
-        let stop = AtomicBool::new(false);
-        thread::scope(|scope| {
-            scope.spawn(|| {
-                let restless = ShallowParty::new(&client, "/set/party", "z").expect("legal");
-                while !stop.load(Ordering::SeqCst) {
-                    restless.join().expect("joined").leave().expect("was there");
-                    thread::sleep(ms(20));
-                }
-            });
-            let timed_out = member.acquire_timeout(settle * 2);
-            assert!(is_late(&timed_out), "{timed_out:?}");
-            stop.store(true, Ordering::SeqCst);
+    let env = TestEnv::new();
+    let client = env.client();
+    let settle = scaled(ms(300));
+    let member = partitioner(&client, "m").settle(settle).join().expect("joined");
+    let stop = AtomicBool::new(false);
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            let restless = ShallowParty::new(&client, "/set/party", "z").expect("legal");
+            while !stop.load(Ordering::SeqCst) {
+                restless.join().expect("joined").leave().expect("was there");
+                thread::sleep(ms(20));
+            }
         });
-        let started = Instant::now();
-        let partition = member.acquire().expect("free");
-        assert!(started.elapsed() >= settle);
-        assert_eq!(partition.len(), ITEMS.len());
+        let timed_out = member.acquire_timeout(settle * 2);
+        assert!(is_late(&timed_out), "{timed_out:?}");
+        stop.store(true, Ordering::SeqCst);
     });
+    let started = Instant::now();
+    let partition = member.acquire().expect("free");
+    assert!(started.elapsed() >= settle);
+    assert_eq!(partition.len(), ITEMS.len());
 }
 
 #[test]
@@ -404,26 +401,21 @@ fn names_that_are_no_part_of_a_path_are_refused() {
 
 #[test]
 fn acquire_costs_one_look_and_one_round_trip_for_each_item() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy().near();
-        let client = env.through(&proxy).connect().expect("serves");
-        let member = join(&client, "m");
-        member.acquire().expect("free").release().expect("held");
-        // The watch on the party is taken back.
-        eventually("only the member's own watch", patience(), || client.watch_count() == 1);
-        client.sync("/").expect("served");
-        proxy.far();
-        proxy.reset_counts();
-        let partition = member.acquire().expect("free");
-        // The list of each line goes along with the create.
-        let acquired = proxy.counts();
-        partition.release().expect("held");
-        let released = proxy.counts().to_server.ops[&op::DELETE];
-        figure(
-            "round trips to acquire 7 items, and to release them",
-            (acquired.round_trips, released),
-        );
-        assert_eq!((acquired.round_trips, released), (1 + ITEMS.len(), ITEMS.len()));
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy().near();
+    let client = env.through(&proxy).connect().expect("serves");
+    let member = join(&client, "m");
+    member.acquire().expect("free").release().expect("held");
+    // The watch on the party is taken back.
+    eventually("only the member's own watch", patience(), || client.watch_count() == 1);
+    client.sync("/").expect("served");
+    proxy.far();
+    proxy.reset_counts();
+    let partition = member.acquire().expect("free");
+    // The list of each line goes along with the create.
+    let acquired = proxy.counts();
+    partition.release().expect("held");
+    let released = proxy.counts().to_server.ops[&op::DELETE];
+    figure("round trips to acquire 7 items, and to release them", (acquired.round_trips, released));
+    assert_eq!((acquired.round_trips, released), (1 + ITEMS.len(), ITEMS.len()));
 }

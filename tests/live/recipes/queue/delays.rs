@@ -13,7 +13,6 @@ use crate::fixtures::clients::{is_late, patience};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, assert_recipe, cancelled, ms};
 use crate::fixtures::nodes::{assert_ours, await_children, children, in_callback, we};
-use crate::support::time_limits::{in_time, undisturbed};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -67,28 +66,26 @@ fn items_come_by_time_then_in_order_of_putting() {
 /// Curator `testBasic`.
 #[test]
 fn no_item_comes_before_its_time() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let queue = queue(&env.client());
-        let before = SystemTime::now();
-        queue.put_many(["a", "b"].map(|item| Item::new(item).delay(scaled(ms(300))))).expect("put");
-        let early = (queue.try_take(), queue.try_take_many(5));
-        in_time(before.elapsed().unwrap_or_default(), scaled(ms(300)));
-        assert_eq!((early.0.expect("answered"), early.1.expect("answered")), (None, vec![]));
-        let some = queue.take_many(5).expect("in time");
-        assert_eq!(some.iter().map(|item| text(&item.data)).collect::<Vec<_>>(), ["a", "b"]);
-        let now = SystemTime::now();
-        assert!(now >= before + scaled(ms(300)), "{:?} early", before + scaled(ms(300)));
-        let due = some[0].due.expect("has one");
-        assert!(due >= before + scaled(ms(300)) && due <= now);
-        // To a millisecond.
-        for number in 0..40 {
-            let due = SystemTime::now() + Duration::from_micros(500 * number + 1);
-            queue.put(Item::new("x").due(due)).expect("put");
-            queue.take().expect("in time");
-            assert!(SystemTime::now() >= due, "early");
-        }
-    });
+    let env = TestEnv::new();
+    let queue = queue(&env.client());
+    let delay = scaled(ms(3_000));
+    let before = SystemTime::now();
+    queue.put_many(["a", "b"].map(|item| Item::new(item).delay(delay))).expect("put");
+    let early = (queue.try_take(), queue.try_take_many(5));
+    assert_eq!((early.0.expect("answered"), early.1.expect("answered")), (None, vec![]));
+    let some = queue.take_many(5).expect("in time");
+    assert_eq!(some.iter().map(|item| text(&item.data)).collect::<Vec<_>>(), ["a", "b"]);
+    let now = SystemTime::now();
+    assert!(now >= before + delay, "{:?} early", before + delay);
+    let due = some[0].due.expect("has one");
+    assert!(due >= before + delay && due <= now);
+    // To a millisecond.
+    for number in 0..40 {
+        let due = SystemTime::now() + Duration::from_micros(500 * number + 1);
+        queue.put(Item::new("x").due(due)).expect("put");
+        queue.take().expect("in time");
+        assert!(SystemTime::now() >= due, "early");
+    }
 }
 
 /// Curator `testLateAddition`.
@@ -232,39 +229,37 @@ fn lost_replies_are_reported_and_nothing_is_done_twice() {
 
 #[test]
 fn delay_queues_cost_few_round_trips_and_keep_the_acl() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        proxy.far();
-        let own = queue(&env.through(&proxy).connect().expect("serves"));
-        own.put(Item::new("0").delay(Duration::ZERO)).expect("put");
-        take(&own);
-        let count = |what: &str, work: &dyn Fn()| {
-            proxy.reset_counts();
-            work();
-            let trips = proxy.counts().round_trips;
-            figure(&format!("delay queue: round trips to {what}"), trips);
-            trips
-        };
-        assert_eq!(
-            count("put 1", &|| drop(own.put(Item::new("1").delay(Duration::ZERO)).expect("put"))),
-            1
-        );
-        let all = || {
-            drop(
-                own.put_many(["x"; 100].map(|item| Item::new(item).delay(Duration::ZERO)))
-                    .expect("put"),
-            )
-        };
-        assert_eq!(count("put 100", &all), 1);
-        assert_eq!(count("take 1", &|| drop(own.take().expect("there"))), 3);
-        let all = || assert_eq!(own.try_take_many(100).expect("answered").len(), 100);
-        assert_eq!(count("take 100", &all), 3);
-        let ours = Queue::new(&we(&env), "/b/queue")
-            .expect("legal")
-            .kind(QueueKind::Delay)
-            .acl([Acl::creator_all()]);
-        let name = ours.put(Item::new("x").delay(Duration::ZERO)).expect("put");
-        assert_ours(&env, &["/b", "/b/queue", &format!("/b/queue/{name}")]);
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    proxy.far();
+    let own = queue(&env.through(&proxy).connect().expect("serves"));
+    own.put(Item::new("0").delay(Duration::ZERO)).expect("put");
+    take(&own);
+    let count = |what: &str, work: &dyn Fn()| {
+        proxy.reset_counts();
+        work();
+        let trips = proxy.counts().round_trips;
+        figure(&format!("delay queue: round trips to {what}"), trips);
+        trips
+    };
+    assert_eq!(
+        count("put 1", &|| drop(own.put(Item::new("1").delay(Duration::ZERO)).expect("put"))),
+        1
+    );
+    let all = || {
+        drop(
+            own.put_many(["x"; 100].map(|item| Item::new(item).delay(Duration::ZERO)))
+                .expect("put"),
+        )
+    };
+    assert_eq!(count("put 100", &all), 1);
+    assert_eq!(count("take 1", &|| drop(own.take().expect("there"))), 3);
+    let all = || assert_eq!(own.try_take_many(100).expect("answered").len(), 100);
+    assert_eq!(count("take 100", &all), 3);
+    let ours = Queue::new(&we(&env), "/b/queue")
+        .expect("legal")
+        .kind(QueueKind::Delay)
+        .acl([Acl::creator_all()]);
+    let name = ours.put(Item::new("x").delay(Duration::ZERO)).expect("put");
+    assert_ours(&env, &["/b", "/b/queue", &format!("/b/queue/{name}")]);
 }

@@ -15,7 +15,6 @@ use crate::fixtures::faults::figure;
 use crate::fixtures::locks::TestEnv;
 use crate::fixtures::nodes::{await_children, await_watching, children};
 use crate::support::proxy::{Pick, Way};
-use crate::support::time_limits::undisturbed;
 use crate::support::wait::eventually;
 use crate::support::wire::op;
 
@@ -188,22 +187,20 @@ fn several_items_are_held_at_once_each_for_itself() {
 
 #[test]
 fn several_items_cost_few_round_trips() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        proxy.far();
-        let queue = queue(&env.through(&proxy).connect().expect("serves"));
-        queue.put_many(["x"; 101]).expect("put");
-        let first = get(&queue);
-        proxy.reset_counts();
-        let held = queue.try_get_many(100).expect("answered");
-        let counts = proxy.counts();
-        figure("locking queue: round trips to get 100", counts.round_trips);
-        assert_eq!(held.len(), 100);
-        assert_eq!(counts.to_server.requests(), 2 + 2 * 100);
-        assert_eq!(counts.round_trips, 3, "{counts:?}");
-        first.consume().expect("held");
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    proxy.far();
+    let queue = queue(&env.through(&proxy).connect().expect("serves"));
+    queue.put_many(["x"; 101]).expect("put");
+    let first = get(&queue);
+    proxy.reset_counts();
+    let held = queue.try_get_many(100).expect("answered");
+    let counts = proxy.counts();
+    figure("locking queue: round trips to get 100", counts.round_trips);
+    assert_eq!(held.len(), 100);
+    assert_eq!(counts.to_server.requests(), 2 + 2 * 100);
+    assert_eq!(counts.round_trips, 3, "{counts:?}");
+    first.consume().expect("held");
 }
 
 #[test]
@@ -237,23 +234,21 @@ fn several_items_are_held_once_when_answers_are_lost() {
 
 #[test]
 fn item_is_held_though_its_consumer_had_waited_through_a_silence() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        let client = env.through(&proxy).session_timeout(Duration::from_secs(4)).connect();
-        let client = client.expect("serves");
-        let (session, queue) = (client.session().expect("connected"), queue(&client));
-        let waiting = thread::spawn(move || queue.get_timeout(patience()));
-        await_watching(&client, 2);
-        proxy.hold_both();
-        // By the client's own clock, some time before the servers give the session up.
-        session.wait_lost(patience()).expect("silence");
-        proxy.release(Way::ToClient);
-        proxy.release(Way::ToServer);
-        LockingQueue::new(&env.client(), "/queue").expect("legal").put("item").expect("put");
-        let held = waiting.join().expect("no panic").expect("an item");
-        assert!(client.session_id() != session.id() || held.is_held());
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).session_timeout(Duration::from_secs(4)).connect();
+    let client = client.expect("serves");
+    let (session, queue) = (client.session().expect("connected"), queue(&client));
+    let waiting = thread::spawn(move || queue.get_timeout(patience()));
+    await_watching(&client, 2);
+    proxy.hold_both();
+    // By the client's own clock, some time before the servers give the session up.
+    session.wait_lost(patience()).expect("silence");
+    proxy.release(Way::ToClient);
+    proxy.release(Way::ToServer);
+    LockingQueue::new(&env.client(), "/queue").expect("legal").put("item").expect("put");
+    let held = waiting.join().expect("no panic").expect("an item");
+    assert!(client.session_id() != session.id() || held.is_held());
 }
 
 /// A large item is not written when it is held, so all its holds have the same versions.

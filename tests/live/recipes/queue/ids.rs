@@ -16,7 +16,6 @@ use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, assert_recipe, cancelled, ms};
 use crate::fixtures::nodes::{assert_ours, in_callback, we};
 use crate::support::proxy::{Pick, Way};
-use crate::support::time_limits::undisturbed;
 use crate::support::wait::eventually;
 use crate::support::wire::op;
 
@@ -172,40 +171,38 @@ fn lost_replies_to_a_removal_are_reported_and_it_is_not_done_twice() {
 
 #[test]
 fn id_queues_wait_are_cancelled_work_in_callbacks_and_keep_the_acl() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy().near();
-        let client = env.through(&proxy).connect().expect("serves");
-        let own = queue(&client);
-        let late = own.take_timeout(ms(30));
-        assert!(is_late(&late), "{late:?}");
-        let ended = cancelled(|| own.cancel(), || own.take_many(3));
-        assert_recipe(ended, RecipeError::Cancelled, Instant::now(), ms(2_000));
-        eventually("b9: no watch left", patience(), || client.watch_count() == 0);
-        let waiting = {
-            let own = own.clone();
-            thread::spawn(move || take(&own).1)
-        };
-        thread::sleep(ms(30));
-        queue(&env.client()).put(Item::new("x").id("there")).expect("put");
-        assert_eq!(waiting.join().expect("no panic"), "there");
-        let callback = own.clone();
-        in_callback(&client, move || {
-            callback.put(Item::new("x").id("id")).expect("put");
-            assert_eq!(callback.remove("id").expect("answered"), 1);
-        });
-        own.put_many([("x", "id"); 3].map(|(item, id)| Item::new(item).id(id))).expect("put");
-        proxy.far();
-        proxy.reset_counts();
-        assert_eq!(own.remove("id").expect("answered"), 3);
-        let trips = proxy.counts().round_trips;
-        figure("id queue: round trips to remove 3", trips);
-        assert_eq!(trips, 2);
-        let ours = Queue::new(&we(&env), "/b/queue")
-            .expect("legal")
-            .kind(QueueKind::Id)
-            .acl([Acl::creator_all()]);
-        let name = ours.put(Item::new("x").id("id")).expect("put");
-        assert_ours(&env, &["/b", "/b/queue", &format!("/b/queue/{name}")]);
+    let env = TestEnv::new();
+    let proxy = env.proxy().near();
+    let client = env.through(&proxy).connect().expect("serves");
+    let own = queue(&client);
+    let late = own.take_timeout(ms(30));
+    assert!(is_late(&late), "{late:?}");
+    let ended = cancelled(|| own.cancel(), || own.take_many(3));
+    assert_recipe(ended, RecipeError::Cancelled, Instant::now(), ms(2_000));
+    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    let waiting = {
+        let own = own.clone();
+        thread::spawn(move || take(&own).1)
+    };
+    thread::sleep(ms(30));
+    queue(&env.client()).put(Item::new("x").id("there")).expect("put");
+    assert_eq!(waiting.join().expect("no panic"), "there");
+    let callback = own.clone();
+    in_callback(&client, move || {
+        callback.put(Item::new("x").id("id")).expect("put");
+        assert_eq!(callback.remove("id").expect("answered"), 1);
     });
+    own.put_many([("x", "id"); 3].map(|(item, id)| Item::new(item).id(id))).expect("put");
+    proxy.far();
+    proxy.reset_counts();
+    assert_eq!(own.remove("id").expect("answered"), 3);
+    let trips = proxy.counts().round_trips;
+    figure("id queue: round trips to remove 3", trips);
+    assert_eq!(trips, 2);
+    let ours = Queue::new(&we(&env), "/b/queue")
+        .expect("legal")
+        .kind(QueueKind::Id)
+        .acl([Acl::creator_all()]);
+    let name = ours.put(Item::new("x").id("id")).expect("put");
+    assert_ours(&env, &["/b", "/b/queue", &format!("/b/queue/{name}")]);
 }

@@ -25,7 +25,6 @@ use crate::fixtures::nodes::{
     assert_ours, await_children, await_watching, children, in_callback, we,
 };
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::time_limits::undisturbed;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -143,39 +142,37 @@ fn lost_replies_to_puts_and_takes_are_reported_and_nothing_is_done_twice() {
 
 #[test]
 fn queues_cost_few_round_trips_however_many_items() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        proxy.far();
-        let client = env.through(&proxy).connect().expect("serves");
-        let queue = queue(&client);
-        queue.put_many(["0"]).expect("put");
-        queue.take().expect("there");
-        let count = |what: &str, work: &dyn Fn()| {
-            proxy.reset_counts();
-            work();
-            let trips = proxy.counts().round_trips;
-            figure(&format!("queue: round trips to {what}"), trips);
-            trips
-        };
-        assert_eq!(count("put 1", &|| drop(queue.put("1").expect("put"))), 1);
-        assert_eq!(count("put 100", &|| drop(queue.put_many(["x"; 100]).expect("put"))), 1);
-        assert_eq!(count("take 1", &|| drop(queue.take().expect("there"))), 3);
-        let all = || assert_eq!(queue.try_take_many(100).expect("answered").len(), 100);
-        assert_eq!(count("take 100", &all), 3);
-        let locking = LockingQueue::new(&client, "/a/locking").expect("legal");
-        locking.put_many(["1", "2"]).expect("put");
-        locking.get().expect("there").consume().expect("held");
-        assert_eq!(count("put 1, locking", &|| drop(locking.put("1").expect("put"))), 1);
-        let held = Mutex::new(None);
-        let get = || *held.lock().expect("no panic") = Some(locking.get().expect("there"));
-        assert_eq!(count("get, locking", &get), 3);
-        let consume = || {
-            let held: HeldItem = held.lock().expect("no panic").take().expect("held");
-            held.consume().expect("held");
-        };
-        assert_eq!(count("consume", &consume), 1);
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    proxy.far();
+    let client = env.through(&proxy).connect().expect("serves");
+    let queue = queue(&client);
+    queue.put_many(["0"]).expect("put");
+    queue.take().expect("there");
+    let count = |what: &str, work: &dyn Fn()| {
+        proxy.reset_counts();
+        work();
+        let trips = proxy.counts().round_trips;
+        figure(&format!("queue: round trips to {what}"), trips);
+        trips
+    };
+    assert_eq!(count("put 1", &|| drop(queue.put("1").expect("put"))), 1);
+    assert_eq!(count("put 100", &|| drop(queue.put_many(["x"; 100]).expect("put"))), 1);
+    assert_eq!(count("take 1", &|| drop(queue.take().expect("there"))), 3);
+    let all = || assert_eq!(queue.try_take_many(100).expect("answered").len(), 100);
+    assert_eq!(count("take 100", &all), 3);
+    let locking = LockingQueue::new(&client, "/a/locking").expect("legal");
+    locking.put_many(["1", "2"]).expect("put");
+    locking.get().expect("there").consume().expect("held");
+    assert_eq!(count("put 1, locking", &|| drop(locking.put("1").expect("put"))), 1);
+    let held = Mutex::new(None);
+    let get = || *held.lock().expect("no panic") = Some(locking.get().expect("there"));
+    assert_eq!(count("get, locking", &get), 3);
+    let consume = || {
+        let held: HeldItem = held.lock().expect("no panic").take().expect("held");
+        held.consume().expect("held");
+    };
+    assert_eq!(count("consume", &consume), 1);
 }
 
 #[test]
@@ -330,52 +327,50 @@ fn lost_hold_is_reported_and_consumes_nothing() {
 
 #[test]
 fn lost_answers_hold_an_item_once_and_leave_no_hold_behind() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        let client = env.through(&proxy).connect().expect("serves");
-        let queue = locking(&client);
-        queue.put_many(["a", "b"]).expect("put");
-        // The directory of the holds is there: else what is lost is a refusal.
-        queue.get().expect("there").release().expect("held");
-        for code in [op::MULTI, op::GET_DATA, op::GET_CHILDREN] {
-            proxy.drop_reply_to(code);
-            let held = queue.get().expect("there");
-            assert_eq!(text(held.data()), "a", "{code}");
-            assert_eq!(children(&env, "/a/queue/taken").len(), 1);
-            proxy.drop_reply_to(op::MULTI);
-            held.release().expect("held");
-            await_children(&env, "/a/queue/taken", 0);
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).connect().expect("serves");
+    let queue = locking(&client);
+    queue.put_many(["a", "b"]).expect("put");
+    // The directory of the holds is there: else what is lost is a refusal.
+    queue.get().expect("there").release().expect("held");
+    for code in [op::MULTI, op::GET_DATA, op::GET_CHILDREN] {
+        proxy.drop_reply_to(code);
+        let held = queue.get().expect("there");
+        assert_eq!(text(held.data()), "a", "{code}");
+        assert_eq!(children(&env, "/a/queue/taken").len(), 1);
+        proxy.drop_reply_to(op::MULTI);
+        held.release().expect("held");
+        await_children(&env, "/a/queue/taken", 0);
+    }
+    // Both ends of a consumption.
+    for (lost, left) in [(false, 1), (true, 0)] {
+        let held = queue.get().expect("there");
+        if lost {
+            proxy.drop_reply_to(op::MULTI)
+        } else {
+            proxy.drop_request(op::MULTI)
         }
-        // Both ends of a consumption.
-        for (lost, left) in [(false, 1), (true, 0)] {
-            let held = queue.get().expect("there");
-            if lost {
-                proxy.drop_reply_to(op::MULTI)
-            } else {
-                proxy.drop_request(op::MULTI)
-            }
-            held.consume().expect("held, and known to be done");
-            assert_eq!(queue.count().expect("answered"), left);
-            assert_eq!(children(&env, "/a/queue/taken").len(), 0);
-        }
-        // Given up on the way.
-        queue.put("c").expect("put");
-        for code in [op::MULTI, op::GET_DATA] {
-            let caught = proxy.caught().len();
-            proxy.once(Way::ToServer, Pick::Op(code), 1, Act::Hold);
-            assert_late(queue.get_timeout(scaled(ms(150))));
-            proxy.wait_caught(caught + 1);
-            proxy.heal();
-            client.sync("/").expect("served");
-            await_children(&env, "/a/queue/taken", 0);
-            // And another thread's hold is not taken for what is to be cleaned up.
-            let held = queue.get().expect("there");
-            thread::sleep(ms(50));
-            assert_eq!(children(&env, "/a/queue/taken").len(), 1);
-            held.release().expect("held");
-        }
-    });
+        held.consume().expect("held, and known to be done");
+        assert_eq!(queue.count().expect("answered"), left);
+        assert_eq!(children(&env, "/a/queue/taken").len(), 0);
+    }
+    // Given up on the way.
+    queue.put("c").expect("put");
+    for code in [op::MULTI, op::GET_DATA] {
+        let caught = proxy.caught().len();
+        proxy.once(Way::ToServer, Pick::Op(code), 1, Act::Hold);
+        assert_late(queue.get_timeout(scaled(ms(150))));
+        proxy.wait_caught(caught + 1);
+        proxy.heal();
+        client.sync("/").expect("served");
+        await_children(&env, "/a/queue/taken", 0);
+        // And another thread's hold is not taken for what is to be cleaned up.
+        let held = queue.get().expect("there");
+        thread::sleep(ms(50));
+        assert_eq!(children(&env, "/a/queue/taken").len(), 1);
+        held.release().expect("held");
+    }
 }
 
 #[test]

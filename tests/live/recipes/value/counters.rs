@@ -23,7 +23,7 @@ use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, cancelled, ms}
 use crate::fixtures::nodes::{assert_ours, in_callback, we, whole};
 use crate::support::forge::{AUTO, Forge};
 use crate::support::server::Place;
-use crate::support::time_limits::{in_time, undisturbed};
+use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::scaled;
 use crate::support::wire::op;
 
@@ -189,38 +189,37 @@ fn whoever_loses_too_often_goes_on_with_a_lock() {
 
 #[test]
 fn deadline_and_cancel_end_a_change_that_always_loses() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let client = env.client();
-        let value = AtomicValue::new(&client, "/counter").expect("legal");
-        let rival = value.clone();
-        let lose = move |_: &[u8]| {
-            rival.set("theirs").expect("set");
-            Some(b"ours".to_vec())
-        };
-        assert!(value.try_update(lose.clone()).expect("answered").is_none());
-        value.set("7").expect("set");
-        let (counter, rival): (Counter, _) = (counter(&client), value.clone());
-        let lose_number = |_| {
-            rival.set("7").expect("set");
-            Some(8)
-        };
-        assert!(counter.try_update(lose_number).expect("answered").is_none());
-        let late = counter.update_timeout(scaled(ms(50)), lose_number);
-        assert!(late.as_ref().is_err_and(ran_out), "{late:?}");
-        let start = Instant::now();
-        let late = value.update_timeout(scaled(ms(200)), lose.clone());
-        let took = start.elapsed();
-        // Unknown if the deadline came just in the middle of a write, which lost all the same.
-        assert!(late.as_ref().is_err_and(ran_out), "{late:?}");
-        assert_eq!(value.get().expect("answered"), b"theirs");
-        assert!(took >= scaled(ms(200)), "{took:?}");
-        in_time(took, scaled(ms(300)));
-        let start = Instant::now();
-        let ended = cancelled(|| value.cancel(), || value.update(lose));
-        assert_recipe(ended, RecipeError::Cancelled, start, ms(1_000));
-        assert_eq!(value.get().expect("answered"), b"theirs");
-    });
+    measure_stalls();
+    let env = TestEnv::new();
+    let client = env.client();
+    let value = AtomicValue::new(&client, "/counter").expect("legal");
+    let rival = value.clone();
+    let lose = move |_: &[u8]| {
+        rival.set("theirs").expect("set");
+        Some(b"ours".to_vec())
+    };
+    assert!(value.try_update(lose.clone()).expect("answered").is_none());
+    value.set("7").expect("set");
+    let (counter, rival): (Counter, _) = (counter(&client), value.clone());
+    let lose_number = |_| {
+        rival.set("7").expect("set");
+        Some(8)
+    };
+    assert!(counter.try_update(lose_number).expect("answered").is_none());
+    let late = counter.update_timeout(scaled(ms(50)), lose_number);
+    assert!(late.as_ref().is_err_and(ran_out), "{late:?}");
+    let start = Instant::now();
+    let late = value.update_timeout(scaled(ms(200)), lose.clone());
+    let took = start.elapsed();
+    // Unknown if the deadline came just in the middle of a write, which lost all the same.
+    assert!(late.as_ref().is_err_and(ran_out), "{late:?}");
+    assert_eq!(value.get().expect("answered"), b"theirs");
+    assert!(took >= scaled(ms(200)), "{took:?}");
+    in_time(took, scaled(ms(300)));
+    let start = Instant::now();
+    let ended = cancelled(|| value.cancel(), || value.update(lose));
+    assert_recipe(ended, RecipeError::Cancelled, start, ms(1_000));
+    assert_eq!(value.get().expect("answered"), b"theirs");
 }
 
 /// The answer is lost with the connection: the addition was made, or it was not.
@@ -255,22 +254,20 @@ fn lost_reply_is_reported_and_lost_request_is_repeated_and_nothing_counts_twice(
 
 #[test]
 fn deadline_while_a_write_is_on_its_way_says_that_it_was_sent() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy();
-        let counter: Counter = counter(&env.through(&proxy).connect().expect("serves"));
-        counter.add(1).expect("counted");
-        proxy.once(
-            crate::support::proxy::Way::ToServer,
-            crate::support::proxy::Pick::Op(op::SET_DATA),
-            1,
-            crate::support::proxy::Act::Hold,
-        );
-        let error = counter.add_timeout(1, scaled(ms(150))).expect_err("no answer");
-        assert!(matches!(error, Error::Timeout { sent: true, .. }), "{error}");
-        proxy.heal();
-        assert!((1..=2).contains(&counter.get().expect("answered")));
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let counter: Counter = counter(&env.through(&proxy).connect().expect("serves"));
+    counter.add(1).expect("counted");
+    proxy.once(
+        crate::support::proxy::Way::ToServer,
+        crate::support::proxy::Pick::Op(op::SET_DATA),
+        1,
+        crate::support::proxy::Act::Hold,
+    );
+    let error = counter.add_timeout(1, scaled(ms(150))).expect_err("no answer");
+    assert!(matches!(error, Error::Timeout { sent: true, .. }), "{error}");
+    proxy.heal();
+    assert!((1..=2).contains(&counter.get().expect("answered")));
 }
 
 /// A history of additions under cuts at random places: what was counted is what was told, and at
@@ -382,20 +379,18 @@ fn acl_is_on_the_node_and_on_every_parent() {
 
 #[test]
 fn counters_work_in_callbacks_and_cost_two_round_trips() {
-    undisturbed(|| {
-        let env = TestEnv::new();
-        let proxy = env.proxy().near();
-        let client = env.through(&proxy).connect().expect("serves");
-        let counter: Counter = counter(&client);
-        let own = counter.clone();
-        assert_eq!(in_callback(&client, move || own.add(1)).expect("counted").after, 1);
-        proxy.far();
-        proxy.reset_counts();
-        counter.add(1).expect("counted");
-        let counts = proxy.counts();
-        figure("counter: round trips of an addition", counts.round_trips);
-        assert_eq!((counts.round_trips, counts.to_server.requests()), (2, 2));
-    });
+    let env = TestEnv::new();
+    let proxy = env.proxy().near();
+    let client = env.through(&proxy).connect().expect("serves");
+    let counter: Counter = counter(&client);
+    let own = counter.clone();
+    assert_eq!(in_callback(&client, move || own.add(1)).expect("counted").after, 1);
+    proxy.far();
+    proxy.reset_counts();
+    counter.add(1).expect("counted");
+    let counts = proxy.counts();
+    figure("counter: round trips of an addition", counts.round_trips);
+    assert_eq!((counts.round_trips, counts.to_server.requests()), (2, 2));
 }
 
 #[test]
