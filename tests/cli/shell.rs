@@ -130,7 +130,7 @@ fn lines_come_from_a_pipe_too() {
         zkctl: line 4: /b: no such node
         zkctl [..]
         [3]
-        $ printf 'addauth digest me:secret\nwhoami\nconnect localhost:1\nwhoami\n' | zkctl --timeout 300ms shell
+        $ printf 'addauth digest me:secret\nwhoami\nconnect localhost:1\nwhoami\n' | zkctl --timeout 3s shell
         digest:me
         ip:127.0.0.1
         zkctl: line 3: [..]

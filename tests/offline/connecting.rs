@@ -18,7 +18,7 @@ use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::scripted::{HANDSHAKE, Scripted, reply};
 use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::{ConnectResponse, code, op};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -104,7 +104,7 @@ fn read_only_server_without_local_sessions_is_named_as_such() {
         peer.close();
     });
     let builder = hurried(&server.connect_string()).read_only(true);
-    let error = builder.connect_timeout(SECOND / 2).connect().expect_err("refused");
+    let error = builder.connect_timeout(step_timeout()).connect().expect_err("refused");
     assert!(error.to_string().contains("localSessionsEnabled"), "{error}");
 }
 

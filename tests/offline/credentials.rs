@@ -9,7 +9,7 @@ use zookeeper_blocking::{Acl, Client, CreateMode, Error, WhenDisconnected, WhenF
 use crate::fixtures::{States, hurried, soon, yes, yes_server};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::{HANDSHAKE, Scripted};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::{ConnectResponse, code, op};
 
 #[test]
@@ -179,7 +179,7 @@ fn credentials_with_a_callback_time_out_one_by_one_and_free_their_places() {
         let heard = heard.clone();
         client.add_auth_with("digest", name, move |added| drop(heard.send((name, added))))
     };
-    add(&client.with_timeout(Duration::from_millis(50)), "brief").expect("waits");
+    add(&client.with_timeout(step_timeout()), "brief").expect("waits");
     add(&client, "patient").expect("waits");
     assert!(matches!(add(&client, "third"), Err(Error::Busy { .. })));
     let (name, error) =
@@ -287,7 +287,7 @@ fn callback_for_credentials_is_called_at_its_deadline_whether_they_were_sent_or_
     let proxy = Proxy::start(server.address());
     let (builder, mut states) = States::of(hurried(&proxy.connect_string()));
     let client = builder.connect().expect("connects");
-    let brief = client.with_timeout(Duration::from_millis(20));
+    let brief = client.with_timeout(step_timeout());
     let (sender, verdicts) = mpsc::channel();
     for is_sent in [true, false] {
         let sender = sender.clone();

@@ -18,7 +18,7 @@ use crate::support::ports::SilentPort;
 use crate::support::proxy::{Proxy, Way};
 use crate::support::scripted::{Scripted, reply};
 use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::{Out, Stat, code, op};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -225,7 +225,7 @@ fn answer_that_is_asked_for_again_and_again_is_given_up_at_the_deadline() {
         peer.hang();
     });
     let builder = hurried(&server.connect_string()).close_timeout(SECOND / 10);
-    let client = builder.call_timeout(SECOND / 10).connect().expect("connects");
+    let client = builder.call_timeout(step_timeout()).connect().expect("connects");
     let mut pending = Some(client.submit(ops::GetData::new("/a")).expect("queued"));
     let mut error = None;
     eventually("the deadline is over", 10 * SECOND, || {

@@ -9,7 +9,7 @@ use zookeeper_blocking::{Applied, CreateMode, Error, op as ops};
 
 use crate::fixtures::{hurried, soon};
 use crate::support::scripted::Scripted;
-use crate::support::wait::scaled;
+use crate::support::wait::step_timeout;
 use crate::support::wire::{ConnectResponse, Out, Stat, code, op};
 
 #[test]
@@ -215,7 +215,7 @@ fn persistent_node_of_another_client_stays_though_its_name_was_given_up_without_
     });
     let client = hurried(&server.connect_string()).read_only(true).connect().expect("connects");
     let node = PersistentNode::new(&client, "/node").expect("legal");
-    node.keep_timeout(scaled(Duration::from_millis(100))).expect_err("no quorum");
+    node.keep_timeout(step_timeout()).expect_err("no quorum");
     is_back.store(true, Ordering::SeqCst);
     // It looks whether the node is its own.
     server.wait_for(op::GET_DATA, 1);

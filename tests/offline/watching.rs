@@ -12,7 +12,7 @@ use zookeeper_blocking::{
 use crate::fixtures::{States, hurried, yes};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::{Peer, Request, Scripted, notification, reply};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::{In, Out, code, event, op, xid};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -386,7 +386,7 @@ fn callback_of_a_read_that_timed_out_is_never_run() {
     let client = hurried(&server.connect_string()).connect().expect("connects");
     let (run, ran) = channel();
     let read = ops::GetData::new("/a").watch(move |event| drop(run.send(event)));
-    client.with_timeout(SECOND / 10).call(read).expect_err("no answer in time");
+    client.with_timeout(step_timeout()).call(read).expect_err("no answer in time");
     drop(sender);
     assert!(ran.recv().is_err(), "it is dropped, unrun");
 }

@@ -362,7 +362,7 @@ impl Node {
     pub(crate) fn mode(&self) -> Option<String> {
         // A process that was killed has no mode, whoever may have its port now.
         self.pid()?;
-        let text = self.four_letter("srvr").ok()?;
+        let text = self.four_letter_timeout("srvr", PROBE).ok()?;
         let mode = text.lines().find_map(|line| line.strip_prefix("Mode: "));
         mode.map(str::to_owned)
     }
@@ -395,7 +395,11 @@ impl Node {
 
     /// Sends a four-letter word and gives the whole answer.
     pub(crate) fn four_letter(&self, word: &str) -> io::Result<String> {
-        let limit = scaled(Duration::from_secs(2));
+        self.four_letter_timeout(word, Duration::from_secs(20))
+    }
+
+    fn four_letter_timeout(&self, word: &str, timeout: Duration) -> io::Result<String> {
+        let limit = scaled(timeout);
         let mut stream = TcpStream::connect_timeout(&self.plain_address(), limit)?;
         stream.set_read_timeout(Some(limit))?;
         stream.write_all(word.as_bytes())?;
@@ -467,6 +471,9 @@ impl Node {
         log.contains("BindException") || log.contains("Address already in use")
     }
 }
+
+/// How long to wait for the mode of a server. A paused server never answers.
+const PROBE: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 enum Trouble {

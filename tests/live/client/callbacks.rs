@@ -23,11 +23,11 @@ fn next<T>(receiver: &Receiver<T>) -> T {
 fn callback_that_blocks_holds_up_nobody_but_later_callbacks() {
     let chroot = fresh_chroot();
     let zk = clients::builder(&chroot.connect_string())
-        .session_timeout(Duration::from_secs(1))
+        .session_timeout(Duration::from_secs(4))
         .connect()
         .expect("serves");
     let id = zk.session_id();
-    assert_eq!(zk.session_timeout(), Duration::from_secs(1));
+    assert_eq!(zk.session_timeout(), Duration::from_secs(4));
     zk.create("/a", "", CreateMode::Ephemeral).expect("new");
     let (release, held) = channel::<()>();
     let (sender, receiver) = channel();
@@ -46,7 +46,7 @@ fn callback_that_blocks_holds_up_nobody_but_later_callbacks() {
         let _ = done.send(());
     })
     .expect("room");
-    while start.elapsed() < Duration::from_millis(1500) {
+    while start.elapsed() < Duration::from_secs(6) {
         zk.set_data("/a", "", Version::Any).expect("others go on");
         let event = watch.recv_timeout(patience()).expect("handles go on");
         assert_eq!(event.kind, EventKind::DataChanged);

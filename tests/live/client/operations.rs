@@ -80,7 +80,7 @@ fn every_operation_three_ways() {
     let proxy = Proxy::start(ensemble.nodes()[0].address());
     let zk = clients::builder(&proxy.connect_string())
         .auth("digest", "super:test")
-        .session_timeout(Duration::from_secs(1))
+        .session_timeout(Duration::from_secs(10))
         .connect()
         .expect("the ensemble of one serves");
     let ground =

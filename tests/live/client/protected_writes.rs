@@ -11,7 +11,7 @@ use crate::fixtures::clients::{doomed, expire, patience};
 use crate::fixtures::locks::{TestEnv, assert_code, ms};
 use crate::fixtures::nodes::{await_children, children};
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::op as ops;
 
 const MODES: [CreateMode; 4] = [
@@ -99,7 +99,7 @@ fn protected_create_that_gives_up_leaves_no_node() {
     client.ensure_path("/q").expect("made");
     for mode in MODES {
         proxy.hold(Way::ToClient);
-        let hurried = client.with_timeout(scaled(ms(200)));
+        let hurried = client.with_timeout(step_timeout());
         let late = hurried.create_protected(item(mode));
         assert!(matches!(late, Err(Error::Timeout { .. })), "{late:?}");
         // The server did it, if a little later on a busy machine.

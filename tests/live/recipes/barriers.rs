@@ -23,7 +23,7 @@ use crate::fixtures::nodes::{
 };
 use crate::support::proxy::{Act, Pick, Way};
 use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::op;
 
 fn barrier(client: &Client) -> Barrier {
@@ -363,7 +363,7 @@ fn deadline_cancel_and_lost_answers_leave_no_member_behind() {
     for code in [op::CREATE2, op::EXISTS] {
         let caught = proxy.caught().len();
         proxy.once(Way::ToServer, Pick::Op(code), 1, Act::Hold);
-        assert_late(barrier.enter_timeout(scaled(ms(100))));
+        assert_late(barrier.enter_timeout(step_timeout()));
         proxy.wait_caught(caught + 1);
         proxy.heal();
         client.sync("/").expect("served");

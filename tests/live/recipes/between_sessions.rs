@@ -12,7 +12,7 @@ use crate::fixtures::clients::{doomed, expire, patience};
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::support::proxy::{Pick, Way};
 use crate::support::raw;
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::op;
 
 #[test]
@@ -52,7 +52,7 @@ fn item_that_is_due_while_the_session_ends_is_taken_in_the_next() {
     let proxy = env.proxy();
     let (client, session) = doomed(|| env.through(&proxy));
     let queue = Queue::new(&client, "/queue").expect("legal").kind(QueueKind::Delay);
-    let delay = scaled(ms(400));
+    let delay = step_timeout();
     queue.put(Item::new("item").delay(delay)).expect("put");
     let taking = thread::spawn(move || queue.take());
     eventually("it waits", patience(), || client.watch_count() == 1);

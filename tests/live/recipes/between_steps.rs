@@ -25,7 +25,7 @@ use crate::fixtures::nodes::{await_children, children, in_callback};
 use crate::support::proxy::{Act, Kind, Pick, Way};
 use crate::support::raw;
 use crate::support::server::Node;
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::{code, op};
 
 const LONG: Duration = Duration::from_secs(600);
@@ -819,7 +819,7 @@ fn looks_that_must_not_be_old_begin_with_a_sync() {
     syncs("a glob", &|| drop(Glob::open(&client, "/lock/*").expect("legal")));
     syncs("the clean-up of a place that was given up", &|| {
         proxy.hold(Way::ToClient);
-        assert!(is_late(&lock(&client).acquire_timeout(scaled(ms(100)))));
+        assert!(is_late(&lock(&client).acquire_timeout(step_timeout())));
         proxy.release(Way::ToClient);
         env.await_nodes(1);
     });
@@ -874,7 +874,7 @@ fn node_that_is_given_up_while_it_is_made_is_taken_back() {
     let is_there = || other.exists("/node").expect("answered").is_some();
     proxy.hold(Way::ToClient);
     let node = PersistentNode::new(&client, "/node").expect("legal");
-    assert!(is_late(&node.keep_timeout(scaled(ms(100)))));
+    assert!(is_late(&node.keep_timeout(step_timeout())));
     eventually("it is made", patience(), is_there);
     proxy.release(Way::ToClient);
     eventually("it is deleted", patience(), || !is_there());

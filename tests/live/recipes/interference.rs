@@ -21,7 +21,7 @@ use crate::fixtures::clients::{doomed, expire, patience};
 use crate::fixtures::locks::{TestEnv, assert_code, lock, ms};
 use crate::fixtures::nodes::{await_children, await_watchers, await_watching, children, we, whole};
 use crate::support::proxy::{Pick, Way};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::{code, op as ops};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -188,12 +188,10 @@ fn lock_is_waited_for_though_its_holder_keeps_its_node_to_itself() {
 #[test]
 fn name_that_another_session_has_is_no_trouble_with_the_servers() {
     let env = TestEnv::new();
-    let join = |client: &Client| {
-        GroupMember::new(client, "/group", "h7").expect("legal").join_timeout(ms(300))
-    };
+    let member_of = |client: &Client| GroupMember::new(client, "/group", "h7").expect("legal");
     let (one, two) = (env.client(), env.client());
-    let member = join(&one.with_timeout(None)).or_else(|_| join(&one)).expect("free");
-    let error = join(&two).expect_err("taken");
+    let member = member_of(&one).join_timeout(patience()).expect("free");
+    let error = member_of(&two).join_timeout(step_timeout()).expect_err("taken");
     assert!(!error.is_connection(), "{error:?}");
     member.leave().expect("there");
     assert!(two.delete("/group/h7", Version::Any).is_err(), "nobody is left");

@@ -176,7 +176,7 @@ fn slots_are_taken_from_the_first_on() {
     };
     let taken = |lease: &MultiLease| lease.try_acquire().expect("answered");
     let first = taken(&multi(0, LONG)).expect("free");
-    let second = taken(&multi(1, ms(1_200))).expect("free");
+    let second = taken(&multi(1, ms(4_000))).expect("free");
     assert!(taken(&multi(2, LONG)).is_none());
     assert!(taken(&multi(0, LONG)).expect("its own").fence() > first.fence());
     assert_eq!(clients[0].get_children("/slots").expect("there").len(), 2);

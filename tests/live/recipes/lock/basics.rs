@@ -21,7 +21,7 @@ use crate::fixtures::locks::{
 };
 use crate::support::proxy::Way;
 use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::op;
 
 #[test]
@@ -189,10 +189,10 @@ fn deadline_is_kept_when_no_answer_comes_at_any_step() {
         );
         let started = Instant::now();
         // Much longer than the answers before took: else it counts as waiting for others.
-        let result = lock.acquire_timeout(scaled(ms(600)));
+        let result = lock.acquire_timeout(step_timeout());
         let took = started.elapsed();
         assert!(matches!(result, Err(Error::Timeout { .. })), "{step}: {result:?}");
-        in_time(took, scaled(ms(700)));
+        in_time(took, step_timeout() + scaled(ms(100)));
         proxy.wait_caught(caught + 1);
         proxy.heal();
         // What was held is carried out now, and cleaned up after.

@@ -19,7 +19,7 @@ use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::proxy::{Act, Kind, Pick, Proxy, Way};
 use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::op;
 
 const STEPS: [i32; 3] = [op::CREATE2, op::GET_CHILDREN, op::GET_DATA];
@@ -177,12 +177,12 @@ fn leaves_no_orphan(away: bool, exit: impl Fn(&Lock, &Proxy) -> Result<(), Error
 
 #[test]
 fn timeout_leaves_no_orphan_at_any_step() {
-    leaves_no_orphan(false, |lock, _| lock.acquire_timeout(scaled(ms(300))).map(drop));
+    leaves_no_orphan(false, |lock, _| lock.acquire_timeout(step_timeout()).map(drop));
 }
 
 #[test]
 fn timeout_while_disconnected_leaves_no_orphan_at_any_step() {
-    leaves_no_orphan(true, |lock, _| lock.acquire_timeout(scaled(ms(300))).map(drop));
+    leaves_no_orphan(true, |lock, _| lock.acquire_timeout(step_timeout()).map(drop));
 }
 
 fn cancelled(lock: &Lock, proxy: &Proxy) -> Result<(), Error> {
@@ -273,7 +273,7 @@ fn release_into_a_full_client_loses_nothing() {
         .call_timeout(scaled(ms(200)))
         .connect()
         .expect("serves");
-    let guard = lock(&client).acquire().expect("free");
+    let guard = lock(&client).acquire_timeout(patience()).expect("free");
     proxy.hold(Way::ToServer);
     let in_flight = client.submit(zookeeper_blocking::op::Sync::new("/")).expect("room for one");
     let result = guard.release();

@@ -19,7 +19,7 @@ use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, ms};
 use crate::support::forge::{AUTO, Forge};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::server::Place;
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::op;
 
 const STYLES: [NameStyle; 2] = [NameStyle::Kazoo, NameStyle::Curator];
@@ -377,7 +377,7 @@ fn wait_that_is_given_up_without_a_connection_is_cleaned_up_after() {
     let style = NameStyle::Kazoo;
     let held = semaphore(&env.client(), style, 1).acquire().expect("free");
     let own = semaphore(&client, style, 1);
-    let waiting = thread::spawn(move || own.acquire_timeout(scaled(ms(400))));
+    let waiting = thread::spawn(move || own.acquire_timeout(step_timeout()));
     await_seen(&env, style, [1, 1]);
     proxy.refuse();
     proxy.cut();

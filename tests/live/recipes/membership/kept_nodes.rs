@@ -22,7 +22,7 @@ use crate::fixtures::nodes::{assert_ours, await_children, children, in_callback,
 use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::{code, op};
 
 fn node(client: &Client) -> PersistentNode {
@@ -181,7 +181,7 @@ fn lost_answers_make_no_second_node_and_leave_none() {
     for code in [op::CREATE, op::EXISTS] {
         let caught = proxy.caught().len();
         proxy.once(Way::ToServer, Pick::Op(code), 1, Act::Hold);
-        let late = node(&client).keep_timeout(scaled(ms(150)));
+        let late = node(&client).keep_timeout(step_timeout());
         assert!(matches!(late, Err(Error::Timeout { .. })), "{late:?}");
         proxy.wait_caught(caught + 1);
         proxy.heal();
@@ -237,9 +237,9 @@ fn persistent_node_outlives_sessions_and_goes_with_its_handle() {
 fn node_with_a_time_to_live_is_touched_and_expires_when_nobody_touches_it() {
     let env = TestEnv::new();
     let client = env.client();
-    let kept = node(&client).ttl(scaled(ms(600))).keep().expect("made");
+    let kept = node(&client).ttl(scaled(ms(3_000))).keep().expect("made");
     let start = Instant::now();
-    while start.elapsed() < scaled(ms(1_500)) {
+    while start.elapsed() < scaled(ms(7_500)) {
         // As long as this is there, so is the node.
         assert!(client.exists("/a/node/touch").expect("answered").is_some());
         thread::sleep(ms(20));

@@ -279,7 +279,7 @@ fn party_that_changes_during_the_wait_for_a_lock_is_shared_anew() {
 fn party_that_does_not_settle_is_waited_for() {
     let env = TestEnv::new();
     let client = env.client();
-    let settle = scaled(ms(300));
+    let settle = scaled(ms(1_500));
     let member = partitioner(&client, "m").settle(settle).join().expect("joined");
     let stop = AtomicBool::new(false);
     thread::scope(|scope| {

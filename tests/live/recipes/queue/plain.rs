@@ -25,7 +25,7 @@ use crate::fixtures::nodes::{
     assert_ours, await_children, await_watching, children, in_callback, we,
 };
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::op;
 
 fn queue(client: &Client) -> Queue {
@@ -360,7 +360,7 @@ fn lost_answers_hold_an_item_once_and_leave_no_hold_behind() {
     for code in [op::MULTI, op::GET_DATA] {
         let caught = proxy.caught().len();
         proxy.once(Way::ToServer, Pick::Op(code), 1, Act::Hold);
-        assert_late(queue.get_timeout(scaled(ms(150))));
+        assert_late(queue.get_timeout(step_timeout()));
         proxy.wait_caught(caught + 1);
         proxy.heal();
         client.sync("/").expect("served");

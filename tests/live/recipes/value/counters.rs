@@ -24,7 +24,7 @@ use crate::fixtures::nodes::{assert_ours, in_callback, we, whole};
 use crate::support::forge::{AUTO, Forge};
 use crate::support::server::Place;
 use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::scaled;
+use crate::support::wait::{scaled, step_timeout};
 use crate::support::wire::op;
 
 fn counter<N: Number>(client: &Client) -> Counter<N> {
@@ -264,7 +264,7 @@ fn deadline_while_a_write_is_on_its_way_says_that_it_was_sent() {
         1,
         crate::support::proxy::Act::Hold,
     );
-    let error = counter.add_timeout(1, scaled(ms(150))).expect_err("no answer");
+    let error = counter.add_timeout(1, step_timeout()).expect_err("no answer");
     assert!(matches!(error, Error::Timeout { sent: true, .. }), "{error}");
     proxy.heal();
     assert!((1..=2).contains(&counter.get().expect("answered")));
