@@ -24,7 +24,7 @@ fn processes_enter_together_and_leave_together() {
         "
         $ zkctl barrier enter /b 2 -n -- echo alone
         [1]
-        $ (zkctl barrier enter /b 2 -- echo in; echo out) & zkctl barrier enter /b 2 -c 'sleep .5; echo late; exit 3'; echo $?; wait
+        $ (zkctl barrier enter /b 2 -c 'echo in; touch $TMP/in'; echo out) & zkctl barrier enter /b 2 -c 'until [ -e $TMP/in ]; do sleep .1; done; sleep .5; echo late; exit 3'; echo $?; wait
         in
         late
         ...

@@ -53,7 +53,7 @@ fn lock_that_somebody_holds_is_awaited_or_not() {
         zkctl: waiting for me
         [1]
         $ zkctl lock --verbose /l -- true
-        $ (zkctl lock --data me /l -- sleep 1) & until zkctl lock --list /l | grep -q me; do :; done; zkctl lock -v /l -- true
+        $ (zkctl lock --data me /l -- sh -c 'zkctl wait /l --children 2; sleep 1') & until zkctl lock --list /l | grep -q me; do :; done; zkctl lock -v /l -- true
         zkctl: waiting for me
         zkctl: waited [..] s
         $ (zkctl lock /l -- sh -c 'zkctl create /held; sleep 1; echo first') & until zkctl exists /held; do :; done; zkctl lock /l -- echo second; wait
@@ -115,7 +115,7 @@ fn signals_reach_the_command_and_its_exit_code_comes_back() {
         $ zkctl lock /l -- sh -c 'trap "echo cleaned up; exit 3" TERM; kill -TERM $PPID; sleep 9 & wait'
         cleaned up
         [3]
-        $ zkctl lock /l -- sh -c 'trap "echo read again" USR1; kill -USR1 $PPID; sleep .3'
+        $ zkctl lock /l -- sh -c 'trap "echo read again; got=1" USR1; kill -USR1 $PPID; until [ "$got" ]; do sleep .1; done'
         read again
         $ zkctl lock /l -- sh -c 'kill -INT $PPID; sleep 9'
         [130]

@@ -1,6 +1,9 @@
 //! `shell`, as somebody types it.
 
+use std::time::Duration;
+
 use crate::screen::Screen;
+use crate::support::wait::eventually;
 use crate::terminal::Terminal;
 
 #[test]
@@ -95,7 +98,10 @@ fn ctrl_c_ends_a_command_and_ctrl_d_the_shell() {
     let screen = Screen::open(&terminal, 20, "zkctl shell; echo code $?; sleep 60");
     screen.shows("127.0.0.1:[..]/>");
     screen.type_line("wait /never");
-    std::thread::sleep(std::time::Duration::from_millis(300));
+    let never = format!("{}/never", terminal.chroot.path());
+    eventually("it waits", Duration::from_secs(20), || {
+        terminal.chroot.server().watchers(&never) == 1
+    });
     screen.press("C-c");
     screen.shows(
         "

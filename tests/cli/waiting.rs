@@ -9,14 +9,14 @@ use crate::terminal::Terminal;
 fn wait_ends_when_its_condition_is_true() {
     Terminal::new().shows(
         "
-        $ (sleep 0.3; zkctl create -p /a/b x) & zkctl wait /a/b --within 20s && echo there; wait
+        $ (sleep 0.3; zkctl create -p /a/b x) & zkctl wait /a/b --within 20s && wait && echo there
         /a/b
         there
         $ (sleep 0.3; zkctl set /a/b xyz) & zkctl wait /a/b --value 'y.$' && echo written; wait
         written
-        $ (sleep 0.3; zkctl set /a/b xyz) & zkctl wait /a/b --changed && echo written again; wait
+        $ zkctl wait /a/b --changed & while kill -0 $! 2> /dev/null; do sleep 0.3; zkctl set /a/b xyz; done; wait $! && echo written again
         written again
-        $ (sleep 0.3; zkctl create /a/c) & zkctl wait /a --children 2 && echo two; wait
+        $ (sleep 0.3; zkctl create /a/c) & zkctl wait /a --children 2 && wait && echo two
         /a/c
         two
         $ (sleep 0.3; zkctl rm -r /a) & zkctl wait /a --gone && echo gone; wait

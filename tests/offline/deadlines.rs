@@ -388,6 +388,8 @@ fn silent_server_is_left_after_two_thirds_of_the_session_busy_or_idle() {
         let timeout = scaled(SECOND * 6 / 5);
         let (builder, mut states) =
             States::of(hurried(&server.connect_string()).session_timeout(timeout));
+        // The server's last reply comes between these two instants.
+        let before = Instant::now();
         let client = builder.connect().expect("connects");
         let start = Instant::now();
         let talks = Arc::new(AtomicBool::new(busy));
@@ -400,10 +402,10 @@ fn silent_server_is_left_after_two_thirds_of_the_session_busy_or_idle() {
                 }
             })
         });
-        let took = states.wait_for(Disconnected) - start;
+        let left = states.wait_for(Disconnected);
         let due = timeout * 2 / 3;
-        assert!(took + scaled(SECOND / 20) >= due, "busy {busy}: {took:?}");
-        in_time(took, due + scaled(SECOND / 5));
+        assert!(left - before + scaled(SECOND / 20) >= due, "busy {busy}: {:?}", left - before);
+        in_time(left - start, due + scaled(SECOND / 5));
         states.wait_for(Connected);
         talks.store(false, Ordering::Relaxed);
         if let Some(talker) = talker {

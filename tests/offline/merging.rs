@@ -1,5 +1,7 @@
 //! Reads that are merged into one request, and servers that do not know it.
 
+use std::sync::Mutex;
+use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
@@ -153,11 +155,13 @@ fn merged_answer_that_is_cut_at_any_byte_is_lost_for_all_its_reads() {
 
 #[test]
 fn deadline_of_one_read_concerns_no_other() {
-    let server = Scripted::start(|_, peer| {
+    let (timed_out, has_timed_out) = channel::<()>();
+    let has_timed_out = Mutex::new(has_timed_out);
+    let server = Scripted::start(move |_, peer| {
         peer.handshake();
         // The answers to the first requests come late, so that later reads wait for others.
         let first: Vec<_> = (0..8).map(|_| peer.expect(op::GET_DATA)).collect();
-        thread::sleep(Duration::from_millis(300));
+        let _ = has_timed_out.lock().expect("one connection").recv();
         for read in first {
             let (zxid, err, body) = yes(&read);
             peer.raw(&Out::new().buffer(&reply(read.xid, zxid, err, &body)).0);
@@ -177,7 +181,9 @@ fn deadline_of_one_read_concerns_no_other() {
     let hurried = client.with_timeout(Duration::from_millis(50));
     thread::scope(|scope| {
         let patient = scope.spawn(|| client.get_data("/b"));
-        assert!(matches!(hurried.get_data("/c"), Err(Error::Timeout { .. })));
+        let late = hurried.get_data("/c");
+        drop(timed_out);
+        assert!(matches!(late, Err(Error::Timeout { .. })));
         assert_eq!(patient.join().expect("no panic").expect("answered").0, b"/b");
     });
     assert!(slow.into_iter().all(|pending| pending.wait().is_ok()));

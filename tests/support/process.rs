@@ -4,6 +4,8 @@ use std::ffi::OsString;
 use std::fs;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
+use std::sync::mpsc::channel;
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use super::server::temporary_directory;
@@ -47,6 +49,25 @@ pub(crate) fn pause(pid: u32) {
             .all(|stat| stat.rsplit_once(") ").is_none_or(|(_, state)| state.starts_with('T')))
     };
     eventually("all threads stop", Duration::from_secs(10), all_stopped);
+}
+
+/// Runs `work` in a thread, and returns when that thread blocks for the first time, or has ended.
+pub(crate) fn spawn_until_blocked<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> JoinHandle<T> {
+    let (sender, receiver) = channel();
+    let thread = thread::spawn(move || {
+        sender
+            .send(fs::canonicalize("/proc/thread-self").expect("Linux"))
+            .expect("the caller waits");
+        work()
+    });
+    let stat = receiver.recv().expect("the thread starts").join("stat");
+    eventually("the thread blocks", Duration::from_secs(10), || {
+        let stat = fs::read_to_string(&stat).unwrap_or_default();
+        stat.rsplit_once(") ").is_none_or(|(_, state)| state.starts_with('S'))
+    });
+    thread
 }
 
 /// Keeps all threads of this process on one CPU, where they take turns.

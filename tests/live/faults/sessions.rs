@@ -170,8 +170,8 @@ fn write_at_the_server_that_the_session_left_is_not_applied_and_the_client_goes_
 struct Race {
     /// The last moment at which the session was still said to be alive.
     held_until: Instant,
-    /// The last moment at which the ephemeral node surely was there.
-    there_until: Instant,
+    /// When the witness saw that the ephemeral node was gone.
+    gone_at: Instant,
 }
 
 /// Cuts a client off that polls its session's deadline, while a witness polls its node.
@@ -203,22 +203,18 @@ fn race(round: u64) -> Race {
             thread::sleep(ms(1));
         }
     });
-    let mut there_until = Instant::now();
     eventually("the session expires on the server", ms(10_000), || {
-        let now = Instant::now();
         let gone = witness.exists(&node) == Err(code::NO_NODE);
-        if !gone {
-            there_until = now;
-        }
         if holder.is_finished() {
             // One way is enough for a greeting to keep the session alive for ever.
             proxy.black_hole();
         }
         gone
     });
+    let gone_at = Instant::now();
     let held_until = holder.join().expect("does not panic");
     witness.close();
-    Race { held_until, there_until }
+    Race { held_until, gone_at }
 }
 
 #[test]
@@ -229,7 +225,7 @@ fn deadline_of_the_session_passes_before_the_server_gives_it_up() {
     let mut margins = Vec::new();
     for round in rounds {
         let race = round.join().expect("a race that ends");
-        let margin = race.there_until.checked_duration_since(race.held_until);
+        let margin = race.gone_at.checked_duration_since(race.held_until);
         margins.push(margin.expect("held by us and gone on the server"));
     }
     figure("a4, server's expiry after our deadline, least", margins.iter().min());

@@ -460,6 +460,7 @@ fn settled_children_are_those_that_did_not_change_for_a_while() {
     writer.create("/node", "", CreateMode::Persistent).expect("new");
     let watch = ChildrenWatch::new(&client, "/node").expect("legal");
     let quiet = scaled(ms(800));
+    let start = Instant::now();
     let arriving = thread::spawn(move || {
         for n in 0..8 {
             writer.create(&format!("/node/{n}"), "", CreateMode::Persistent).expect("new");
@@ -467,7 +468,6 @@ fn settled_children_are_those_that_did_not_change_for_a_while() {
         }
         writer
     });
-    let start = Instant::now();
     let seen = watch.wait_settled(quiet, patience()).expect("settled").expect("there");
     assert_eq!(seen.names.len(), 8);
     assert!(start.elapsed() >= scaled(ms(40 * 7 + 800)));

@@ -151,17 +151,24 @@ fn deadline_is_kept_in_all_however_often_the_waiter_is_woken() {
             waiting
         })
         .collect();
-    let started = Instant::now();
-    let last = thread::spawn(move || (lock.acquire_timeout(scaled(ms(400))), Instant::now()));
+    let last = thread::spawn(move || {
+        let started = Instant::now();
+        let result = lock.acquire_timeout(scaled(ms(400)));
+        let took = started.elapsed();
+        in_time(took, scaled(ms(500)));
+        (result, took)
+    });
+    let mut held = None;
     for holder in holders {
+        drop(held.take());
+        held = Some(holder.join().expect("no panic").expect("not cancelled"));
         thread::sleep(scaled(ms(90)));
-        drop(holder.join().expect("no panic").expect("not cancelled"));
     }
-    let (result, at) = last.join().expect("no panic");
+    // The last holder stays until the wait has ended, however late that began.
+    let (result, took) = last.join().expect("no panic");
+    drop(held);
     assert!(is_late(&result), "{result:?}");
-    let took = at - started;
     assert!(took >= scaled(ms(400)), "{took:?}");
-    in_time(took, scaled(ms(500)));
     env.await_nodes(0);
 }
 

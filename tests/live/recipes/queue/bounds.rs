@@ -15,7 +15,7 @@ use zookeeper_blocking::{Acl, Applied, Client, CreateMode, Error, Permissions, R
 use crate::fixtures::clients;
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
-use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, ms};
+use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, cancelled, ms};
 use crate::fixtures::nodes::{assert_ours, await_children, children, in_callback, we};
 use crate::support::proxy::{Pick, Way};
 use crate::support::server::Server;
@@ -69,13 +69,8 @@ fn wait_for_room_is_cancelled_outlives_the_session_and_the_queue_itself() {
     let (client, session) = doomed(|| env.through(&proxy));
     let ours = queue(&client, 1);
     ours.put("0").expect("room");
-    let canceller = ours.clone();
-    let cancelling = thread::spawn(move || {
-        thread::sleep(ms(30));
-        canceller.cancel();
-    });
-    assert_recipe(ours.put("x"), RecipeError::Cancelled, Instant::now(), ms(2_000));
-    cancelling.join().expect("no panic");
+    let ended = cancelled(|| ours.cancel(), || ours.put("x"));
+    assert_recipe(ended, RecipeError::Cancelled, Instant::now(), ms(2_000));
     let put = |item: &'static str| {
         let own = ours.clone();
         thread::spawn(move || own.put(item).expect("room in time"))

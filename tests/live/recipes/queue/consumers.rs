@@ -22,6 +22,7 @@ use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::fixtures::nodes::{await_children, await_watching, children};
+use crate::support::process::spawn_until_blocked;
 use crate::support::proxy::{Act, Pick, Way};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
@@ -177,7 +178,7 @@ fn close_waits_for_the_item_in_work_and_lets_the_others_go() {
     let consumer = consumer.batch(3).start().expect("a thread");
     assert_eq!(next(&heard), "1");
     assert_eq!(children(&env, "/a/queue/taken").len(), 3, "a batch");
-    let closing = thread::spawn(move || consumer.close_timeout(patience()));
+    let closing = spawn_until_blocked(move || consumer.close_timeout(patience()));
     thread::sleep(ms(50));
     assert!(!closing.is_finished());
     go.send(()).expect("waits");

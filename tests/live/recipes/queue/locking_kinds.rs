@@ -14,7 +14,7 @@ use zookeeper_blocking::{Acl, Applied, Client, CreateMode, Error, RecipeError, V
 
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
-use crate::fixtures::locks::{TestEnv, assert_recipe, ms};
+use crate::fixtures::locks::{TestEnv, assert_recipe, cancelled, ms};
 use crate::fixtures::nodes::{assert_ours, await_children, children, in_callback, we};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
@@ -262,13 +262,8 @@ fn waits_for_holds_end_and_are_cancelled_work_in_callbacks_and_keep_the_acl() {
     queue.put(Item::new("never").delay(HOUR)).expect("put");
     assert_late(queue.get_timeout(ms(50)));
     assert_late(delays(&env.client().with_timeout(ms(50))).get_many(3));
-    let canceller = queue.clone();
-    let cancelling = thread::spawn(move || {
-        thread::sleep(ms(30));
-        canceller.cancel();
-    });
-    assert_recipe(queue.get(), RecipeError::Cancelled, Instant::now(), ms(2_000));
-    cancelling.join().expect("no panic");
+    let ended = cancelled(|| queue.cancel(), || queue.get());
+    assert_recipe(ended, RecipeError::Cancelled, Instant::now(), ms(2_000));
     eventually("b9: no watch left", patience(), || client.watch_count() == 0);
     let callback = queue;
     in_callback(&client, move || {
