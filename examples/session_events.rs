@@ -30,7 +30,8 @@ fn main() -> Result<()> {
             }
             SessionState::Connected => {
                 println!("the same session: {}", session.is_alive());
-                // The watch is set again. It does not report what it missed, so read the nodes again.
+                // The watch is set again. It does not report what it missed, so read the nodes
+                // again.
                 let kind = watch.recv_timeout(Duration::from_secs(10)).map(|event| event.kind);
                 println!("the watch reports a resync: {}", kind == Ok(EventKind::Resync));
                 break;

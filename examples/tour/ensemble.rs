@@ -56,8 +56,8 @@ impl Ensemble {
 }
 
 impl Server {
-    /// Kills the server with `kill -9`, so that it cannot notify anybody. Uses the `kill` built into the
-    /// shell, because a minimal Debian has no other.
+    /// Kills the server with `kill -9`, so that it cannot notify anybody. Uses the `kill` built
+    /// into the shell, because a minimal Debian has no other.
     pub(crate) fn kill(&self) -> Result<(), Failure> {
         let status = Command::new("sh").args(["-c", &format!("kill -9 {}", self.pid)]).status()?;
         if status.success() { Ok(()) } else { Err("the server could not be killed".into()) }

@@ -4,9 +4,9 @@
 //! `ZK_DIR` (the directory with each server's pid).
 //!
 //! The processes are workers ([`worker`]), started from this same program. They watch a
-//! configuration and queue for a lock. First a lock holder is killed with `kill -9`, then one of the
-//! servers. The tour prints what happens and why, and checks each of its claims. Its exit status is
-//! non-zero if a claim was wrong.
+//! configuration and queue for a lock. First a lock holder is killed with `kill -9`, then one of
+//! the servers. The tour prints what happens and why, and checks each of its claims. Its exit
+//! status is non-zero if a claim was wrong.
 
 mod cast;
 mod ensemble;

@@ -63,8 +63,8 @@ impl Stage {
         println!("{:>15}  ({text})", "");
     }
 
-    /// Prints whether a claim holds, and continues in either case. If it does not, the tour fails at the
-    /// end.
+    /// Prints whether a claim holds, and continues in either case. If it does not, the tour fails
+    /// at the end.
     pub(crate) fn claim(&mut self, holds: bool, text: impl fmt::Display) {
         self.claims += 1;
         self.broken += usize::from(!holds);

@@ -1,8 +1,8 @@
 //! A worker process: watches the configuration, queues for the lock, and reports what happens.
 //!
-//! It prints its reports as lines, `<microseconds since 1970> <word> <rest>`, and reads commands from
-//! its input. When the input ends, it closes its client and exits, so that no worker keeps running
-//! after the tour.
+//! It prints its reports as lines, `<microseconds since 1970> <word> <rest>`, and reads commands
+//! from its input. When the input ends, it closes its client and exits, so that no worker keeps
+//! running after the tour.
 
 use std::io::BufRead;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -76,7 +76,8 @@ fn queue(zk: &Client, name: &str, told: &Receiver<()>) -> Result<()> {
             Err(error) => say("refused", &error.to_string()),
         }
         if hold(&guard, told) {
-            // Reported before the release, because another worker may acquire the lock right after it.
+            // Reported before the release, because another worker may acquire the lock right after
+            // it.
             say("releases", "");
             guard.release()?;
             break;
@@ -99,8 +100,8 @@ fn hold(guard: &LockGuard, told: &Receiver<()>) -> bool {
     }
 }
 
-/// Reads the commands; the only one is "release". When the input ends, the process exits, whatever it
-/// is waiting for.
+/// Reads the commands; the only one is "release". When the input ends, the process exits, whatever
+/// it is waiting for.
 fn commands() -> Receiver<()> {
     let (tell, told) = channel();
     thread::spawn(move || {
@@ -110,7 +111,8 @@ fn commands() -> Receiver<()> {
             }
         }
         drop(tell);
-        // This is enough time for a normal exit. A worker that still waits for the lock is ended here.
+        // This is enough time for a normal exit. A worker that still waits for the lock is ended
+        // here.
         thread::sleep(Duration::from_secs(1));
         std::process::exit(2);
     });

@@ -1,7 +1,8 @@
-//! The C library of `src/capi`, tested by C programs that were built with Apache's header and library.
+//! The C library of `src/capi`, tested by C programs that were built with Apache's header and
+//! library.
 //!
-//! `scripts/capi torture` runs these tests, first with this library, and then with Apache's, to show
-//! beside each other what they survive. `ZK_CAPI_LIBRARY` is the directory of the library under test.
+//! `scripts/capi torture` runs these tests with this library and then with Apache's, and shows the
+//! results side by side. `ZK_CAPI_LIBRARY` is the directory of the library under test.
 
 mod examples;
 mod locks;

@@ -114,8 +114,8 @@ pub(crate) fn run_with(library: &Path, command: &mut Command) -> Ended {
 #[track_caller]
 pub(crate) fn case(name: &'static str, case: &str, connect_string: &str, argument: &str) -> String {
     let program = program(name);
-    // A forked child loses what only the threads of its parent knew. Memory that a program can still
-    // reach is not lost.
+    // A forked child loses what only the threads of its parent knew. Memory that a program can
+    // still reach is not lost.
     let may_lose = name == "processes";
     let mut command = match Checker::chosen() {
         Some(Checker::Valgrind) => {
@@ -140,7 +140,8 @@ pub(crate) fn case(name: &'static str, case: &str, connect_string: &str, argumen
         Some(Checker::AddressSanitizer) => {
             let mut command = Command::new(program);
             let leaks = format!("detect_leaks={}", u8::from(!may_lose));
-            // Freed memory is kept for a while, to find late accesses; but not where it is measured.
+            // Freed memory is kept for a while, to find late accesses; but not where it is
+            // measured.
             let kept = match case {
                 "closed_handles_leave_nothing" => {
                     ":quarantine_size_mb=0:thread_local_quarantine_size_kb=0"

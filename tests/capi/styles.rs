@@ -1,5 +1,4 @@
-//! Programs as people write them, from Apache's documentation alone: what they print is the same with
-//! both libraries.
+//! Typical programs, written from Apache's documentation alone, print the same with both libraries.
 
 use std::process::Command;
 use std::time::Duration;
@@ -8,8 +7,8 @@ use crate::programs::{self, Ended, program, run_with};
 use crate::support::server::Server;
 use crate::support::wait::scaled;
 
-/// Runs a program on a new server with each library, and compares their outputs. `tidy` removes what
-/// differs from run to run.
+/// Runs a program on a new server with each library, and compares their outputs. `tidy` removes
+/// what differs from run to run.
 fn both(command: impl Fn(&str) -> Command, tidy: impl Fn(&str) -> String) {
     let [ours, theirs] = [programs::library(), programs::apache()].map(|library| {
         let server = Server::start();

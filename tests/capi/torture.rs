@@ -1,4 +1,5 @@
-//! Programs that misuse the library, and what happens to healthy ones. The cases are in `programs`.
+//! Programs that misuse the library, and correct programs that meet faults. The cases are in
+//! `programs`.
 
 use std::path::Path;
 use std::thread;

@@ -1,5 +1,5 @@
-//! What differs if the output is a terminal, which `script` provides: questions, progress, colours. Also runs
-//! the commands in the README.
+//! Questions, progress and colours, which appear only on a terminal. `script` provides the
+//! terminal. This file also runs the commands in the README.
 
 use std::thread;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Commands that are interrupted: by a closed pipe, a signal, an expired session or a server's restart.
+//! Commands that are interrupted: by a closed pipe, a signal, an expired session or a server's
+//! restart.
 
 use std::thread;
 use std::time::Duration;

@@ -1,9 +1,10 @@
-//! `lock` while processes are killed or stopped, servers are killed, and connections are dead for longer than
-//! a session lives: two commands never run under one lock at the same time. Only if zkctl itself is stopped
-//! can it not stop its command. Then the store, which knows the tokens, refuses what the older command writes.
+//! `lock` while processes are killed or stopped, servers are killed, and connections are dead for
+//! longer than the session timeout. Two commands never run under one lock at the same time, unless
+//! zkctl itself is stopped and cannot stop its command. In that case the store checks the fencing
+//! tokens, and refuses the writes of the older command.
 //!
-//! Each round has one fault, and takes as long as a session needs to expire. `ZK_TEST_ROUNDS` says how many there
-//! are; by default one for each fault.
+//! Each round has one fault, and takes as long as a session needs to expire. `ZK_TEST_ROUNDS` says
+//! how many there are; by default one for each fault.
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
@@ -21,7 +22,7 @@ use crate::support::wait::{eventually, eventually_some};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
-    /// The client hears nothing from the servers any more.
+    /// The client receives nothing from the servers any more.
     DeadConnections,
     KilledCommand,
     KilledServer,
@@ -121,7 +122,8 @@ impl Servers {
                 signal(zkctl.id(), "TERM");
             }
             let code = exit_code(zkctl);
-            // On a machine that is too busy a lock may be lost without a fault. Everything else holds even then.
+            // On a machine that is too busy a lock may be lost without a fault. Everything else
+            // holds even then.
             assert!([expected, 124].contains(&code), "{round}: exit code {code}, not {expected}");
         }
     }
@@ -145,8 +147,9 @@ struct Lock {
 }
 
 impl Lock {
-    /// Each command says that it has started, whether another one still runs, and then writes to the store
-    /// until it is stopped. The kernel releases what `flock` holds when the last of its processes has ended.
+    /// Each command says that it has started, whether another one still runs, and then writes to
+    /// the store until it is stopped. The kernel releases what `flock` holds when the last of its
+    /// processes has ended.
     const COMMAND: &'static str = r#"
         token=$ZKCTL_LOCK_TOKEN
         exec 8>> running

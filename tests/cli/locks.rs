@@ -1,4 +1,4 @@
-//! `lock`: who holds, what the command gets, and how both end.
+//! `lock`: the holder, the command's environment, and how zkctl and the command end.
 
 use std::fs;
 use std::process::Stdio;

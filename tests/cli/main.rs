@@ -1,5 +1,5 @@
-//! Tests of `zkctl`, the command-line tool, which run the program against real servers and compare all that
-//! it prints, and its exit codes. `terminal.rs` says how.
+//! Tests of `zkctl`, the command-line tool. They run the program against real servers, and compare
+//! its output and its exit codes. `terminal.rs` describes the format.
 
 mod access;
 mod barriers_and_counters;

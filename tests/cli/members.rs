@@ -1,4 +1,4 @@
-//! `party` and `service`: who is there, as long as it is.
+//! `party` and `service`: a member is listed for as long as it runs.
 
 use crate::terminal::Terminal;
 

@@ -1,4 +1,4 @@
-//! The servers of an ensemble: how they are, who is connected to them, and which they are.
+//! The servers of an ensemble: their status, their clients, and the ensemble's membership.
 
 use std::sync::OnceLock;
 

@@ -1,5 +1,5 @@
-//! Coordination that the servers refuse, or cannot be asked for. Where the exit code is that of a command, it is
-//! 125.
+//! Coordination commands whose servers refuse or are unreachable. A command that passes on the exit
+//! code of its child exits with 125.
 
 use crate::terminal::Terminal;
 

@@ -1,4 +1,4 @@
-//! A real terminal for programs that use all of it: keys go in, and the whole screen is compared.
+//! A real terminal for full-screen programs. A test sends keys and compares the whole screen.
 
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -35,7 +35,8 @@ impl<'a> Screen<'a> {
         screen
     }
 
-    /// Presses keys by their names in tmux, such as `Up` or `C-c`; other words are typed as they are.
+    /// Presses keys by their names in tmux, such as `Up` or `C-c`; other words are typed as they
+    /// are.
     pub(crate) fn press(&self, keys: &str) {
         let status = self.tmux("send-keys").args(keys.split(' ')).status();
         assert!(status.expect("tmux").success(), "{keys}");
@@ -60,8 +61,8 @@ impl<'a> Screen<'a> {
         self.press("Enter");
     }
 
-    /// Waits until the screen is like this, and fails with the difference if it does not become so. The
-    /// wildcards are those of [`Terminal::shows`].
+    /// Waits until the screen is like this, and fails with the difference if it does not become so.
+    /// The wildcards are those of [`Terminal::shows`].
     #[track_caller]
     pub(crate) fn shows(&self, expected: &str) {
         let expected = indented_once(expected);

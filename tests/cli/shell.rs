@@ -1,4 +1,4 @@
-//! `shell`, as somebody types it.
+//! `shell`, used interactively.
 
 use std::time::Duration;
 

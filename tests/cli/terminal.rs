@@ -36,8 +36,9 @@ impl Terminal {
 
     /// Runs each line that starts with `$ `, in order, and compares the whole with what is printed.
     ///
-    /// stdout and stderr appear together, as on a terminal. An exit code other than 0 follows in brackets. Where
-    /// output varies, `[..]` stands for the rest of a line or a part of it, and a line `...` for any lines.
+    /// stdout and stderr appear together, as on a terminal. An exit code other than 0 follows in
+    /// brackets. Where output varies, `[..]` stands for the rest of a line or a part of it, and a
+    /// line `...` for any lines.
     ///
     /// ```text
     /// $ zkctl get /b

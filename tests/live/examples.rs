@@ -1,7 +1,7 @@
-//! Runs the examples and the tour, and compares their output with what they say.
+//! Runs the examples and the tour, and compares their output with what they document.
 //!
-//! Each example ends with the output that it prints, from `// Output:` on; `…` there stands for
-//! anything. `cargo test` builds them, and this runs them.
+//! Each example ends with its output, from `// Output:` on, where `…` stands for any text.
+//! `cargo test` builds the examples, and this file runs them.
 
 use std::fs;
 use std::io::{BufRead, BufReader};

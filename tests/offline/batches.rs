@@ -20,12 +20,12 @@ fn syncs(count: usize) -> impl Iterator<Item = ops::Sync<'static>> {
     (0..count).map(|n| ops::Sync::new(format!("/{n}")))
 }
 
-/// What became of each of so many, submitted together.
+/// Submits the given number of operations together, and returns their results.
 fn submit(client: &Client, count: usize) -> Vec<Result<String, Error>> {
     client.submit_all(syncs(count)).expect("sound").wait()
 }
 
-/// Reads so many requests, sent together.
+/// Reads the given number of requests, which were sent together.
 fn expect(peer: &mut Peer, count: usize) -> Vec<Request> {
     (0..count).map(|_| peer.expect(op::SYNC)).collect()
 }
@@ -36,7 +36,8 @@ fn answer(request: &Request) -> Vec<u8> {
     Out::new().buffer(&reply(request.xid, 7, 0, &body)).0
 }
 
-/// A server whose first connection gets `count` syncs and treats them as told; the others say yes.
+/// A server whose first connection reads `count` syncs and passes them to the script. Later
+/// connections accept every request.
 fn first(count: usize, treat: impl Fn(&mut Peer, &[Request]) + Send + Sync + 'static) -> Scripted {
     Scripted::start(move |number, peer| {
         peer.handshake();
@@ -354,7 +355,7 @@ fn batches_of_many_threads_get_their_own_answers_in_order() {
 #[test]
 fn close_in_the_middle_leaves_nobody_waiting() {
     let server = first(300, |peer, requests| {
-        // In one piece: who hears of the first part has the answers of the second.
+        // One write, so that the replies of the second part arrive with those of the first.
         peer.raw(&requests[..280].iter().flat_map(answer).collect::<Vec<_>>());
         peer.hang();
     });

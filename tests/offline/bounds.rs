@@ -87,7 +87,7 @@ fn numbered_child_of_the_root_is_made_inside_the_chroot() {
     assert_eq!(In(&asked[0].body[9..]).string(), "/app/");
 }
 
-/// A node `/t` with so many children, whose names have so many characters. Deletes are done.
+/// Serves a node `/t` with the given number of children and length of their names. Deletes succeed.
 fn tree(children: usize, len: usize) -> Scripted {
     tree_on(ports::listen(), children, len)
 }

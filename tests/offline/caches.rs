@@ -71,8 +71,8 @@ fn node_that_the_server_of_the_next_session_does_not_have_yet_was_not_deleted() 
     assert_eq!((cache.len(), events.try_iter().count()), (2, 0));
 }
 
-/// The node was created and deleted, or it was changed, just before the session ended. The server of the next
-/// session shows it as it was before, until it has caught up.
+/// The node was created and deleted, or it was changed, just before the session ended. The server
+/// of the next session shows it as it was before, until it has caught up.
 #[test]
 fn watch_does_not_go_back_to_an_older_state_in_the_next_session() {
     for (is_new_there, is_callback) in [(true, true), (true, false), (false, true), (false, false)]
@@ -137,8 +137,8 @@ fn watch_does_not_go_back_to_an_older_state_in_the_next_session() {
     }
 }
 
-/// The leader has changed just before the session ended. The server of the next session still shows the one of
-/// before.
+/// The leader has changed just before the session ended. The server of the next session still shows
+/// the one of before.
 #[test]
 fn observer_does_not_go_back_to_an_earlier_leader_in_the_next_session() {
     let (expire, is_expired) = channel::<()>();
@@ -232,8 +232,8 @@ fn barrier_of_an_earlier_round_does_not_let_anybody_into_the_next() {
     assert!(waited.is_err(), "it was closed all the time");
 }
 
-/// A server that lacks the last transactions until it gets a `sync`. The second argument of `answer` says
-/// whether it has got one.
+/// A server that lacks the last transactions until it gets a `sync`. The second argument of
+/// `answer` says whether it has got one.
 fn behind(answer: fn(&Request, bool) -> (i64, i32, Vec<u8>)) -> Scripted {
     Scripted::start(move |_, peer| {
         peer.handshake();
@@ -293,8 +293,8 @@ fn number_that_the_server_does_not_know_yet_is_compared() {
     assert!(!counter.compare_and_set(9, 8).expect("answered"));
 }
 
-/// One `try_` call, the names that its server lists first, those that there are, and the request that
-/// is made only if something is free.
+/// One `try_` call, the names that its server lists first, those that there are, and the request
+/// that is made only if something is free.
 type Try = (fn(&Client) -> Result<()>, Names, Names, i32);
 type Names = &'static [&'static str];
 
@@ -371,7 +371,8 @@ fn value_that_the_server_does_not_know_yet_is_changed() {
     assert_eq!(server.received_of(op::SET_DATA).len(), 1);
 }
 
-/// Its holder took the second slot, was restarted, and asks a server that has not heard of that yet.
+/// Its holder took the second slot, was restarted, and asks a server that does not have that write
+/// yet.
 #[test]
 fn lease_that_the_server_does_not_know_yet_is_renewed() {
     let server = behind(|request, is_up_to_date| match request.op {
@@ -423,8 +424,8 @@ fn barrier_that_the_server_of_the_next_session_does_not_know_yet_is_closed() {
     assert_eq!([op::SYNC, op::GET_DATA].map(passes), [false; 2], "it was closed all the time");
 }
 
-/// The session ends right after the `sync`. The server of the next one shows the holder's node until
-/// it has caught up.
+/// The session ends right after the `sync`. The server of the next one shows the holder's node
+/// until it has caught up.
 #[test]
 fn former_holder_that_the_server_of_the_next_session_still_knows_does_not_hold() {
     let server = Scripted::start(move |number, peer| {

@@ -248,8 +248,8 @@ fn connect_string_with_a_chroot_for_each_host_is_refused() {
     }
 }
 
-/// The server's end of stream can come with the event that tells of the connection. The poll reports
-/// changes only, and will not repeat it.
+/// The server's end of stream can arrive with the event that reports the connection. The poll
+/// reports only changes, and will not repeat it.
 #[test]
 fn server_that_half_closes_at_once_is_left_at_once() {
     const NAME: &str = test_name!("server_that_half_closes_at_once_is_left_at_once");

@@ -346,7 +346,8 @@ fn bulk_answers_do_not_starve_pings() {
     assert_eq!(states.seen(), [Connected], "never lost");
     let took = start.elapsed();
     assert!(took > timeout, "{took:?}: too fast to show anything");
-    // The server counts the time since it last heard the client, whose pongs are stuck.
+    // The server counts the time since the client's last request, while its replies to pings are
+    // stuck.
     let pings = proxy.counts().to_server.pings;
     let least = (took.as_secs_f64() / timeout.as_secs_f64() * 2.0) as usize;
     assert!(pings >= least, "{pings} pings in {took:?}, not {least}");

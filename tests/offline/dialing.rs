@@ -62,8 +62,8 @@ fn server_that_accepts_and_never_answers_is_left() {
     assert_eq!(client.connected_host(), Some(server.connect_string()));
 }
 
-/// The server of the session and the next three hang, and the client tries them in that order. What is
-/// left of the session must do for them all.
+/// The server of the session and the next three hang, and the client tries them in that order. What
+/// is left of the session must do for them all.
 #[test]
 fn three_of_seven_servers_hang_and_no_session_is_lost() {
     measure_stalls();
@@ -260,7 +260,7 @@ fn client_does_not_move_to_a_server_that_left_the_list_meanwhile() {
     client.set_hosts(&stays.connect_string()).expect("taken");
     client.get_data("/a").expect("so the list was changed");
     drop(changed);
-    // It asks on, those of the new list: so it has heard the answer.
+    // It goes on to ask the servers of the new list, so it has received the answer.
     let asked = stays.connections();
     eventually("asked again", SECOND, || stays.connections() > asked);
     assert_eq!(client.connected_host(), Some(stays.connect_string()));

@@ -34,7 +34,7 @@ fn submit(client: &Client, count: usize) -> Vec<Pending<(Vec<u8>, zookeeper_bloc
     (0..count).map(|_| client.submit(ops::GetData::new("/a")).expect("queued")).collect()
 }
 
-/// Closes, and gives how long it took.
+/// Closes, and returns how long it took.
 fn close(client: &Client) -> (Result<(), Error>, Duration) {
     let start = Instant::now();
     let result = client.close();
@@ -115,8 +115,8 @@ fn closed_client_refuses_requests_that_ask_no_server_too() {
 #[test]
 fn close_returns_when_the_server_only_hangs_up() {
     process::alone(test_name!("close_returns_when_the_server_only_hangs_up"), || {
-        // On one CPU the server hangs up while the IO thread lets others run before it sleeps: so it is
-        // the look after that which finds the end, and not the poll.
+        // On one CPU the server hangs up while the IO thread lets others run before it sleeps: so
+        // it is the look after that which finds the end, and not the poll.
         process::stay_on_one_cpu();
         for _ in 0..20 {
             let server = Scripted::start(|_, peer| {
@@ -503,7 +503,7 @@ fn client_that_closes_refuses_credentials() {
     closing.join().expect("no panic").expect_err("nobody answers");
 }
 
-/// Servers before 3.7 confirm the close, but cannot tell the others.
+/// Servers before 3.7 confirm the close, but cannot pass it on to the others.
 #[test]
 fn read_only_server_cannot_confirm_the_end_of_a_session_that_the_others_know() {
     let server = Scripted::start(|_, peer| {

@@ -1,5 +1,5 @@
-//! What most of these tests share: a server that accepts every request, clients with short timeouts,
-//! and session states as a queue.
+//! What most of these tests share: a server that accepts every request, clients with short
+//! timeouts, and session states as a queue.
 
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
@@ -31,7 +31,7 @@ pub(crate) fn yes(request: &Request) -> (i64, i32, Vec<u8>) {
     (7, 0, body.0)
 }
 
-/// A server that grants every session and says yes.
+/// A server that grants every session and accepts every request.
 pub(crate) fn yes_server() -> Scripted {
     Scripted::start(|_, peer| serve_yes(peer))
 }
@@ -41,8 +41,8 @@ pub(crate) fn serve_yes(peer: &mut Peer) {
     peer.serve(yes);
 }
 
-/// A client with a session of 30 s, in the order of the list, whose calls last 20 s at most: longer
-/// than anything that happens at once, on a busy machine too.
+/// A client that tries its hosts in order, with a session timeout of 30 s and a call timeout of 20
+/// s. A call that should not wait is faster than that, even on a busy machine.
 pub(crate) fn hurried(connect_string: &str) -> ClientBuilder {
     Client::builder(connect_string)
         .session_timeout(scaled(Duration::from_secs(30)))
@@ -51,8 +51,8 @@ pub(crate) fn hurried(connect_string: &str) -> ClientBuilder {
         .shuffle(false)
 }
 
-/// How long that takes at most which waits for nothing, on a busy machine. What waits for what it
-/// must not wait for, an answer, the end of a session, takes longer.
+/// The limit for a call that should not wait, on a busy machine. A call that waits by mistake, for
+/// a reply or the end of a session, takes longer.
 pub(crate) fn soon() -> Duration {
     scaled(Duration::from_secs(5))
 }
@@ -75,7 +75,7 @@ impl States {
         (builder, Self { states, seen: Vec::new() })
     }
 
-    /// Waits for `state`, and gives when it came.
+    /// Waits for `state`, and returns when it arrived.
     #[track_caller]
     pub(crate) fn wait_for(&mut self, state: SessionState) -> Instant {
         let limit = scaled(Duration::from_secs(20));

@@ -30,7 +30,8 @@ fn calls_of_a_forked_child_of_a_busy_client_fail() {
         let server = yes_server();
         let client = hurried(&server.connect_string()).connect().expect("connects");
         let over = Arc::new(AtomicBool::new(false));
-        // So many that they wait for their answers together, and one of them keeps the time for all.
+        // So many that they wait for their answers together, and one of them keeps the time for
+        // all.
         let callers: Vec<_> = (0..16)
             .map(|_| {
                 let (client, over) = (client.clone(), over.clone());
@@ -50,7 +51,8 @@ fn calls_of_a_forked_child_of_a_busy_client_fail() {
     });
 }
 
-/// They take locks of their own: that of the event queue, and that of the callers that wait for a place.
+/// They take locks of their own: that of the event queue, and that of the callers that wait for a
+/// place.
 #[test]
 fn calls_of_a_forked_child_need_no_lock_that_its_parent_held() {
     process::alone(test_name!("calls_of_a_forked_child_need_no_lock_that_its_parent_held"), || {

@@ -16,8 +16,8 @@ use crate::support::wire::{ConnectResponse, In, code, op};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Serves session 0x100 until a `sync` comes, which is the sign to close the connection; the
-/// answer to whoever comes back with that session is `then`, any other gets a new session.
+/// Serves session 0x100, and closes the connection at the first `sync`. A client that returns with
+/// that session gets the answer `then`. Any other client gets a new session.
 fn session_lost_at_sync(then: impl Fn() -> ConnectResponse + Send + Sync + 'static) -> Scripted {
     Scripted::start(move |number, peer| {
         let request = peer.read_connect();
@@ -129,7 +129,8 @@ fn session_moved_is_an_answer_and_a_reason_to_reconnect() {
     assert_eq!(server.connections(), 2, "no loop");
 }
 
-/// Two servers that have lost their data: they close on whoever has seen more than they have.
+/// Two servers that have lost their data. They close the connection of a client that has seen a
+/// later zxid.
 fn behind(srvr: &'static str, until_asked: usize) -> (Scripted, Scripted, Arc<AtomicUsize>) {
     let asked = Arc::new(AtomicUsize::new(0));
     let lost_data = Arc::new(AtomicUsize::new(0));

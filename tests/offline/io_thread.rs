@@ -76,7 +76,7 @@ fn beside_busy_threads_the_io_thread_keeps_the_cpu() {
                 }
             });
         }
-        // A thread that gives way does so at least once a call, whenever it is looked. Other programs
+        // A thread that yields does so at least once a call, in every sample. Other programs
         // interrupt it too, but not all the time.
         let of_500_calls = || {
             let before = switches("zk-io", INTERRUPTED);
@@ -204,7 +204,7 @@ fn bytes_that_wait_to_be_sent_are_bounded() {
     for pending in waiting {
         pending.wait().expect("answered");
     }
-    // Each of many gives its room back.
+    // Each of the many frees its memory.
     for _ in 0..20 {
         client.submit(set()).expect("there is room").wait().expect("answered");
     }

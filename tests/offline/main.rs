@@ -1,5 +1,5 @@
-//! Tests that need no ZooKeeper, but a server that follows a script, or plain sockets.
-//! `tests/README.md` says where a new test belongs.
+//! Tests that use a scripted server or plain sockets instead of ZooKeeper. `tests/README.md` says
+//! where a new test belongs.
 
 mod applied;
 mod batches;

@@ -370,8 +370,8 @@ fn check_whose_answer_was_lost_is_repeated_as_the_read_that_it_is() {
     client.connect().expect("connects").check("/a", 3).expect("the second time");
 }
 
-/// A handle for one session has no next session, and a pipeline no next connection. So no policy makes
-/// their calls last longer.
+/// A handle for one session has no next session, and a pipeline no next connection. So no policy
+/// makes their calls last longer.
 #[test]
 fn call_that_can_never_succeed_is_not_repeated() {
     let server = forgetful();

@@ -81,7 +81,7 @@ fn listener_that_was_removed_is_not_called_with_a_state_that_was_queued_before()
     let server = yes_server();
     let proxy = Proxy::start(server.address());
     let client = hurried(&proxy.connect_string()).connect().expect("connects");
-    // Returns once the event thread has told all states so far.
+    // Returns once the event thread has reported all states so far.
     let await_events = || {
         let (done, is_done) = channel();
         let sent = client.submit_with(ops::GetData::new("/a"), move |_| {

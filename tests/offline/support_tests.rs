@@ -447,7 +447,7 @@ fn proxy_black_hole_swallows_and_keeps_everybody_waiting() {
     assert_eq!(during.read(&mut [0]).expect_err("silence").kind(), ErrorKind::WouldBlock);
     before.set_limit(Duration::from_millis(1));
     assert_eq!(before.read().expect_err("silence").kind(), ErrorKind::WouldBlock);
-    // The server hears neither requests nor that the client goes.
+    // The server receives neither the requests nor the client's close.
     drop(before);
     assert_eq!(server.connections(), 1);
     assert!(server.received_of(op::GET_DATA).is_empty());

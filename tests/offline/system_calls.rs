@@ -1,7 +1,8 @@
-//! System calls that fail as they rarely do.
+//! Rare failures of system calls.
 //!
-//! Each test runs in a process of its own, with functions in front of the C library's. They affect only
-//! threads whose names start with `zk-`, so the scripted servers work as usual.
+//! Each test runs in a process of its own, and preloads replacements for functions of the C
+//! library. They affect only threads whose names start with `zk-`, so the scripted servers work as
+//! usual.
 
 use std::ffi::OsString;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -407,7 +407,8 @@ fn port_that_speaks_the_other_protocol_is_named() {
         let words = refusal(answer, |builder| builder.tls(tls()));
         assert!(words.contains("this may not be a TLS port"), "{words}");
     }
-    // A client without TLS at a port with: Java closes the connection, ClickHouse Keeper sends an alert.
+    // A client without TLS at a port with: Java closes the connection, ClickHouse Keeper sends an
+    // alert.
     let words = refusal(b"", |builder| builder);
     assert!(words.contains("the port may require TLS"), "{words}");
     let words = refusal(b"\x15\x03\x03\x00\x02\x02\x46", |builder| builder);

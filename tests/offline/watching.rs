@@ -17,7 +17,7 @@ use crate::support::wire::{In, Out, code, event, op, xid};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A notification of any zxid; servers since 3.9 tell it.
+/// A notification with any zxid. Servers send one since 3.9.
 fn notify(peer: &mut Peer, kind: i32, path: &str, zxid: i64) {
     let header = Out::new().i32(xid::NOTIFICATION).i64(zxid).i32(0);
     peer.frame(&header.i32(kind).i32(3).string(path).0);
@@ -76,7 +76,7 @@ fn client_holds_what_the_server_holds() {
                         // Cut before the reply.
                         (0, _, None) => return peer.close(),
                         (0, op::SYNC, _) => return peer.close(),
-                        // addWatch tells some of its errors in the body.
+                        // addWatch reports some of its errors in the body.
                         (0, op::ADD_WATCH, Some(error @ -102)) => {
                             peer.reply(&request, zxid, &Out::new().i32(error).0);
                         }

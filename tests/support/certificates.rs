@@ -1,7 +1,8 @@
 //! Certificates for TLS: good ones, and one for each reason to refuse one.
 //!
 //! `scripts/zk-certificates` creates the good ones, `certificates.sh` the others, which takes two
-//! seconds. They are kept in `target/tmp` until one of the scripts changes, and each process gets a copy.
+//! seconds. They are kept in `target/tmp` until one of the scripts changes, and each process gets a
+//! copy.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

@@ -1,5 +1,5 @@
-//! Writes a transaction log for a server to start from: counters that would take 2^31 operations
-//! to reach stand there after two seconds.
+//! Writes a transaction log for a server to start from. This sets counters to values that would
+//! take 2^31 operations to reach.
 //!
 //! ```text
 //! let log = Forge::new()
@@ -10,15 +10,15 @@
 //! let server = Place::start_with_log(log);
 //! ```
 //!
-//! Source: `FileTxnLog`, `SerializeUtils`, `zookeeper.jute` (the `...Txn` records); the server takes
-//! a log without a snapshot only with `-Dzookeeper.snapshot.trust.empty=true`.
+//! Source: `FileTxnLog`, `SerializeUtils`, `zookeeper.jute` (the `...Txn` records); the server
+//! takes a log without a snapshot only with `-Dzookeeper.snapshot.trust.empty=true`.
 
 use super::wire::{Out, op};
 
 /// Instead of a parent's cversion: one more than it was.
 pub(crate) const AUTO: i32 = -1;
 
-/// A log in the making. Each record has the next zxid, from 1 or from what was set.
+/// A log that is being built. Each record has the next zxid, from 1 or from the one that was set.
 #[derive(Clone, Debug)]
 pub(crate) struct Forge {
     file: Out,
@@ -31,7 +31,7 @@ impl Forge {
         Self { file: Out::new().bytes(b"ZKLG").i32(version).i64(database), zxid: 0 }
     }
 
-    /// Gives the next record this zxid, which must be larger than all before.
+    /// Sets the zxid of the next record, which must be larger than all before.
     pub(crate) fn zxid(mut self, next: i64) -> Self {
         assert!(next > self.zxid, "zxids grow");
         self.zxid = next - 1;

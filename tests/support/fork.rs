@@ -19,8 +19,8 @@ unsafe extern "C" {
 const WNOHANG: i32 = 1;
 const SIGKILL: i32 = 9;
 
-/// Runs `checks` in a forked child, and fails with the number of the first that is false, from 0 on,
-/// or if the child hangs.
+/// Runs `checks` in a forked child, and fails with the number of the first that is false, from 0
+/// on, or if the child hangs.
 #[track_caller]
 pub(crate) fn check_in_child<const N: usize>(checks: impl FnOnce() -> [bool; N]) {
     let verdict = in_child(|| {
@@ -35,7 +35,7 @@ pub(crate) fn check_in_child<const N: usize>(checks: impl FnOnce() -> [bool; N])
     }
 }
 
-/// Runs `child` in a forked child, and gives its answer; `None` if it hung and had to be killed.
+/// Runs `child` in a forked child, and returns its result, or `None` if it hung and was killed.
 fn in_child(child: impl FnOnce() -> u8) -> Option<i32> {
     // SAFETY: the child runs plain code on its only thread and leaves by `_exit`, which runs no
     // exit handlers of the parent's; the C library makes its allocator usable after a fork.
@@ -47,14 +47,14 @@ fn in_child(child: impl FnOnce() -> u8) -> Option<i32> {
         }
         pid => pid,
     };
-    // The child drops its copy; ours stays as it is.
+    // The child drops its copy. The parent's is unchanged.
     std::mem::forget(child);
     let limit = Instant::now() + scaled(Duration::from_secs(20));
     let mut status = 0;
-    // SAFETY: a child of ours that nobody else waits for, and a place for its status.
+    // SAFETY: nothing else waits for this child, and the pointer to its status is valid.
     while unsafe { waitpid(pid, &mut status, WNOHANG) } != pid {
         if Instant::now() >= limit {
-            // SAFETY: as above; it was not waited for, so the number is still its.
+            // SAFETY: as above. The child was not waited for, so the pid still belongs to it.
             unsafe {
                 kill(pid, SIGKILL);
                 waitpid(pid, &mut status, 0);

@@ -1,4 +1,4 @@
-//! A Kerberos KDC of a test's own, prepared by `scripts/zk-kerberos`.
+//! A Kerberos KDC for one test, prepared by `scripts/zk-kerberos`.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -12,17 +12,17 @@ use super::process::{self, signal};
 use super::server::{Ward, temporary_directory};
 use super::wait::eventually;
 
-/// A key distribution centre, which knows the service `zookeeper/localhost` and the users `alice` and
-/// `bob`.
+/// A key distribution centre, which knows the service `zookeeper/localhost` and the users `alice`
+/// and `bob`.
 #[derive(Debug)]
 pub(crate) struct Kdc {
     home: PathBuf,
     process: Mutex<Option<Ward>>,
 }
 
-/// Runs `body` with a KDC whose tickets last for `lifetime` ("1d", "5s"), in a process of its own (see
-/// [`process::alone`]): the Kerberos library gets its configuration and its tickets from the variables
-/// `KRB5_CONFIG` and `KRB5CCNAME`, which are those of a whole process.
+/// Runs `body` with a KDC whose tickets last for `lifetime` ("1d", "5s"), in a process of its own
+/// (see [`process::alone`]): the Kerberos library gets its configuration and its tickets from the
+/// variables `KRB5_CONFIG` and `KRB5CCNAME`, which are those of a whole process.
 #[track_caller]
 pub(crate) fn with_kdc(name: &str, lifetime: &str, body: impl FnOnce(&Kdc)) {
     with_kdc_and(name, lifetime, Vec::new, body);

@@ -1,25 +1,25 @@
 //! What all tests share: real servers, a scripted server, and a proxy that causes faults.
 //!
-//! Nothing here uses the library: these parts speak raw bytes, so that a mistake in the library's
-//! codec cannot hide behind the same mistake in its tests.
+//! Nothing here uses the library. These modules read and write raw bytes, so that a mistake in the
+//! library's codec cannot hide behind the same mistake in its tests.
 //!
-//! | module | gives |
+//! | module | contents |
 //! |---|---|
 //! | [`server`] | real ZooKeeper: `Server`, `Ensemble`, kill, pause, restart; `fresh_chroot()` |
 //! | [`secured`] | options for servers with TLS, and for those that want a login |
-//! | [`certificates`], [`kerberos`], [`sasl`] | good and bad certificates; a KDC; the witness's login |
-//! | [`scripted`] | a server that says exactly what a test tells it to say |
+//! | [`certificates`], [`kerberos`], [`sasl`] | test certificates; a KDC; the login of `raw` |
+//! | [`scripted`] | a server that follows a script |
 //! | [`proxy`] | a TCP proxy that knows frames: cut, hold, delay, slice, lose, flip, refuse |
-//! | [`raw`] | a ten-call client of its own, as witness and as helper |
+//! | [`raw`] | a small independent client, to check the servers' state |
 //! | [`wire`] | the bytes: writer, reader, opcodes, `Stat` |
 //! | [`txnlog`], [`forge`] | read and write the server's transaction log |
 //! | [`wait`], [`process`], [`ports`] | conditions, leaks and processes, ports |
 //! | [`fork`] | checks in a forked child |
 //! | [`log_lines`] | what the library writes to the log |
 //! | [`time_limits`] | tight time limits on a machine that is busy at times |
-//! | [`world`] | what a test does not care about, drawn anew for each run |
+//! | [`world`] | the random environment of a test |
 //!
-//! Each test binary includes this module whole and uses its part of it, hence:
+//! Each test binary includes the whole module, and uses only a part of it.
 #![allow(dead_code)]
 
 pub(crate) mod certificates;

@@ -1,9 +1,9 @@
 //! Free loopback ports.
 //!
-//! `bind(0)` would give ports out of the kernel's range for outgoing connections. There, while a
-//! server is down, any passing connection may take its port, even the very client that tries to
-//! reach it: a loopback connection to an unused port of that range can connect to itself. So ports
-//! are tried below that range, by binding, from a random start.
+//! `bind(0)` returns ports from the kernel's range for outgoing connections. While a server is
+//! down, any connection could take its port there, even that of its own client: a loopback
+//! connection to an unused port of that range can connect to itself. So this module tries to bind
+//! ports below that range, from a random start.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
@@ -24,8 +24,8 @@ pub(crate) fn listen() -> TcpListener {
     panic!("no free port between {bottom} and {top}");
 }
 
-/// `count` different ports that were free just now. Another process may take one before it is
-/// used; whoever starts a server with them must be ready to try again.
+/// Returns `count` different ports that were free just now. Another process may take one before it
+/// is used, so the caller must be ready to start its server again.
 pub(crate) fn free(count: usize) -> Vec<u16> {
     let held: Vec<TcpListener> = (0..count).map(|_| listen()).collect();
     held.iter().map(port_of).collect()
@@ -68,9 +68,8 @@ fn whole_range() -> (u32, u32) {
     (10_000, low.filter(|low| *low >= 14_000).unwrap_or(32_768))
 }
 
-/// The ports for this process. A test that runs a part of itself in a process of its own must not lose
-/// a port to it that it wants back, of a server or a proxy that is away for a while: each has a half
-/// of the range.
+/// The ports for this process. A test and its child process each use one half of the range, so that
+/// the child cannot take the port of a server or a proxy that is down for a while.
 fn range() -> (u32, u32) {
     let (bottom, top) = whole_range();
     let middle = bottom + (top - bottom) / 2;

@@ -41,7 +41,7 @@ pub(crate) fn signal(pid: u32, name: &str) {
 /// Stops a process without ending it (SIGSTOP), and returns when it has stopped.
 pub(crate) fn pause(pid: u32) {
     signal(pid, "STOP");
-    // Each thread stops when it next comes by; until then it may answer.
+    // Each thread stops when it is next scheduled, and may answer until then.
     let all_stopped = || {
         let tasks = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten();
         tasks
@@ -79,7 +79,8 @@ pub(crate) fn stay_on_one_cpu() {
     assert!(status.expect("bash").success(), "taskset of util-linux");
 }
 
-/// The name by which the harness knows the test function `$name` of this module, wherever the module is.
+/// The name by which the harness knows the test function `$name` of this module, wherever the
+/// module is.
 #[allow(unused_macros)]
 macro_rules! test_name {
     ($name:literal) => {

@@ -8,12 +8,11 @@
 //!            lose: at the writer   : at the reader
 //! ```
 //!
-//! Faults that last (`hold`, `delay`, `slice`, `lose`, `refuse`, `black_hole`) are switched by verbs
-//! and act on all links, old and new, until [`Proxy::heal`]. Faults that happen once, at a chosen
-//! frame, are armed by [`Proxy::once`]: lose the reply that the server has given after it applied
-//! the request, tear a frame, flip a bit.
+//! Lasting faults (`hold`, `delay`, `slice`, `lose`, `refuse`, `black_hole`) act on all links, old
+//! and new, until [`Proxy::heal`]. [`Proxy::once`] arms a fault for one chosen frame: it can lose
+//! the reply to a request that the server has applied, truncate a frame, or flip a bit.
 //!
-//! Two things happen in a real cluster without any fault of the line, and recipes stumble over them:
+//! The proxy also imitates two things that happen in a real cluster without any network fault:
 //!
 //! ```ignore
 //! // The server refuses one request; it was never applied, and the connection goes on.
@@ -53,16 +52,17 @@ pub(crate) enum Kind {
     Handshake,
     /// A request, or the reply to one, with the operation.
     Op(i32),
-    /// A multi_read with so many reads, or its reply. It counts as its reads, since which ones travel
-    /// together is a matter of time. One without reads asks whether the server knows it, and counts
-    /// as nothing.
+    /// A multi_read with the given numbers of reads, or its reply. It counts as its reads, because
+    /// timing decides which reads are merged. One without reads probes whether the server knows the
+    /// operation, and is not counted.
     Merged {
         data: usize,
         children: usize,
     },
     Ping,
     Notification,
-    /// No frame: a four-letter word and its answer, nonsense, or the torn end of a connection.
+    /// Not a frame: a four-letter word and its answer, garbage, or the truncated end of a
+    /// connection.
     Other,
 }
 
@@ -107,13 +107,15 @@ pub(crate) enum Act {
     Hold,
     /// Loses the frame, goes on as if nothing were: a gap in the stream.
     Lose,
-    /// Loses the frame and cuts the connection. For a reply: the server has applied the request,
-    /// the client never hears of it. For a request: the client has sent it, the server never saw it.
+    /// Loses the frame and cuts the connection. For a reply, the server has applied the request and
+    /// the client never learns of it. For a request, the client has sent it and the server never
+    /// sees it.
     LoseAndCut,
     /// Only ToServer. Leaves the frame unread and resets the client's connection (RST). A frame
     /// that came in one burst behind others has been read with them: then it is `LoseAndCut`.
     Reset,
-    /// Delivers so many bytes of the frame (the length's four count), then cuts.
+    /// Delivers the given number of bytes of the frame, including the four of its length, then
+    /// cuts.
     Tear(usize),
     /// Delivers the frame with these bits turned over in the byte at this place.
     Flip(usize, u8),
@@ -264,16 +266,18 @@ impl Proxy {
         self.hub.change(|state| state.faults_mut(way).delay = scaled(time));
     }
 
-    /// Has answers take as long as from another machine. After a single quicker one, a client has only one
-    /// frame in flight before a read, which costs round trips when the server is [`far`](Self::far).
+    /// Has answers take as long as from another machine. After a single quicker one, a client has
+    /// only one frame in flight before a read, which costs round trips when the server is
+    /// [`far`](Self::far).
     pub(crate) fn near(self) -> Self {
         self.delay(Way::ToClient, Duration::from_millis(1));
         self
     }
 
     /// Has answers take a while: what a client sends at once counts as one round trip then, even if
-    /// its machine is busy and sends it bit by bit. Many reads need it before the client connects: those
-    /// for a near server wait for each other. Later, it needs a proxy that was [`near`](Self::near).
+    /// its machine is busy and sends it bit by bit. Many reads need it before the client connects:
+    /// those for a near server wait for each other. Later, it needs a proxy that was
+    /// [`near`](Self::near).
     #[track_caller]
     pub(crate) fn far(&self) {
         let mut state = self.hub.lock();
@@ -335,15 +339,15 @@ impl Proxy {
         self.hub.change(|state| state.target = target);
     }
 
-    /// Makes the server an older one, to which these operations are unknown: their requests reach it
-    /// under a number that no server knows, and so it does what it does then, which is to answer
+    /// Makes the server an older one, to which these operations are unknown: their requests reach
+    /// it under a number that no server knows, and so it does what it does then, which is to answer
     /// `Unimplemented` and to close the connection. Stays after [`heal`](Self::heal).
     pub(crate) fn forget_ops(&self, ops: &[i32]) {
         self.hub.change(|state| state.forgotten = ops.to_vec());
     }
 
-    /// Ends all faults, also the armed ones: where these are left to chance, some never happen. Links that have lost something, or their client, are
-    /// cut.
+    /// Ends all faults, also the armed ones: where these are left to chance, some never happen.
+    /// Links that have lost something, or their client, are cut.
     pub(crate) fn heal(&self) {
         self.hub.change(|state| {
             state.faults = Default::default();
@@ -368,9 +372,10 @@ impl Proxy {
         self.arm(way, pick, nth, Deed::Act(act));
     }
 
-    /// Runs `act` when the `nth` frame from now on that `pick` takes has come, and delivers the frame
-    /// when `act` has returned: what another client does between two steps of this one. Only the
-    /// connection of that frame waits, and only in this direction, so `act` may use the proxy too.
+    /// Runs `act` when the `nth` frame from now on that `pick` takes has come, and delivers the
+    /// frame when `act` has returned: what another client does between two steps of this one. Only
+    /// the connection of that frame waits, and only in this direction, so `act` may use the proxy
+    /// too.
     ///
     /// If `act` panics, so does the drop of the proxy.
     pub(crate) fn before(
@@ -388,7 +393,8 @@ impl Proxy {
         self.hub.change(|state| state.shots.push(Shot { way, pick, left: nth, deed }));
     }
 
-    /// Loses the `nth` reply from now on and cuts: applied, but the client never hears of it.
+    /// Loses the `nth` reply from now on, and cuts. The request is applied, but the client never
+    /// learns of it.
     pub(crate) fn drop_reply(&self, nth: usize) {
         self.once(Way::ToClient, Pick::AnyOp, nth, Act::LoseAndCut);
     }
@@ -413,7 +419,7 @@ impl Proxy {
         self.hub.lock().caught.clone()
     }
 
-    /// Waits until so many frames were caught, counted from the proxy's start.
+    /// Waits until `count` frames were caught since the proxy's start.
     #[track_caller]
     pub(crate) fn wait_caught(&self, count: usize) {
         eventually(&format!("{count} frames caught"), Duration::from_secs(20), || {
@@ -423,8 +429,8 @@ impl Proxy {
 
     // ---- what passed ----
 
-    /// Waits until so many more replies have passed, or it is over: whoever is cut again and again
-    /// before he was given any comes to nothing, on a busy machine.
+    /// Waits until `count` more replies have passed, or `is_over` is set. On a busy machine, a
+    /// client that is always cut before its first reply would make no progress.
     pub(crate) fn wait_replies(&self, count: usize, is_over: &AtomicBool) {
         let passed = || self.hub.lock().counts.to_client.requests();
         let goal = passed() + count;
@@ -630,7 +636,8 @@ impl State {
         }
         let mut fired = self.shots.remove(fired?);
         match &mut fired.deed {
-            // Caught when it has returned: whoever waits for that wants it done.
+            // The frame counts as caught only when the action has returned, because tests wait for
+            // its effect.
             Deed::Run(errand) => errand.before = Some(seen),
             Deed::Act(_) => self.caught.push(seen),
         }
@@ -648,7 +655,7 @@ impl Hub {
         self.changed.notify_all();
     }
 
-    /// Waits while the direction is held, or its end is to be lost; gives its faults.
+    /// Waits while the direction is held, or its end is to be lost. Returns its faults.
     fn gate(&self, link: &Link, way: Way) -> Faults {
         let mut state = self.lock();
         while state.faults[way as usize].held && !link.gone() {

@@ -1,5 +1,5 @@
-//! A small client that shares no code with the library: a test uses it to check the servers' state, or as
-//! a second client that takes a session over.
+//! A small client that shares no code with the library: a test uses it to check the servers' state,
+//! or as a second client that takes a session over.
 
 use std::io::{self, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -27,7 +27,7 @@ pub(crate) struct Answer {
 }
 
 impl Raw {
-    /// A new session; panics when there is none to be had.
+    /// Creates a new session, or panics.
     #[track_caller]
     pub(crate) fn connect(address: impl ToSocketAddrs) -> Self {
         match Self::handshake(address, &ConnectRequest::new()) {
@@ -107,8 +107,8 @@ impl Raw {
         Ok(self.events[self.events.len() - 1].clone())
     }
 
-    /// Creates a node that everybody may change; `flags` as in `CreateMode` (0 persistent,
-    /// 1 ephemeral, 2 sequential, 3 both). Gives the path.
+    /// Creates a node that everybody may change; `flags` as in `CreateMode` (0 persistent, 1
+    /// ephemeral, 2 sequential, 3 both). Returns the path.
     pub(crate) fn create(&mut self, path: &str, data: &[u8], flags: i32) -> Result<String, i32> {
         let body = Out::new().string(path).buffer(data).open_acl().i32(flags);
         self.ask(op::CREATE, &body, |from| from.string())
@@ -172,8 +172,8 @@ impl Raw {
     }
 }
 
-/// Ends somebody else's session, as the protocol allows to whoever knows id and password: its
-/// client's next contact is told that the session has expired.
+/// Ends another client's session, which the protocol allows to anyone with its id and password.
+/// That client learns of the expiry when it next connects.
 pub(crate) fn expire(address: impl ToSocketAddrs, session_id: i64, password: &[u8]) {
     let password = password.to_vec();
     let request = ConnectRequest { session_id, password, ..ConnectRequest::new() };

@@ -7,8 +7,8 @@ use super::raw::Raw;
 use super::wire::{In, Out, op};
 
 impl Raw {
-    /// Logs in with a password. The error is the server's code, which is 0 if it only has no SASL, or
-    /// goes on without it.
+    /// Logs in with a password. The error is the server's code, which is 0 if it only has no SASL,
+    /// or goes on without it.
     #[track_caller]
     pub(crate) fn log_in(&mut self, user: &str, password: &str) -> Result<(), i32> {
         let challenge = String::from_utf8(self.sasl(b"")?.ok_or(0)?).expect("text");
@@ -34,7 +34,7 @@ impl Raw {
         Ok(())
     }
 
-    /// Sends one token and gives the server's, which may be null.
+    /// Sends one token and returns the server's, which may be null.
     pub(crate) fn sasl(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, i32> {
         let answer = self.call(op::SASL, &Out::new().buffer(token).0).expect("an answer");
         if answer.err != 0 {

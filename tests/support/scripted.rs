@@ -68,7 +68,7 @@ struct Shared {
     /// By connection, as long as its script runs.
     streams: Vec<(usize, TcpStream)>,
     threads: Vec<JoinHandle<()>>,
-    /// How many scripts have neither ended nor come to a verb that only the client ends.
+    /// The number of scripts that have neither ended nor reached a step that only the client ends.
     busy: usize,
     /// What went wrong, and whether it was only that the client left.
     failures: Vec<(String, bool)>,
@@ -108,8 +108,9 @@ impl Scripted {
         })
     }
 
-    /// Sets the code with which the server answers the question whether it knows merged reads. It is
-    /// an error at first, so that scripts get single reads. 0 means yes, and `None` no answer at all.
+    /// Sets the code with which the server answers the question whether it knows merged reads. It
+    /// is an error at first, so that scripts get single reads. 0 means yes, and `None` no answer at
+    /// all.
     pub(crate) fn merging(self, code: impl Into<Option<i32>>) -> Self {
         locked(&self.shared).merging = code.into();
         self
@@ -133,7 +134,7 @@ impl Scripted {
         self.received().into_iter().filter(|request| request.op == op).collect()
     }
 
-    /// Waits until `count` requests of one operation have arrived, and gives them.
+    /// Waits until `count` requests of one operation have arrived, and returns them.
     #[track_caller]
     pub(crate) fn wait_for(&self, op: i32, count: usize) -> Vec<Request> {
         eventually(&format!("{count} requests of operation {op}"), LIMIT, || {
@@ -225,7 +226,8 @@ pub(crate) struct Peer {
     stream: TcpStream,
     shared: Arc<Mutex<Shared>>,
     answer_pings: bool,
-    /// The answer to a request that came together with the connect request. It belongs to the handshake.
+    /// The answer to a request that came together with the connect request. It belongs to the
+    /// handshake.
     first_answer: Option<Vec<u8>>,
     resting: bool,
     last: Option<Request>,
@@ -353,7 +355,7 @@ impl Peer {
         }
     }
 
-    /// Answers every request with what `answer` gives, until the client closes: zxid, error code
+    /// Answers every request with what `answer` returns, until the client closes: zxid, error code
     /// and body. A closed session is answered too, and then its connection is closed.
     pub(crate) fn serve(&mut self, mut answer: impl FnMut(&Request) -> (i64, i32, Vec<u8>)) {
         self.rest();

@@ -6,7 +6,8 @@ use super::certificates::Identity;
 use super::server::Options;
 
 impl Options {
-    /// TLS, and plain connections at the same port, as the witnesses use them. Clients need no certificate.
+    /// TLS, and plain connections at the same port, as the witnesses use them. Clients need no
+    /// certificate.
     pub(crate) fn tls(self) -> Self {
         self.secured("--tls")
     }
@@ -41,8 +42,8 @@ impl Options {
         self.versions("TLSv1.3,TLSv1.2")
     }
 
-    /// Clients log in with a password: `alice` with `alice-secret`, `bob` with `bob-secret`. Those who do
-    /// not are served as nobody.
+    /// Clients log in with a password: `alice` with `alice-secret`, `bob` with `bob-secret`. Other
+    /// clients are anonymous.
     pub(crate) fn sasl(self) -> Self {
         self.secured("--sasl")
     }
@@ -52,7 +53,7 @@ impl Options {
         self.config("sessionRequireClientSASLAuth=true")
     }
 
-    /// Clients whose login fails are served as nobody.
+    /// Clients whose login fails are anonymous.
     pub(crate) fn failed_logins_allowed(self) -> Self {
         self.flag("-Dzookeeper.allowSaslFailedClients=true")
     }

@@ -1,14 +1,14 @@
-//! Real ZooKeeper servers: one ([`Server`]) or several ([`Ensemble`]), to start, kill, pause and
-//! restart; and the place where all gentle tests of a process meet ([`fresh_chroot`]), which is one
-//! server, or an ensemble of so many as `ZK_TEST_SERVERS` says.
+//! Real ZooKeeper servers, one ([`Server`]) or several ([`Ensemble`]), to start, kill, pause and
+//! restart. [`fresh_chroot`] uses the server that all non-destructive tests of a process share.
+//! `ZK_TEST_SERVERS` turns that server into an ensemble of the given size.
 //!
-//! The configuration has one home, `scripts/zk-server prepare`: what a human starts by hand is what
-//! the tests run against. It writes the servers' directories and command lines; the processes are
-//! children of the test itself, which can then kill exactly what it started and sees them die.
+//! `scripts/zk-server prepare` writes the servers' directories and command lines, so the tests use
+//! the same configuration as a server that is started by hand. The servers are children of the test
+//! process, which can therefore kill exactly what it started, and notices when a server dies.
 //!
-//! Nothing is left behind. Dropping stops the servers and removes their directory; if the test
-//! process is itself killed, even by -9, the [`Watchdog`] does the same. A test that fails prints
-//! the end of each server's log, and the directory stays.
+//! Dropping stops the servers and removes their directory. If the test process is killed, even by
+//! -9, the [`Watchdog`] does the same. A test that fails prints the end of each server's log, and
+//! the directory stays.
 
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
@@ -86,8 +86,8 @@ impl Options {
         self
     }
 
-    /// Clients connect to a port that speaks nothing but TLS. (The witnesses and the four-letter words
-    /// of this module go to another one.)
+    /// Clients connect to a port that speaks nothing but TLS. (The witnesses and the four-letter
+    /// words of this module go to another one.)
     pub(crate) fn tls_port(mut self) -> Self {
         self.tls_port = true;
         self.config("client.portUnification=false")
@@ -123,9 +123,9 @@ impl Deref for Server {
     }
 }
 
-/// A server to meet at, and to be left in peace: a single one; or a follower, at times the leader, of
-/// an ensemble of so many as `ZK_TEST_SERVERS` says. All clients that meet at one server see there what any of them
-/// has done, as at a single server; but what they write goes through the leader.
+/// A server for non-destructive tests. It is standalone, or a member of an ensemble of
+/// `ZK_TEST_SERVERS` servers: a follower, or sometimes the leader. Clients of one member see each
+/// other's writes at once, as on a standalone server, but the writes go through the leader.
 #[derive(Debug)]
 pub(crate) struct Place {
     nodes: Nodes,
@@ -238,7 +238,7 @@ pub(crate) struct Node {
     plain_port: u16,
     home: PathBuf,
     child: Mutex<Option<Child>>,
-    /// Where in the log the present life of the server begins.
+    /// The offset in the log at which the current process began.
     log_from: AtomicUsize,
 }
 
@@ -360,15 +360,14 @@ impl Node {
 
     /// `leader`, `follower`, `standalone`, `read-only` ..., or `None` while it does not serve.
     pub(crate) fn mode(&self) -> Option<String> {
-        // A process that was killed has no mode, whoever may have its port now.
+        // A killed server has no mode, even if another process has its port now.
         self.pid()?;
         let text = self.four_letter_timeout("srvr", PROBE).ok()?;
         let mode = text.lines().find_map(|line| line.strip_prefix("Mode: "));
         mode.map(str::to_owned)
     }
 
-    /// Major and minor version: what a server does differs between those that tests meet by
-    /// `ZOOKEEPER_HOME`.
+    /// The major and minor version. `ZOOKEEPER_HOME` may select a release that behaves differently.
     #[track_caller]
     pub(crate) fn version(&self) -> (u32, u32) {
         let text = self.four_letter("srvr").expect("serves");
@@ -393,7 +392,7 @@ impl Node {
         count
     }
 
-    /// Sends a four-letter word and gives the whole answer.
+    /// Sends a four-letter word and returns the whole answer.
     pub(crate) fn four_letter(&self, word: &str) -> io::Result<String> {
         self.four_letter_timeout(word, Duration::from_secs(20))
     }
@@ -414,8 +413,7 @@ impl Node {
         Raw::connect(self.plain_address())
     }
 
-    /// The last 50 lines that the server said, without those on four-letter words, under the path
-    /// of its log.
+    /// The path of the server's log, and its last 50 lines, without those on four-letter words.
     pub(crate) fn log_tail(&self) -> String {
         let log = fs::read(self.log_path()).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
@@ -457,8 +455,8 @@ impl Node {
         trouble.map_or(Ok(()), Err)
     }
 
-    /// Whether the server serves, and is ours: the port may have been taken by another test's.
-    /// (`ruok` says `imok` some 0.2 s too early.)
+    /// Whether this server serves. Another test's server may have taken the port. (`ruok` answers
+    /// `imok` about 0.2 s too early.)
     fn serves(&self) -> bool {
         let ours = format!("dataDir={}/", self.home.join("data").display());
         self.mode().is_some() && self.four_letter("conf").is_ok_and(|text| text.contains(&ours))
@@ -625,7 +623,7 @@ fn report(nodes: &[Node]) {
     }
 }
 
-/// A place of one's own on the shared server: `host:port/name`.
+/// One test's subtree on the shared server: `host:port/name`.
 #[derive(Debug)]
 pub(crate) struct Chroot {
     path: String,
@@ -675,7 +673,7 @@ impl Drop for Chroot {
 pub(crate) fn fresh_chroot() -> Chroot {
     static NUMBER: AtomicU32 = AtomicU32::new(0);
     let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-    // The test's name, for whoever reads the server's log.
+    // The path contains the test's name, which helps to read the server's log.
     let name = thread::current().name().unwrap_or("unnamed").replace("::", "-");
     let path = format!("/{number}-{name}");
     let mut servers = shared().servers();
@@ -686,15 +684,15 @@ pub(crate) fn fresh_chroot() -> Chroot {
     Chroot { path, server, world: World::draw() }
 }
 
-/// The one place that all tests of this process share, as long as they leave it in peace.
+/// The server that all non-destructive tests of this process share.
 pub(crate) fn shared() -> &'static Place {
     static SHARED: OnceLock<Place> = OnceLock::new();
     SHARED.get_or_init(Place::start)
 }
 
-/// A process that outlives ours by a moment: when our end of its pipe closes, for whatever reason,
-/// it kills the servers that are left and removes their directories. A destructor cannot do that
-/// (kill -9, or the shared server, which is a static); tying a child's life to its parent's would
+/// A process that outlives the test process by a moment. When its pipe closes, for whatever reason,
+/// it kills the remaining servers and removes their directories. A destructor cannot do that after
+/// kill -9, or for the shared server, which is a static. Tying a child's life to its parent's would
 /// need unsafe code.
 #[derive(Debug)]
 struct Watchdog {
@@ -713,7 +711,7 @@ impl Watchdog {
 fn watchdog() -> &'static Watchdog {
     static WATCHDOG: OnceLock<Watchdog> = OnceLock::new();
     WATCHDOG.get_or_init(|| {
-        // Ctrl-C reaches the whole group; the watchdog is the one who must not go.
+        // Ctrl-C reaches the whole process group, and the watchdog must survive it.
         const SCRIPT: &str = r#"
             trap '' INT TERM HUP
             declare -A pids homes

@@ -1,9 +1,9 @@
 //! Checks tight time limits on a machine that is also busy with other work.
 //!
 //! "At once" and "within 200 ms" need a clock, and the clock runs on while a thread waits for a
-//! processor. A limit that no busy machine reaches would show nothing. So the limits stay tight, and
-//! [`in_time`] does not count the time in which the machine stalled. On an idle machine, the limit
-//! is exact.
+//! processor. A limit that no busy machine reaches would show nothing. So the limits stay tight,
+//! and [`in_time`] does not count the time in which the machine stalled. On an idle machine, the
+//! limit is exact.
 //!
 //! Two threads measure the stalls: they only sleep, and record how late they wake up.
 

@@ -1,12 +1,12 @@
-//! Reads the server's transaction log: what really happened, and whose request did it.
+//! Reads the server's transaction log, which shows what was applied, and for which request.
 //!
 //! This is the oracle for "applied exactly once": each transaction carries the session and the xid
 //! of the request (`cxid`) that caused it, and the zxid that its reply carried. A request that
 //! failed has no transaction, or one that is an error.
 //!
-//! Of an ensemble, read the log of the leader, after all is quiet: a node that fell behind may lack
-//! the newest, and one that led before may have proposals that never came to be. A node that was
-//! brought up to date by a snapshot lacks what lies before it.
+//! For an ensemble, read the leader's log after all writes have ended. A server that fell behind
+//! may lack the newest transactions, and a former leader may have proposals that were never
+//! committed. A server that caught up from a snapshot lacks the transactions before it.
 //!
 //! Source: `FileTxnLog`, `TxnHeader`, `SerializeUtils.deserializeTxn`.
 
@@ -55,13 +55,14 @@ pub(crate) fn read(data: &Path) -> Vec<Txn> {
     read_since(data, 0)
 }
 
-/// The same from this zxid on. The log of the shared server has the transactions of all earlier tests.
+/// The same from this zxid on. The log of the shared server has the transactions of all earlier
+/// tests.
 #[track_caller]
 pub(crate) fn read_since(data: &Path, zxid: i64) -> Vec<Txn> {
     eventually_some("a log without a torn record", Duration::from_secs(5), || try_read(data, zxid))
 }
 
-/// The transactions whose request one session sent with this xid: none, one, or a mistake.
+/// The transactions of one session's request with this xid. More than one is a fault.
 pub(crate) fn of_request(log: &[Txn], session: i64, cxid: i32) -> Vec<&Txn> {
     log.iter().filter(|txn| (txn.session, txn.cxid) == (session, cxid)).collect()
 }
@@ -118,7 +119,8 @@ fn parse_since(file: &[u8], since: i64) -> Option<Vec<Txn>> {
             return None;
         }
         let (body, end) = (from.take(len), from.take(1));
-        // Only the last one may be torn, and the sums of all would take a tenth of the suite's time.
+        // Only the last one may be torn, and the sums of all would take a tenth of the suite's
+        // time.
         let is_last = from.0.get(8..12).is_none_or(|len| len == [0; 4]);
         if end != [END] || is_last && i64::from(adler32(body)) != sum {
             return None;

@@ -3,14 +3,14 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Waits until `condition` holds; panics with its name when `timeout` (scaled) has passed, and 20 s
-/// at least: only a test that fails waits so long, and a busy machine may need it.
+/// Waits until `condition` holds. Panics with `what` after `timeout` (scaled), but not before 20 s:
+/// a busy machine may need that long, and only a failing test waits for all of it.
 #[track_caller]
 pub(crate) fn eventually(what: &str, timeout: Duration, mut condition: impl FnMut() -> bool) {
     eventually_some(what, timeout, || condition().then_some(()));
 }
 
-/// Waits until `find` gives a value, as [`eventually`] waits.
+/// Waits until `find` returns a value, as [`eventually`] waits.
 #[track_caller]
 pub(crate) fn eventually_some<T>(
     what: &str,
@@ -20,7 +20,7 @@ pub(crate) fn eventually_some<T>(
     within(what, scaled(timeout.max(Duration::from_secs(20))), find)
 }
 
-/// Waits until `find` gives a value; panics with its name when `timeout` has passed, exactly.
+/// Waits until `find` returns a value; panics with its name when `timeout` has passed, exactly.
 #[track_caller]
 pub(crate) fn within<T>(what: &str, timeout: Duration, mut find: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();

@@ -1,6 +1,6 @@
-//! ZooKeeper's bytes, written down a second time and independently of the library.
+//! ZooKeeper's wire format, implemented independently of the library.
 //!
-//! [`Out`] writes, [`In`] reads (and panics on torn records: in a test that is the finding).
+//! [`Out`] writes and [`In`] reads. `In` panics on a truncated record, which fails the test.
 //!
 //! Source: `zookeeper.jute`, `BinaryOutputArchive`, `ZooDefs.OpCode`.
 
@@ -275,7 +275,7 @@ impl ConnectResponse {
         Self { protocol: 0, timeout_ms, session_id, password, read_only: Some(false) }
     }
 
-    /// What a server answers to a session that is no more, or a wrong password.
+    /// The server's answer to a session that no longer exists, or to a wrong password.
     pub(crate) fn expired() -> Self {
         Self { password: vec![0; 16], ..Self::new(0, 0) }
     }

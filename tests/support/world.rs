@@ -1,4 +1,4 @@
-//! The random environment of a test: what should not matter to it differs in each run.
+//! The random environment of a test. Whatever should not matter to a test differs in each run.
 //!
 //! | drawn | what it may be |
 //! |---|---|
@@ -29,7 +29,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// The world of the test that calls, which is told by its thread's name.
+    /// Draws the world of the calling test, which its thread's name identifies.
     pub(crate) fn draw() -> Self {
         let mut dice = dice();
         let by_name = dice.bool();

@@ -1,5 +1,6 @@
-/* What each call returns, and what its completion gets, for usual and unusual arguments. Left out are those that one
- * of the libraries refuses itself and the other one sends: a mode that does not exist, control characters in a path. */
+/* What each call returns, and what its completion gets, for usual and unusual arguments. Left out
+ * are those that one of the libraries refuses itself and the other one sends: a mode that does not
+ * exist, control characters in a path. */
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -19,8 +20,8 @@ static void finish(void) {
     pthread_mutex_unlock(&mutex);
 }
 
-/* Waits for the completion of a call if there will be one, and prints what the call returned. The completion may
- * print before this is called, so this prints last. */
+/* Waits for the completion of a call if there will be one, and prints what the call returned. The
+ * completion may print before this is called, so this prints last. */
 static void sent(const char *what, int rc) {
     pthread_mutex_lock(&mutex);
     while (!rc && !finished) pthread_cond_wait(&changed, &mutex);

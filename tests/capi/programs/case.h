@@ -1,10 +1,11 @@
 /*
- * What the cases share. Each case is a function, named after its claim, and runs in a process of its own:
+ * What the cases share. Each case is a function, named after its claim, and runs in a process of
+ * its own:
  *
  *     program CASE CONNECT_STRING [ARGUMENT]
  *
- * It ends with 0 if the claim holds, and with 3 if the program lives but was told nonsense. A case that dies, or
- * never ends, speaks for itself. The programs are built with Apache's header and library, and know no other.
+ * It exits with 0 if the claim holds, and with 3 if the library returned a wrong result. A case
+ * that crashes or hangs fails too. The programs are built with Apache's header and library only.
  */
 #define _GNU_SOURCE
 #include <errno.h>

@@ -1,5 +1,6 @@
-/* A daemon that does its work only while it holds a lock, as the recipes of the documentation have it: each of several
- * processes has an ephemeral node with a number, and waits for the one before it. */
+/* A daemon that does its work only while it holds a lock, as the recipes of the documentation have
+ * it: each of several processes has an ephemeral node with a number, and waits for the one before
+ * it. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>

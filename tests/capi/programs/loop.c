@@ -1,4 +1,5 @@
-/* A program with a main loop: callbacks write into a pipe, and the loop polls it. It follows a node through its life. */
+/* A program with a main loop: callbacks write into a pipe, and the loop polls it. It follows a node
+ * through its life. */
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -42,7 +42,8 @@ static void *open_and_close(void *unused) {
     return unused;
 }
 
-/* glibc's pthread_atfork calls this, and waits in it while another thread forks. Here it always waits. */
+/* glibc's pthread_atfork calls this, and waits in it while another thread forks. Here it always
+ * waits. */
 int __register_atfork(void (*before)(void), void (*parent)(void), void (*child)(void), void *library) {
     __typeof__(__register_atfork) *real = dlsym(dlopen("libc.so.6", RTLD_NOW), "__register_atfork");
     usleep(50000);

@@ -1,4 +1,5 @@
-/* A tool that makes one call after the other: it stores a small tree, changes it, lists it and deletes it. */
+/* A tool that makes one call after the other: it stores a small tree, changes it, lists it and
+ * deletes it. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* A server that sends what no server should. The harness plays it; the name of the case says what it does. */
+/* A server that sends what no server should. The harness plays it; the name of the case says what
+ * it does. */
 #include "case.h"
 
 static zhandle_t *zh;
@@ -80,7 +81,7 @@ static void *call_until_the_end(void *unused) {
     return unused;
 }
 
-/* ZOOKEEPER-2802: some of the callers never returned. */
+/* Every caller must return when the session expires. */
 static void session_expires_under_its_callers(void) {
     for (int round = 0; round < 30; round++) {
         pthread_t callers[8];

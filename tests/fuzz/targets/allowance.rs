@@ -1,5 +1,5 @@
-//! An allocator that ends the process, and so the fuzz run, when the library takes more memory
-//! than what arrived can justify.
+//! An allocator that ends the process, and so the fuzz run, when the library allocates more memory
+//! than its input justifies.
 
 use std::alloc::System;
 
@@ -14,7 +14,7 @@ pub fn allow(more: usize) {
     ALLOCATOR.set_limit(limit).expect("more than nothing is always within the limit");
 }
 
-/// Runs one input, then lifts its limit: the engine's own memory is not ours to judge.
+/// Runs one input, then lifts the limit, which does not apply to the fuzzing engine.
 pub fn run(target: fn(&[u8], &dyn Fn(usize)), data: &[u8]) {
     target(data, &allow);
     allow(usize::MAX);

@@ -123,8 +123,8 @@ fn replies_before_a_cut_are_returned_and_the_rest_is_unknown() {
     let proxy = Proxy::start(chroot.server().address());
     let zk = through(&proxy, &chroot).connect().expect("serves");
     let direct = client(&chroot);
-    // The 101st answer is lost, and all after it; of those before it, what the cut let through is
-    // told.
+    // The 101st reply and all later ones are lost. Earlier ones are reported if they passed before
+    // the cut.
     proxy.once(Way::ToClient, Pick::Op(opcode::CREATE), 101, Act::LoseAndCut);
     let created: Vec<_> =
         zk.submit_all((0..200).map(|n| op::Create::new(name(n)))).expect("sound").collect();

@@ -22,7 +22,7 @@ fn value(n: usize) -> String {
     format!("value {n}")
 }
 
-/// Sets `/a` to as many values, and notes what each was told.
+/// Sets `/a` to a number of values, and records the result of each write.
 fn set_all(zk: &Client, book: &mut Book, from: usize, count: usize) -> Result<()> {
     let sets = (from..from + count).map(|n| op::SetData::new("/a", value(n)));
     for (n, set) in (from..).zip(zk.submit_all(sets)?) {

@@ -155,7 +155,7 @@ fn callback_may_drop_the_last_handle() {
         let own = || process::thread_names().iter().filter(|name| name.starts_with("zk-")).count();
         let zk = client(&fresh_chroot());
         zk.create("/own", "", CreateMode::Ephemeral).expect("new");
-        // A thread gives itself its name.
+        // A thread sets its own name after it has started.
         eventually("both threads run", patience(), || own() >= 2);
         let (go, gone) = channel::<()>();
         let (sender, receiver) = channel();

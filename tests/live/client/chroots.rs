@@ -180,7 +180,7 @@ fn chroots_stack_and_the_handles_share_one_session() {
     assert_eq!(own, "/own");
     assert_eq!(b.get_ephemerals("/").expect("serves"), ["/own"]);
     assert_eq!(a.get_ephemerals("/").expect("serves"), ["/b/own"]);
-    // One event, told to each handle by its own names.
+    // Each handle reports the event with a path relative to its own chroot.
     let watches: Vec<_> = [(&zk, "/a/b/c"), (&a, "/b/c"), (&b, "/c")]
         .into_iter()
         .map(|(zk, path)| (path, zk.watch_data(path).expect("there").2))

@@ -1,4 +1,4 @@
-//! A write whose reply is lost, with no server from then on until the deadline. The error must
+//! The reply to a write is lost, and no server is reachable until the deadline. The error must
 //! report that the write may have been applied, although the last request of the call was never
 //! sent.
 
@@ -19,8 +19,8 @@ use crate::support::wire::op;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// Loses the answer to the next request of `op` that `run` makes, and has no server be there from then
-/// on.
+/// Loses the answer to the next request of `op` that `run` makes, and has no server be there from
+/// then on.
 #[track_caller]
 fn assert_unknown<S, T: Debug>(
     op: i32,

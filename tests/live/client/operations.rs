@@ -1,8 +1,8 @@
 //! Every operation of the protocol against a real server, each as a blocking call, as a `Pending`
 //! and as a completion on the event thread.
 //!
-//! Nothing can be forgotten: the types that went through are compared with those that the crate
-//! exports, the operations that were seen on the wire with those that the crate knows.
+//! The test fails if an operation is missing: it compares the types that it used with those that
+//! the crate exports, and the opcodes on the wire with those that the crate knows.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -224,11 +224,11 @@ fn create_in_all_modes(g: &Ground<'_>) {
             let stat = g.zk.exists(&created.path).expect("asked").expect("created");
             let owner = if ephemeral { g.zk.session_id() } else { 0 };
             assert_eq!(stat.ephemeral_owner, owner);
-            // A container's reply tells its Stat unasked.
+            // The reply to the create of a container always has a Stat.
             assert_eq!(created.stat.is_some(), mode == CreateMode::Container);
         }
     }
-    // Only a container that had a child goes by itself.
+    // The server deletes a container only if it has had a child.
     let child = "/mode4-0-/child";
     g.zk.create(child, "", CreateMode::Persistent).expect("created above");
     g.zk.delete(child, Version::Any).expect("just created");
@@ -381,7 +381,7 @@ fn transaction(g: &Ground<'_>) {
         assert_eq!(results[10].stat().map(|stat| stat.version), Some(1));
         // One transaction, one zxid.
         let container = g.zk.exists(paths[2]).expect("asked").expect("created");
-        // Servers before 3.9 answer a create2 here as a create, without the Stat (ZOOKEEPER-4026).
+        // Servers before 3.9 answer a create2 here as a create, without the Stat.
         let created_by = created[1].stat.map(|stat| stat.czxid);
         assert_eq!(created_by, (g.node.version() >= (3, 9)).then_some(container.czxid));
         assert!(created.iter().all(|one| one.zxid == container.czxid));

@@ -1,7 +1,7 @@
 //! The client accepts a path exactly when the real server does.
 //!
-//! The server looks at a path before anything else when it prepares a write: `setData` answers -8
-//! to one that is not well formed, and "no node" to the others. Its reads do not look at all.
+//! The server validates the path first when it prepares a write: `setData` answers -8 to a
+//! malformed path, and "no node" to the others. Reads do not validate the path.
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestCaseError, TestRunner};

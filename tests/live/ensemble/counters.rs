@@ -1,4 +1,4 @@
-//! Workload: counters. Each change is applied exactly once (E8).
+//! Workload: counters. Each change is applied exactly once.
 
 use std::collections::HashSet;
 use std::sync::Mutex;
@@ -20,7 +20,7 @@ pub(crate) struct Counters {
 
 struct Book {
     path: &'static str,
-    /// One more; gives what it is then, or nothing if another was faster.
+    /// Adds one. Returns the new value, or nothing if another client was faster.
     add: fn(&Client) -> Result<Option<i64>>,
     /// What the node's data mean.
     read: fn(&[u8]) -> i64,
@@ -105,7 +105,7 @@ impl Workload for Counters {
             assert_eq!(unique.len(), confirmed.len(), "{}: one number told to two", book.path);
             let (sum, unknown) = (values.len(), book.unknown.load(Ordering::SeqCst));
             figure(
-                &format!("ensemble, e8, {}: told, unknown, sum", book.path),
+                &format!("ensemble, {}: told, unknown, sum", book.path),
                 (confirmed.len(), unknown, sum),
             );
             assert!(confirmed.len() <= sum && sum <= confirmed.len() + unknown, "{}", book.path);

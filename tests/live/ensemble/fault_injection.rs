@@ -1,4 +1,4 @@
-//! Causes the faults: of three servers, and of a client's connections to them.
+//! Causes faults of three servers, and of a client's connections to them.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -78,13 +78,13 @@ impl Lines {
     }
 }
 
-/// How many rounds: as `ZK_TEST_ROUNDS` says, or so many.
+/// Returns the number of rounds: `ZK_TEST_ROUNDS`, or the given default.
 pub(crate) fn rounds(usually: usize) -> usize {
     let rounds = std::env::var("ZK_TEST_ROUNDS").ok();
     rounds.map_or(usually, |text| text.parse().expect("ZK_TEST_ROUNDS: a number"))
 }
 
-/// How long: as `ZK_TEST_CHURN_S` says, in seconds, or so long.
+/// Returns the duration: `ZK_TEST_CHURN_S` seconds, or the given default.
 pub(crate) fn churn_time(usually: u64) -> Duration {
     let time = std::env::var("ZK_TEST_CHURN_S").ok();
     let time = time.map_or(usually, |text| text.parse().expect("ZK_TEST_CHURN_S: a number"));
@@ -117,8 +117,8 @@ impl Tally {
 
 /// From when to when a server was not as it should be.
 ///
-/// One that stood still may have told its client that its session lives when the leader knew better:
-/// then the clocks may disagree, and only then.
+/// A server that was paused may confirm a session that the leader has already expired. Only then
+/// may the clocks disagree.
 #[derive(Debug, Default)]
 pub(crate) struct Upsets(Mutex<Vec<(u64, u64)>>);
 
@@ -126,8 +126,8 @@ impl Upsets {
     /// One fault of a server, and its end: all three serve again.
     ///
     /// Those that are killed never stand still, and the other way round: a server that comes back
-    /// after it stood still may know transactions that are not in its log (ZOOKEEPER-4712, in 3.8.0),
-    /// and would have forgotten them when it is started again: what was deleted is there once more.
+    /// after it stood still may know transactions that are not in its log (a bug in 3.8.0), and
+    /// would have forgotten them when it is started again: what was deleted is there once more.
     pub(crate) fn upset(&self, ensemble: &Ensemble, round: usize) -> &'static str {
         let from_us = now_us();
         let leader = ensemble.leader().id();
@@ -151,7 +151,7 @@ impl Upsets {
         };
         node.wait_ready();
         ensemble.leader();
-        // What the followers were told in between may count for a while.
+        // What the followers received in the meantime may stay in effect for a while.
         let until_us = now_us() + 3_000_000;
         self.0.lock().expect("no panic").push((from_us, until_us));
         fault

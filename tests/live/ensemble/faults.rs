@@ -1,9 +1,10 @@
 //! The promises of the recipes that `nemesis.rs` does not cover, under the same faults, all at
 //! once: queues, counters, membership, watches and caches, read-write locks and double barriers.
 //!
-//! Four clients, each through proxies of its own, on three servers. Each round is one fault: lines
-//! cut, held up, or replies lost; lines dead, or refused, for longer than the session lives; a
-//! server, the leader among them, killed (-9) and started again, or stopped for a while (SIGSTOP).
+//! Four clients use three servers, each through its own proxies. Each round has one fault.
+//! Connections are cut or delayed, or lose replies; or they are dead or refused for longer than the
+//! session timeout. Or a server, which may be the leader, is killed (-9) and restarted, or paused
+//! (SIGSTOP).
 //!
 //! `ZK_TEST_ROUNDS` says how many rounds (30 by default, in each of two tests: about 20 s).
 
@@ -87,7 +88,7 @@ fn recipes_keep_their_promises() {
         workload.settle(&witness);
     }
     for client in &clients {
-        // Who gave up in the background is done with it by then.
+        // Background clean-ups have finished by then.
         client.with_timeout(patience()).close().expect("acknowledged");
     }
     witness.sync("/").expect("answered");

@@ -1,5 +1,5 @@
-//! Workload: read-write locks and double barriers. Readers and writers never hold together (E15), and no
-//! member passes a barrier before all have arrived (E13).
+//! Workload: read-write locks and double barriers. Readers and writers never hold together, and no
+//! member passes a barrier before all have arrived.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -93,9 +93,9 @@ impl Workload for Readers {
         }
         assert_eq!(room.len(), 0, "somebody was left behind: {room:?}");
         let held = [&self.read, &self.written].map(|count| count.load(Ordering::SeqCst));
-        figure("ensemble, e15: read, written", held);
+        figure("ensemble: read, written", held);
         let figures = (of_readers, of_writers, beside);
-        figure("ensemble, e15: marks of readers, of writers, of a reader beside another", figures);
+        figure("ensemble: marks of readers, of writers, of a reader beside another", figures);
         assert!(of_readers > 5 && of_writers > 3 && beside > 0, "too little happened");
     }
 }
@@ -132,7 +132,7 @@ impl Workload for Rounds {
             }
             Err(_) => drop(self.late.fetch_add(1, Ordering::SeqCst)),
         }
-        // All of them are in the next soon, whoever was late.
+        // All members soon reach the next barrier, even those that were late.
         let _ = self.round.compare_exchange(round, round + 1, Ordering::SeqCst, Ordering::SeqCst);
         thread::sleep(ms(fastrand::u64(..100)));
     }
@@ -169,7 +169,7 @@ impl Workload for Rounds {
             assert!(left.is_empty(), "round {round}: left behind {left:?}");
         }
         let counts = [&self.passed, &self.late].map(|count| count.load(Ordering::SeqCst));
-        figure("ensemble, e13: rounds, passed, late, marks", (rooms.len(), counts, marked));
+        figure("ensemble: rounds, passed, late, marks", (rooms.len(), counts, marked));
         assert!(marked > 4, "too little happened");
     }
 }

@@ -1,5 +1,5 @@
 //! Workload: membership. After every fault, each member is registered again, exactly once, until it
-//! leaves (E4, E9, E22).
+//! leaves.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -152,10 +152,10 @@ impl Workload for Members {
         for place in PLACES.into_iter().chain([SHALLOW]) {
             eventually(&format!("none is left in {place}"), patience(), || names(place).is_empty());
         }
-        figure("ensemble, e22: times that each recipe made its node", times);
+        figure("ensemble: times that each recipe made its node", times);
     }
 
-    /// Whoever never left the party was in it once at most.
+    /// A member that never left the party was listed at most once.
     fn judge(&self, log: &[Txn]) {
         let begins = format!("{PARTY}/");
         // By node: whose it is, and of which session.
@@ -180,7 +180,7 @@ impl Workload for Members {
         assert!(here.is_empty(), "{here:?}");
         assert_eq!(most, CLIENTS);
         let counts = [&self.removed, &self.rejoined].map(|count| count.load(Ordering::SeqCst));
-        figure("ensemble, e4: nodes removed by others, parties joined again", counts);
+        figure("ensemble: nodes removed by others, parties joined again", counts);
         assert!(counts.iter().all(|count| *count > 0), "too little happened");
     }
 }

@@ -1,6 +1,6 @@
 //! Recipes on three servers that are killed, over connections that are cut.
 //!
-//! `faults.rs` has the tests, which run one workload beside the other. `fault_injection.rs` causes the
+//! `faults.rs` has the tests, which run the workloads concurrently. `fault_injection.rs` causes the
 //! faults, also for the tests of other folders.
 
 mod counters;

@@ -1,4 +1,4 @@
-//! Workload: each kind of queue. Each item is taken exactly once (E11).
+//! Workload: each kind of queue. Each item is taken exactly once.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Mutex;
@@ -14,7 +14,7 @@ use crate::support::txnlog::Txn;
 use crate::support::wait::eventually;
 use crate::support::wire::op;
 
-/// What a producer was told of an item.
+/// The result of putting an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Put {
     Done,
@@ -99,7 +99,7 @@ impl Workload for Queues {
                     let item: String = nodes.remove(&change.path).expect("it was made");
                     *gone.entry(item).or_insert(0) += 1;
                 }
-                // Who holds an item marks that.
+                // The holder of an item writes a mark.
                 op::SET_DATA => {}
                 _ => {
                     let item = item_in(change.data.as_deref().expect("an item"));
@@ -133,7 +133,7 @@ impl Workload for Queues {
         assert!(lost <= unknown, "{}: {lost} lost, {unknown} unknown", self.sort.name);
         figure(
             &format!(
-                "ensemble, e11, {}: put, of unknown outcome and put, and not; had; deleted and not \
+                "ensemble, {}: put, of unknown outcome and put, and not; had; deleted and not \
                  had, of at most",
                 self.sort.name
             ),

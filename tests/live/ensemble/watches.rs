@@ -1,5 +1,5 @@
-//! Workload: caches and watches. They agree with the servers once the faults are over, and never go back
-//! to an older state (E19).
+//! Workload: caches and watches. They agree with the servers once the faults are over, and never go
+//! back to an older state.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, channel};
@@ -57,7 +57,7 @@ impl Eyes {
         let events = cache.subscribe();
         let (sender, receiver) = channel();
         let following = ChildrenWatch::new(client, NODE).expect("legal").on_change(move |seen| {
-            // The test may have heard enough.
+            // The test may have stopped receiving.
             let _ = sender.send(seen);
         });
         let setting = Configuration::open(client, SETTING, number).expect("read");
@@ -94,11 +94,11 @@ impl Eyes {
 
 impl Watches {
     pub(crate) fn new(clients: &[Client], witness: &Client) -> Self {
-        // The node itself comes later: nothing is told of what is there from the first.
+        // The node itself is created later, because initial contents are not reported.
         for (path, data) in [(TREE, ""), (SETTING, "0")] {
             witness.create(path, data, CreateMode::Persistent).expect("new");
         }
-        // Or they may be told of it as of a change.
+        // Otherwise they may report it as a change.
         for client in clients {
             client.sync("/").expect("serves");
         }
@@ -112,7 +112,7 @@ impl Workload for Watches {
         let client = &self.clients[who];
         for _ in 0..8 {
             let step = self.steps.fetch_add(1, Ordering::SeqCst) + 1;
-            // Most of them are seldom changed: or whoever missed a change would see the next.
+            // Most nodes change rarely. Otherwise the next change would hide a missed one.
             let node = if fastrand::u8(..4) == 0 { 0 } else { fastrand::u8(..60) };
             let mut path = format!("{TREE}/{node}");
             if fastrand::bool() {
@@ -137,7 +137,7 @@ impl Workload for Watches {
         for eyes in &eyes {
             await_same(&eyes.cache, witness);
         }
-        figure("ensemble, e19: until all caches were the tree", start.elapsed());
+        figure("ensemble: until all caches were the tree", start.elapsed());
         let (mut events, mut children, mut data) = (0, 0, 0);
         let setting = number(&witness.get_data(SETTING).expect("there").0).expect("a number");
         // Of a node that is there, so that there is something to compare.
@@ -175,13 +175,13 @@ impl Workload for Watches {
         }
         let steps = self.steps.load(Ordering::SeqCst);
         figure(
-            "ensemble, e19: steps; events of caches, changes of data and of children heard",
+            "ensemble: steps; events of caches, changes of data and of children heard",
             (steps, events, data, children),
         );
         assert!(events > 50 && data > 3 && children > 3, "too little was heard");
     }
 
-    /// The settings that were told were set in this order.
+    /// The reported settings were written in this order.
     fn judge(&self, log: &[Txn]) {
         let changes = log.iter().flat_map(|txn| &txn.changes);
         let sets = changes.filter(|it| it.op == op::SET_DATA && it.path == SETTING);
@@ -197,7 +197,7 @@ impl Workload for Watches {
             }
             count += seen.len();
         }
-        figure("ensemble, e19: settings set, told", (set.len(), count));
+        figure("ensemble: settings set, told", (set.len(), count));
         assert!(count > 3, "too little was told");
     }
 }

@@ -51,8 +51,8 @@ fn wiped_server_is_not_hammered_and_a_new_session_is_made_once_the_old_one_is_ov
     in_time(expired - lost, ms(8_000));
     let seconds = (expired - counted).as_secs_f64();
     assert!(connections as f64 <= 5.0 * seconds + 3.0, "{connections} in {seconds} s");
-    figure("a9, data wiped: loss to Expired, T 2 s", expired - lost);
-    figure("a9, connections to the wiped server, and seconds", (connections, seconds));
+    figure("data wiped: loss to Expired, T 2 s", expired - lost);
+    figure("connections to the wiped server, and seconds", (connections, seconds));
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn cut_off_node_serves_reads_to_those_who_allow_it_and_is_left_when_writes_are_b
     eventually("two of three elect", Duration::from_secs(30), leads);
     let healed = Instant::now();
     let back = await_state(&states, SessionState::Connected).saturating_duration_since(healed);
-    figure("a11, quorum back to read-write", back);
+    figure("quorum back to read-write", back);
     in_time(back, ms(2_500));
     assert_ne!(fresh.session_id(), 0);
     fresh.set_data("/a", b"y", Version::Any).expect("read-write");
@@ -125,7 +125,7 @@ fn black_holed_hosts_beside_a_real_one_cost_a_second_at_most() {
     let client = connect(&at, ms(10_000));
     let took = start.elapsed();
     client.exists("/").expect("connected");
-    figure("a14, connect with two of three hosts black-holed", took);
+    figure("connect with two of three hosts black-holed", took);
     in_time(took, ms(1_000 + 250));
 }
 
@@ -140,7 +140,7 @@ fn server_that_accepts_and_never_answers_is_passed_by_within_a_third_of_the_time
     let took = start.elapsed();
     let host = client.connected_host().expect("connected");
     assert!(host.ends_with(&format!(":{}", chroot.server().address().port())), "{host}");
-    figure("a17, connect past a paused server, T 3 s", took);
+    figure("connect past a paused server, T 3 s", took);
     in_time(took, ms(1_000 + 300));
 }
 
@@ -150,8 +150,9 @@ fn client_leaves_a_host_that_is_no_longer_listed_and_keeps_its_session() {
     let ensemble = gentle_ensemble();
     let client = connect(&ensemble.connect_string(), ms(6_000));
     let (id, states) = (client.session_id(), client.subscribe().expect("open"));
-    let own =
-        client.create("/a27-", b"", CreateMode::EphemeralSequential).expect("nobody else's name");
+    let own = client
+        .create("/unlisted-", b"", CreateMode::EphemeralSequential)
+        .expect("nobody else's name");
     let first = client.connected_host().expect("connected");
     let rest: Vec<String> = ensemble
         .nodes()
@@ -182,7 +183,7 @@ fn client_leaves_a_host_that_is_no_longer_listed_and_keeps_its_session() {
     client.set_hosts(&rest.join(",")).expect("hosts");
     let changed = Instant::now();
     let back = await_state(&states, SessionState::Connected) - changed;
-    figure("a27, list replaced while disconnected to connected", back);
+    figure("list replaced while disconnected to connected", back);
     in_time(back, ms(2_000));
     assert_eq!(client.session_id(), id);
 }
@@ -227,13 +228,13 @@ fn two_hundred_clients_come_back_from_a_restart_in_time_and_not_all_at_once() {
             times[at..].iter().take_while(|time| **time <= until).count()
         })
         .max();
-    figure("a25, 200 clients: first and last back after the kill", (first, last));
-    figure("a25, most of 200 within 50 ms", densest);
+    figure("200 clients: first and last back after the kill", (first, last));
+    figure("most of 200 within 50 ms", densest);
     assert!(densest <= Some(CLIENTS / 2), "a herd of {densest:?}");
 }
 
-/// Runs `body` in a process of its own that sees `hosts` instead of the machine's own /etc/hosts,
-/// and asks no name server. Gives false where the system does not let us.
+/// Runs `body` in a process of its own that sees `hosts` instead of /etc/hosts, and asks no name
+/// server. Returns false if the system does not allow that.
 fn with_hosts_file(name: &str, hosts: &std::path::Path, body: impl FnOnce()) -> bool {
     const INSIDE: &str = "ZK_TEST_HOSTS_FILE";
     if std::env::var_os(INSIDE).is_some() {
@@ -269,7 +270,8 @@ fn with_hosts_file(name: &str, hosts: &std::path::Path, body: impl FnOnce()) -> 
     true
 }
 
-/// Runs `body` with the address of a server, and a function that replaces all names of this machine.
+/// Runs `body` with the address of a server, and a function that replaces all names of this
+/// machine.
 fn with_names(body: impl FnOnce(SocketAddr, &dyn Fn(&str))) {
     let own = std::env::var_os("ZK_TEST_HOSTS_FILE");
     let hosts = own.map_or_else(
@@ -337,7 +339,7 @@ fn server_that_accepts_writes_is_found_though_a_read_only_one_has_the_same_name(
         say("127.0.0.1 zk.test\n127.0.0.2 zk.test\n");
         let start = Instant::now();
         eventually("it is found", ms(6_000), || client.state() == SessionState::Connected);
-        figure("a11, quorum behind the same name: back to connected", start.elapsed());
+        figure("quorum behind the same name: back to connected", start.elapsed());
     });
 }
 
@@ -356,7 +358,7 @@ fn names_are_looked_up_anew_and_all_their_addresses_tried() {
         // The other family too.
         say("::1 zk.test\n127.0.0.1 zk.test\n");
         connect(&format!("zk.test:{port}"), ms(6_000));
-        // ZOOKEEPER-3723: a name that nobody knows spoils nothing.
+        // A name that nobody knows spoils nothing.
         let at = format!("unknown.test:{port},zk.test:{port}");
         connect(&at, ms(6_000));
 
@@ -373,7 +375,7 @@ fn names_are_looked_up_anew_and_all_their_addresses_tried() {
         proxy.cut();
         eventually("the client follows the name", ms(6_000), || elsewhere.counts().connections > 0);
         await_connected(&client);
-        figure("a15, name moved and connection cut to connected", start.elapsed());
+        figure("name moved and connection cut to connected", start.elapsed());
         assert_eq!(client.session_id(), id);
         // A name that vanishes keeps nobody from the address that it had last: at once, and later.
         say("\n");

@@ -20,7 +20,7 @@ use crate::support::wire::op;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// No session was lost: its id is the first one, and nobody heard of an expiry.
+/// No session was lost: the id is unchanged, and no expiry was reported.
 #[track_caller]
 fn assert_same_session(client: &Client, id: i64, states: &StateEvents) {
     assert_eq!(client.session_id(), id);
@@ -60,7 +60,7 @@ fn results_agree_with_the_log_after_cut_connections() {
     let client = connect(&proxy.connect_string(), TIMEOUT);
     let (id, states) = (client.session_id(), client.subscribe().expect("open"));
     let plain = Load::start(&client, "plain", 1, TIMEOUT);
-    // a3: repeats what was not applied, and nothing else.
+    // Repeats what was not applied, and nothing else.
     let policy = RetryPolicy::default().max_tries(100).base_delay(ms(1));
     let repeating = Load::start(&client.with_retry(policy), "repeating", 1, TIMEOUT);
     for round in 0..32 {
@@ -92,7 +92,7 @@ fn results_agree_with_the_log_after_cut_connections() {
     figure("32 cuts", tally);
 }
 
-/// Has `fault` strike under load, and gives how long the client took to notice.
+/// Causes `fault` under load, and returns how long the client took to notice.
 fn strike(fault: impl Fn(&Proxy)) -> (Duration, Tally) {
     let server = Server::start();
     let proxy = Proxy::start(server.address());

@@ -53,7 +53,8 @@ fn session_that_somebody_else_closed_expires_loudly_and_is_renewed() {
         })
         .expect("connected");
 
-    // Not back before it is gone: on a busy machine, and among several servers, that takes a moment.
+    // Not back before it is gone: on a busy machine, and among several servers, that takes a
+    // moment.
     clients::expire(&proxy, chroot.server(), &old);
     next_state(&states, SessionState::Disconnected);
     next_state(&states, SessionState::Expired);
@@ -228,13 +229,14 @@ fn deadline_of_the_session_passes_before_the_server_gives_it_up() {
         let margin = race.gone_at.checked_duration_since(race.held_until);
         margins.push(margin.expect("held by us and gone on the server"));
     }
-    figure("a4, server's expiry after our deadline, least", margins.iter().min());
-    figure("a4, server's expiry after our deadline, most", margins.iter().max());
+    figure("server's expiry after our deadline, least", margins.iter().min());
+    figure("server's expiry after our deadline, most", margins.iter().max());
 }
 
 #[test]
 fn deadline_passes_before_the_leader_gives_up_an_idle_session_whose_server_died() {
-    // The longest timeout that the servers grant, so that their rounding makes the least difference.
+    // The longest timeout that the servers grant, so that their rounding makes the least
+    // difference.
     let ensemble = Ensemble::with(3, &Options::new().config("tickTime=250"));
     let server = ensemble.follower();
     let client = connect(&server.connect_string(), ms(5_000));
@@ -289,8 +291,8 @@ fn paused_server_fails_calls_by_their_deadline_and_the_client_works_again_after(
     server.resume();
     let resumed = Instant::now();
     eventually("a call succeeds", ms(10_000), || client.exists("/a").is_ok());
-    figure("a5, server resumed to first answered call", resumed.elapsed());
-    figure("a5, calls that failed by their deadline", calls);
+    figure("server resumed to first answered call", resumed.elapsed());
+    figure("calls that failed by their deadline", calls);
     await_connected(&client);
     client.set_data("/a", b"again", Version::Any).expect("works without our doing");
 }
@@ -311,7 +313,7 @@ fn expiry_is_reported_as_soon_as_a_server_is_back_whatever_the_back_off() {
     let start = Instant::now();
     proxy.accept();
     let elapsed = await_state(&states, SessionState::Expired) - start;
-    figure("a26, server reachable to Expired", elapsed);
+    figure("server reachable to Expired", elapsed);
     in_time(elapsed, ms(1_500));
     await_state(&states, SessionState::Connected);
 }

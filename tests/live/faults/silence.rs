@@ -1,6 +1,5 @@
 //! Servers and connections that are silent. The client notices in time, and no call and no close
-//! exceeds its timeout. That it keeps an idle session alive with pings is tested in
-//! `tests/offline/deadlines.rs`.
+//! exceeds its timeout. `tests/offline/deadlines.rs` tests that pings keep an idle session alive.
 
 use std::io::ErrorKind;
 use std::thread;
@@ -36,8 +35,8 @@ fn half_open_connection_of_an_idle_client_is_noticed_within_two_thirds_of_the_ti
     in_time(noticed, NOTICED);
     proxy.heal();
     let back = await_state(&states, SessionState::Connected) - start;
-    figure("a16, idle, T 1.5 s, noticed after", noticed);
-    figure("a16, idle, T 1.5 s, back after", back);
+    figure("idle, T 1.5 s, noticed after", noticed);
+    figure("idle, T 1.5 s, back after", back);
     assert_eq!(client.session_id(), id, "the session was saved");
 }
 
@@ -58,7 +57,7 @@ fn half_open_connection_with_a_full_send_buffer_is_noticed_as_soon() {
         .map(|_| client.submit(op::SetData::new("/a", vec![0; 100_000])).expect("room"))
         .collect();
     let noticed = await_state(&states, SessionState::Disconnected) - start;
-    figure("a16, send buffer full, T 3 s, noticed after", noticed);
+    figure("send buffer full, T 3 s, noticed after", noticed);
     in_time(noticed, NOTICED * 2);
     // Those that were not sent are not lost: they wait for the next connection.
     proxy.cut();
@@ -134,7 +133,7 @@ fn every_call_keeps_its_deadline_in_every_state_of_fault() {
     all_fail_in_time(&client, "the server is dead");
 }
 
-/// Closes with a limit, beside threads that wait for calls, and gives how long it took.
+/// Closes with a limit, beside threads that wait for calls, and returns how long it took.
 fn close_amid_calls(client: &Client, limit: Duration) -> Duration {
     let waiters: Vec<_> = (0..4)
         .map(|_| {
@@ -178,7 +177,7 @@ fn close_keeps_its_limit_against_servers_that_are_silent_refuse_or_lead_nowhere(
     let limit = ms(500);
     let check = |when: &str, client: &Client| {
         let took = close_amid_calls(client, limit);
-        figure(&format!("d5, close with a limit of 0.5 s, {when}"), took);
+        figure(&format!("close with a limit of 0.5 s, {when}"), took);
         in_time(took, limit + ms(300));
     };
     let direct = connect(&server.connect_string(), TIMEOUT);
@@ -268,7 +267,7 @@ fn thousand_cycles_half_of_them_failing_leave_no_thread_descriptor_or_connection
         for number in 0..1_000 {
             cycle(number);
         }
-        figure("d8, 1,000 cycles", start.elapsed());
+        figure("1,000 cycles", start.elapsed());
         eventually("all is as before", ms(5_000), || {
             (process::threads(), process::descriptors(), alive()) == before
         });

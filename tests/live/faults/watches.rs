@@ -1,5 +1,5 @@
-//! 100,000s of watches over a broken connection: all are set again, in frames that the server
-//! accepts, and each reports exactly once.
+//! 100,000 watches and more over a broken connection: all are set again, in frames that the server
+//! accepts, and each fires exactly once.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -103,8 +103,8 @@ fn set_watches(proxy: &Proxy) -> Vec<Seen> {
     proxy.seen().into_iter().filter(is).collect()
 }
 
-/// Cuts, and measures until the first answered call, which the server gives after it has armed all
-/// again; looks at the frames that did it.
+/// Cuts the connection, and measures the time until the first reply, which the server sends after
+/// it has set all watches again. Also checks the frames that set them.
 fn measure_cut(client: &Client, proxy: &Proxy) {
     let (id, count) = (client.session_id(), client.watch_count());
     proxy.reset_counts();
@@ -146,8 +146,8 @@ fn hundred_thousand_watches_survive_cuts_and_each_fires_once() {
     assert_eq!(client.watch_count(), COUNT);
     let id = client.session_id();
 
-    // Some change while nobody listens: that is told with the arming. The proxy refuses, so that
-    // the client cannot be back before.
+    // Some nodes change while the client is disconnected, which the server reports when the watches
+    // are set again. The proxy refuses connections, so that the client cannot return earlier.
     proxy.refuse();
     proxy.cut();
     eventually("the client has noticed", Duration::from_secs(5), || !client.state().is_connected());

@@ -79,8 +79,8 @@ fn java(session_ms: &str) -> Driven {
     Driven::start(command, scaled(Duration::from_secs(60)))
 }
 
-/// The folder with the compiled driver. To compile it takes ten times as much of the processor as to
-/// start it, so it is done once. Any Java runtime with the module jdk.compiler can.
+/// The folder with the compiled driver. To compile it takes ten times as much of the processor as
+/// to start it, so it is done once. Any Java runtime with the module jdk.compiler can.
 #[track_caller]
 fn compiled(java: &str, class_path: &str) -> &'static Path {
     static CLASSES: OnceLock<PathBuf> = OnceLock::new();

@@ -27,7 +27,7 @@ fn discovery(client: &Client) -> Discovery {
     Discovery::new(client, "/a/services").expect("legal")
 }
 
-/// As Curator's driver tells what it finds, but for the payload.
+/// Formats instances as Curator's driver does, without the payload.
 fn list<'i>(instances: impl IntoIterator<Item = &'i ServiceInstance>) -> String {
     let text = |it: &ServiceInstance| {
         let port = it.port.map_or_else(|| "null".to_owned(), |port| port.to_string());
@@ -78,7 +78,7 @@ fn curators_instances_are_found_cached_and_written_again_byte_by_byte() {
         ("numbered=h5:80", ServiceKind::DynamicSequential)
     );
     assert_ne!(children(&env, "/a/services/web"), ["numbered"], "a number behind");
-    // What ours read it writes as Curator wrote it.
+    // This crate writes back what it read exactly as Curator wrote it.
     let other = Discovery::new(&client, "/other").expect("legal");
     let read = |path: &str| {
         let data = client.get_data(path).expect("there").0;
@@ -137,7 +137,7 @@ fn our_instances_are_found_cached_and_picked_by_curator() {
     await_answer(&java, &["cached", "mail"], all);
     assert_eq!(java.ask("d", &["names"]), "mail");
     assert_eq!(java.ask("d", &["uri", "mail", "fixed"]), "http://h3:27");
-    // Curator's provider takes its turn through ours, but for the one that is not enabled.
+    // Curator's provider cycles through this crate's instances, except the disabled one.
     plain.update(&plain.instance().clone().enabled(false)).expect("written");
     await_answer(&java, &["cached", "mail"], &format!("{all} off"));
     eventually("picked in turn", patience(), || {
@@ -184,8 +184,8 @@ fn id_that_one_has_is_not_the_others() {
     java.ask("d", &["unregister", "one"]);
     let registration = waiting.join().expect("no panic");
     assert_eq!(java.ask("d", &["find", "mail"]), "one=rust:2");
-    // Curator deletes whom it finds under its name, when it comes and when it goes. Ours makes its
-    // own again, before Curator's is there or after that is gone.
+    // Curator deletes any node of its name when it registers and when it unregisters. This crate
+    // creates its node again, before Curator's exists or after that is deleted.
     let known = registration.presence().made;
     java.ask("d", &["register", "mail", "one", "java", "3", "DYNAMIC"]);
     java.ask("d", &["unregister", "one"]);

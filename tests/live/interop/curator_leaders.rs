@@ -19,12 +19,12 @@ fn curator(env: &TestEnv) -> Curator {
     Curator::start(&env.chroot.connect_string())
 }
 
-/// Our latch, which Curator sees, and what its listener hears: whether it leads.
+/// This crate's latch, which Curator sees, and what its listener receives: whether it leads.
 fn latch(client: &Client, identifier: &str) -> (Latch, Receiver<bool>) {
     let election = Election::new(client, "/lock").expect("legal");
     let (sender, receiver) = channel();
     let latch = election.name_style(NameStyle::Curator).identifier(identifier).latch(move |lead| {
-        // The test may have heard enough.
+        // The test may have stopped receiving.
         let _ = sender.send(lead.is_some());
     });
     (latch.expect("a thread"), receiver)
@@ -59,7 +59,7 @@ fn latches_of_both_lead_in_turn_and_each_is_notified_by_its_mode() {
     assert_eq!(java.ask("c", &["participants"]), "a leads,rust 1,b,rust 2,c");
     settle();
     assert!(!first.has_leadership() && !second.has_leadership(), "two leaders");
-    // Curator's is told that it does not lead any more, ours that it does.
+    // Curator's latch is notified that it no longer leads, and this crate's that it leads.
     assert_eq!(java.ask("a", &["close"]), "done");
     assert_eq!(java.ask("a", &["heard"]), "+-");
     assert_eq!(first_told.recv_timeout(patience()), Ok(true));
@@ -73,7 +73,7 @@ fn latches_of_both_lead_in_turn_and_each_is_notified_by_its_mode() {
     await_answer(&java, "b", "leads", "true");
     settle();
     assert!(!second.has_leadership(), "two leaders");
-    // Without a word.
+    // Without a notification.
     assert_eq!(java.ask("b", &["close"]), "done");
     assert_eq!(java.ask("b", &["heard"]), "+");
     assert_eq!(second_told.recv_timeout(patience()), Ok(true));
@@ -106,7 +106,7 @@ fn latch_that_expires_or_whose_node_is_deleted_stands_again() {
     assert!(!ours.has_leadership(), "two leaders");
     java.ask("a", &["close"]);
     assert_eq!(receiver.recv_timeout(patience()), Ok(true));
-    // One that waits loses its node, and hears of it when its turn comes: it makes another.
+    // A waiting latch loses its node. It notices when its turn comes, and creates another.
     java.make("b", "latch", &["/lock", "b"]);
     env.await_nodes(2);
     let mut raw = env.raw();
@@ -180,7 +180,7 @@ fn selector_takes_its_turns_with_our_locks_and_queues_again() {
         assert!(!waiting.is_finished(), "two leaders");
         java.ask("s", &["stop"]);
         let held = waiting.join().expect("no panic");
-        // It queues again, behind ours.
+        // It queues again, behind this crate.
         await_answer(&java, "s", "participants", "rust leads,java");
         assert_eq!(java.ask("s", &["leader"]), "rust");
         settle();

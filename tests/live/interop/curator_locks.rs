@@ -162,7 +162,7 @@ fn holder_of_either_is_asked_to_give_up_by_the_other() {
     let java = curator(&env);
     let ours = mutex(&env.client());
     java.make("a", "mutex", &["/lock", ""]);
-    // Ours asks.
+    // This crate asks.
     assert_eq!(java.ask("a", &["make_revocable"]), "done");
     assert_eq!(java.ask("a", &["acquire"]), "done");
     assert_eq!(java.ask("a", &["is_asked"]), "false");
@@ -236,8 +236,7 @@ fn writer_of_curator_that_became_a_reader_is_one_for_ours() {
     assert_eq!(java.ask("d", &["write"]), "done");
     assert_eq!(java.ask("d", &["read"]), "done");
     assert!(read.try_acquire().expect("answered").is_none());
-    // No writer may be in line by now: the read lock is behind it, and Curator 5.4 does not mind
-    // (CURATOR-621).
+    // No writer may be in line by now: the read lock is behind it, and Curator 5.4 does not mind.
     assert_eq!(java.ask("d", &["end_write"]), "done");
     assert!(write.try_acquire().expect("answered").is_none());
     read.try_acquire().expect("answered").expect("shared").release().expect("held");
@@ -271,7 +270,8 @@ fn semaphore_is_shared_and_never_over_its_maximum() {
     let mut who: Vec<_> = who.iter().map(|holder| holder.identifier_text()).collect();
     who.sort_unstable();
     assert_eq!(who, ["a", "rust"]);
-    // Curator waits behind the door, ours before it.
+    // Curator holds the semaphore's internal lock and waits for a lease. This crate waits for that
+    // lock.
     let second = java.begin("b", &["acquire"]);
     await_children(&env, "/sem/locks", 1);
     let own = ours.clone();
@@ -283,7 +283,7 @@ fn semaphore_is_shared_and_never_over_its_maximum() {
     assert!(!third.is_finished(), "three holders of two leases");
     assert_eq!(java.ask("a", &["release"]), "done");
     let third = third.join().expect("no panic");
-    // And the other way round. Ours gives its place at the door up behind the answer.
+    // The reverse. This crate releases the internal lock in the background, after the call returns.
     await_children(&env, "/sem/locks", 0);
     let own = ours.clone();
     let fourth = thread::spawn(move || own.acquire().expect("granted in time"));
@@ -296,7 +296,7 @@ fn semaphore_is_shared_and_never_over_its_maximum() {
     assert!(again.is_answered().is_none(), "three holders of two leases");
     fourth.release().expect("held");
     assert_eq!(again.answer(), "done");
-    // kill -9 gives its leases back.
+    // kill -9 frees its leases.
     let last = thread::spawn(move || ours.acquire_many(2).expect("granted in time"));
     await_children(&env, "/sem/locks", 1);
     let started = Instant::now();
@@ -337,7 +337,7 @@ fn maximum_in_a_shared_count_is_followed_by_both() {
     assert_eq!(java.ask("a", &["try", "50", "1"]), "false");
     let asked = java.begin("a", &["acquire"]);
     await_children(&env, "/sem/locks", 1);
-    // Raised: whoever waits is told, Curator's and ours.
+    // A higher limit wakes the waiters of both libraries.
     let most = SharedCount::new(&client, "/most", 1).expect("legal");
     most.set(2).expect("set");
     assert_eq!(asked.answer(), "done");

@@ -64,7 +64,7 @@ fn leadership_goes_in_one_order_through_latches_and_campaigns() {
     };
     assert_eq!(leads().as_deref(), Some("a"));
     assert!(!second.is_finished(), "two leaders");
-    // From Curator to ours.
+    // From Curator to this crate.
     assert_eq!(java.ask("a", &["close"]), "done");
     let leadership = second.join().expect("no panic");
     assert_eq!(leads().as_deref(), Some("rust"));
@@ -77,7 +77,7 @@ fn leadership_goes_in_one_order_through_latches_and_campaigns() {
     // One of the waiting gives up.
     assert_eq!(java.ask("b", &["close"]), "done");
     env.await_nodes(2);
-    // From ours to Curator.
+    // From this crate to Curator.
     leadership.resign().expect("held");
     await_answer(&java, "c", "leads", "true");
     assert_eq!(leads().as_deref(), Some("c"));
@@ -120,7 +120,7 @@ fn group(client: &Client, id: &str, payload: &str) -> GroupMember {
     GroupMember::new(client, "/a/group", id).expect("legal").data(payload)
 }
 
-/// What ours sees, as Curator's driver tells what it sees.
+/// Formats what this crate sees as Curator's driver does.
 fn list(group: &GroupMember) -> String {
     let members = group.members().expect("answered");
     let text =
@@ -173,13 +173,14 @@ fn name_in_a_group_has_one_member_of_either() {
     java.ask("j", &["close"]);
     let membership = waiting.join().expect("no panic");
     assert_eq!(list(&ours), "name=ours");
-    // Curator takes a name that it finds for its own, and writes into it; the node stays ours.
+    // Curator takes an existing node of its name for its own, and writes to it. This crate still
+    // owns the node.
     java.make("k", "member", &["/a/group", "name", "java's again"]);
     eventually("Curator writes", patience(), || list(&ours) == "name=java's again");
     let presence = membership.presence();
     assert_eq!(presence.made, 1);
     assert!(membership.is_present());
-    // Once ours left, it is Curator's indeed.
+    // After this crate has left, Curator owns the node.
     membership.leave().expect("left");
     let node = whole(&env, "/a/group/name");
     let mut raw = env.raw();
@@ -209,11 +210,11 @@ fn kept_node_is_made_again_by_whichever_of_both_is_there() {
     let kept = waiting.join().expect("no panic");
     figure("interop: from kill -9 of Curator's node to ours", started.elapsed());
     assert_eq!(read().expect("there"), b"ours");
-    // And back: Curator's waits for ours, in its own way.
+    // And back: Curator's waits for this crate, in its own way.
     let java = curator(&env);
     java.make("n", "node", &["/a/node", "EPHEMERAL", "java's"]);
     assert_eq!(java.ask("n", &["await", "10000"]), "true");
-    // An admin deletes it: whoever is faster makes it again.
+    // An administrator deletes the node, and the faster client creates it again.
     let mut raw = env.raw();
     let node = whole(&env, "/a/node");
     let known = raw.exists(&node).expect("there").czxid;

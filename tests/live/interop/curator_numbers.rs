@@ -55,7 +55,7 @@ fn atomic_long_is_a_counter_of_eight_bytes() {
     assert!(!ours.compare_and_set(5, 1).expect("answered"));
     assert!(ours.compare_and_set(i64::MAX, i64::MIN).expect("answered"));
     assert_eq!(java.ask("n", &["add", "1"]), format!("{} {}", i64::MIN, i64::MIN + 1));
-    // Who comes first initializes.
+    // The first client initializes the value.
     assert_eq!(java.ask("n", &["initialize", "3"]), "false");
     assert!(!ours.initialize(3).expect("answered"));
     java.ask("n", &["set", "77"]);
@@ -138,7 +138,7 @@ fn change_that_lost_too_often_waits_in_line_with_curators_mutexes() {
         change.expect("in time")
     });
     env.await_nodes(2);
-    // Curator counts ours: whoever asks after it is served after it.
+    // Curator counts this crate's contender: a later request is served after it.
     let behind = java.begin("n", &["acquire"]);
     env.await_nodes(3);
     assert!(!changing.is_finished(), "Curator has the lock");
@@ -167,7 +167,7 @@ fn shared_count_is_seen_and_set_by_version_on_both_sides() {
     assert_eq!(java.ask("c", &["try_set", "6"]), "true");
     assert_eq!(ours.recv_timeout(patience()).expect("a change"), 6);
     assert!(!ours.try_set(&read, 8).expect("answered"));
-    // Ours is seen.
+    // This crate's is seen.
     assert_eq!(java.ask("c", &["read"]), "6");
     let read = ours.get().expect("readable");
     assert!(ours.try_set(&read, i32::MAX).expect("answered"));
@@ -181,7 +181,7 @@ fn shared_count_is_seen_and_set_by_version_on_both_sides() {
     eventually("ours sees the last", patience(), || {
         ours.recv_timeout(patience()).expect("a change") == 0
     });
-    // And where ours makes the node.
+    // And where this crate makes the node.
     let other = SharedCount::new(&env.client(), "/b/other", 3).expect("legal");
     assert_eq!(other.get().expect("made").value, 3);
     java.make("o", "count", &["/b/other", "4"]);

@@ -84,7 +84,7 @@ fn distributed_queue_is_shared_both_ways() {
     let java = curator(&env);
     let ours = queue(&env.client());
     java.make("put", "queue", &["/a/queue", "put"]);
-    // Ours wait, and Curator's put.
+    // This crate waits, and Curator puts.
     let own = ours.clone();
     let waiting = thread::spawn(move || take(&own));
     thread::sleep(ms(30));
@@ -193,14 +193,15 @@ fn no_item_comes_before_its_time_on_either_side() {
         assert_eq!(text(&item.data), wanted);
         assert!(epoch_ms(item.due.expect("has one")) >= epoch_ms(time));
     }
-    // Curator's consumer waits for what never comes, and hears of what ours put meanwhile.
+    // Curator's consumer waits for an item that is never due, and is notified of those that this
+    // crate puts meanwhile.
     java.make("take", "delay", &["/a/queue", "take"]);
     let soon = SystemTime::now() + scaled(ms(500));
     ours.put(Item::new("waited for").due(soon)).expect("put");
     assert_eq!(taken(&java, "take"), "waited for");
     assert!(SystemTime::now() >= soon, "before its time");
     java.ask("take", &["close"]);
-    // And so do ours.
+    // So is this crate.
     let waiting = thread::spawn(move || text(&ours.take().expect("an item").data));
     await_watching(&client, 1);
     assert!(!waiting.is_finished());
@@ -257,7 +258,7 @@ fn each_item_is_taken_once_while_both_take() {
     java.make("take", "queue", &["/a/queue", "take"]);
     let mut had = Vec::new();
     let mut count = 0;
-    // What ours left of a node is not looked at by Curator's before the next change.
+    // Curator does not read what this crate left in a node before the next change.
     while ours.count().expect("answered") > 0 {
         let some = ours.try_take_many(2).expect("answered");
         count += some.len();
@@ -297,13 +298,13 @@ fn each_waits_for_room_in_a_bounded_queue_and_is_woken_by_the_other() {
         }
     });
     assert_eq!(ours.count().expect("answered"), 2);
-    // Ours make room for it.
+    // This crate makes room for it.
     let asked = java.begin("put", &["put_timeout", "java 2", "30000"]);
     thread::sleep(ms(50));
     assert!(asked.is_answered().is_none());
     ours.take().expect("there");
     assert_eq!(asked.answer(), "true");
-    // And its consumer makes room for ours.
+    // And its consumer makes room for this crate.
     let waiting = thread::spawn(move || ours.put("rust 2").expect("room in time"));
     thread::sleep(ms(50));
     assert!(!waiting.is_finished());
@@ -347,7 +348,7 @@ fn item_that_one_holds_is_passed_over_by_the_other() {
     assert_eq!(taken(&java, "hold"), "d");
     java.ask("hold", &["go"]);
     await_children(&env, "/a/queue", 1);
-    // Given back by ours: Curator's sees it with the next change.
+    // Given back by this crate: Curator's sees it with the next change.
     first.release().expect("held");
     let held = ours.put("e").expect("put");
     assert_eq!(held, "queue-0000000005");
@@ -414,7 +415,7 @@ fn item_of_a_delay_queue_that_one_holds_is_passed_over_by_the_other() {
     java.make("hold", "delay", &["/a/queue", "hold", "/a/locks"]);
     assert_eq!(taken(&java, "hold"), "b");
     assert!(ours.try_get().expect("answered").is_none());
-    // What fails there goes to the end, without its time: due at once, for ours as well.
+    // What fails there goes to the end, without its time: due at once, for this crate as well.
     java.ask("hold", &["fail"]);
     java.ask("hold", &["go"]);
     assert_eq!(taken(&java, "hold"), "b");
@@ -422,7 +423,7 @@ fn item_of_a_delay_queue_that_one_holds_is_passed_over_by_the_other() {
     assert_eq!(ours.first_due().expect("answered"), Some(UNIX_EPOCH));
     java.ask("hold", &["go"]);
     await_children(&env, "/a/queue", 1);
-    // Given back by ours: Curator's sees it with the next change, in its old place.
+    // Given back by this crate: Curator's sees it with the next change, in its old place.
     first.requeue().expect("held");
     assert_eq!(taken(&java, "hold"), "a");
     java.ask("hold", &["go"]);
@@ -477,7 +478,7 @@ fn consumers_of_both_share_a_queue_and_have_what_the_other_failed_with() {
     });
     let (complain, complaints) = std::sync::mpsc::channel();
     let consumer = consumer.on_error(move |error| {
-        // It hears the same again and again, and the test only once.
+        // It receives the same item again and again, and the test sees it only once.
         let _ = complain.send(error.to_string());
     });
     let consumer = consumer.start().expect("a thread");

@@ -1,5 +1,5 @@
-//! Locks shared with Kazoo and Curator while connections are cut and replies lost: there is one holder
-//! at a time, and no node is left at the end.
+//! Locks shared with Kazoo and Curator while connections are cut and replies lost: there is one
+//! holder at a time, and no node is left at the end.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,8 +25,9 @@ fn connect(env: &TestEnv, line: &Proxy) -> String {
     format!("{}{}", line.connect_string(), env.chroot.path())
 }
 
-/// Ours beside theirs: `begin` returns once theirs holds, `end` once it does not. A line is cut each
-/// so many milliseconds: as their client takes its time to come back.
+/// This crate's lock competes with the other library's. `begin` returns once the other library
+/// holds the lock, and `end` once it has released it. Connections are cut at the given interval in
+/// milliseconds, because the other client needs time to reconnect.
 #[track_caller]
 fn contend(
     env: &TestEnv,
@@ -120,8 +121,8 @@ fn curator_and_ours_exclude_each_other_while_their_lines_are_cut() {
     let lines = [env.proxy(), env.proxy()];
     let java = Curator::start(&connect(&env, &lines[0]));
     java.make("a", "mutex", &["/lock", "java"]);
-    // Curator 5.4 may fail with an `IllegalArgumentException` if its line is cut just then. It is to try again,
-    // but not behind the node that it has left.
+    // Curator 5.4 may fail with an `IllegalArgumentException` if its line is cut just then. It is
+    // to try again, but not behind the node that it has left.
     let operator = env.client();
     let acquires = || {
         if java.ask("a", &["acquire"]) == "done" {

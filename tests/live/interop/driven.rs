@@ -1,5 +1,5 @@
-//! Controls a program in another language: a test writes requests to its standard input, and reads the
-//! replies from its standard output.
+//! Controls a program in another language: a test writes requests to its standard input, and reads
+//! the replies from its standard output.
 //!
 //! ```text
 //! in   7 <tab> acquire <tab> a
@@ -51,7 +51,7 @@ impl Driven {
             for line in output.lines().map_while(Result::ok) {
                 let (number, answer) = line.split_once('\t').expect("two words");
                 if number == "led" {
-                    // The test may have heard enough.
+                    // The test may have stopped receiving.
                     let _ = sender.send(answer.to_owned());
                     continue;
                 }

@@ -48,7 +48,7 @@ fn integers_are_counted_in_text_by_both() {
     assert_eq!(python.ask(&["add", "c", "-3"]), "-10");
     assert!(ours.compare_and_set(-10, i64::MIN).expect("answered"));
     assert_eq!(python.ask(&["add", "c", "1"]), (i64::MIN + 1).to_string());
-    // And where ours makes the node.
+    // And where this crate makes the node.
     let other = Counter::<i64>::new(&env.client(), "/a/b/other").expect("legal");
     other.initialize(3).expect("made");
     python.make("o", "int", &["/a/b/other"]);
@@ -106,7 +106,7 @@ fn floats_are_the_same_to_the_last_bit_and_to_the_last_byte() {
         let written = bytes(&env);
         assert_eq!(written, shown.as_bytes());
         assert_eq!(ours.get().expect("readable").to_bits(), number.to_bits(), "{shown}");
-        // Ours, of the same number.
+        // This crate's, of the same number.
         ours.set(number).expect("set");
         assert_eq!(bytes(&env), written);
         assert_eq!(python.ask(&["value", "c"]), shown);

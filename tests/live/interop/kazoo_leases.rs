@@ -30,13 +30,14 @@ fn lease_of_each_is_read_renewed_and_taken_over_by_the_other() {
     let renewed = lease("python", ms(1_500)).try_acquire().expect("answered").expect("renewed");
     assert!(renewed.fence() > holder.fence);
     assert!(ours.try_acquire().expect("answered").is_none());
-    // It ends; ours takes it, and Kazoo reads ours.
+    // The lease ends. This crate takes it, and Kazoo reads the new record.
     let started = Instant::now();
     let held = ours.acquire().expect("granted at its end");
     assert!(started.elapsed() < patience() && held.fence() > renewed.fence());
     assert_eq!(python.ask(&["lease", "/lock", "600", "python", "0"]), "False");
     assert_eq!(python.ask(&["lease", "/lock", "600", "rust \u{1f980}", "0"]), "True");
-    // The one that took over by the name is the later one, and ours can tell.
+    // The client that took over under the same name is the later one, and this crate can detect
+    // that.
     let now = ours.holder().expect("answered").expect("one");
     assert!(now.fence > held.fence());
     assert!(held.renew().expect("answered").is_none());
@@ -53,14 +54,15 @@ fn kazoo_with_a_wrong_clock_takes_over_and_the_fence_shows_it() {
     let client = env.client();
     let ours = Lease::new(&client, "/lock", LONG).expect("legal").identifier("rust");
     let held = ours.try_acquire().expect("answered").expect("free");
-    // An hour slow: refused. An hour fast: for it, ours is over.
+    // A client whose clock is an hour behind is refused. One whose clock is an hour ahead takes
+    // this crate's lease as ended.
     assert_eq!(python.ask(&["lease", "/lock", "600", "python", "-3600"]), "False");
     assert_eq!(python.ask(&["lease", "/lock", "600", "python", "3600"]), "True");
     assert!(held.is_held(), "nobody told us");
     let theirs = ours.holder().expect("answered").expect("one");
     assert!(theirs.fence > held.fence(), "a resource that compares fences refuses ours");
     assert!(held.renew().expect("answered").is_none());
-    // Its end is an hour ahead by the leader's clock: ours does not take it early.
+    // Its end is an hour ahead by the leader's clock: this crate does not take it early.
     assert!(ours.try_acquire().expect("answered").is_none());
 }
 

@@ -227,7 +227,7 @@ fn kazoo_sees_names_in_curators_style_by_its_extra_patterns() {
     assert_eq!(python.ask(&["contenders", "seeing"]), "rust,seeing");
     held.release().expect("held");
     assert_eq!(asked.answer(), "True");
-    // Ours sees Kazoo's whatever its own style.
+    // This crate sees Kazoo's whatever its own style.
     assert!(curator.try_acquire().expect("answered").is_none());
     assert_eq!(python.ask(&["release", "seeing"]), "True");
 }
@@ -262,7 +262,8 @@ fn semaphore_is_shared_and_its_maximum_agreed_on() {
     let who = ours.holders().expect("answered");
     let who: Vec<_> = who.iter().map(|holder| holder.identifier_text()).collect();
     assert_eq!(who, ["rust", "python"]);
-    // Kazoo waits behind the door, ours before it.
+    // Kazoo holds the semaphore's internal lock and waits for a lease. This crate waits for that
+    // lock.
     python.make("b", "semaphore", &["/sem", "python 2", "2"]);
     let second = python.begin(&["acquire", "b"]);
     let mut raw = env.raw();
@@ -282,7 +283,7 @@ fn semaphore_is_shared_and_its_maximum_agreed_on() {
     assert!(!third.is_finished(), "three holders of two leases");
     assert_eq!(python.ask(&["release", "a"]), "True");
     let third = third.join().expect("no panic");
-    // And the other way round. Ours gives its place at the door up behind the answer.
+    // The reverse. This crate releases the internal lock in the background, after the call returns.
     await_waiters(0);
     let own = ours.clone();
     let fourth = thread::spawn(move || own.acquire().expect("granted in time"));
@@ -303,7 +304,7 @@ fn semaphore_is_shared_and_its_maximum_agreed_on() {
     let other = Semaphore::new(&client, "/new", 2).expect("legal").acquire().map(drop);
     let why = other.as_ref().err().and_then(zookeeper_blocking::Error::recipe);
     assert!(matches!(why, Some(RecipeError::LimitMismatch { .. })), "{other:?}");
-    // kill -9 gives its leases back.
+    // kill -9 frees its leases.
     let last = thread::spawn(move || ours.acquire_many(2).expect("granted in time"));
     await_waiters(1);
     python.kill();

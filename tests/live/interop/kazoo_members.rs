@@ -25,7 +25,7 @@ fn party(client: &Client) -> Party {
     Party::new(client, "/party").expect("legal")
 }
 
-/// The identifiers that ours sees, as Kazoo's driver tells those that it sees.
+/// Formats the identifiers that this crate sees as Kazoo's driver does.
 fn list(party: &Party) -> String {
     let members = party.members().expect("answered");
     let mut names: Vec<_> = members.iter().map(|member| member.identifier_text()).collect();
@@ -69,7 +69,7 @@ fn party_has_the_same_members_on_both_sides() {
     assert_eq!(python.ask(&["members", "plain"]), all.join(","));
     assert_eq!(python.ask(&["len", "plain"]), "8");
     assert_eq!(reader.count().expect("answered"), 8);
-    // Who leaves is gone for both, and what he says anew is read by both.
+    // Both libraries see that a member has left, and both read its new data.
     memberships.remove(0).leave().expect("left");
     assert_eq!(python.ask(&["leave", ""]), "True");
     memberships[0].set_data("rust now").expect("set");
@@ -175,7 +175,7 @@ fn barrier_of_either_holds_up_the_other() {
     assert!(ours.try_wait().expect("answered"));
     assert_eq!(python.ask(&["wait", "b", "0"]), "True");
     assert_eq!(python.ask(&["remove", "b"]), "False");
-    // Ours.
+    // This crate's.
     ours.create().expect("made");
     assert_eq!(python.ask(&["wait", "b", "0.05"]), "False");
     let asked = python.begin(&["wait", "b", "60"]);
@@ -279,7 +279,7 @@ fn left_over_ready_counts_as_a_member_for_kazoo_and_for_ours_as_nothing() {
     python.make("a", "double", &["/round", "2", "a"]);
     python.ask(&["enter", "a"]);
     assert_eq!(python.ask(&["is_inside", "a"]), "True");
-    // With Kazoo's ours are two.
+    // With Kazoo's member, there are two.
     let inside = barrier.enter_timeout(patience()).expect("two are there");
     let leaving = leave(inside);
     settle();

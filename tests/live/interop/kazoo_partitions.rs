@@ -24,7 +24,7 @@ fn kazoo(env: &TestEnv) -> Kazoo {
     Kazoo::start(&env.chroot.connect_string())
 }
 
-/// One of Kazoo's, which waits so long for a party that is quiet.
+/// A Kazoo member that waits the given time for the party to settle.
 fn join_kazoo(python: &Kazoo, name: &str) {
     // In another order than it is to be shared in.
     let items = ["b", "a", "\u{fc}", "9", "aa", "10", "A", "_"];
@@ -40,7 +40,7 @@ fn share(partition: &Partition<&'static str>) -> String {
     partition.items().copied().collect::<Vec<_>>().join(",")
 }
 
-/// What each of these members is to have: the items from its place on, so many apart.
+/// Returns the expected share of each member: with N members, every Nth item from its position on.
 fn slices(members: &[&str]) -> BTreeMap<String, String> {
     let mut sorted = members.to_vec();
     sorted.sort_unstable();
@@ -63,7 +63,7 @@ fn shares_of_both_are_slices_and_each_waits_until_the_other_gave_up_its_own() {
     let client = env.client();
     join_kazoo(&python, "m");
     await_word(&python, "share", "m", &ITEMS.join(","));
-    // Ours comes: Kazoo is to give up, and until it does, ours waits.
+    // This crate's member joins. Kazoo must release its share, and until then the new member waits.
     let ours = partitioner(&client, "a-b").join().expect("joined");
     await_word(&python, "state", "m", "RELEASE");
     assert!(ours.try_acquire().expect("answered").is_none());
@@ -76,12 +76,13 @@ fn shares_of_both_are_slices_and_each_waits_until_the_other_gave_up_its_own() {
         let partition = waiting.join().expect("no panic");
         assert_eq!(share(&partition), wanted["a-b"]);
         await_word(&python, "share", "m", &wanted["m"]);
-        // Each item has one lock, and ours are ours.
+        // Each item has one lock, and this crate holds the locks of its share.
         for item in ITEMS {
             let nodes = children(&env, &format!("/set/locks/{item}"));
             assert_eq!(nodes.len(), 1, "{item}: {nodes:?}");
         }
-        // Kazoo's second comes: both are to give up, and now Kazoo's waits for ours.
+        // A second Kazoo member joins. Both earlier members must release, and now Kazoo waits for
+        // this crate.
         join_kazoo(&python, "z");
         let change = partition.wait_change(&PartitionState::Acquired, patience());
         assert_eq!(change, Some(PartitionState::Release));
@@ -89,7 +90,7 @@ fn shares_of_both_are_slices_and_each_waits_until_the_other_gave_up_its_own() {
         python.ask(&["release_set", "m"]);
         thread::sleep(ms(500));
         let theirs = ["m", "z"].map(|name| python.ask(&["share", name]));
-        // Each is to have something of ours.
+        // Each of them is due a part of this crate's share.
         assert_eq!(theirs, ["none", "none"], "beside {}", share(&partition));
         partition.release().expect("held");
         let wanted = slices(&["m", "a-b", "z"]);
@@ -98,7 +99,7 @@ fn shares_of_both_are_slices_and_each_waits_until_the_other_gave_up_its_own() {
         for name in ["m", "z"] {
             await_word(&python, "share", name, &wanted[name]);
         }
-        // Kazoo's leave; what they had is ours.
+        // Kazoo's members leave, and this crate's gets their items.
         python.ask(&["finish", "m"]);
         let change = partition.wait_change(&PartitionState::Acquired, patience());
         assert_eq!(change, Some(PartitionState::Release));
@@ -109,7 +110,7 @@ fn shares_of_both_are_slices_and_each_waits_until_the_other_gave_up_its_own() {
     });
 }
 
-/// One of ours that follows the party until it is told to leave; and what it has.
+/// A member of this crate that follows the party until it is stopped, and its share.
 struct Ours {
     over: Arc<AtomicBool>,
     has: Arc<Mutex<String>>,
@@ -190,7 +191,7 @@ fn members_of_both_come_and_go_and_the_shares_are_slices_each_time() {
     doomed.kill();
     await_slices(&ours, &[(&python, "m")]);
     figure("interop: from kill -9 of Kazoo's member to new shares", started.elapsed());
-    // Ours is killed, with a share that it never gives up.
+    // This crate's member is killed, and never releases its share.
     let name = "interop::kazoo_partitions::\
                 members_of_both_come_and_go_and_the_shares_are_slices_each_time";
     let mut victim = Victim::start(name, &env.chroot.connect_string());

@@ -50,7 +50,7 @@ fn numbered(who: &str, count: usize) -> impl Iterator<Item = String> + '_ {
     (0..count).map(move |number| format!("{who} {number:02}"))
 }
 
-/// Puts from both sides, in turn; gives the items in the order in which they are to be served.
+/// Puts from both sides, in turn; returns the items in the order in which they are to be served.
 fn put_all_sorts(python: &Kazoo, name: &str, put: impl Fn(&str, i32)) -> Vec<String> {
     let mut items = Vec::new();
     for (number, priority) in [100, 999, 0, 100, 0, 999, 7, 100].into_iter().enumerate() {
@@ -152,7 +152,7 @@ fn item_that_one_holds_is_passed_over_by_the_other() {
     // Held items are in the queue for both.
     assert_eq!(ours.count().expect("answered"), expected.len());
     assert_eq!(python.ask(&["len", "a"]), expected.len().to_string());
-    // What is let go comes back, to whoever asks first, in its old place.
+    // A released item returns to its old position, for the first consumer that asks.
     first.release().expect("held");
     assert_eq!(python.ask(&["release", "a"]), "True");
     assert_eq!(python.ask(&["get", "a", "10"]), expected[0]);
@@ -178,7 +178,7 @@ fn item_that_is_put_or_let_go_wakes_whoever_waits() {
     for name in ["a", "b"] {
         python.make(name, "locking", &["/queue"]);
     }
-    // Put by ours.
+    // Put by this crate.
     let asked = python.begin(&["get", "a", "60"]);
     await_children(&env, "/queue", 2);
     ours.put("first").expect("put");
@@ -191,7 +191,7 @@ fn item_that_is_put_or_let_go_wakes_whoever_waits() {
     assert_eq!(python.ask(&["release", "a"]), "True");
     let held = waiting.join().expect("no panic");
     assert_eq!(text(held.data()), "first");
-    // Let go by ours.
+    // Let go by this crate.
     let asked = python.begin(&["get", "b", "60"]);
     thread::sleep(ms(50));
     assert!(asked.is_answered().is_none(), "it is held");
@@ -226,7 +226,7 @@ fn hold_that_somebody_deleted_is_lost_for_its_holder_and_the_item_for_nobody() {
     assert_eq!(python.ask(&["holds", "a"]), "True");
     delete_hold();
     assert_eq!(python.ask(&["consume", "a"]), "NoNodeError");
-    // Nor can ours consume what Kazoo holds now.
+    // Nor can this crate consume what Kazoo holds now.
     for act in [HeldItem::consume, HeldItem::release] {
         let late = get(&ours);
         delete_hold();

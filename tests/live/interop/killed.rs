@@ -1,5 +1,6 @@
 //! A holder is killed (-9), and a client of the other language takes over: after the end of the
-//! session, or for a lease at its end. The tests of the other recipes are in the files named after them.
+//! session, or for a lease at its end. The tests of the other recipes are in the files named after
+//! them.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -104,7 +105,7 @@ fn read_and_write_locks_of_either_go_to_the_other() {
     let write =
         |client: &Client, style| WriteLock::new(client, "/lock").expect("legal").name_style(style);
     if play(|client| {
-        // The test waits for it beside theirs.
+        // The test waits for it together with the other library.
         let read = ReadLock::new(client, "/lock").expect("legal");
         read.acquire_timeout(6 * patience()).expect("free in time")
     }) {
@@ -112,7 +113,7 @@ fn read_and_write_locks_of_either_go_to_the_other() {
     }
     let env = TestEnv::new();
     let client = env.client();
-    // A reader of ours and one of Kazoo's: Kazoo's writer waits for both.
+    // Each library has a reader, and Kazoo's writer waits for both.
     let (python, mut doomed) = (kazoo(&env), kazoo(&env));
     doomed.make("r", "read", &["/lock", "r"]);
     assert_eq!(doomed.ask(&["acquire", "r"]), "True");
@@ -128,7 +129,7 @@ fn read_and_write_locks_of_either_go_to_the_other() {
     assert_eq!(asked.answer(), "True");
     assert!(write(&client, NameStyle::Kazoo).try_acquire().expect("answered").is_none());
     assert_eq!(python.ask(&["release", "w"]), "True");
-    // A writer of Curator's, and ours.
+    // Each library has a writer.
     let mut java = Curator::start_alone(&env.chroot.connect_string());
     java.make("w", "rwlock", &["/lock", "w"]);
     assert_eq!(java.ask("w", &["write"]), "done");
@@ -140,7 +141,7 @@ fn read_and_write_locks_of_either_go_to_the_other() {
     waiting.join().expect("no panic").release().expect("held");
 }
 
-/// A lease outlives its holder: it ends at its time, whoever waits.
+/// A lease outlives its holder, and ends at its own time even if clients wait for it.
 #[test]
 fn lease_of_either_ends_at_its_time_and_not_before() {
     let duration = scaled(Duration::from_secs(6));
@@ -163,7 +164,7 @@ fn lease_of_either_ends_at_its_time_and_not_before() {
     let took = started.elapsed();
     assert!(took > duration - Duration::from_secs(2), "{took:?}");
     held.release().expect("ours");
-    // Ours.
+    // This crate's.
     let python = kazoo(&env);
     let started = Instant::now();
     let mut victim = victim(&env, "lease_of_either_ends_at_its_time_and_not_before");

@@ -34,8 +34,8 @@ impl Drop for Victim {
     }
 }
 
-/// Plays the role if this process was started for it: holds what `take` gives, in a session with a
-/// time-out of 2 s. Gives whether it did; then the test is over.
+/// If this process was started as a victim, holds what `take` returns, in a session with a timeout
+/// of 2 s. Returns whether it did; then the test is over.
 pub(crate) fn play<T>(take: impl FnOnce(&Client) -> T) -> bool {
     let Ok(connect) = std::env::var(ROLE) else { return false };
     let client = Client::builder(&connect).session_timeout(ms(2_000)).connect().expect("serves");

@@ -1,10 +1,10 @@
 //! Barriers: no client passes early, no client hangs, and no node is left behind.
 //!
-//! Retold by behaviour: Kazoo `test_barrier.py` (all eight; of "own node existing is re-used" what
-//! remains is that a lost answer makes no second member: each entry has a name of its own here);
-//! Curator `TestDistributedBarrier` (`testBasic`, `testMultiBarrier`, `testNoBarrier`,
-//! `testServerCrash`), `TestDistributedDoubleBarrier` (`testBasic`, `testMultiClient`,
-//! `testOverSubscribed`, GH-1290 `testSpuriousWakeup`).
+//! Covers the behaviour of these tests: Kazoo `test_barrier.py` (all eight; of "own node existing
+//! is re-used" what remains is that a lost answer makes no second member: each entry has a name of
+//! its own here); Curator `TestDistributedBarrier` (`testBasic`, `testMultiBarrier`,
+//! `testNoBarrier`, `testServerCrash`), `TestDistributedDoubleBarrier` (`testBasic`,
+//! `testMultiClient`, `testOverSubscribed`, `testSpuriousWakeup`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
@@ -73,7 +73,7 @@ fn wait_passes_where_there_is_no_barrier_and_ends_when_it_is_removed() {
     assert_eq!(client.get_data("/a/barrier").expect("there").0, b"");
     assert!(!barrier.try_wait().expect("answered"));
     assert_late(barrier.wait_timeout(ms(30)));
-    eventually("b9: its watch goes with the wait", patience(), || client.watch_count() == 0);
+    eventually("its watch goes with the wait", patience(), || client.watch_count() == 0);
     let waiting: Vec<_> = (0..4)
         .map(|_| {
             let other = self::barrier(&env.client());
@@ -109,7 +109,7 @@ fn wait_is_not_ended_by_cuts_and_expiry_and_is_ended_by_cancel() {
     expire(&proxy, env.chroot.server(), &session);
     thread::sleep(ms(100));
     assert!(!waiting.is_finished());
-    // Removed and made again while nobody can tell: closed is closed.
+    // The barrier is removed and created again while the waiter is disconnected. It stays closed.
     proxy.refuse();
     proxy.cut();
     other.delete("/a/barrier", Version::Any).expect("there");
@@ -280,7 +280,7 @@ fn member_that_dies_inside_holds_up_nobody_who_leaves() {
     assert!(matches!(left, Err(Error::Closed { .. })), "{left:?}");
 }
 
-/// Curator GH-1290, B6.
+/// Only the last member opens the barrier. A reconnect or an unrelated event does not.
 #[test]
 fn cuts_and_foreign_events_let_nobody_in() {
     let env = TestEnv::new();
@@ -300,7 +300,7 @@ fn cuts_and_foreign_events_let_nobody_in() {
     drop((waiting.join().expect("no panic"), second));
 }
 
-/// Curator `testOverSubscribed`: so many are a threshold, not a limit.
+/// Curator `testOverSubscribed`: the count is a threshold, not a limit.
 #[test]
 fn one_more_than_so_many_passes_too_and_those_of_the_next_round_hold_up_nobody() {
     let env = TestEnv::new();
@@ -311,7 +311,7 @@ fn one_more_than_so_many_passes_too_and_those_of_the_next_round_hold_up_nobody()
     drop(third);
     await_members(&env, 2);
     first.leave_timeout(ms(1)).expect_err("the second is inside");
-    // One who comes now waits for another; whoever leaves does not wait for him.
+    // A member that enters now waits for another. Members that leave do not wait for it.
     await_members(&env, 1);
     let next = enter(&double(&client, 2));
     await_members(&env, 2);
@@ -350,13 +350,13 @@ fn deadline_cancel_and_lost_answers_leave_no_member_behind() {
         first.leave().expect("all leave");
         leaving.join().expect("no panic").expect("all leave");
     }
-    // The last one's word to all is lost.
+    // The reply to the last member's write, which releases all members, is lost.
     proxy.drop_reply_to(op::MULTI);
     let waiting = enter(&double(&env.client(), 2));
     await_members(&env, 1);
     drop((barrier.enter().expect("complete"), waiting.join().expect("no panic")));
     await_members(&env, 0);
-    // Whoever was the last to leave did so otherwise: that answer was not lost.
+    // The last member to leave used another request, so the armed fault was not used.
     proxy.heal();
     client.sync("/").or_else(|_| client.sync("/")).expect("connected");
     // Given up with the create on its way.
@@ -384,7 +384,7 @@ fn waiting_member_comes_again_in_the_next_session_and_after_its_node_was_deleted
     while members(&env).is_empty() || members(&env) == before {
         assert!(start.elapsed() < patience());
     }
-    // E9: with the whole barrier.
+    // The whole barrier is deleted.
     let before = members(&env);
     env.client().delete_recursive("/a").expect("there");
     let start = Instant::now();

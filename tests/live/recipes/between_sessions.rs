@@ -89,8 +89,8 @@ fn what_was_done_when_the_session_ended_is_no_error() {
     }
 }
 
-/// The consumer stood still after it had read the first item. Meanwhile others took that item, removed
-/// the queue, and filled it again: its numbers start anew.
+/// The consumer stood still after it had read the first item. Meanwhile others took that item,
+/// removed the queue, and filled it again: its numbers start anew.
 #[test]
 fn item_of_a_queue_that_was_filled_again_is_not_lost() {
     let env = TestEnv::new();
@@ -105,7 +105,8 @@ fn item_of_a_queue_that_was_filled_again_is_not_lost() {
         queue(&other).put("new").expect("put");
         raw::expire(address, session.id(), session.password());
     });
-    // The client may send its delete before it sees the end of the connection, and cannot know its outcome.
+    // The client may send its delete before it sees the end of the connection, and cannot know its
+    // outcome.
     let taken = match queue(&client).take() {
         Err(Error::ConnectionLoss { sent: true, .. }) => queue(&client).take(),
         taken => taken,

@@ -78,7 +78,7 @@ fn late_release_does_not_end_the_next_ones_lease() {
     assert_eq!(next.holder().expect("answered").expect("one").identifier, "next");
 }
 
-/// Whoever counted from the answer would hold for a round trip too long.
+/// A client that counted from the reply would hold the lease one round trip too long.
 #[test]
 fn lease_over_a_slow_line_ends_no_later_than_the_leader_says() {
     let env = TestEnv::new();
@@ -95,8 +95,8 @@ fn lease_over_a_slow_line_ends_no_later_than_the_leader_says() {
     assert!(end <= wanted + ms(100), "{end:?} is later than {wanted:?}");
 }
 
-/// Its watch would report nothing that happened before it was set, and those of the other slots do not
-/// either.
+/// Its watch would report nothing that happened before it was set, and those of the other slots do
+/// not either.
 #[test]
 fn slot_whose_record_is_deleted_before_it_is_watched_is_taken_at_once() {
     let env = TestEnv::new();
@@ -272,7 +272,7 @@ fn one_that_tries_a_double_barrier_is_inside_with_whoever_counted_it() {
     leaving.join().expect("no panic").expect("both leave");
 }
 
-/// One that was counted gives up before the last one says that all are there.
+/// A member that was counted gives up before the last one reports that all have arrived.
 #[test]
 fn member_that_left_meanwhile_does_not_count() {
     let env = TestEnv::new();
@@ -441,8 +441,8 @@ fn removed_barrier_was_there_though_the_answer_is_lost() {
     assert!(!barrier.remove().expect("answered"));
 }
 
-/// The first attempt to close it succeeds, and its answer is lost; somebody opens it, and the second
-/// attempt must not close it again.
+/// The first attempt to close it succeeds, and its answer is lost; somebody opens it, and the
+/// second attempt must not close it again.
 #[test]
 fn barrier_that_was_opened_meanwhile_is_not_closed_again() {
     let env = TestEnv::new();
@@ -501,7 +501,7 @@ fn path_that_is_there_is_ensured_without_permission_to_make_it() {
     assert_code(client.ensure_path("/a/c"), Code::NoAuth);
 }
 
-/// What a callback on "/node" was told: the data.
+/// The data that a callback on "/node" has received.
 fn follow(client: &Client) -> (impl Drop, Receiver<Option<Vec<u8>>>) {
     let (sender, receiver) = channel();
     let following = DataWatch::new(client, "/node").expect("legal").on_change(move |seen| {
@@ -801,7 +801,8 @@ fn one_item_of_a_shared_node_is_consumed_once_though_the_answer_is_lost() {
     assert!(queue.try_get().expect("answered").is_none());
 }
 
-/// A server may not have heard yet of what others did, or of what this client did at another one.
+/// A server may not yet have the writes of other clients, or those that this client sent to another
+/// server.
 #[test]
 fn looks_that_must_not_be_old_begin_with_a_sync() {
     let env = TestEnv::new();

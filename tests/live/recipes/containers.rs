@@ -1,5 +1,5 @@
 //! Parents as container nodes, which Curator's recipes always use: the server deletes them when
-//! they are empty, and the recipes create them again (E9).
+//! they are empty, and the recipes create them again.
 
 use zookeeper_blocking::recipes::{
     Barrier, Counter, Election, Lock, LockingQueue, Party, Queue, Semaphore,

@@ -1,6 +1,6 @@
 //! Service discovery: registering, finding and choosing services.
 //!
-//! Retold by behaviour: Curator x-discovery `TestServiceDiscovery` (`testBasic`,
+//! Covers the behaviour of these tests: Curator x-discovery `TestServiceDiscovery` (`testBasic`,
 //! `testMultipleInstances`, `testCrashedServer`, `testCrashedInstance`, `testUpdateService`,
 //! `testNoServerOnStart` in part), `TestServiceCache` (`testInitialLoad`, `testUpdate`,
 //! `testExpiredInstance` in part), `TestStrategies` (`testRandom`, `testRoundRobin`, `testSticky`),
@@ -106,7 +106,8 @@ fn instance_registers_again_after_an_expiry_and_a_deletion() {
     expire(&proxy, env.chroot.server(), &session);
     eventually("registered again", patience(), || registration.presence().made == 2);
     assert_eq!(ids(&witness.instances("mail").expect("answered")), ["a"]);
-    // E9: with everything above it. It is quick: the parent may be there again before it is to go.
+    // Deleted with everything above it. It is quick: the parent may be there again before it is to
+    // go.
     eventually("removed", patience(), || {
         let _ = client.delete_recursive("/services");
         registration.presence().made > 2
@@ -280,7 +281,7 @@ fn names_that_are_no_names_of_nodes_are_refused() {
     client.delete("/services", Version::Any).expect("nothing was made in it");
 }
 
-/// Curator's `ServiceProvider.noteError`; what counts as down is told by the tests of `failures`.
+/// Curator's `ServiceProvider.noteError`. The tests of `failures` define when an instance is down.
 #[test]
 fn instance_that_is_down_is_not_picked_until_it_is_registered_anew() {
     let env = TestEnv::new();
@@ -298,7 +299,7 @@ fn instance_that_is_down_is_not_picked_until_it_is_registered_anew() {
     assert_eq!(picked(&turn).len(), 2, "one error is not two");
     turn.note_error(first.instance());
     assert_eq!(picked(&turn), BTreeSet::from(["b".to_owned()]));
-    // Who stays with one goes to the other, and stays there.
+    // A sticky provider moves to the other instance, and stays there.
     let stuck = same.pick().expect("one");
     same.note_error(&stuck);
     let other = same.pick().expect("the other");

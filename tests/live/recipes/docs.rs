@@ -1,7 +1,7 @@
 //! Runs the examples in the documentation of the recipes, each on a tree of its own.
 //!
-//! `cargo test --doc` compiles them and no more, as there is no server. Here one program is made of
-//! all of them, with the very library that this test is linked to.
+//! `cargo test --doc` only compiles them, because it has no server. This test builds one program
+//! from all of them, with the library that the test itself is linked to.
 
 use std::fmt::Write;
 use std::fs;

@@ -212,7 +212,7 @@ fn callback_is_notified_that_the_last_handle_of_the_client_was_dropped() {
     assert!(matches!(last, Err(Error::Closed { .. })), "{last:?}");
 }
 
-/// Has the client end while `work`, a thread of a recipe, waits for what the test gives it.
+/// Ends the client while `work`, which runs in a recipe's thread, waits for the test.
 fn ends_beside(work: impl FnOnce(&Client, Receiver<()>)) {
     let env = TestEnv::new();
     let client = env.client();
@@ -320,7 +320,8 @@ fn release_that_continues_in_the_background_may_be_applied() {
     for (name, begin) in all {
         let proxy = env.proxy();
         let client = env.through(&proxy).connect().expect("serves").with_timeout(patience());
-        // The time is that of the release too, so it is short. On a busy machine it may be too short.
+        // The time is that of the release too, so it is short. On a busy machine it may be too
+        // short.
         let brief = client.with_timeout(scaled(ms(1_500)));
         let begun = (0..3).find_map(|_| begin(&brief).ok()).expect("alone");
         proxy.refuse();
@@ -361,7 +362,8 @@ fn removal_that_stops_halfway_says_so() {
     assert_eq!(error.applied(), Applied::Unknown, "{error:?}");
 }
 
-/// Otherwise it would be held for as long as other clients keep the session, and none of them knows of it.
+/// Otherwise it would be held for as long as other clients keep the session, and none of them knows
+/// of it.
 #[test]
 fn what_was_dropped_before_a_detach_does_not_remain_in_the_session() {
     let env = TestEnv::new();
@@ -397,7 +399,8 @@ fn what_was_dropped_before_a_detach_does_not_remain_in_the_session() {
     assert!(left.is_empty(), "{left:#?}");
 }
 
-/// A thread that waits takes a moment to notice that it was cancelled, and then it has to delete its node.
+/// A thread that waits takes a moment to notice that it was cancelled, and then it has to delete
+/// its node.
 #[test]
 fn what_was_cancelled_before_a_detach_does_not_remain_in_the_session() {
     let env = TestEnv::new();

@@ -1,7 +1,7 @@
 //! Leases: one holder until the end, by the leader's clock, with an increasing fence.
 //!
-//! Behaviours of Kazoo's `test_lease.py`, told anew; its made-up clock is the leader's here, so the
-//! leases are short.
+//! Covers the behaviour of Kazoo's `test_lease.py`. They use a fake clock. These use the leader's,
+//! so the leases are short.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -27,7 +27,7 @@ fn take(lease: &Lease) -> Option<HeldLease> {
     lease.try_acquire().expect("answered")
 }
 
-/// Waits until only the record is left: whoever wrote it is gone from the line.
+/// Waits until only the record is left, and its writer has left the queue.
 #[track_caller]
 fn await_record_alone(env: &TestEnv) {
     eventually("only the record", patience(), || env.nodes() == ["lease_holder"]);
@@ -73,7 +73,7 @@ fn record_is_kazoos_byte_for_byte_with_the_leaders_time() {
     let exact = stat.ctime_ms + 600_000;
     let late = exact - holder.end_s * 1000;
     assert!((0..2_000).contains(&late), "{late} ms early");
-    // Ours counts it over no later.
+    // This client considers it ended no later than that.
     let left = held.end() - Instant::now();
     assert!(left <= LONG && left > LONG - Duration::from_secs(3), "{left:?}");
 }
@@ -155,7 +155,8 @@ fn newer_version_is_left_alone_and_invalid_data_is_reported() {
     let client = env.client();
     let own = lease(&client, "one", LONG);
     assert!(take(&own).is_some());
-    // Kazoo's `test_overtake_refuse`/`test_old_version_crashes`: another version is nobody's to take.
+    // Kazoo's `test_overtake_refuse`/`test_old_version_crashes`: another version is nobody's to
+    // take.
     client.set_data("/lock/lease_holder", "{\"version\": 2}", Version::Any).expect("there");
     assert!(take(&own).is_none());
     assert_eq!(own.holder().expect("answered"), None);
@@ -228,7 +229,7 @@ fn crowd_never_has_two_holders_and_every_fence_is_larger() {
     });
     let held = book.judge();
     assert!(held > 5, "too little happened: {held}");
-    figure("e18: leases held", held);
+    figure("leases held", held);
     await_only_records(&env);
 }
 

@@ -1,9 +1,9 @@
 //! Sizes and numbers that exceed what servers accept or programs can have.
 //!
-//! E12: more children than a reply may hold. It is told, soon; nobody tries again and again, and
-//! nothing is left behind; and with a larger limit there is a way out.
+//! A list of children above the reply limit fails at once, without retries, and leaves nothing
+//! behind. With a larger limit, it succeeds.
 //!
-//! Retold by behaviour: Curator `TestCuratorCache.testGreaterThan64kZNodes` (CURATOR-690).
+//! Covers the behaviour of these tests: Curator `TestCuratorCache.testGreaterThan64kZNodes`.
 
 use std::time::{Duration, Instant};
 
@@ -105,7 +105,7 @@ fn sixty_six_thousand_items_are_cached_taken_in_order_and_removed() {
     client.delete_recursive("/queue").expect("removed");
     assert_eq!(children(&env, "/"), Vec::<String>::new());
     let figures = (put, cached, taken, start.elapsed());
-    figure("e12: 66,000 items: put by 1,000, cached, one of them taken, all removed", figures);
+    figure("66,000 items: put by 1,000, cached, one of them taken, all removed", figures);
     client.create("/queue", "", CreateMode::Persistent).expect("gone");
 }
 

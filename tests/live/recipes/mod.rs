@@ -1,4 +1,5 @@
-//! The recipes, in the families of `src/recipes`. These files test what all families have in common:
+//! The recipes, in the families of `src/recipes`. These files test what all families have in
+//! common:
 //!
 //! | what happens to a recipe | file |
 //! |---|---|

@@ -1,9 +1,9 @@
 //! The only server is killed while clients hold or wait, and is restarted.
 //!
-//! Retold by behaviour: Curator `TestInterProcessMutexBase` (`testWaitingProcessKilledServer`),
-//! `TestInterProcessSemaphore` (`testAcquireAfterLostServer`), `TestInterProcessSemaphoreCluster`,
-//! `TestLeaderSelectorCluster` (`testRestart`, `testLostRestart`), `TestLeaderSelector`
-//! (`testServerDying`).
+//! Covers the behaviour of these tests: Curator `TestInterProcessMutexBase`
+//! (`testWaitingProcessKilledServer`), `TestInterProcessSemaphore` (`testAcquireAfterLostServer`),
+//! `TestInterProcessSemaphoreCluster`, `TestLeaderSelectorCluster` (`testRestart`,
+//! `testLostRestart`), `TestLeaderSelector` (`testServerDying`).
 
 use std::sync::mpsc::channel;
 use std::thread;
@@ -145,7 +145,8 @@ fn holders_hold_and_waiters_wait_over_a_server_that_is_killed_and_comes_back() {
     });
 }
 
-/// Away for longer than the session lives: whoever held knows it before, and goes on after.
+/// The server is down for longer than the session timeout. The leader notices in time, and
+/// continues afterwards.
 #[test]
 fn leader_of_a_server_that_is_gone_for_long_stops_and_leads_again_when_it_is_back() {
     measure_stalls();
@@ -154,7 +155,7 @@ fn leader_of_a_server_that_is_gone_for_long_stops_and_leads_again_when_it_is_bac
     let (sender, receiver) = channel();
     let office = Election::new(&client, "/office").expect("legal");
     let latch = office.latch(move |leadership| {
-        // The test may have heard enough.
+        // The test may have stopped receiving.
         let _ = sender.send((leadership.map(|it| it.fence()), Instant::now()));
     });
     let latch = latch.expect("a thread");

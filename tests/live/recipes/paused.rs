@@ -1,5 +1,5 @@
-//! The process is stopped for longer than its session lasts, while the reply that grants it a lock, a lease or an
-//! item is on its way. By then another client has it.
+//! The process is stopped for longer than its session lasts, while the reply that grants it a lock,
+//! a lease or an item is on its way. By then another client has it.
 
 use std::any::Any;
 use std::io::{BufRead, BufReader};
@@ -20,7 +20,7 @@ use crate::support::wire::op;
 
 const CHILD: &str = "ZK_TEST_PAUSED_CHILD";
 
-/// Whether the client has what it acquired, by its guard's word at the first moment; and the guard.
+/// Whether the guard reported at first that it is held, and the guard.
 type Acquired = (bool, Box<dyn Any>);
 
 /// `answer` is the operation whose first answer is late.

@@ -1,5 +1,6 @@
 //! Temporary refusals: a server that is overloaded, or has lost its quorum or the session, refuses
-//! what it would accept a little later. Also the requests that recipes leave to the background.
+//! what it would accept a little later. This includes the requests that recipes send in the
+//! background.
 
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
@@ -19,7 +20,7 @@ use crate::support::raw;
 use crate::support::wait::eventually;
 use crate::support::wire::{code, op};
 
-/// Those that a server gives for now.
+/// The codes of temporary refusals.
 const FOR_NOW: [i32; 3] = [code::THROTTLED_OP, code::SESSION_MOVED, code::NOT_READ_ONLY];
 
 /// Has the next `count` requests of this operation refused.
@@ -75,7 +76,7 @@ fn watches_and_caches_go_on_through_refusals_that_pass() {
     let (sender, receiver) = channel();
     let callback = move |seen: Result<Option<NodeData>, Error>| {
         let seen = seen.expect("no refusal is final").expect("there");
-        // The test may have heard enough.
+        // The test may have stopped receiving.
         let _ = sender.send(String::from_utf8(seen.data).expect("text"));
     };
     let following =
@@ -94,7 +95,8 @@ fn watches_and_caches_go_on_through_refusals_that_pass() {
     drop(following);
 }
 
-/// A server that refuses answers at once: without a pause the next request would follow at once too.
+/// A server that refuses answers at once: without a pause the next request would follow at once
+/// too.
 #[test]
 fn background_asks_again_after_pauses_that_grow() {
     let env = TestEnv::new();
@@ -134,7 +136,7 @@ fn deletion_that_a_server_refuses_for_now_is_guaranteed_too() {
     }
 }
 
-/// Uses a recipe, gives up what it got, and uses it again.
+/// Uses a recipe, releases what it acquired, and uses it again.
 type Work = fn(&Client);
 
 /// What a clean-up brings about must not wait for the callback that waits for it.

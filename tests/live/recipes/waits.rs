@@ -1,4 +1,5 @@
-//! All recipes wait at the same time for what does not come. Then something ends the waits.
+//! All recipes wait at the same time for something that never happens. Closing the client ends each
+//! wait.
 
 use std::sync::mpsc::channel;
 use std::thread;

@@ -1,10 +1,11 @@
 //! `DataWatch` and `ChildrenWatch`: the latest state is always reported, once.
 //!
-//! Retold by behaviour: Kazoo `test_watchers.py`: `test_data_watcher`, `test_data_watcher_once`,
-//! `test_data_watcher_with_event`, `test_func_style_data_watch`, `test_datawatch_across_session_expire`,
-//! `test_func_stops`, `test_no_such_node`, `test_no_such_node_for_children_watch`,
-//! `test_watcher_evaluating_to_false`, `test_watcher_repeat_delete`, `test_watcher_with_closing`,
-//! `test_child_watcher`, `test_child_watch_session_loss`, `test_child_stop_on_session_loss`,
+//! Covers the behaviour of these tests: Kazoo `test_watchers.py`: `test_data_watcher`,
+//! `test_data_watcher_once`, `test_data_watcher_with_event`, `test_func_style_data_watch`,
+//! `test_datawatch_across_session_expire`, `test_func_stops`, `test_no_such_node`,
+//! `test_no_such_node_for_children_watch`, `test_watcher_evaluating_to_false`,
+//! `test_watcher_repeat_delete`, `test_watcher_with_closing`, `test_child_watcher`,
+//! `test_child_watch_session_loss`, `test_child_stop_on_session_loss`,
 //! `test_patient_children_watch`. Not: what is of Python only (decorators, argument counts).
 
 use std::sync::mpsc::{Receiver, channel};
@@ -34,7 +35,7 @@ fn text(seen: Option<NodeData>) -> Option<String> {
     seen.map(|node| String::from_utf8(node.data).expect("text"))
 }
 
-/// The next state that a waiting watch gives, soon.
+/// Returns the next state that the watch reports.
 #[track_caller]
 fn next(watch: &DataWatch) -> Option<String> {
     text(watch.recv_timeout(patience()).expect("something new"))
@@ -100,7 +101,7 @@ fn every_state_of_a_quiet_node_is_reported_once() {
     drop(following);
 }
 
-/// B5.
+/// A one-shot watch may skip changes, but it must not miss the last one.
 #[test]
 fn last_of_many_quick_writes_is_always_seen() {
     let env = TestEnv::new();
@@ -133,16 +134,13 @@ fn last_of_many_quick_writes_is_always_seen() {
         calls += 1;
     }
     let lag = saw.saturating_duration_since(writing.join().expect("no panic"));
-    figure(
-        "b5: writes, seen by a wait, by a callback, lag of the last",
-        (WRITES, seen, calls, lag),
-    );
+    figure("writes, seen by a wait, by a callback, lag of the last", (WRITES, seen, calls, lag));
     assert!(lag < soon());
     assert_nothing_new(&watch);
     drop(following);
 }
 
-/// B4: what the server tells after a reconnect is coarser than what happened.
+/// After a reconnect, the server reports less than what has happened.
 #[test]
 fn state_after_an_outage_is_seen_whatever_happened_during_it() {
     let env = TestEnv::new();
@@ -256,7 +254,8 @@ fn existing_watch_reports_that_the_node_is_gone() {
     assert_eq!(client.watch_count(), 0);
 }
 
-/// B9. Kazoo `test_func_stops`, `test_watcher_with_closing`; kazoo #733, #648.
+/// A watch that is stopped or dropped leaves nothing behind. Kazoo `test_func_stops`,
+/// `test_watcher_with_closing`.
 #[test]
 fn dropped_watches_are_taken_back_here_and_on_the_server() {
     let env = TestEnv::new();
@@ -293,7 +292,7 @@ fn dropped_watches_are_taken_back_here_and_on_the_server() {
     assert_eq!(client.watch_count(), 1);
 }
 
-/// B6: reconnects and foreign events end no wait.
+/// Reconnects and foreign events end no wait.
 #[test]
 fn wait_is_not_ended_by_events_that_are_not_its_turn() {
     let env = TestEnv::new();
@@ -499,7 +498,7 @@ fn many_watches_cost_no_threads() {
     for _ in 0..1_000 {
         receiver.recv_timeout(patience()).expect("called");
     }
-    // A callback may be faster than the word of how many there are.
+    // A callback may run before the count of watches is updated.
     eventually("each has its watch", patience(), || client.watch_count() == 1_000);
     client.create("/n500", "", CreateMode::Persistent).expect("new");
     assert_eq!(receiver.recv_timeout(patience()), Ok(500));

@@ -273,7 +273,8 @@ fn clients_share_no_tickets_and_replace_one_that_is_rejected() {
     });
 }
 
-/// The library renews a ticket after half of its life, and one server's rejection concerns only that server.
+/// The library renews a ticket after half of its life, and one server's rejection concerns only
+/// that server.
 #[test]
 fn valid_ticket_serves_while_the_kdc_is_silent() {
     const NAME: &str = test_name!("valid_ticket_serves_while_the_kdc_is_silent");
@@ -398,7 +399,8 @@ fn missing_kerberos_library_is_named() {
     );
 }
 
-/// Debian's Kerberos library has its own cryptography. Others use OpenSSL, which a function stands for here.
+/// Debian's Kerberos library has its own cryptography. Others use OpenSSL, which a function stands
+/// for here.
 #[test]
 fn openssl_of_the_library_is_told_to_stay_at_the_exit() {
     const NAME: &str = test_name!("openssl_of_the_library_is_told_to_stay_at_the_exit");

@@ -1,5 +1,5 @@
-//! Tests of the test servers that require a login, and of the KDC. They do not use the library, but the
-//! client of `support/raw.rs` and Kerberos' own programs.
+//! Tests of the test servers that require a login, and of the KDC. They do not use the library, but
+//! the client of `support/raw.rs` and Kerberos' own programs.
 
 use std::process::Command;
 use std::time::{Duration, Instant};

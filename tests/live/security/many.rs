@@ -19,7 +19,7 @@ fn builder(at: &str) -> ClientBuilder {
 #[test]
 fn many_clients_come_back_within_their_session() {
     const COUNT: usize = 100;
-    // On a busy machine, a fresh Java machine needs seconds for so many handshakes.
+    // On a busy machine, a new JVM needs seconds for this many handshakes.
     let server = Server::with(&Options::new().mtls().config("maxSessionTimeout=90000"));
     let timeout = scaled(Duration::from_secs(30));
     let clients: Vec<Client> = (0..COUNT)

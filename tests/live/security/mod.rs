@@ -1,4 +1,4 @@
-//! Servers that require TLS or a login. A number in a test's name (s7, s8, ...) is that of a pitfall.
+//! Servers that require TLS or a login.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,7 +30,8 @@ fn at_port(port: u16) -> ClientBuilder {
     builder_at(&format!("localhost:{port}"))
 }
 
-/// Waits for long: the first handshakes of a Java machine take seconds, and more beside other tests.
+/// Waits for long: the first handshakes of a Java machine take seconds, and more beside other
+/// tests.
 fn builder_at(hosts: &str) -> ClientBuilder {
     Client::builder(hosts).connect_timeout(3 * patience())
 }
@@ -51,8 +52,8 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// The error of a `connect` that has no hope. One that goes on trying fails the test, and does not only
-/// take longer.
+/// The error of a `connect` that has no hope. One that goes on trying fails the test, and does not
+/// only take longer.
 #[track_caller]
 fn refused(builder: ClientBuilder) -> Error {
     let start = Instant::now();

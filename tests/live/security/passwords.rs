@@ -164,7 +164,8 @@ fn one_refusal_ends_no_client_as_long_as_another_server_may_accept_it() {
     assert_eq!(auth_failed(&error).matches("rejected the user `alice`").count(), 3, "{error}");
 }
 
-/// The other host might accept the client, so it keeps trying, and each handshake renews its session.
+/// The other host might accept the client, so it keeps trying, and each handshake renews its
+/// session.
 #[test]
 fn client_that_can_no_longer_log_in_does_not_keep_its_lock() {
     let server = Server::with(&Options::new().sasl());

@@ -25,7 +25,8 @@ impl Marked {
         b'a' + ((at * at + usize::from(self.0) * at) % 26) as u8
     }
 
-    /// The password behind `start`, in memory of exactly its size, so that no copy is left by growing.
+    /// The password behind `start`, in memory of exactly its size, so that no copy is left by
+    /// growing.
     fn behind(&self, start: &str) -> Vec<u8> {
         let mut text = Vec::with_capacity(start.len() + LEN);
         text.extend_from_slice(start.as_bytes());
@@ -54,8 +55,8 @@ impl Changed {
     }
 }
 
-/// Whether `is_it` finds what it seeks in a part of this length. It begins with `first`: most of the memory
-/// does not contain that byte, and is passed over quickly.
+/// Whether `is_it` finds what it seeks in a part of this length. It begins with `first`: most of
+/// the memory does not contain that byte, and is passed over quickly.
 fn has_window(bytes: &[u8], len: usize, first: u8, is_it: impl Fn(&[u8]) -> bool) -> bool {
     const STEP: usize = 256;
     (0..bytes.len()).step_by(STEP).any(|at| {

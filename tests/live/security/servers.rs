@@ -1,5 +1,5 @@
-//! Tests of the test servers with TLS, and of the test certificates. They do not use the library, but
-//! `openssl` and raw bytes.
+//! Tests of the test servers with TLS, and of the test certificates. They do not use the library,
+//! but `openssl` and raw bytes.
 
 use std::process::Command;
 

@@ -114,7 +114,7 @@ fn tls_and_plain_ports_mixed_up_are_named() {
     fails_with("the port requires TLS", || builder_at(&keeper.connect_string()));
 }
 
-/// Waits until a `connect` that may have hope all the same gives this reason.
+/// Waits until a `connect`, which keeps trying, fails with this reason.
 #[track_caller]
 fn fails_with(reason: &str, builder: impl Fn() -> ClientBuilder) {
     eventually(reason, patience(), || {
@@ -162,7 +162,7 @@ fn verifier_that_blocks_delays_no_deadline() {
     client.with_timeout(patience()).exists("/").expect("goes on");
 }
 
-/// Checks certificates as usual, once it is told to.
+/// Checks certificates as usual, once the test lets it.
 #[derive(Debug)]
 struct Slow {
     usual: Arc<WebPkiServerVerifier>,

@@ -1,5 +1,5 @@
-//! One connection through the proxy: its four threads (a reader and a writer for each direction)
-//! and what it takes to know the frames apart.
+//! One connection through the proxy: its four threads (a reader and a writer for each direction),
+//! and the parsing of its frames.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
@@ -15,7 +15,7 @@ use super::super::ports;
 use super::super::wire::{In, op, xid};
 use super::{Act, Deed, Errand, Hub, Kind, Pick, Seen, Shot, State, Way};
 
-/// One client's connection and ours to the server for it.
+/// A client's connection, and the proxy's connection to the server for it.
 #[derive(Debug)]
 pub(super) struct Link {
     number: usize,
@@ -34,14 +34,14 @@ pub(super) struct Link {
     resetting: AtomicBool,
 }
 
-/// What has to be remembered to tell what a frame is.
+/// The state that is needed to classify a frame.
 #[derive(Debug, Default)]
 struct Dialogue {
     /// By direction.
     shaken: [bool; 2],
     /// Requests without a reply.
     open: VecDeque<Asked>,
-    /// The last transaction that the client has heard of.
+    /// The last transaction that the client has seen.
     zxid: i64,
     /// Where frames for the client go, while the server may send some.
     to_client: Weak<Sender<Chunk>>,
@@ -148,7 +148,7 @@ struct Chunk {
     whole: bool,
     due: Instant,
     deed: Option<Deed>,
-    /// Whether it answers a request: whoever asks after it was given this begins a round trip.
+    /// Whether it answers a request. A request that is sent after its delivery begins a round trip.
     answers: bool,
 }
 
@@ -209,7 +209,7 @@ fn run(hub: &Arc<Hub>, link: &Arc<Link>) {
     }
 }
 
-/// A connection whose other end is ours too, and silent.
+/// A connection whose other end stays in the proxy, and is silent.
 fn nowhere() -> io::Result<TcpStream> {
     let listener = ports::listen();
     let near = TcpStream::connect(listener.local_addr()?)?;
@@ -431,8 +431,8 @@ fn write(hub: &Hub, link: &Link, way: Way, queue: &Receiver<Chunk>) {
     }
 }
 
-/// Adds to `chunk` what is queued behind it and due, as one write does for many frames; gives the
-/// first that has to wait for its own turn.
+/// Adds to `chunk` what is queued behind it and due, as one write does for many frames. Returns the
+/// first chunk that has to wait.
 fn gather(chunk: &mut Chunk, queue: &Receiver<Chunk>) -> Option<Chunk> {
     const ENOUGH: usize = 64 << 10;
     let now = Instant::now();

@@ -81,7 +81,8 @@ fn each_kind_gets_its_events_by_callback_and_by_handle() {
     let child: Step = |zk, path| {
         zk.create(&format!("{path}/c"), "", CreateMode::Persistent).expect("there");
     };
-    // Kind, whether the node is there before, what happens, what is heard: "" is the node itself.
+    // The kind of watch, whether the node exists before, the change, and the events. "" is the node
+    // itself.
     type Row<'a> = (Kind, bool, Step, &'a [(EventKind, &'a str)]);
     let rows: Vec<Row<'_>> = vec![
         (Kind::Data, true, set, &[(DataChanged, "")]),
@@ -123,7 +124,7 @@ fn each_kind_gets_its_events_by_callback_and_by_handle() {
         for event in by_handle {
             assert_eq!(event.state, SessionState::Connected);
             let zxid = event.zxid.filter(|zxid| *zxid > 0 && *zxid <= zk.last_zxid());
-            assert_eq!((zxid, zxid.is_some()), (event.zxid, tells_zxid), "b12");
+            assert_eq!((zxid, zxid.is_some()), (event.zxid, tells_zxid), "the zxid of the event");
             assert_eq!(heard.recv_timeout(patience()), Ok(event), "row {n}");
         }
         let over = watch.try_recv().expect_err("no more events");

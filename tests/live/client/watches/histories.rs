@@ -1,8 +1,8 @@
 //! The events for changes that were made while the client was disconnected.
 //!
 //! The server compares the node with the last zxid that the client has seen, not with what the
-//! watch has seen. So different changes cause the same event, and some cause none. Persistent watches
-//! only report that they may have missed something.
+//! watch has seen. So different changes cause the same event, and some cause none. Persistent
+//! watches only report that they may have missed something.
 //!
 //! Source: `DataTree.setWatches`.
 
@@ -42,7 +42,8 @@ const HISTORIES: [(bool, &[Did]); 12] = [
     (true, &[Did::Delete, Did::Create, Did::Delete]),
 ];
 
-/// What a one-shot watch hears of each: data, exists, children. `None` for a watch that cannot be.
+/// The event of a one-shot watch for each history: data, exists, children. `None` if the watch
+/// cannot be set.
 fn heard(history: usize, kind: Kind) -> Option<Option<EventKind>> {
     use EventKind::{ChildrenChanged, Created, DataChanged, Deleted};
     let (data, exist, child) = match history {
@@ -115,7 +116,7 @@ fn each_history_of_a_disconnect_leaves_its_mark() {
     }
     proxy.accept();
     await_state(&states, SessionState::Connected);
-    // What the server tells of the past it tells before it answers anything new.
+    // The server sends the missed events before it answers any new request.
     zk.sync("/").expect("serves");
     let mut armed = 0;
     for (_, kind, path, watch, wanted) in &set {
@@ -129,7 +130,7 @@ fn each_history_of_a_disconnect_leaves_its_mark() {
     }
     assert_eq!(zk.watch_count(), armed);
 
-    // What is still armed hears of what comes.
+    // The watches that have not fired report later changes.
     for (history, kind, path, watch, _) in &set {
         let there = witness.exists(path).expect("serves").is_some();
         let did = if there { Did::Delete } else { Did::Create };
@@ -147,8 +148,8 @@ fn each_history_of_a_disconnect_leaves_its_mark() {
     }
 }
 
-/// At a parent that has counted 2^31 creates the server's note of the last change of children
-/// stands still, so it finds nothing to tell: the client must look for itself after a reconnect.
+/// After 2^31 creates below a parent, the server no longer updates the zxid of its last child
+/// change, and so sends no event. The client must check for itself after a reconnect.
 #[test]
 fn children_of_an_exhausted_parent_change_unseen_while_disconnected() {
     let log = Forge::new()
@@ -202,7 +203,7 @@ fn deletion_during_a_disconnect_is_reported_once_to_each_watch() {
     witness.delete("/a", Version::Any).expect("there");
     proxy.accept();
     await_state(&states, SessionState::Connected);
-    // What the server tells of the past it tells before it answers anything new.
+    // The server sends the missed events before it answers any new request.
     zk.sync("/").expect("serves");
     for (kind, watch) in KINDS.iter().zip(&watches) {
         let deletions = watch.try_iter().filter(|event| event.kind == EventKind::Deleted);

@@ -1,8 +1,8 @@
 //! Many watches of all kinds on a few paths, set, removed and triggered in random order, compared
 //! with a model of the events that each must get.
 //!
-//! The servers before 3.9 make this hard: they keep one mode for a connection, path and table, so
-//! that one watch replaces another (ZOOKEEPER-4466), and a removal takes more than was meant.
+//! Servers before 3.9 make this hard: they keep one mode for each connection, path and table. So
+//! one watch replaces another, and a removal affects other watches too.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -68,10 +68,10 @@ struct Watcher {
     kind: Kind,
     path: String,
     handle: Watch,
-    /// What it has heard since the last comparison.
+    /// Its events since the last comparison.
     heard: Vec<(EventKind, Arc<str>)>,
     over: bool,
-    /// A persistent one may have missed something: it hears so, and perhaps some of that.
+    /// A persistent watch reports that it may have missed events, and may still get some of them.
     gap: bool,
 }
 
@@ -202,7 +202,7 @@ fn write(zk: &Client, model: &mut Model, what: Change, path: String) {
     }
 }
 
-/// Runs the steps against server and model below `root`; gives the number of events heard.
+/// Runs the steps against the server and the model below `root`. Returns the number of events.
 fn compare(clients: &Clients, root: &str, steps: &[Step]) -> Result<usize, TestCaseError> {
     let zk = &clients.zk;
     zk.create(root, "", CreateMode::Persistent).expect("used once");
@@ -253,7 +253,7 @@ fn each_watch_gets_the_events_that_it_would_get_alone() {
     assert!(heard > 50, "only {heard} events");
 }
 
-/// Compares so many random cases; returns how many events were heard.
+/// Compares the given number of random cases. Returns the number of events.
 fn compare_cases(count: u32) -> usize {
     let clients = Clients::new(&fresh_chroot());
     let cases = Cell::new(0);
@@ -274,7 +274,7 @@ fn what_went_wrong_once() {
     use Kind::{Child, Data, Exist, Persistent, Recursive};
     let clients = Clients::new(&fresh_chroot());
     let found: [&[Step]; 6] = [
-        // The server sends no `ChildrenChanged` where the mode is recursive, whoever needs it.
+        // The server sends no `ChildrenChanged` in recursive mode, even if another watch needs it.
         &[Step::Add(Persistent, 0), Step::Add(Recursive, 0), Step::Create(1)],
         &[Step::Add(Recursive, 0), Step::Add(Persistent, 0), Step::Create(1), Step::Delete(1)],
         &[Step::Add(Child, 0), Step::Add(Recursive, 0), Step::Create(1)],
@@ -286,7 +286,8 @@ fn what_went_wrong_once() {
             Step::Drop(0),
             Step::Remove(WatcherType::Data, 0),
         ],
-        // Only one-shot watches hear what they missed, and with it came no `ChildrenChanged`.
+        // Only one-shot watches get the events that they missed, and `ChildrenChanged` was not
+        // among them.
         &[
             Step::Add(Persistent, 0),
             Step::Add(Exist, 1),

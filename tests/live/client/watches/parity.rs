@@ -22,8 +22,8 @@ fn held(server: &Node) -> usize {
     count.and_then(|count| count.trim().parse().ok()).expect("a count")
 }
 
-/// What a watch of the kind counts for on the server: lasting ones sit in two tables, recursive ones
-/// from 3.9 on in one.
+/// What a watch of the kind counts for on the server: lasting ones sit in two tables, recursive
+/// ones from 3.9 on in one.
 fn weight(kind: Kind, version: (u32, u32)) -> usize {
     match kind {
         Kind::Data | Kind::Exist | Kind::Child => 1,
@@ -82,7 +82,7 @@ fn client_and_server_hold_the_same_watches() {
                     _ => "/there",
                 };
                 // Only reads of data and children need a node, and a permission; from 3.9 on the
-                // latter is needed to see that there is a node too (ZOOKEEPER-2590).
+                // latter is needed to see that there is a node too.
                 let set = match (fate, kind) {
                     (Answered, _) => true,
                     (NoAuth, Kind::Exist) => version < (3, 9),

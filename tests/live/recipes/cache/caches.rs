@@ -1,10 +1,10 @@
 //! Caches agree with the server after every fault.
 //!
-//! Retold by behaviour: Kazoo `test_cache.py` (`test_start`, `test_start_closed`, `test_close`,
-//! `test_delete_operation`, `test_children_operation`, `test_subtree_operation`, `test_get_data*`,
-//! `test_get_children*`, `test_session_reconnected`, `test_root_recreated`); Curator
-//! `TestCuratorCache`, `TestCuratorCacheConsistency`, `TestPathChildrenCacheInCluster`
-//! (`testMissedDelete`) in small.
+//! Covers the behaviour of these tests: Kazoo `test_cache.py` (`test_start`, `test_start_closed`,
+//! `test_close`, `test_delete_operation`, `test_children_operation`, `test_subtree_operation`,
+//! `test_get_data*`, `test_get_children*`, `test_session_reconnected`, `test_root_recreated`);
+//! Curator `TestCuratorCache`, `TestCuratorCacheConsistency`, `TestPathChildrenCacheInCluster`
+//! (`testMissedDelete`), on a smaller scale.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -64,7 +64,8 @@ pub(crate) fn next(events: &CacheEvents) -> (char, String) {
     }
 }
 
-/// What was heard of each node is in the order of its transactions, and makes sense: gives how much.
+/// Checks that the events of each node are consistent and in the order of its transactions. Returns
+/// their number.
 #[track_caller]
 pub(crate) fn assert_in_order(events: &CacheEvents) -> usize {
     let (mut last, mut count) = (HashMap::new(), 0);
@@ -123,7 +124,7 @@ fn tree_is_read_and_followed_without_asking_for_what_is_known() {
     eventually("no watch left", patience(), || client.watch_count() == 0);
 }
 
-/// E19: what was missed is found, and only that is read.
+/// What was missed is found, and only that is read.
 #[test]
 fn snapshot_and_the_events_after_it_are_one_view() {
     let env = TestEnv::new();
@@ -142,7 +143,8 @@ fn snapshot_and_the_events_after_it_are_one_view() {
     while !writing.is_finished() {
         let (nodes, events) = cache.subscribe_with_snapshot();
         views.push((nodes.into_iter().map(|(path, _)| path).collect::<Vec<_>>(), events));
-        // Each of them is told of every node from now on: with thousands the cache falls behind.
+        // From now on, each of them is notified of every node. With thousands, the cache would fall
+        // behind.
         thread::sleep(ms(5));
     }
     await_same(&cache, &writing.join().expect("no panic"));
@@ -196,7 +198,7 @@ fn reconnect_costs_few_requests_and_reads_large_data_only_if_it_changed() {
     cache.wait_fresh(patience()).expect("read");
     let counts = proxy.counts();
     let sent = &counts.to_server;
-    figure("e19: requests after a reconnect, for 302 nodes", sent);
+    figure("requests after a reconnect, for 302 nodes", sent);
     assert_eq!(sent.ops.get(&op::GET_CHILDREN2), Some(&50), "one for each node with much data");
     assert!(sent.frames < 50 + 40, "{sent:?}");
     await_same(&cache, &writer);
@@ -223,7 +225,7 @@ fn cache_is_not_fresh_before_it_has_read_what_it_missed() {
     }
 }
 
-/// E19: churn and cuts, then quiet: the same, byte for byte, and no event out of order.
+/// Churn and cuts, then quiet: the same, byte for byte, and no event out of order.
 #[test]
 fn cache_is_the_tree_after_churn_and_cuts() {
     let env = TestEnv::new();
@@ -271,11 +273,11 @@ fn cache_is_the_tree_after_churn_and_cuts() {
     cache.wait_fresh(patience()).expect("quiet");
     let lag = start.elapsed();
     let count = assert_in_order(&events);
-    figure("e19: events heard of 3,000 steps, time to the same tree", (count, lag));
+    figure("events heard of 3,000 steps, time to the same tree", (count, lag));
     assert!(lag < soon(), "{lag:?}");
 }
 
-/// E19: what changes while the tree is read for the first time is in it, too.
+/// What changes while the tree is read for the first time is in it, too.
 #[test]
 fn tree_that_changes_while_it_is_read_is_read_as_it_is() {
     let env = TestEnv::new();
@@ -301,14 +303,14 @@ fn tree_that_changes_while_it_is_read_is_read_as_it_is() {
         let client = env.client();
         let caches: Vec<_> = (0..30).map(|_| Cache::open(&client, "/t").expect("read")).collect();
         over.store(true, Ordering::Relaxed);
-        figure("e19: changes while 30 caches were read", busy.join().expect("no panic"));
+        figure("changes while 30 caches were read", busy.join().expect("no panic"));
         for cache in &caches {
             await_same(cache, &writer);
         }
     });
 }
 
-/// E8: versions wrap, and so does nothing that goes by them.
+/// Versions wrap around, and the cache still follows the node.
 #[test]
 fn node_whose_version_wraps_is_followed() {
     let log = Forge::new().create("/t", b"", AUTO).create("/t/n", b"", AUTO);
@@ -388,7 +390,7 @@ fn caches_work_in_callbacks_and_their_threads_end() {
     });
 }
 
-/// Anybody who may create a node below can give it an ACL of his own.
+/// Any client that may create a node below can choose its ACL.
 #[test]
 fn node_that_may_not_be_read_ends_no_cache_and_comes_once_it_may() {
     for forgotten in [&[][..], &[op::ADD_WATCH, op::SET_WATCHES2]] {
@@ -419,7 +421,7 @@ fn node_that_may_not_be_read_ends_no_cache_and_comes_once_it_may() {
     }
 }
 
-/// If it may be read itself, the servers tell of its changes.
+/// If the node itself is readable, the servers report its changes.
 #[test]
 fn what_is_below_a_node_that_may_not_be_read_is_left_out_whatever_happens_to_it() {
     let env = TestEnv::new();
@@ -430,7 +432,7 @@ fn what_is_below_a_node_that_may_not_be_read_is_left_out_whatever_happens_to_it(
     let cache = Cache::open(&client, "/config").expect("read");
     assert_eq!(cache.len(), 3);
     we.set_acl("/config/secret", [Acl::creator_all()], Version::Any).expect("open");
-    // No event tells of the ACL. After a cut everything is looked at.
+    // No event reports a change of the ACL. After a reconnect, the cache checks every node.
     proxy.cut();
     eventually("left out", patience(), || cache.len() == 1);
     we.set_data("/config/secret/inner", "y", Version::Any).expect("there");

@@ -104,7 +104,7 @@ fn changes_without_a_watch_are_reported_as_far_as_the_tree_shows_them() {
     let from = next(&glob, from, &["?/svc"]);
     let from = next(&glob, from, &["+/svc/d/addr"]);
     assert_nothing(&glob, from);
-    // Who begins knows nothing that could be missing.
+    // A reader that has just begun cannot have missed anything.
     let news = glob.wait(0).expect("news");
     assert_eq!(signs(&news), ["+/svc/b/addr"]);
 }
@@ -218,7 +218,7 @@ fn resume(forgotten: &[i32]) {
                         GlobChange::Deleted { path, .. } => {
                             drop(seen.insert(path.to_string(), None))
                         }
-                        // Who is told to look looks.
+                        // A reader that may have missed changes lists the nodes again.
                         GlobChange::Unclear { path } => {
                             for (known, data) in &mut seen {
                                 let is_below = known.starts_with(&format!("{path}/"));
@@ -240,9 +240,9 @@ fn resume(forgotten: &[i32]) {
     proxy.heal();
 }
 
-/// The trap of a listing that is of no one moment: a is read as the last transaction left it before
-/// the event of b was read, whose transaction was the one before. Who goes on from a's must hear of
-/// b's all the same.
+/// A listing is not a snapshot. Node a is read with the latest transaction, before the event of b,
+/// from the transaction before, has arrived. A reader that continues from a's transaction must
+/// still get b's change.
 #[test]
 fn transaction_that_was_overtaken_while_it_was_read_is_reported_first() {
     let env = TestEnv::new();

@@ -1,8 +1,8 @@
 //! Servers before 3.6, which have no persistent watches. The recipes keep their promises with
 //! one-shot watches.
 //!
-//! The server is a real one, to which the proxy makes those operations unknown: it answers them as
-//! an old one does, and closes the connection. Curator `UnsupportedAddWatcherTest`.
+//! The server is a real one, and the proxy hides the newer operations: they are answered as by an
+//! old server, which then closes the connection. See Curator's `UnsupportedAddWatcherTest`.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -103,9 +103,9 @@ fn recipes_work_on_servers_whose_create_returns_no_stat() {
     let member = party.join().expect("joined");
     assert_eq!(party.members().expect("read").len(), 1);
     member.leave().expect("a member");
-    // The first create is told that it is unknown, and none after it asks so.
+    // The first create is refused as unknown, and no later one uses that operation.
     assert_eq!(old.asked()[&ops::CREATE2], 1, "{:?}", old.asked());
-    // Those who hear it at the same time in the next session go on too.
+    // Calls that are refused at the same time in the next session continue too.
     expire(&old.proxy, old.env.chroot.server(), &old.session);
     eventually("a new session", patience(), || old.client.exists("/").is_ok());
     thread::scope(|scope| {
@@ -259,7 +259,7 @@ fn cache_is_the_tree_after_churn_cuts_and_expiries() {
     assert!(lag < soon(), "{lag:?}");
     let watches = if nodes == 0 { 1 } else { 2 * nodes };
     eventually("two watches a node", patience(), || old.client.watch_count() == watches);
-    // It lives: the next change is heard.
+    // It still works: the next change is reported.
     let _ = writer.ensure_path("/t/last/of/all");
     await_same(&cache, &writer);
 }

@@ -1,9 +1,10 @@
-//! Elections: first come, first served, visible to all, lost in time, and never two leaders.
+//! Elections: leaders are elected first come, first served, are visible to all, and learn of their
+//! loss in time. There are never two.
 //!
-//! Behaviours of Kazoo's `test_election.py` and of Curator's `TestLeaderLatch` (`testResetRace`,
-//! `testWatchedNodeDeletedOnReconnect`, `testUncreatedPathGetLeader`, `testCallbackNotifyLeader`,
-//! `testSessionInterruptionDoNotCauseBrainSplit`) and `TestLeaderSelector` (`testAutoRequeue`,
-//! `testKillSessionThenCloseShouldElectNewLeader`), told anew.
+//! Covers the behaviour of Kazoo's `test_election.py` and of Curator's `TestLeaderLatch`
+//! (`testResetRace`, `testWatchedNodeDeletedOnReconnect`, `testUncreatedPathGetLeader`,
+//! `testCallbackNotifyLeader`, `testSessionInterruptionDoNotCauseBrainSplit`) and
+//! `TestLeaderSelector` (`testAutoRequeue`, `testKillSessionThenCloseShouldElectNewLeader`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -232,7 +233,7 @@ fn candidate_whose_predecessor_went_while_it_was_away_leads_on_its_return() {
 
 #[test]
 fn candidate_whose_node_was_deleted_stands_again() {
-    // Curator's resets: CURATOR-644, CURATOR-645, CURATOR-724.
+    // Curator calls this a reset.
     let env = TestEnv::new();
     let client = env.client();
     let first = candidate(&env, "first").campaign().expect("free");
@@ -295,7 +296,7 @@ fn cut_and_expired_candidates_never_lead_together() {
     let led = book.judge();
     assert!(led > 20, "too little happened: {led}");
     env.await_nodes(0);
-    figure("e1: election: faults, times led", (rounds, led));
+    figure("election: faults, times led", (rounds, led));
 }
 
 /// `ZK_TEST_CHURN_S` says how many seconds (4 by default).
@@ -346,7 +347,7 @@ fn cuts_bring_no_storm_of_nodes_and_a_leader_is_found_soon_after_the_last() {
         assert!(created <= 2 * faults + turns, "{created} nodes, {faults} faults");
         assert_eq!(elected.load(Ordering::SeqCst), 1, "a cut costs no leadership");
         let leaders = elected.load(Ordering::SeqCst);
-        figure("e2: cuts, nodes created, leaders", (faults, created, leaders));
+        figure("cuts, nodes created, leaders", (faults, created, leaders));
     });
     env.await_nodes(0);
 }

@@ -1,9 +1,10 @@
 //! Candidates in the background: latches, and elections that queue again.
 //!
-//! Retold by behaviour: Curator `TestLeaderLatch` (`testCallbackNotifyLeader`, `testCallbackSilent`,
-//! `testNoServerAtStart`, `testProperCloseWithoutConnectionEstablished`, `testWaiting`,
-//! `testErrorPolicies`), `TestLeaderSelector` (`testAutoRequeue`, `testRotatingLeaders`,
-//! `testErrorPolicies`). Without a server is here: the client had one before.
+//! Covers the behaviour of these tests: Curator `TestLeaderLatch` (`testCallbackNotifyLeader`,
+//! `testCallbackSilent`, `testNoServerAtStart`, `testProperCloseWithoutConnectionEstablished`,
+//! `testWaiting`, `testErrorPolicies`), `TestLeaderSelector` (`testAutoRequeue`,
+//! `testRotatingLeaders`, `testErrorPolicies`). "No server" means here that the client has lost its
+//! connection.
 
 use std::ops::ControlFlow;
 use std::sync::Mutex;
@@ -29,11 +30,11 @@ fn election(client: &Client) -> Election {
     Election::new(client, "/lock").expect("a legal path")
 }
 
-/// A latch, and what its listener hears: fences, and `None`.
+/// A latch, and what its listener receives: fences, and `None`.
 fn latch(client: &Client) -> (Latch, Receiver<Option<i64>>) {
     let (sender, receiver) = channel();
     let latch = election(client).latch(move |leadership| {
-        // The test may have heard enough.
+        // The test may have stopped receiving.
         let _ = sender.send(leadership.map(|leadership| leadership.fence()));
     });
     (latch.expect("a thread"), receiver)
@@ -83,7 +84,7 @@ fn leader_is_notified_before_another_is_elected() {
         let book = book.clone();
         let listener = move |leadership: Option<&Leadership>| {
             book.lock().expect("no panic").push((name, leadership.is_some()));
-            // Whoever is told late is seen.
+            // This shows a listener that is notified late.
             thread::sleep(ms(30));
         };
         election(&env.client()).latch(listener).expect("a thread")

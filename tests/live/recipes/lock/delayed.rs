@@ -168,7 +168,7 @@ fn session_that_ends_during_the_delay_lines_up_anew() {
     let guard = waiting.join().expect("no panic");
     assert!(start.elapsed() >= delay, "it did not wait");
     assert!(guard.is_held());
-    assert_ne!(guard.session().id(), session.id(), "E22");
+    assert_ne!(guard.session().id(), session.id(), "in the next session");
 }
 
 /// What a plain lock leaves is no failure, and it ignores a marker.

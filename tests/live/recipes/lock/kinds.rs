@@ -1,8 +1,8 @@
 //! Recipes built on locks: several locks as one, re-entrant locks, and asking a holder to release.
 //!
-//! Behaviours of Curator's `TestInterProcessMultiMutex`, `TestInterProcessMutexBase` (`testReentrant`,
-//! `testReentrant2Threads`, `testReentrantSingleLock`) and `TestInterProcessMutex` (`testRevoking`),
-//! told anew.
+//! Covers the behaviour of Curator's `TestInterProcessMultiMutex`, `TestInterProcessMutexBase`
+//! (`testReentrant`, `testReentrant2Threads`, `testReentrantSingleLock`) and
+//! `TestInterProcessMutex` (`testRevoking`).
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -213,7 +213,7 @@ fn holder_is_notified_that_it_is_asked_to_release() {
     asking.join().expect("no panic");
     assert!(revocation.is_requested().expect("held"), "once asked, always asked");
     assert!(guard.is_held(), "a request, no more");
-    // One that listens late hears it too.
+    // A holder that starts to listen later gets the request too.
     assert!(guard.revocation().expect("held").is_requested().expect("held"));
     guard.release().expect("held");
     assert_code(other.revoke(&who), zookeeper_blocking::Code::NoNode);

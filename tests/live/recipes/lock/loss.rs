@@ -1,7 +1,7 @@
 //! A guard reports the loss of its lock before another client can acquire it, and never becomes
 //! valid again.
 //!
-//! Retold by behaviour: Kazoo `test_lock.py` (`test_lock_reconnect`); Curator
+//! Covers the behaviour of these tests: Kazoo `test_lock.py` (`test_lock_reconnect`); Curator
 //! `TestInterProcessMutexBase` (`testKilledSession`).
 
 use std::io::{BufRead, BufReader, Write};
@@ -85,7 +85,8 @@ fn fence_is_that_of_the_create_and_never_changes() {
     proxy.cut();
     guard.session().sync("/").or_else(|_| guard.session().sync("/")).expect("connected again");
     assert_eq!(guard.fence(), fence);
-    // Made again by somebody else under its name: not our node, and the number is still ours.
+    // Another client creates a node of the same name. The guard does not own it, and keeps its
+    // fence.
     raw.delete(&path, -1).expect("there");
     raw.create(&path, b"", 0).expect("deleted");
     assert!(raw.get(&path).expect("there").1.czxid > fence);
@@ -93,8 +94,8 @@ fn fence_is_that_of_the_create_and_never_changes() {
     raw.delete(&path, -1).expect("there");
 }
 
-/// Holds the lock behind a black hole: gives when the guard said that it was lost, when a rival
-/// had the lock, and the session timeout.
+/// Holds the lock behind a black hole. Returns when the guard reported its loss, when a rival
+/// acquired the lock, and the session timeout.
 fn black_holed(env: &TestEnv, way: Option<Way>) -> (Instant, Instant, Duration) {
     let proxy = env.proxy();
     let client = env.through(&proxy).session_timeout(ms(1_000)).connect().expect("serves");
@@ -121,7 +122,7 @@ fn black_holed(env: &TestEnv, way: Option<Way>) -> (Instant, Instant, Duration) 
     in_time(lost - from, granted - from);
     assert!(second.fence() > fence);
     proxy.heal();
-    // The server's word comes later, and does not change what was said.
+    // The server confirms the expiry later, which does not change the reported loss.
     eventually("the next session", patience(), || client.state() == SessionState::Connected);
     let released = Arc::into_inner(guard).expect("the rival has ended").release();
     assert!(matches!(released, Err(Error::SessionExpired { .. })), "{released:?}");
@@ -142,7 +143,7 @@ fn silence_is_reported_as_loss_before_another_client_can_acquire() {
             rounds += 1;
         }
     }
-    figure("a4: rounds, least time from loss to the rival's acquire", (rounds, least));
+    figure("rounds, least time from loss to the rival's acquire", (rounds, least));
 }
 
 #[test]
@@ -151,14 +152,14 @@ fn silence_that_the_session_survives_is_a_loss_for_good_and_the_next_lock_is_sou
     let proxy = env.proxy();
     let client = env.through(&proxy).session_timeout(ms(2_000)).connect().expect("serves");
     let session = client.session_id();
-    // The server hears us, but we do not hear it: it keeps the session, we cannot know.
+    // Requests reach the server, but replies are lost. The server keeps the session, and the client
+    // cannot know that.
     let guard = lock(&client).acquire().expect("free");
     proxy.lose(Way::ToClient);
     proxy.refuse();
     let mut survivors = 0;
     assert_eq!(guard.wait_lost(patience()), Some(Loss::Silence));
-    // The session is kept alive by hand meanwhile: what a server does that hears us and is not
-    // heard.
+    // Connections work again, so the session may survive.
     proxy.heal();
     eventually("connected", patience(), || client.state() == SessionState::Connected);
     if client.session_id() == session {
@@ -179,14 +180,14 @@ fn silence_that_the_session_survives_is_a_loss_for_good_and_the_next_lock_is_sou
 
 const CHILD: &str = "ZK_TEST_LOCK_CHILD";
 
-/// The process that will be stopped: takes the lock, says so, and acts when told to.
+/// The process that will be stopped. It acquires the lock, reports that, and continues on command.
 fn child(connect: &str) {
     let client = Client::builder(connect).session_timeout(ms(1_000)).connect().expect("serves");
     let guard = lock(&client).acquire().expect("free");
     println!("child: held {}", guard.fence());
     let mut line = String::new();
     std::io::stdin().read_line(&mut line).expect("the parent's word");
-    // The first thing after the pause, before the IO thread had a chance to hear anything.
+    // This runs first after the pause, before the IO thread can receive anything.
     println!("child: is_held {}", guard.is_held());
     println!("child: lost {:?}", guard.lost());
     let commit = guard.transaction().set_data("/state", "late", Version::Any).commit();
@@ -336,7 +337,7 @@ fn suspended_and_resumed_clients_never_hold_together_and_lose_no_update() {
     drop(clients);
     env.await_nodes(0);
     let figures = (rounds, tenures, done, unknown);
-    figure("e1: faults, times held, updates done, unknown", figures);
+    figure("faults, times held, updates done, unknown", figures);
 }
 
 #[test]

@@ -1,8 +1,8 @@
-//! E1: no two holders at once and no fence that does not increase, whatever is paused, cut off,
-//! killed or expires; and the semaphore never exceeds its limit.
+//! A lock never has two holders, and each fence is larger than the last, whatever is paused, cut
+//! off or killed, or expires. A semaphore never exceeds its limit.
 //!
-//! Four processes hold a lock, a semaphore, an office and a lease all the time, each through proxies
-//! of its own, on three servers. Each round is one fault:
+//! Four processes compete for a lock, a semaphore, a leadership and a lease, each through its own
+//! proxies, on three servers. Each round has one fault:
 //!
 //! | suspended | lines cut, held up, or replies lost and the line cut; the session survives |
 //! | expired | lines dead, or refused, for longer than the session lives |
@@ -10,8 +10,8 @@
 //! | killed | the process is killed (-9), and another comes |
 //! | server | a server, the leader among them, is killed (-9) or stands still |
 //!
-//! The servers refuse requests when they have many at once (ThrottledOp). Some of the processes take
-//! a server without quorum, and some lock and elect in callbacks.
+//! The servers refuse requests when too many arrive at once (ThrottledOp). Some of the processes
+//! accept a read-only server, and some lock and elect in callbacks.
 //!
 //! `ZK_TEST_ROUNDS` says how many rounds (48 by default: about 40 s).
 
@@ -39,7 +39,7 @@ const ACTORS: usize = 4;
 const RECIPES: [&str; 4] = ["lead", "lease", "lock", "sem"];
 const TEST: &str = test_name!("no_two_holders_with_equal_or_non_increasing_fences_under_a_nemesis");
 
-/// When an actor believed to hold, by its own word.
+/// A period in which an actor reported that it held.
 #[derive(Clone, Copy, Debug)]
 struct Tenure {
     /// Which process: each has a number of its own.
@@ -86,8 +86,8 @@ impl Book {
         tenures.iter().filter(|((what, _), _)| what == recipe).map(|(_, it)| *it).collect()
     }
 
-    /// Those who held one after the other by their fences held in turn by the clock, too, but for
-    /// upsets. Gives how often for those.
+    /// Checks that holders with successive fences did not overlap in time, except during server
+    /// faults. Returns the number of those exceptions.
     #[track_caller]
     fn judge(&self, recipe: &str, at_once: usize) -> usize {
         let tenures = self.of(recipe);
@@ -229,7 +229,7 @@ fn refused(ensemble: &Ensemble) -> Vec<String> {
     ensemble.nodes().iter().map(of).collect()
 }
 
-/// Waits until so many processes held each of the recipes after `since`.
+/// Waits until the given number of processes has held each recipe after `since`.
 #[track_caller]
 fn await_tenures(book: &Book, since_us: u64, count: usize) {
     eventually("everybody holds everything", Duration::from_secs(60), || {
@@ -259,8 +259,8 @@ fn await_nobody(ensemble: &Ensemble) {
     }
 }
 
-/// The servers' own view: at each zxid. Gives how many marks there were in the lock, the office and
-/// the semaphore.
+/// Checks the servers' own view, at each zxid. Returns the number of marks in the lock, the
+/// election and the semaphore.
 #[track_caller]
 fn judge_log(log: &[Txn], book: &Book) -> [usize; 3] {
     let at = |name: &str| format!("{ROOT}/{name}");

@@ -1,9 +1,9 @@
 //! No lock node is left behind, whichever request or reply is lost. An orphaned node would block
 //! the lock for as long as its session lives.
 //!
-//! Retold by behaviour: Kazoo `test_lock.py` (`test_lock_fail_first_call`); Curator `TestLockInternals`
-//! (`testNodeDeletedCleanlyWithFaults`, `testAttemptLockFailedException`), `TestFrameworkEdges`
-//! (`testMissedResponseOnESCreate`, `testProtectionWithKilledSession`).
+//! Covers the behaviour of these tests: Kazoo `test_lock.py` (`test_lock_fail_first_call`); Curator
+//! `TestLockInternals` (`testNodeDeletedCleanlyWithFaults`, `testAttemptLockFailedException`),
+//! `TestFrameworkEdges` (`testMissedResponseOnESCreate`, `testProtectionWithKilledSession`).
 
 use std::sync::Arc;
 use std::thread;
@@ -54,7 +54,7 @@ fn create_whose_reply_is_lost_is_found_again_and_never_doubled() {
         second.release().expect("held");
         assert_eq!(raw.children(&path).expect("there").len(), 0, "round {round}");
     }
-    figure("a1: rounds with two lost replies each", (rounds, started.elapsed()));
+    figure("rounds with two lost replies each", (rounds, started.elapsed()));
 }
 
 /// The operations asked on the second connection, in order; but for the list that goes along with a

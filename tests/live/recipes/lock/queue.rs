@@ -1,8 +1,9 @@
 //! The queue of contenders: nodes deleted in the middle, herd effects, foreign names, exhausted
 //! sequence numbers, deleted parents, unreadable nodes.
 //!
-//! Retold by behaviour: Kazoo `test_lock.py` (`TestSequence`); Curator `TestInterProcessMutexBase`
-//! (`testContainerCleanup`), `TestLockACLs`, `TestLeaderLatch` (`testGetChildrenHitsNoNode`).
+//! Covers the behaviour of these tests: Kazoo `test_lock.py` (`TestSequence`); Curator
+//! `TestInterProcessMutexBase` (`testContainerCleanup`), `TestLockACLs`, `TestLeaderLatch`
+//! (`testGetChildrenHitsNoNode`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -125,7 +126,7 @@ fn one_release_wakes_one_of_two_hundred_waiters() {
     let looks = all.to_server.ops[&op::GET_CHILDREN];
     assert!(all.to_client.notifications <= WAITERS, "{all:?}");
     assert!(looks <= 2 * WAITERS, "{all:?}");
-    figure("e5: hand-overs, notifications, looks", (WAITERS, all.to_client.notifications, looks));
+    figure("hand-overs, notifications, looks", (WAITERS, all.to_client.notifications, looks));
 }
 
 #[test]
@@ -170,8 +171,8 @@ fn names_of_all_clients_queue_by_number_and_junk_is_passed_by() {
     ours.try_acquire().expect("answered").expect("free").release().expect("held");
 }
 
-/// Four clients that want the lock all the time, until it was had so many times; gives how many
-/// acquisitions failed, and with what.
+/// Four clients compete for the lock until it has been acquired the given number of times. Returns
+/// the tenures and the errors.
 fn crowd(connect: &str, path: &str, times: usize) -> (Book, Vec<Error>) {
     let (book, had) = (Book::default(), AtomicUsize::new(0));
     let errors = std::sync::Mutex::new(Vec::new());
@@ -218,7 +219,7 @@ fn numbers_that_run_out_never_make_two_holders_and_the_lock_heals() {
     let (_, healed) = raw.get("/wrap").expect("made anew");
     assert!(healed.czxid > parent.czxid, "the numbers never ran out");
     assert_eq!(raw.children("/wrap"), Ok(vec![]));
-    figure("e7: acquisitions around the end of the numbers, failed", (book.judge(), errors.len()));
+    figure("acquisitions around the end of the numbers, failed", (book.judge(), errors.len()));
 
     let client = clients::connect(&server.connect_string()).expect("serves");
     let full = Lock::new(&client, "/full").expect("legal");
@@ -348,7 +349,7 @@ fn parent_deleted_under_waiters_is_made_again_and_they_go_on() {
     for waiting in waiting {
         waiting.join().expect("no panic");
     }
-    figure("e9: parent was gone in between", gone.is_ok());
+    figure("parent was gone in between", gone.is_ok());
     env.await_nodes(0);
 }
 
@@ -405,7 +406,7 @@ fn parents_are_made_below_a_chroot_that_is_missing_too() {
     guard.release().expect("held");
 }
 
-/// The ACL of a node as the server tells it: permissions, scheme, id.
+/// The ACL of a node as the server reports it: permissions, scheme, id.
 fn acl_of(raw: &mut crate::support::raw::Raw, path: &str) -> Vec<(i32, String, String)> {
     let answer = raw.call(op::GET_ACL, &Out::new().string(path).0).expect("a reply");
     assert_eq!(answer.err, 0, "{path}");

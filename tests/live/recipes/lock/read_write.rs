@@ -1,8 +1,8 @@
 //! Read-write locks: who may hold together, in which order, and the cost in requests.
 //!
-//! Behaviours of Kazoo's `test_lock.py` (`test_read_lock`, `test_write_lock`, `test_rw_lock`) and of
-//! Curator's `TestInterProcessReadWriteLock` (`testDowngrading`, `testContendingDowngrading`,
-//! `testThatUpgradingIsDisallowed`, `testBasic`), told anew.
+//! Covers the behaviour of Kazoo's `test_lock.py` (`test_read_lock`, `test_write_lock`,
+//! `test_rw_lock`) and of Curator's `TestInterProcessReadWriteLock` (`testDowngrading`,
+//! `testContendingDowngrading`, `testThatUpgradingIsDisallowed`, `testBasic`).
 
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::thread;
@@ -67,7 +67,8 @@ fn readers_share_and_a_writer_is_alone() {
 
 #[test]
 fn reader_that_came_before_a_writer_goes_before_it() {
-    // Kazoo #649: the reader watched the later writer, which waited for the reader.
+    // A reader that watched the later writer would deadlock, because that writer waits for the
+    // reader.
     let env = TestEnv::new();
     let (one, two, three) = (env.client(), env.client(), env.client());
     let held = write(&one).acquire().expect("free");
@@ -169,7 +170,7 @@ fn crowd_of_readers_and_writers_is_never_mixed() {
         }
     });
     assert_eq!(done.load(Ordering::SeqCst), 180);
-    figure("e15: readers together at most", together.load(Ordering::SeqCst));
+    figure("readers together at most", together.load(Ordering::SeqCst));
     assert_eq!(env.nodes(), Vec::<String>::new());
 }
 
@@ -216,7 +217,7 @@ fn writer_that_leaves_wakes_the_readers_behind_it_and_a_reader_one_writer() {
     }
     let handed = proxy.counts();
     assert_eq!(handed.to_client.notifications, 3, "{handed:?}");
-    figure("e5: readers let in, notifications", (READERS, came_in.to_client.notifications));
+    figure("readers let in, notifications", (READERS, came_in.to_client.notifications));
 }
 
 #[test]

@@ -1,8 +1,10 @@
-//! Semaphores: never more holders than the limit, which may change, first come, first served.
+//! Semaphores never have more holders than their limit, which may change. They serve first come,
+//! first served.
 //!
-//! Behaviours of Kazoo's `test_lock.py` (`TestSemaphore`) and of Curator's `TestInterProcessSemaphore`
-//! (`testReleaseInChunks`, `testRelease1AtATime`, `testThreadedLeaseIncrease`, `testNoOrphanedNodes`,
-//! `testMaxPerSession`, `testAcquireAfterLostServer`), told anew.
+//! Covers the behaviour of Kazoo's `test_lock.py` (`TestSemaphore`) and of Curator's
+//! `TestInterProcessSemaphore` (`testReleaseInChunks`, `testRelease1AtATime`,
+//! `testThreadedLeaseIncrease`, `testNoOrphanedNodes`, `testMaxPerSession`,
+//! `testAcquireAfterLostServer`).
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -76,7 +78,8 @@ fn as_many_hold_as_there_are_leases_and_the_next_waits_its_turn() {
         let second = semaphores[1].clone().identifier("second").acquire().expect("free");
         assert!(second.fence() > first.fence());
         assert!(semaphores[2].try_acquire().expect("answered").is_none());
-        // Who came in leaves the door behind the answer: the next is to be the only one at it.
+        // A new holder releases the internal lock in the background. The next client must be its
+        // only contender.
         await_seen(&env, style, [2, 0]);
         let third = wait_for(&semaphores[2]);
         await_seen(&env, style, [2, 1]);
@@ -124,7 +127,8 @@ fn nodes_are_as_each_client_makes_them() {
     lease.release().expect("held");
 }
 
-/// The node is persistent, though this client's parents are containers, which go when they are empty.
+/// The node is persistent, though this client's parents are containers, which go when they are
+/// empty.
 #[test]
 fn maximum_that_was_set_is_not_forgotten_with_the_last_lease() {
     let env = TestEnv::new();
@@ -417,7 +421,7 @@ fn lease_that_is_given_back_wakes_one_of_fifty_waiters() {
         let per = counts.to_client.notifications as f64 / WAITERS as f64;
         // One for the lease, one for the door.
         assert!(per <= 2.2, "{counts:?}");
-        figure("e5: semaphore, notifications a hand-over", per);
+        figure("semaphore, notifications a hand-over", per);
     }
 }
 
@@ -507,7 +511,7 @@ fn crowd_under_faults_never_holds_more_than_the_maximum_and_all_leases_are_usabl
         let all = own.acquire_many(MAX as u32).expect("all usable");
         drop(all);
         await_seen(&env, style, [0, 0]);
-        figure("e14: leases held", tenures.len());
+        figure("leases held", tenures.len());
     }
 }
 
@@ -611,7 +615,8 @@ fn acquire_costs_three_round_trips_and_release_one() {
         proxy.far();
         proxy.reset_counts();
         let lease = semaphore.acquire().expect("free");
-        // The lock under which leases are taken is released in the background: that is the last one.
+        // The lock under which leases are taken is released in the background: that is the last
+        // one.
         let is_released = || proxy.counts().to_server.ops.contains_key(&op::DELETE);
         eventually("the lock is released", patience(), is_released);
         let acquired = proxy.counts().round_trips - 1;

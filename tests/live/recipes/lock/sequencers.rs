@@ -96,7 +96,7 @@ fn sequencer_of_an_expired_session_is_false_before_its_holder_knows() {
     guard.wait_lost(patience()).expect("told");
 }
 
-/// E20: a node that somebody made by hand under the same name is another.
+/// A node that somebody made by hand under the same name is another.
 #[test]
 fn node_of_the_same_name_is_not_the_holders() {
     let env = TestEnv::new();

@@ -1,11 +1,12 @@
 //! Persistent ephemeral nodes, and the parties and groups built on them.
 //!
-//! Retold by behaviour: Curator `TestPersistentEphemeralNode` (`testDeletesNodeWhenClosed`,
-//! `testRecreatesNodeWhenSessionReconnects`, `testRecreatesNodeWhenItGetsDeleted`,
-//! `testNodesCreateUniquePaths`, `testData`, `testSetUpdatedDataWhenReconnected`,
-//! `testRecreatesNodeWhenEphemeralOwnerSessionExpires`), `TestPersistentTtlNode.testBasic`,
-//! `testForcedDeleteOfTouchNode`, `TestGroupMember`; Kazoo `test_party.py` (all four but the re-use
-//! of a node that somebody made beforehand: each join has a name of its own here).
+//! Covers the behaviour of these tests: Curator `TestPersistentEphemeralNode`
+//! (`testDeletesNodeWhenClosed`, `testRecreatesNodeWhenSessionReconnects`,
+//! `testRecreatesNodeWhenItGetsDeleted`, `testNodesCreateUniquePaths`, `testData`,
+//! `testSetUpdatedDataWhenReconnected`, `testRecreatesNodeWhenEphemeralOwnerSessionExpires`),
+//! `TestPersistentTtlNode.testBasic`, `testForcedDeleteOfTouchNode`, `TestGroupMember`; Kazoo
+//! `test_party.py` (all four but the re-use of a node that somebody made beforehand: each join has
+//! a name of its own here).
 
 use std::sync::mpsc::channel;
 use std::thread;
@@ -289,7 +290,7 @@ fn keepers_end_with_their_handles_and_keep_no_client_alive() {
             .map(|n| PersistentNode::new(&client, &format!("/n{n}")).expect("legal"))
             .map(|node| node.keep().expect("made"))
             .collect();
-        // A thread gives itself its name.
+        // A thread sets its own name after it has started.
         eventually("five keepers", patience(), || keepers() == 5);
         let mut raw = env.raw();
         let session = client.session_id();

@@ -1,9 +1,10 @@
 //! Partitioners: items divided by Kazoo's rule, protected by locks, and never held by two members
 //! at once.
 //!
-//! Retold by behaviour: Kazoo `test_partitioner.py` (`test_party_of_one`, `test_party_of_two`,
-//! `test_party_expansion`, `test_more_members_than_set_items`, `test_party_session_failure`,
-//! `test_connection_loss`, `test_race_condition_new_partitioner_during_the_lock`,
+//! Covers the behaviour of these tests: Kazoo `test_partitioner.py` (`test_party_of_one`,
+//! `test_party_of_two`, `test_party_expansion`, `test_more_members_than_set_items`,
+//! `test_party_session_failure`, `test_connection_loss`,
+//! `test_race_condition_new_partitioner_during_the_lock`,
 //! `test_race_condition_new_partitioner_steals_the_lock`). Failure is not the end here: the member
 //! joins again. And a lost connection that the session survives does not take the share away.
 
@@ -189,7 +190,7 @@ fn expired_member_is_notified_and_has_its_share_again_in_the_next_session() {
     assert_eq!(items(&again[0]), ["a", "c", "e", "g"]);
     for (item, hold) in again[0].iter() {
         assert!(hold.fence() > fences[item], "{item}");
-        assert_eq!(hold.session().id(), client.session_id(), "E22");
+        assert_eq!(hold.session().id(), client.session_id(), "in the next session");
     }
 }
 
@@ -215,7 +216,7 @@ fn share_survives_a_lost_connection_and_still_follows_the_party() {
     assert_eq!(both.iter().map(Partition::len).sum::<usize>(), ITEMS.len());
 }
 
-/// kazoo #392: an item that an outsider has keeps us waiting, but not for ever.
+/// An item that an outsider has keeps us waiting, but not for ever.
 #[test]
 fn wait_for_an_item_that_is_not_given_up_ends_and_leaves_nothing_behind() {
     let env = TestEnv::new();
@@ -252,7 +253,7 @@ fn wait_for_an_item_that_is_not_given_up_ends_and_leaves_nothing_behind() {
     eventually("only the member's own watch", patience(), || client.watch_count() == 1);
 }
 
-/// kazoo #271, #283: who joins while another waits for a lock that he is to have.
+/// A member joins while another waits for an item that now belongs to the newcomer.
 #[test]
 fn party_that_changes_during_the_wait_for_a_lock_is_shared_anew() {
     let env = TestEnv::new();

@@ -1,7 +1,7 @@
-//! E17: a partitioner whose members join, leave, die, are cut off and lose their sessions, on three
+//! A partitioner whose members join, leave, die, are cut off and lose their sessions, on three
 //! servers that are killed and paused.
 //!
-//! Kazoo #271, #283. `ZK_TEST_CHURN_S` says how many seconds it goes on (12 by default).
+//! `ZK_TEST_CHURN_S` sets the duration in seconds (12 by default).
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
@@ -51,8 +51,8 @@ impl Churn {
         self.is_over.load(Ordering::SeqCst)
     }
 
-    /// Holds a share until the party changes, it is lost, or there was enough of it; gives what it
-    /// was at last, by its own word.
+    /// Holds a share until the party changes, the share is lost, or the time is over. Returns the
+    /// last state that the share reported.
     fn hold(&self, worker: usize, partition: &Partition<usize>, most: Duration) -> PartitionState {
         let from = Instant::now();
         let mut until = None;
@@ -78,7 +78,7 @@ impl Churn {
         state
     }
 
-    /// Joins, takes shares and gives them up, leaves or dies, and comes again.
+    /// Joins, acquires and releases shares, leaves or dies, and joins again.
     fn work(&self, worker: usize, connect: impl Fn() -> Client) {
         let mut client = connect();
         while !self.is_over() {
@@ -106,7 +106,7 @@ impl Churn {
                     let _ = fastrand::bool().then(|| partition.release());
                     continue;
                 }
-                // As a process that is killed: nothing is given up, and nobody is told.
+                // Like a killed process, it releases nothing and notifies nobody.
                 client.detach().expect("not closed");
                 self.died.fetch_add(1, Ordering::SeqCst);
                 client = connect();
@@ -174,17 +174,14 @@ fn churn_never_overlaps_with_equal_tokens_and_ends_with_all_items_owned() {
         eventually("all items are owned", Duration::from_secs(30), || {
             churn.owned.iter().map(|owned| owned.load(Ordering::SeqCst)).sum::<usize>() == ITEMS
         });
-        figure("e17: all items owned after calm", calm.elapsed());
+        figure("all items owned after calm", calm.elapsed());
         drop(over);
         faults
     });
     let count = |count: &AtomicUsize| count.load(Ordering::SeqCst);
-    figure("e17: faults", &faults);
+    figure("faults", &faults);
     let (left, died, lost) = (count(&churn.left), count(&churn.died), count(&churn.lost));
-    figure(
-        "e17: members that left or died, that died, that lost their session",
-        (left, died, lost),
-    );
+    figure("members that left or died, that died, that lost their session", (left, died, lost));
     // By the clock of this process.
     let excused = AtomicUsize::new(0);
     let is_excused = |from| {
@@ -193,8 +190,8 @@ fn churn_never_overlaps_with_equal_tokens_and_ends_with_all_items_owned() {
         is_excused
     };
     let tenures: usize = churn.books.iter().map(|book| book.judge_unless(is_excused)).sum();
-    figure("e17: overlaps by the clock while a server was upset", excused);
-    figure("e17: partitions, tenures of items", (count(&churn.partitions), tenures));
+    figure("overlaps by the clock while a server was upset", excused);
+    figure("partitions, tenures of items", (count(&churn.partitions), tenures));
     // By the servers' logs: at each zxid.
     let log = committed(ensemble.nodes());
     let mut lines: Vec<_> = (0..ITEMS)
@@ -204,7 +201,7 @@ fn churn_never_overlaps_with_equal_tokens_and_ends_with_all_items_owned() {
         lines.iter_mut().for_each(|line| line.step(txn));
     }
     let marks: Vec<_> = lines.iter().map(Line::marks).collect();
-    figure("e17: transactions, marks", (log.len(), marks.iter().sum::<usize>()));
+    figure("transactions, marks", (log.len(), marks.iter().sum::<usize>()));
     // Or too little happened.
     assert!(marks.iter().all(|marks| *marks > 2), "{marks:?}");
     assert!(faults.len() > 4 && left > died && died > 0, "{left} left, {died} died");

@@ -1,7 +1,7 @@
 //! Bounded queues: `put` waits while the queue is full, and never exceeds the bound.
 //!
-//! Retold by behaviour: Curator `TestBoundedDistributedQueue`: `testSimple`, `testMulti`. Different
-//! here: the bound is kept exactly, which the transaction log shows.
+//! Covers the behaviour of these tests: Curator `TestBoundedDistributedQueue`: `testSimple`,
+//! `testMulti`. Different here: the bound is kept exactly, which the transaction log shows.
 
 use std::collections::HashSet;
 use std::sync::Mutex;
@@ -42,7 +42,7 @@ fn put_waits_while_the_queue_is_full_until_an_item_is_taken() {
     assert!(ours.try_put("1").expect("answered").is_some());
     assert_eq!(ours.try_put("x").expect("answered"), None);
     assert_late(ours.put_timeout("x", scaled(ms(80))));
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
     let waiting = {
         let own = ours.clone();
         thread::spawn(move || own.put("2").expect("room in time"))
@@ -53,7 +53,7 @@ fn put_waits_while_the_queue_is_full_until_an_item_is_taken() {
     assert_eq!(other.take().expect("there").data, b"0");
     assert_eq!(waiting.join().expect("no panic"), "entry-100-0000000002");
     assert_eq!(ours.count().expect("answered"), 2);
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
     // Another bound, or none, is another's business.
     other.put("3").expect("room");
     Queue::new(&client, "/a/queue").expect("legal").put("4").expect("no bound");
@@ -89,7 +89,7 @@ fn wait_for_room_is_cancelled_outlives_the_session_and_the_queue_itself() {
     env.client().delete_recursive("/a").expect("there");
     waiting.join().expect("no panic");
     assert_eq!(ours.take().expect("there").data, b"2");
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn put_that_another_was_faster_than_keeps_the_bound() {
     assert_eq!(ours.count().expect("answered"), 2);
 }
 
-/// E6; and the node's data are not ours.
+/// Children with foreign names are not items, and the node's data belongs to other clients.
 #[test]
 fn foreign_children_do_not_count_and_the_data_of_the_node_stay() {
     let env = TestEnv::new();
@@ -145,7 +145,7 @@ fn foreign_children_do_not_count_and_the_data_of_the_node_stay() {
     let ours = queue(&client, 2);
     for _ in 0..2 {
         ours.put("x").expect("room");
-        eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+        eventually("no watch left", patience(), || client.watch_count() == 0);
     }
     assert_eq!(ours.try_put("x").expect("answered"), None);
     assert_late(ours.put_timeout("x", ms(50)));
@@ -217,7 +217,7 @@ fn all_sorts_of_queues_have_a_bound() {
         locking.put("2").expect("room");
         await_children(&env, items, 2);
     }
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
 }
 
 /// Curator `testMulti`. Judged by the log of the server: how many there were at each zxid.
@@ -333,7 +333,7 @@ fn those_who_wait_for_room_ask_only_when_something_changed() {
         waiting.join().expect("no panic");
     }
     assert_eq!(other.count().expect("answered"), 0);
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
 }
 
 #[test]
@@ -350,7 +350,7 @@ fn bounded_queues_work_in_callbacks_and_keep_the_acl() {
     let ours = Queue::new(&we(&env), "/b/queue").expect("legal").max_items(3);
     let name = ours.acl([Acl::creator_all()]).put("x").expect("room");
     assert_ours(&env, &["/b", "/b/queue", &format!("/b/queue/{name}")]);
-    // Who may make items, but not write their node, is told.
+    // A client that may create items, but not write their parent, gets an error.
     let others = Permissions::READ | Permissions::CREATE;
     let create = zookeeper_blocking::op::Create::new("/c").acl([Acl::world(others)]);
     client.call(create).expect("new");

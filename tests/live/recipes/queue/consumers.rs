@@ -1,9 +1,9 @@
 //! Consumers: threads that process the items of queues.
 //!
-//! Retold by behaviour: Curator `TestDistributedQueue`: `testErrorMode`,
-//! `testRetryAfterFailure_Curator56`, `testSafetyBasic`, `testFlush` (nothing is left to be flushed),
-//! `testNoDuplicateProcessing`; `TestDistributedPriorityQueue.testMinItemsBeforeRefresh` (a batch is
-//! worked on in its order); `TestDistributedIdQueue.testRequeue`.
+//! Covers the behaviour of these tests: Curator `TestDistributedQueue`: `testErrorMode`,
+//! `testRetryAfterFailure_Curator56`, `testSafetyBasic`, `testFlush` (nothing is left to be
+//! flushed), `testNoDuplicateProcessing`; `TestDistributedPriorityQueue.testMinItemsBeforeRefresh`
+//! (a batch is worked on in its order); `TestDistributedIdQueue.testRequeue`.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
@@ -46,8 +46,8 @@ fn next(heard: &Receiver<String>) -> String {
     heard.recv_timeout(patience()).expect("in time")
 }
 
-/// A handler that tells the test of each item; fails with those that begin with "bad", and panics
-/// with those that begin with "panic".
+/// A handler that reports each item to the test. It fails for items that begin with "bad", and
+/// panics for those that begin with "panic".
 fn send_data_to(
     sender: Sender<String>,
 ) -> impl FnMut(&[u8]) -> Result<(), Refusal> + Send + 'static {
@@ -68,7 +68,7 @@ fn listener(sender: Sender<String>) -> impl FnMut(&ConsumerError) + Send + 'stat
             }
             other => other.to_string(),
         };
-        // The test may have heard enough.
+        // The test may have stopped receiving.
         let _ = sender.send(words);
     }
 }
@@ -102,7 +102,7 @@ fn items_are_worked_on_in_order_and_taken_out_then() {
     assert!(consumer.is_running());
     assert_eq!(consumer.path(), "/a/queue");
     consumer.close().expect("done");
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
     queue.put("4").expect("put");
     assert!(heard.recv_timeout(ms(100)).is_err(), "closed");
     assert!(complaints.try_recv().is_err());
@@ -116,7 +116,7 @@ fn item_that_the_handler_fails_with_goes_to_the_end_or_out() {
     let queue = locking(&env.client());
     queue.put_many(["bad", "panic", "good"].map(|item| Item::new(item).priority(7))).expect("put");
     queue.put(Item::new("last").priority(8)).expect("put");
-    // Whoever holds what comes last keeps the consumer from coming to the same items again.
+    // A client that holds the last item keeps the consumer from reaching the same items again.
     let blocker = LockingQueue::new(&env.client(), "/a/queue").expect("legal");
     let (go, gone) = channel::<()>();
     let (sender, heard) = channel();
@@ -130,7 +130,7 @@ fn item_that_the_handler_fails_with_goes_to_the_end_or_out() {
     let consumer = consumer.on_error(listener(complain)).start().expect("a thread");
     assert_eq!(next(&heard), "bad");
     go.send(()).expect("waits");
-    // A handler that panics tells before it waits.
+    // A handler that panics reports the item before it would wait.
     assert_eq!(next(&heard), "panic");
     assert_eq!(next(&complaints), "entry-007-0000000000: bad");
     assert_eq!(next(&complaints), "entry-007-0000000001: the handler panicked");
@@ -204,14 +204,14 @@ fn close_waits_for_the_item_in_work_and_lets_the_others_go() {
     assert_eq!(item, "2");
     closed.expect("does not wait");
     await_children(&env, "/a/queue/entries", 1);
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
-    // A drop is a close without a word.
+    eventually("no watch left", patience(), || client.watch_count() == 0);
+    // A drop closes the consumer without a result.
     let (consumer, heard, _complaints) = start(&queue, ErrorMode::Delete);
     assert_eq!(next(&heard), "3");
     drop(consumer);
     await_children(&env, "/a/queue/entries", 0);
     queue.put("4").expect("put");
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
     assert!(heard.recv_timeout(ms(50)).is_err());
 }
 
@@ -305,7 +305,7 @@ fn consumer_of_a_queue_without_holds_works_on_each_item_once_at_most() {
     assert_eq!(next(&complaints), "entry-100-0000000002: the handler panicked");
     assert_eq!(queue.count().expect("answered"), 0);
     consumer.close().expect("done");
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
     // What was taken out together is worked on, all of it: else it would be lost.
     queue.put_many(["a", "b", "c", "d"]).expect("put");
     let (sender, heard) = channel();
@@ -379,7 +379,7 @@ fn consumers_of_all_sorts_of_queues_have_their_items() {
     for consumer in [first, second, third, fourth] {
         consumer.close().expect("done");
     }
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
 }
 
 #[test]
@@ -474,7 +474,7 @@ fn consumer_costs_four_round_trips_an_item_that_is_held_and_none_while_it_waits(
     consumer.close().expect("done");
 }
 
-/// Whoever was not told that an item is to come again has not had it twice.
+/// An item is processed twice only if the consumer reported that it would come again.
 #[test]
 fn all_items_are_worked_on_under_cuts() {
     const ITEMS: usize = 60;
@@ -508,7 +508,7 @@ fn all_items_are_worked_on_under_cuts() {
     }
     let (had, failed) = (heard.try_iter().collect::<Vec<_>>(), complaints.try_iter().count());
     let unique: std::collections::HashSet<_> = had.iter().collect();
-    figure("e11, consumers: had, told of", (had.len(), failed));
+    figure("consumers: had, told of", (had.len(), failed));
     assert_eq!(unique.len(), ITEMS);
     assert!(had.len() <= ITEMS + failed, "twice: {had:?}");
     await_children(&env, "/a/queue/taken", 0);
@@ -622,8 +622,8 @@ fn consumer_pauses_when_all_that_is_left_has_failed_before() {
     let (consumer, items, _complaints) = start(&queue, ErrorMode::Requeue);
     next(&items);
     thread::sleep(ms(1_000));
-    // The other one, and then after each pause: of 100, 200, 400 and 800 ms. Without pauses it is more
-    // than a hundred.
+    // The other one, and then after each pause: of 100, 200, 400 and 800 ms. Without pauses it is
+    // more than a hundred.
     let times = items.try_iter().count();
     assert!(times <= 7, "{times} times more");
     drop(consumer);

@@ -1,7 +1,7 @@
 //! Delay queues: no item before its time, the earliest first, and no polling.
 //!
-//! Retold by behaviour: Curator `TestDistributedDelayQueue`: all four (`testLateAddition`,
-//! `testBasic`, `testSimple`, `testSorting`).
+//! Covers the behaviour of these tests: Curator `TestDistributedDelayQueue`: all four
+//! (`testLateAddition`, `testBasic`, `testSimple`, `testSorting`).
 
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -130,7 +130,7 @@ fn take_waits_to_its_deadline_and_is_cancelled_whatever_is_to_come() {
     assert!(is_late(&late), "{late:?}");
     let ended = cancelled(|| queue.cancel(), || queue.take());
     assert_recipe(ended, RecipeError::Cancelled, Instant::now(), ms(2_000));
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
     let callback = queue.clone();
     in_callback(&client, move || {
         callback.put(Item::new("now").delay(Duration::ZERO)).expect("put");
@@ -183,7 +183,7 @@ fn one_of_many_waiters_has_the_item_that_becomes_due() {
     had.sort();
     assert_eq!(had, ["0", "1", "2", "3"]);
     for client in clients {
-        eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+        eventually("no watch left", patience(), || client.watch_count() == 0);
     }
 }
 

@@ -1,8 +1,7 @@
-//! E11: each item is taken exactly once, for each kind of queue, while connections are cut all the
-//! time.
+//! Each item is taken exactly once, for each kind of queue, while connections are cut all the time.
 //!
-//! The transaction log is the judge: each item was put once and deleted once, and whoever has it
-//! deleted it, unless it was told that this is not known.
+//! The transaction log decides: each item was put once and deleted once. The consumer that deleted
+//! an item received it, unless its call reported an unknown outcome.
 
 use std::collections::HashSet;
 use std::sync::Mutex;
@@ -27,7 +26,7 @@ const PATH: &str = "/a/queue";
 /// sort, for a queue under cuts mostly waits.
 const ROUNDS: usize = 30;
 
-/// What consumers had, and what nobody can tell.
+/// The items that consumers received, and the outcomes that are unknown.
 #[derive(Default)]
 struct Book {
     had: Mutex<Vec<String>>,
@@ -124,7 +123,7 @@ fn each_item_is_had_once(sort: &Sort) {
     let of = |code: i32| changes().filter(|c| c.op == code && c.path.starts_with(&begins)).count();
     let (created, deleted) = (of(op::CREATE), of(op::DELETE));
     let figures = (start.elapsed(), created, deleted, left, had.len(), unknown);
-    let what = format!("e11, {}: time, created, deleted, left, had, of unknown outcome", sort.name);
+    let what = format!("{}: time, created, deleted, left, had, of unknown outcome", sort.name);
     figure(&what, figures);
     assert!(confirmed <= created && created <= confirmed + maybe);
     assert_eq!(created, deleted + left);
@@ -136,14 +135,14 @@ fn each_item_is_had_once(sort: &Sort) {
             match change.op {
                 op::CREATE => now += 1,
                 op::DELETE => now -= 1,
-                // Holders write to what is not theirs alone.
+                // Holders write to a node that they share.
                 op::SET_DATA => {}
                 other => panic!("{other}"),
             }
         }
         largest = largest.max(now);
     }
-    figure(&format!("e11, {}: the most items at a time", sort.name), largest);
+    figure(&format!("{}: the most items at a time", sort.name), largest);
     assert!(sort.most.is_none_or(|most| largest <= most), "{largest}");
 }
 
@@ -172,7 +171,7 @@ sorts! {
     /// And not before its time.
     delay: DELAY,
     id: ID,
-    /// Who consumes is told for sure, unless its session ended: so nothing is unknown here.
+    /// `consume` always knows its outcome unless the session ends, so nothing is unknown here.
     locking: LOCKING,
 }
 
@@ -240,15 +239,15 @@ fn each_item_of_a_shared_node_is_had_once_under_cuts() {
     });
     let (had, unknown) =
         (had.into_inner().expect("no panic"), unknown.into_inner().expect("no panic"));
-    figure("e11, shared nodes: had, of unknown outcome at most", (had.len(), unknown));
+    figure("shared nodes: had, of unknown outcome at most", (had.len(), unknown));
     let unique: HashSet<&Vec<u8>> = had.iter().collect();
     assert_eq!(unique.len(), had.len(), "had twice");
     assert!(had.len() <= 180 && 180 <= had.len() + unknown, "lost");
     assert_eq!(queue(&quiet).count().expect("answered"), 0);
 }
 
-/// The transaction that consumes was sent, its answer is lost, and what asks for its outcome finds
-/// the session gone: nobody knows, and that is what has to be told.
+/// The transaction that consumes is sent, its reply is lost, and the session ends before the client
+/// can check. The call must report an unknown outcome.
 #[test]
 fn consumption_whose_session_ends_before_its_outcome_is_known_is_unknown() {
     let env = TestEnv::new();
@@ -269,7 +268,7 @@ fn consumption_whose_session_ends_before_its_outcome_is_known_is_unknown() {
     assert_eq!(other.count().expect("answered"), 0, "it was consumed");
 }
 
-/// Curator `TestLongNetworkPartition` (CURATOR-623).
+/// Curator `TestLongNetworkPartition`.
 #[test]
 fn waits_go_on_in_the_next_session() {
     let env = TestEnv::new();
@@ -317,5 +316,5 @@ fn waits_go_on_in_the_next_session() {
     locking(&other).put("four").expect("put");
     let had = waiting.map(|waiting| waiting.join().expect("no panic"));
     assert_eq!(had, ["one", "two", "three", "four"]);
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
 }

@@ -168,7 +168,7 @@ fn several_items_are_held_at_once_each_for_itself() {
     assert!(queue.try_get_many(9).expect("answered").is_empty());
     let late = self::queue(&env.client().with_timeout(Duration::from_millis(30))).get_many(9);
     assert!(is_late(&late), "{late:?}");
-    // Whoever waits gets what is there first.
+    // A waiting consumer gets the first items that arrive.
     let own = queue.clone();
     let waiting = thread::spawn(move || {
         own.get_many(9).expect("given back").iter().map(text).collect::<Vec<_>>()
@@ -182,7 +182,7 @@ fn several_items_are_held_at_once_each_for_itself() {
     drop(rest);
     await_children(&env, "/queue/taken", 0);
     assert_eq!(queue.count().expect("answered"), 6);
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
 }
 
 #[test]

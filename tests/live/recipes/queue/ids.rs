@@ -1,8 +1,8 @@
 //! Queues with ids: an item is either removed or taken, never both.
 //!
-//! Retold by behaviour: Curator `TestDistributedIdQueue` (`testOrdering`; `testDeletingWithLock` and
-//! `testRequeuingWithLock` are of a queue with ids and a `lockPath`, which ours is not: what is held
-//! is not removed there, here it is taken already).
+//! Covers the behaviour of Curator's `TestDistributedIdQueue.testOrdering`. Its
+//! `testDeletingWithLock` and `testRequeuingWithLock` need a queue with ids and a `lockPath`, where
+//! a held item is not removed. In this queue, such an item is already taken.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -179,7 +179,7 @@ fn id_queues_wait_are_cancelled_work_in_callbacks_and_keep_the_acl() {
     assert!(is_late(&late), "{late:?}");
     let ended = cancelled(|| own.cancel(), || own.take_many(3));
     assert_recipe(ended, RecipeError::Cancelled, Instant::now(), ms(2_000));
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
     let waiting = {
         let own = own.clone();
         thread::spawn(move || take(&own).1)

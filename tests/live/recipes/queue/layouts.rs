@@ -1,14 +1,16 @@
 //! Queues in Curator's node layouts, used by this crate alone. `interop::curator_queues` uses the
 //! real Curator.
 //!
-//! Retold by behaviour: Curator `TestSimpleDistributedQueue`: `testPollWithTimeout`, `testOffer1`,
-//! `testOffer2`, `testTake1`, `testTake2`, `testRemova1`, `testRemove2`, `testRemove3`; not its
-//! `testElement*`, as ours show no item that they do not take. `TestDistributedQueue`: `testSimple`,
-//! `testPutMulti`, `testMultiPutterSingleGetter`, `testCustomExecutor`, `testNoDuplicateProcessing`
-//! (many consumers; the last with holds too), `testSafetyBasic`; `testErrorMode`,
-//! `testRetryAfterFailure_Curator56` and `testFlush` are in `consumers`; not `testPutListener`, as ours
-//! put while the caller waits. `TestDistributedPriorityQueue`: `testSimple`, `testAdditions`,
-//! `testSortingWhileTaking`; `testMinItemsBeforeRefresh` is in `consumers`. `TestBoundedDistributedQueue` is in `bounds`.
+//! Covers the behaviour of these tests: Curator `TestSimpleDistributedQueue`:
+//! `testPollWithTimeout`, `testOffer1`, `testOffer2`, `testTake1`, `testTake2`, `testRemova1`,
+//! `testRemove2`, `testRemove3`; not its `testElement*`, because this crate's queues show no item
+//! without taking it. `TestDistributedQueue`: `testSimple`, `testPutMulti`,
+//! `testMultiPutterSingleGetter`, `testCustomExecutor`, `testNoDuplicateProcessing` (many
+//! consumers; the last with holds too), `testSafetyBasic`; `testErrorMode`,
+//! `testRetryAfterFailure_Curator56` and `testFlush` are in `consumers`; not `testPutListener`,
+//! because `put` blocks here. `TestDistributedPriorityQueue`: `testSimple`, `testAdditions`,
+//! `testSortingWhileTaking`; `testMinItemsBeforeRefresh` is in `consumers`.
+//! `TestBoundedDistributedQueue` is in `bounds`.
 
 use std::collections::HashSet;
 use std::sync::Mutex;

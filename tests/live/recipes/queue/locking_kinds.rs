@@ -1,9 +1,9 @@
 //! Delay queues and id queues whose items are locked while they are processed.
 //!
-//! Retold by behaviour: Curator `TestDistributedDelayQueue` and `TestDistributedIdQueue`, with the
-//! `lockPath` that the tests of its plain queue have (`TestDistributedQueue.testSafetyBasic`,
-//! `testSafetyWithCrash`): `testBasic`, `testSimple`, `testSorting`, `testLateAddition`;
-//! `testOrdering`, `testRequeue`, `testDeletingWithLock`.
+//! Covers the behaviour of these tests: Curator `TestDistributedDelayQueue` and
+//! `TestDistributedIdQueue`, with the `lockPath` that the tests of its plain queue have
+//! (`TestDistributedQueue.testSafetyBasic`, `testSafetyWithCrash`): `testBasic`, `testSimple`,
+//! `testSorting`, `testLateAddition`; `testOrdering`, `testRequeue`, `testDeletingWithLock`.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -103,12 +103,12 @@ fn wait_goes_by_the_first_item_that_nobody_holds_and_asks_nothing_meanwhile() {
     other.put(Item::new("later").delay(scaled(ms(400)))).expect("put");
     other.put(Item::new("sooner").delay(scaled(ms(200)))).expect("put");
     assert_eq!(waiting.join().expect("no panic"), "sooner");
-    // What is given back wakes whoever waits for what is to come.
+    // A released item wakes a consumer that waits for a later one.
     let waiting = get();
     held.release().expect("held");
     assert_eq!(waiting.join().expect("no panic"), "held");
     assert_eq!(text(&own.get().expect("in time")), "later");
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
 }
 
 /// Curator `testSafetyWithCrash`.
@@ -264,7 +264,7 @@ fn waits_for_holds_end_and_are_cancelled_work_in_callbacks_and_keep_the_acl() {
     assert_late(delays(&env.client().with_timeout(ms(50))).get_many(3));
     let ended = cancelled(|| queue.cancel(), || queue.get());
     assert_recipe(ended, RecipeError::Cancelled, Instant::now(), ms(2_000));
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
     let callback = queue;
     in_callback(&client, move || {
         callback.put(Item::new("now").delay(Duration::ZERO)).expect("put");

@@ -1,5 +1,5 @@
-//! Queues. A lost reply, at any request of a queue: `recipes/each_step.rs`. Connections that are
-//! cut all the time: `faults.rs`.
+//! Queues. `recipes/each_step.rs` tests a lost reply at each request of a queue, and `faults.rs`
+//! tests connections that are cut all the time.
 
 mod bounds;
 mod consumers;

@@ -1,12 +1,12 @@
 //! Queues: order, and each item is taken exactly once.
 //!
-//! Retold by behaviour: Kazoo `test_queue.py`: all twelve (`test_queue_validation`,
+//! Covers the behaviour of these tests: Kazoo `test_queue.py`: all twelve (`test_queue_validation`,
 //! `test_empty_queue`, `test_queue`, `test_priority`; of the locking queue `test_queue_empty`,
 //! `test_queue_validation`, `test_queue`, `test_priority`, `test_release`, `test_consume`,
 //! `test_holds_lock`, `test_concurrent_execution`). Different here: a consumer that gets twice gets
 //! two items. Curator `TestSimpleDistributedQueue.testHangFromContainerLoss`,
-//! `TestDistributedQueue.testSafetyWithCrash`; its other queues are in `layouts`,
-//! `delays`, `ids` and `holds`, what cuts do to all of them in `faults`.
+//! `TestDistributedQueue.testSafetyWithCrash`; its other queues are in `layouts`, `delays`, `ids`
+//! and `holds`, what cuts do to all of them in `faults`.
 
 use std::sync::Mutex;
 use std::thread;
@@ -65,7 +65,7 @@ fn items_come_by_priority_then_in_order_under_kazoos_names() {
     assert_eq!(names, ["entry-100-0000000004", "entry-100-0000000005"]);
     assert!(matches!(queue.put(Item::new("x").priority(1000)), Err(Error::Invalid { .. })));
     assert_eq!(queue.put_many([""; 0]).expect("nothing to do"), Vec::<String>::new());
-    // E6: not an item.
+    // A child with a foreign name is not an item.
     env.client().create("/a/queue/junk", "", CreateMode::Persistent).expect("new");
     assert_eq!(queue.count().expect("answered"), 6);
     let first = queue.try_take().expect("answered").expect("there");
@@ -85,7 +85,7 @@ fn take_waits_for_an_item_to_its_deadline_and_is_cancelled() {
     let start = Instant::now();
     assert_late(queue.take_timeout(scaled(ms(100))));
     assert!(start.elapsed() < soon());
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
     let ended = cancelled(|| queue.cancel(), || queue.take());
     assert_recipe(ended, RecipeError::Cancelled, Instant::now(), ms(2_000));
     let waiting = thread::spawn(move || take(&queue));
@@ -240,7 +240,7 @@ fn item_is_held_until_it_is_consumed_or_released() {
     assert_eq!(children(&env, "/a/queue/entries"), Vec::<String>::new());
 }
 
-/// Kazoo `test_concurrent_execution`, and #366: whoever lost the race tries the next.
+/// Kazoo `test_concurrent_execution`: a consumer that loses the race for an item tries the next.
 #[test]
 fn consumers_of_one_client_and_of_many_share_the_items() {
     let env = TestEnv::new();
@@ -387,10 +387,10 @@ fn queues_work_in_callbacks() {
         locking.get().expect("there").consume().expect("held");
         assert_late(locking.get_timeout(ms(20)));
     });
-    eventually("b9: no watch left", patience(), || client.watch_count() == 0);
+    eventually("no watch left", patience(), || client.watch_count() == 0);
 }
 
-/// E12: the list of the items must fit into an answer; else it is told, at once.
+/// The list of items must fit into a reply. Otherwise the call fails at once.
 #[test]
 fn too_many_items_are_reported_and_can_be_taken_with_a_larger_limit() {
     let env = TestEnv::new();

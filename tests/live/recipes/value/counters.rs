@@ -1,9 +1,10 @@
 //! Counters and atomic values: Kazoo's and Curator's formats, and no change is counted twice.
 //!
-//! Retold by behaviour: Kazoo `test_counter.py` (all five); Curator `TestDistributedAtomicLong`
-//! (`testCorruptedValue`, `testForceSet`, `testCompareAndSetWithFreshInstance`, `testBasic`,
-//! `testSimulation`), `TestSharedCount` (`testSimple*`, `testMultiClientVersioned`,
-//! `testMultiClientDifferentSeed`, `testDisconnectReconnectEventDoesNotFireValueWatcher`).
+//! Covers the behaviour of these tests: Kazoo `test_counter.py` (all five); Curator
+//! `TestDistributedAtomicLong` (`testCorruptedValue`, `testForceSet`,
+//! `testCompareAndSetWithFreshInstance`, `testBasic`, `testSimulation`), `TestSharedCount`
+//! (`testSimple*`, `testMultiClientVersioned`, `testMultiClientDifferentSeed`,
+//! `testDisconnectReconnectEventDoesNotFireValueWatcher`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -270,9 +271,9 @@ fn deadline_while_a_write_is_on_its_way_says_that_it_was_sent() {
     assert!((1..=2).contains(&counter.get().expect("answered")));
 }
 
-/// A history of additions under cuts at random places: what was counted is what was told, and at
-/// most what could not be told.
-/// Three clients add one to the same counter, again and again, while their lines are cut.
+/// Three clients add one to the same counter, again and again, while their connections are cut at
+/// random. The total includes every acknowledged addition, and at most all those with an unknown
+/// outcome.
 fn assert_sum_under_random_cuts<N: Number + Into<i64>>(counter: fn(&Client) -> Counter<N>, one: N) {
     let env = TestEnv::new();
     let proxy = Arc::new(env.proxy());
@@ -335,7 +336,7 @@ fn sum_of_eight_bytes_is_that_of_the_books_under_random_cuts() {
     assert_sum_under_random_cuts(binary::<i64>, 1);
 }
 
-/// ZOOKEEPER-4743: version -1 means any version to servers before 3.9.
+/// Version -1 means any version to servers before 3.9.
 #[test]
 fn version_minus_one_is_refused_and_not_overwritten_blindly() {
     let log = Forge::new()

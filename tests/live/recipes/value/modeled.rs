@@ -1,5 +1,5 @@
 //! Nodes that hold values of a type. Curator `TestModeledFramework` (`testCrud`, `testChildren`,
-//! `testBadNode`, `testVersioned`), `TestJacksonModelSerializer` in small.
+//! `testBadNode`, `testVersioned`), `TestJacksonModelSerializer`, on a smaller scale.
 
 use zookeeper_blocking::recipes::{Modeled, value::Codec};
 use zookeeper_blocking::{Acl, Client, Code, CreateMode, Error, RecipeError, Version};
