@@ -285,7 +285,7 @@ impl Proxy {
             state.next_link == 0 || !state.faults_mut(Way::ToClient).delay.is_zero();
         drop(state);
         assert!(was_never_quick, "the client may take the server for one on its own machine");
-        self.delay(Way::ToClient, Duration::from_millis(80));
+        self.delay(Way::ToClient, Duration::from_millis(250));
     }
 
     /// Delivers at most `bytes` at a time, with a pause after each piece.

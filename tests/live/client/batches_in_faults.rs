@@ -76,6 +76,8 @@ fn a_server_that_stops_in_the_middle_leaves_a_batch_to_its_deadline() {
     // Until one is caught by the stop in its middle.
     let mut next = 0;
     eventually("a batch that was stopped in its middle", 60 * SECOND, || {
+        // Until the server has worked off the batch before.
+        zk.sync("/").expect("serves");
         let sets = (next..next + 3_000).map(|n| op::SetData::new("/a", value(n)));
         let start = Instant::now();
         let mut batch = short.submit_all(sets).expect("room");

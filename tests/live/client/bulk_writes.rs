@@ -262,7 +262,8 @@ fn all_operations_share_one_deadline() {
     let proxy = Proxy::start(chroot.server().address());
     let zk = through(&proxy, &chroot).connect().expect("serves");
     proxy.once(Way::ToClient, Pick::Op(opcode::MULTI), 3, Act::Hold);
-    let limit = scaled(SECOND * 2);
+    // Long enough for a new server to create the first 1,000 nodes.
+    let limit = scaled(SECOND * 4);
     let start = Instant::now();
     let results = zk.with_timeout(limit).write_many(creates(6_000));
     in_time(start.elapsed(), limit + scaled(SECOND / 2));

@@ -214,11 +214,13 @@ fn two_hundred_clients_come_back_from_a_restart_in_time_and_not_all_at_once() {
     thread::sleep(ms(1_000));
     server.launch();
     server.wait_ready();
+    let ready = Instant::now();
     eventually("all are back", ms(10_000), || back.lock().expect("no panic").len() >= CLIENTS);
     let mut times = back.lock().expect("no panic").clone();
     times.sort();
     let (first, last) = (times[0] - start, times[CLIENTS - 1] - start);
-    in_time(last, ms(10_000));
+    // Without the start of the server, which depends on the machine.
+    in_time(times[CLIENTS - 1].saturating_duration_since(ready), ms(8_000));
     let now: Vec<i64> = clients.iter().map(Client::session_id).collect();
     assert_eq!(now, ids, "no session was lost");
     // Two of three wait less than a second; what is left of the herd is its densest tenth.

@@ -12,12 +12,12 @@ use zookeeper_blocking::recipes::{
 };
 use zookeeper_blocking::{Applied, Client, CreateMode, Error, RecipeError, Result, Version};
 
-use crate::fixtures::clients::{builder, patience, soon};
+use crate::fixtures::clients::{builder, is_late, patience, soon};
 use crate::fixtures::locks::{TestEnv, cancelled, ms};
 use crate::fixtures::nodes::{await_children, children};
 use crate::support::proxy::{Act, Pick, Way};
 use crate::support::time_limits::in_time;
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, eventually_some, scaled};
 use crate::support::wire::{code, op};
 
 /// Does `work` while there is no connection, and cancels meanwhile.
@@ -320,10 +320,12 @@ fn release_that_continues_in_the_background_may_be_applied() {
     for (name, begin) in all {
         let proxy = env.proxy();
         let client = env.through(&proxy).connect().expect("serves").with_timeout(patience());
-        // The time is that of the release too, so it is short. On a busy machine it may be too
-        // short.
+        // The release waits for this timeout too, so it is short. On a busy machine, the set-up may
+        // run into it. Any other error fails the test.
         let brief = client.with_timeout(scaled(ms(1_500)));
-        let begun = (0..3).find_map(|_| begin(&brief).ok()).expect("alone");
+        let begun =
+            eventually_some(name, patience(), || Some(begin(&brief)).filter(|it| !is_late(it)));
+        let begun = begun.expect("alone");
         proxy.refuse();
         proxy.cut();
         let error = begun().expect_err("no server");
