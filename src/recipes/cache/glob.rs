@@ -96,15 +96,22 @@ impl Glob {
     /// * [`Code::NoAuth`](crate::Code::NoAuth) without permission to read the node before the first
     ///   wildcard, [`Error::Closed`].
     pub fn open(client: &Client, pattern: &str) -> Result<Self> {
+        Self::open_until(client, pattern, client.deadline(Instant::now()))
+    }
+
+    pub(crate) fn open_until(
+        client: &Client,
+        pattern: &str,
+        deadline: Option<Instant>,
+    ) -> Result<Self> {
         let parsed = Pattern::parse(pattern).map_err(|why| Error::invalid("open", pattern, why))?;
         let (root, parsed) = (Arc::<str>::from(parsed.root()), Arc::new(parsed));
         let history = Some(History::new(parsed.clone(), root.clone()));
         let tree = Arc::new(Monitor::new(Tree { history, ..Tree::default() }));
         let alive = TreeSync::start(client, &root, tree.clone(), Some(parsed))?;
         let target = Target::of(client.clone(), root, [].into());
-        target.run(target.deadline(), "open", |call| {
-            tree.find(call, |tree| tree.is_filled.then_some(()))
-        })?;
+        target
+            .run(deadline, "open", |call| tree.find(call, |tree| tree.is_filled.then_some(())))?;
         Ok(Self { target, tree, pattern: pattern.into(), _alive: alive })
     }
 

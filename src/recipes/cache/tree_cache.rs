@@ -87,13 +87,20 @@ impl Cache {
     /// * [`Error::Invalid`] if `path` is not a legal path.
     /// * [`Code::NoAuth`](crate::Code::NoAuth) without permission to read the node, [`Error::Closed`].
     pub fn open(client: &Client, path: &str) -> Result<Self> {
+        Self::open_until(client, path, client.deadline(Instant::now()))
+    }
+
+    pub(crate) fn open_until(
+        client: &Client,
+        path: &str,
+        deadline: Option<Instant>,
+    ) -> Result<Self> {
         path::validate(path).map_err(|why| Error::invalid("open", path, why))?;
         let tree = Arc::new(Monitor::new(Tree::default()));
         let alive = TreeSync::start(client, path, tree.clone(), None)?;
         let target = Target::of(client.clone(), path.into(), [].into());
-        target.run(target.deadline(), "open", |call| {
-            tree.find(call, |tree| tree.is_filled.then_some(()))
-        })?;
+        target
+            .run(deadline, "open", |call| tree.find(call, |tree| tree.is_filled.then_some(())))?;
         Ok(Self { target, tree, _alive: alive })
     }
 

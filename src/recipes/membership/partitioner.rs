@@ -84,7 +84,7 @@ use crate::recipes::membership::persistent_node::KeptNode;
 #[derive(Clone)]
 pub struct Partitioner<T> {
     target: Target,
-    party: ShallowParty,
+    pub(crate) party: ShallowParty,
     identifier: Arc<str>,
     /// Sorted, without duplicates.
     items: Arc<[T]>,
@@ -204,8 +204,8 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
 /// many times it has joined.
 #[must_use = "dropping the member leaves"]
 pub struct PartitionMember<T> {
-    partitioner: Partitioner<T>,
-    membership: Membership,
+    pub(crate) partitioner: Partitioner<T>,
+    pub(crate) membership: Membership,
 }
 
 impl<T: Ord + Clone + Display> PartitionMember<T> {

@@ -167,7 +167,7 @@ impl Party {
         name.contains(MARK)
     }
 
-    fn node(&self) -> PersistentNode {
+    pub(crate) fn node(&self) -> PersistentNode {
         let name = self.target.below(&format!("{}{MARK}", NameStyle::Kazoo.unique("")));
         PersistentNode::of(self.target.at(name), self.identifier.clone())
     }
@@ -204,7 +204,7 @@ impl ShallowParty {
         true
     }
 
-    fn node(&self) -> PersistentNode {
+    pub(crate) fn node(&self) -> PersistentNode {
         let name = format!("{}-{}", NameStyle::Kazoo.unique(""), self.identifier);
         PersistentNode::of(
             self.target.at(self.target.below(&name)),

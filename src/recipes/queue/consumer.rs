@@ -235,8 +235,27 @@ impl Consumer {
     }
 }
 
+/// The form in which a handler gets an item that was taken out. The deprecated queues have their
+/// own forms.
+pub(crate) trait FromItem {
+    fn from_item(item: Item) -> Self;
+
+    /// The name of the item's node.
+    fn name(&self) -> &str;
+}
+
+impl FromItem for Item {
+    fn from_item(item: Item) -> Self {
+        item
+    }
+
+    fn name(&self) -> &str {
+        &self.name
+    }
+}
+
 /// Supplies items that are taken out before they are worked on.
-impl Supply<Item> for Items {
+impl<I: FromItem> Supply<I> for Items {
     fn target(&self) -> &Target {
         &self.target
     }
@@ -245,23 +264,23 @@ impl Supply<Item> for Items {
         self.target = self.target.non_owning();
     }
 
-    fn next(&self, most: usize, call: &Call<'_>) -> Result<Vec<Item>> {
-        self.take_by(most, call)
+    fn next(&self, most: usize, call: &Call<'_>) -> Result<Vec<I>> {
+        Ok(self.take_by(most, call)?.into_iter().map(I::from_item).collect())
     }
 
-    fn node(&self, item: &Item) -> String {
-        self.target.below(&item.name)
+    fn node(&self, item: &I) -> String {
+        self.target.below(item.name())
     }
 
     fn is_held(&self) -> bool {
         false
     }
 
-    fn is_lost(&self, _: &Item) -> bool {
+    fn is_lost(&self, _: &I) -> bool {
         false
     }
 
-    fn settle(&self, _: Item, _: Option<ErrorMode>) -> Result<Option<String>> {
+    fn settle(&self, _: I, _: Option<ErrorMode>) -> Result<Option<String>> {
         Ok(None)
     }
 }

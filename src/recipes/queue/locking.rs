@@ -61,7 +61,7 @@ use crate::recipes::queue::take::Items;
 /// one.
 #[derive(Clone)]
 pub struct LockingQueue {
-    holds: FreeItems,
+    pub(crate) holds: FreeItems,
 }
 
 impl LockingQueue {

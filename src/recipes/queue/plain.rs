@@ -9,7 +9,7 @@ use crate::error::Result;
 use crate::proto::acl::Acl;
 use crate::recipes::common::clock;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::consumer::ConsumerBuilder;
+use crate::recipes::queue::consumer::{ConsumerBuilder, FromItem};
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::kind::QueueKind;
 use crate::recipes::queue::take::Items;
@@ -53,7 +53,7 @@ use crate::recipes::queue::take::Items;
 #[derive(Clone)]
 #[doc(alias = "DistributedQueue")]
 pub struct Queue {
-    items: Items,
+    pub(crate) items: Items,
 }
 
 impl Queue {
@@ -208,6 +208,13 @@ impl Queue {
         &self,
         handler: impl FnMut(&Item) -> Result<(), E> + Send + 'static,
     ) -> ConsumerBuilder<Item> {
+        self.consumer_of(handler)
+    }
+
+    pub(crate) fn consumer_of<I: FromItem + 'static, E: Into<Box<dyn StdError + Send + Sync>>>(
+        &self,
+        handler: impl FnMut(&I) -> Result<(), E> + Send + 'static,
+    ) -> ConsumerBuilder<I> {
         let mut items = self.items.clone();
         items.target = items.target.apart();
         ConsumerBuilder::new(items, handler)

@@ -51,6 +51,8 @@ pub struct Configuration<T> {
     path: Arc<str>,
     /// The callback alone would not keep it alive.
     client: Client,
+    /// Whether a deprecated constructor made it. Then a callback outlives its subscription.
+    is_legacy: bool,
 }
 
 /// Keeps the value up to date until it is dropped.
@@ -115,7 +117,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
         path: &str,
         read: impl FnMut(&[u8]) -> Result<T, String> + Send + 'static,
     ) -> Result<Self> {
-        Self::start(client, path, None, read)
+        Self::start(client, path, None, false, read)
     }
 
     /// Like [`open`](Self::open), but starts with `default` if the node has no good value or no
@@ -131,24 +133,26 @@ impl<T: Send + Sync + 'static> Configuration<T> {
         default: T,
         read: impl FnMut(&[u8]) -> Result<T, String> + Send + 'static,
     ) -> Result<Self> {
-        Self::start(client, path, Some(default), read)
+        Self::start(client, path, Some(default), false, read)
     }
 
-    fn start(
+    pub(crate) fn start(
         client: &Client,
         path: &str,
         default: Option<T>,
+        is_legacy: bool,
         mut read: impl FnMut(&[u8]) -> Result<T, String> + Send + 'static,
     ) -> Result<Self> {
         let watch = DataWatch::new(client, path)?;
+        let may_start_unread = default.is_some() && !is_legacy;
         // The first read is made by this thread, which may be the event thread.
-        let first = if default.is_some() && !client.state().is_connected() {
+        let first = if may_start_unread && !client.state().is_connected() {
             None
         } else {
             let first = watch.clone();
             let first = if default.is_none() { first.existing() } else { first };
             match first.recv() {
-                Err(error) if default.is_some() && error.is_transient() => None,
+                Err(error) if may_start_unread && error.is_transient() => None,
                 node => Some(node.map_err(|error| error.moved_to(At::new("open", path)))?),
             }
         };
@@ -192,7 +196,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
             }
         })?;
         let (path, client) = (path.into(), client.clone());
-        Ok(Self { shared, following: Arc::new(Following(watch)), path, client })
+        Ok(Self { shared, following: Arc::new(Following(watch)), path, client, is_legacy })
     }
 
     /// Returns the path of the node.
@@ -231,6 +235,9 @@ impl<T: Send + Sync + 'static> Configuration<T> {
     pub fn on_change(&self, callback: impl FnMut(&Arc<T>) + Send + 'static) -> Subscription {
         let listener: Arc<Listener<T>> = Arc::new(Mutex::new(Some(Box::new(callback))));
         self.shared.listeners.lock().push(listener.clone());
+        if self.is_legacy {
+            return Subscription::new(&self.path, || {});
+        }
         let shared = self.shared.clone();
         Subscription::new(&self.path, move || {
             shared.listeners.lock().retain(|other| !Arc::ptr_eq(other, &listener));
@@ -285,6 +292,7 @@ impl<T> Clone for Configuration<T> {
             following: self.following.clone(),
             path: self.path.clone(),
             client: self.client.clone(),
+            is_legacy: self.is_legacy,
         }
     }
 }

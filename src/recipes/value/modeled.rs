@@ -41,8 +41,8 @@ use crate::recipes::value::configuration::Configuration;
 /// Each call costs one round trip, unless its documentation says otherwise.
 #[doc(alias("ModeledFramework"))]
 pub struct Modeled<T> {
-    target: Target,
-    codec: Codec<T>,
+    pub(crate) target: Target,
+    pub(crate) codec: Codec<T>,
 }
 
 impl<T> Modeled<T> {

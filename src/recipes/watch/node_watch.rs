@@ -17,7 +17,7 @@ macro_rules! node_watch {
     ($(#[$doc:meta])* $name:ident, $snapshot:ident, $state:ident, $recipe:literal) => {
         $(#[$doc])*
         #[derive(Clone)]
-        pub struct $name(BlockingWatch<$snapshot>);
+        pub struct $name(pub(crate) BlockingWatch<$snapshot>);
 
         impl $name {
             /// Creates a watch for the node at `path`. Sends nothing.
