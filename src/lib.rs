@@ -175,6 +175,7 @@
 // | layer | what it decides |
 // |---|---|
 // | `bin/zkctl` | what the commands of the tool do; its `main.rs` says how to add one |
+// | `deprecated` | what the names of the first release forward to |
 // | `recipes` | who holds a lock, why a paused holder does no harm, what a cache reads again; how to add a recipe |
 // | `client` | what a call does: its deadline, its retries, its watch handle |
 // | `io` | what the threads do: sockets, TLS, callbacks, the limit on requests in flight |
@@ -192,6 +193,7 @@ mod client;
 #[cfg(feature = "_gates")]
 #[doc(hidden)]
 pub mod counted;
+mod deprecated;
 mod error;
 #[cfg(any(test, feature = "_fuzz"))]
 #[doc(hidden)]

@@ -156,3 +156,6 @@ pub use queue::{LockingQueue, Queue};
 pub use value::{AtomicValue, Configuration, Counter, Modeled, SharedCount};
 #[doc(no_inline)]
 pub use watch::{ChildrenWatch, DataWatch};
+
+#[doc(hidden)]
+pub use crate::deprecated::names::*;

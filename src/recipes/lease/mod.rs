@@ -114,6 +114,9 @@ pub struct Lease {
 pub struct LeaseHolder {
     /// The identifier that the holder has chosen.
     pub identifier: String,
+    #[doc(hidden)]
+    #[deprecated = "use `identifier`"]
+    pub holder: String,
     /// The end of the lease, in seconds since the Unix epoch.
     pub end_s: i64,
     /// The holder's fence.
@@ -228,6 +231,8 @@ impl Lease {
                 let (data, stat) = read?;
                 let record = known(&data, call)?;
                 Ok(record.map(|Record { holder: identifier, end: end_s }| LeaseHolder {
+                    #[allow(deprecated)]
+                    holder: identifier.clone(),
                     identifier,
                     end_s,
                     fence: stat.czxid,

@@ -1,0 +1,44 @@
+//! The names of the first release (commit ea59663) that the API has since replaced.
+//!
+//! They are hidden from the documentation, and forward to the current API. Each behaves as it did
+//! in that release. [`guide::upgrading`](crate::guide::upgrading) lists what cannot be kept, and
+//! `tests/releases` uses every name.
+//!
+//! | file | what it contains |
+//! |---|---|
+//! | [`names`] | the types that `recipes` re-exports |
+//! | [`methods`] | renamed methods, and those with a timeout of their own |
+//! | [`configuration`] | the constructors of `Configuration` |
+//! | [`queue_methods`] | the methods of `Queue`, `LockingQueue` and `HeldItem` |
+//! | [`queues`] | the four queues with delays or ids |
+//! | [`sharder`] | `QueueSharder` |
+//! | [`traits`] | implementations of standard traits |
+
+#![allow(deprecated)]
+
+mod configuration;
+mod methods;
+pub(crate) mod names;
+mod queue_methods;
+mod queues;
+mod sharder;
+mod traits;
+
+use std::time::{Duration, Instant};
+
+use crate::{Error, RecipeError};
+
+/// Returns the deadline of a call that begins now.
+fn deadline(timeout: Duration) -> Option<Instant> {
+    Instant::now().checked_add(timeout)
+}
+
+/// The first release returned `Error::Timeout` also if other clients kept the call waiting.
+fn old_timeout(error: Error) -> Error {
+    match error {
+        Error::Recipe { why: RecipeError::TimedOut { .. }, at } => {
+            Error::Timeout { sent: false, at }
+        }
+        error => error,
+    }
+}
