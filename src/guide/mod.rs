@@ -6,9 +6,11 @@
 //! | `security` | clients with TLS, SASL, Kerberos, ACLs: the options, their errors, the threat model. Appears in `cargo doc --all-features` |
 //! | [`performance`] | programs with many nodes or many calls: what to use, and what it costs |
 //! | [`embedding`] | programs with their own threads, signals, child processes or main loop |
+//! | [`upgrading`] | programs written for the first release: what to write instead |
 
 pub mod coming_from;
 pub mod embedding;
 pub mod performance;
 #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
 pub mod security;
+pub mod upgrading;
