@@ -185,18 +185,20 @@
 // | `path.rs` | which paths are valid, and how the numbers of sequential nodes are sorted |
 // | `secret.rs` | how passwords are kept in memory |
 // | `capi` | what C programs get: a crate of its own |
-// | `fuzzing`, `counted.rs` | what the fuzz targets and the counting gates call |
+// | `internal` | what the fuzz targets and the counting gates call |
 //
 // `tests/README.md` does the same for the tests.
 
 mod client;
 #[cfg(feature = "_gates")]
 #[doc(hidden)]
+#[path = "internal/counted.rs"]
 pub mod counted;
 mod deprecated;
 mod error;
 #[cfg(any(test, feature = "_fuzz"))]
 #[doc(hidden)]
+#[path = "internal/fuzzing/mod.rs"]
 pub mod fuzzing;
 pub mod guide;
 mod io;

@@ -16,7 +16,7 @@
 //! | when is a ping sent, and when does a server count as dead? | [`heartbeat`]; `tick` in [`machine`] sends it |
 //! | which server is tried next, and when? | [`search`]; its order is that of [`hosts`] |
 //! | which request does a reply answer? | `answer` in [`link`] |
-//! | where are reads merged into one request? | `push_read` in [`outgoing`]; [`merge_policy`] decides when; `on_merged` in `machine/receive.rs` divides their reply |
+//! | where are reads merged into one request? | [`merge`] |
 //! | what happens to watches when the connection is lost? | [`watches`] |
 //! | what does a frame from the server change? | `machine/receive.rs` |
 //! | what is sent before the first request? | `machine/authenticate.rs` |
@@ -35,8 +35,7 @@ pub(crate) mod heartbeat;
 pub(crate) mod hosts;
 pub(crate) mod link;
 pub(crate) mod machine;
-pub(crate) mod merge_policy;
-pub(crate) mod outgoing;
+pub(crate) mod merge;
 pub(crate) mod probing;
 pub(crate) mod replays;
 pub(crate) mod sasl;

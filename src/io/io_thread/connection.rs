@@ -201,7 +201,7 @@ impl IoThread {
     }
 
     /// Remembers that the server does not know multi_read. See
-    /// [`OldServers::add`](crate::session::merge_policy::OldServers::add).
+    /// [`OldServers::add`](crate::session::merge::policy::OldServers::add).
     fn note_old_server(&mut self, is_unsure: bool, now: Instant) {
         if let (Some(old), Some(connection)) = (&mut self.old_servers, &self.connection) {
             old.add(&connection.host, is_unsure, now);

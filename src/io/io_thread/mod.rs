@@ -43,7 +43,7 @@ use crate::io::when_disconnected::WhenDisconnected;
 use crate::proto::frame::FrameBuffer;
 use crate::secret::Secret;
 use crate::session::hosts::{Host, HostList};
-use crate::session::merge_policy::OldServers;
+use crate::session::merge::policy::OldServers;
 use crate::session::search::Cause;
 use crate::session::state::SessionState;
 use crate::session::{Effect, Handover, Machine, Options};

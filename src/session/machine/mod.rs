@@ -465,7 +465,7 @@ fn no_password() -> Secret {
 
 /// The reply to merged reads may always be this large, even if the limit for single replies is low:
 /// one that is too large must not fail the others. Usually it is far smaller, see
-/// [`merge_policy`](crate::session::merge_policy).
+/// [`merge::policy`](crate::session::merge::policy).
 const MERGED_REPLY: usize = 128 * 1024 * 1024;
 
 /// The size of a framed ConnectRequest without the password.

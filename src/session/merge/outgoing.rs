@@ -11,7 +11,7 @@ use zeroize::Zeroize;
 
 use crate::proto::jute::Reader;
 use crate::proto::merged;
-use crate::session::merge_policy::{MERGED_HEADERS, MOST, MergePolicy, ReadId};
+use crate::session::merge::policy::{MERGED_HEADERS, MOST, MergePolicy, ReadId};
 
 /// See the [module](self).
 #[derive(Debug, Default)]

@@ -11,9 +11,6 @@
 //! The server holds the whole reply in memory, up to three times, and sends nothing else meanwhile. A
 //! hundred merged reads of a node of 1 MB may exhaust it. Alone they cost little: it keeps one copy of
 //! the reply for all. So only nodes whose last reply was [small](SMALL) are read in large numbers.
-//!
-//! [`outgoing`](crate::session::outgoing) merges the reads, and `Machine::on_merged` divides their
-//! reply.
 
 use std::time::{Duration, Instant};
 
