@@ -302,7 +302,7 @@ pub(super) mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::proto::captured::unhex;
+    use crate::proto::tests::unhex;
 
     pub(in crate::proto) fn any_acl() -> impl Strategy<Value = Acl> {
         (any::<i32>(), ".{0,8}", ".{0,8}")

@@ -258,8 +258,8 @@ mod tests {
     use super::super::stat::Stat;
     use super::super::stat::tests::any_stat;
     use super::*;
-    use crate::proto::captured::unhex;
     use crate::proto::jute::Writer;
+    use crate::proto::tests::unhex;
 
     fn encode(names: &[impl AsRef<[u8]>], rest: &[u8]) -> Vec<u8> {
         let mut bytes = Vec::new();

@@ -108,7 +108,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::proto::captured::unhex;
+    use crate::proto::tests::unhex;
 
     #[test]
     fn request_for_a_new_session_is_golden() {

@@ -59,7 +59,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::proto::captured::unhex;
+    use crate::proto::tests::unhex;
 
     #[test]
     fn ping_is_a_header_and_nothing_else() {

@@ -32,8 +32,6 @@
 pub(crate) mod acl;
 pub(crate) mod body;
 pub(crate) mod buffer;
-#[cfg(test)]
-mod captured;
 pub(crate) mod child_names;
 pub(crate) mod code;
 pub(crate) mod connect;
@@ -47,3 +45,5 @@ pub(crate) mod opcode;
 pub(crate) mod reply;
 pub(crate) mod request;
 pub(crate) mod stat;
+#[cfg(test)]
+mod tests;

@@ -145,7 +145,7 @@ pub(super) mod tests {
     use super::super::request::{CheckRequest, DeleteRequest};
     use super::super::stat::tests::any_stat;
     use super::*;
-    use crate::proto::captured::unhex;
+    use crate::proto::tests::unhex;
 
     /// Encodes results as a server does.
     pub(crate) fn encode(results: &[MultiResult], container: OpCode) -> Vec<u8> {

@@ -96,7 +96,7 @@ mod tests {
     use super::super::jute::Writer;
     use super::super::stat::tests::any_stat;
     use super::*;
-    use crate::proto::captured::unhex;
+    use crate::proto::tests::unhex;
 
     fn body(write: impl FnOnce(&mut Writer<'_>), tail: &[u8]) -> Vec<u8> {
         let mut out = Vec::new();

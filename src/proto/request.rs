@@ -309,7 +309,7 @@ mod tests {
     use super::super::header::{XID_AUTH, request_header};
     use super::super::opcode::OpCode;
     use super::*;
-    use crate::proto::captured::unhex;
+    use crate::proto::tests::unhex;
 
     fn frame(xid: i32, op: OpCode, encode: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
         let mut out = Vec::new();

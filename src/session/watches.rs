@@ -462,6 +462,4 @@ const REQUEST_HEADER: usize = 8;
 const ANY: i32 = 3;
 
 #[cfg(test)]
-mod pipelined;
-#[cfg(test)]
 mod tests;

@@ -3,6 +3,8 @@
 
 #[cfg(test)]
 mod model;
+#[cfg(test)]
+mod pipelined;
 
 use super::WatchKind::*;
 use super::*;
