@@ -299,7 +299,7 @@ impl Client {
         let server_path = self.scope().chroot.down(path).into_owned();
         self.ask_io("remove_watches_local", path, deadline, |pin, ended| Command::EndWatches {
             path: server_path,
-            watcher_type: kind.raw(),
+            watcher_type: kind,
             pin,
             ended,
         })

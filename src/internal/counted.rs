@@ -83,7 +83,7 @@ impl Cutter {
     /// Returns the number of frames.
     pub fn cut(&mut self, stream: &[u8]) -> usize {
         let mut frames = 0;
-        take_in(&mut self.0, stream, |_| frames += 1);
+        feed(&mut self.0, stream, |_| frames += 1);
         frames
     }
 }
@@ -97,8 +97,8 @@ pub struct Session {
 }
 
 impl Session {
-    /// `greeting` is the server's reply to the ConnectRequest.
-    pub fn new(greeting: &[u8]) -> Self {
+    /// `handshake` is the server's reply to the ConnectRequest.
+    pub fn new(handshake: &[u8]) -> Self {
         let timeout = Duration::from_secs(30);
         let options = Options {
             timeout,
@@ -113,7 +113,7 @@ impl Session {
         let mut session = Self { machine: Machine::new(options), frames, now };
         session.machine.connected(now, timeout);
         session.wrote();
-        session.answers(greeting);
+        session.answers(handshake);
         assert!(session.machine.is_serving());
         session
     }
@@ -138,8 +138,8 @@ impl Session {
     pub fn answers(&mut self, stream: &[u8]) -> usize {
         let (machine, now) = (&mut self.machine, self.now);
         let mut effects = Vec::new();
-        machine.heard(stream.len(), now);
-        take_in(&mut self.frames, stream, |piece| {
+        machine.received(stream.len(), now);
+        feed(&mut self.frames, stream, |piece| {
             let taken = machine.on_piece(piece, now, &mut effects);
             assert!(taken.is_ok(), "{taken:?}");
         });
@@ -148,7 +148,7 @@ impl Session {
 }
 
 /// Each read receives as much as there is space for.
-fn take_in(frames: &mut FrameBuffer, mut stream: &[u8], mut each: impl FnMut(Piece<'_>)) {
+fn feed(frames: &mut FrameBuffer, mut stream: &[u8], mut each: impl FnMut(Piece<'_>)) {
     while !stream.is_empty() {
         let space = frames.space();
         let n = space.len().min(stream.len());

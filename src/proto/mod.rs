@@ -47,3 +47,4 @@ pub(crate) mod request;
 pub(crate) mod stat;
 #[cfg(test)]
 mod tests;
+pub(crate) mod watcher_type;

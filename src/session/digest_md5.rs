@@ -96,7 +96,7 @@ impl Mechanism for DigestMd5 {
         match (&self.stage, token) {
             (Stage::Started, None) => Err(unavailable()),
             (Stage::Started, Some(challenge)) => {
-                self.prove(challenge).map(Step::Say).map_err(|why| {
+                self.prove(challenge).map(Step::Send).map_err(|why| {
                     let why = format!("the server's DIGEST-MD5 challenge is not valid: {why}");
                     Reason::new(ConnectFailure::SaslUnavailable, why)
                 })

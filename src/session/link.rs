@@ -31,11 +31,11 @@ pub(crate) enum Owner<T> {
     CloseSession,
     /// A token of the SASL exchange.
     Sasl,
-    /// The [first request](First), if it is no ping.
-    First,
+    /// The [first request](Probe), if it is no ping.
+    Probe,
     /// The caller of the batch that this request belongs to. The last request of the batch holds
     /// its token.
-    LaterOne,
+    InBatch,
 }
 
 /// A request that was handed to the socket, or is about to be. It is small, since a hundred
@@ -91,7 +91,7 @@ struct Sending {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     /// The ConnectRequest has been sent.
-    Greeting,
+    Handshake,
     /// Connected, but not all credentials are acknowledged. Nothing else may be sent.
     Authenticating,
     Serving,
@@ -101,7 +101,7 @@ pub(crate) enum Phase {
 
 /// The request whose reply completes the authentication, if there is one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum First {
+pub(crate) enum Probe {
     /// It follows the credentials.
     Due(OpCode),
     Sent(OpCode),
@@ -113,20 +113,20 @@ pub(crate) struct Link<T, W> {
     pub(crate) phase: Phase,
     pub(crate) beat: Heartbeat,
     /// The time at which the ConnectRequest was written.
-    pub(crate) greeted_at: Instant,
+    pub(crate) handshake_at: Instant,
     /// The time by which its reply must arrive, then the last reply of the SASL exchange, and then those
     /// to the credentials and the first request.
     pub(crate) answer_by: Instant,
     /// The SASL exchange, until it is through.
     pub(crate) sasl: Option<Box<dyn Mechanism>>,
-    pub(crate) first: First,
+    pub(crate) probe: Probe,
     /// Whether the server has lost its quorum.
     pub(crate) read_only: bool,
     /// The indices of the machine's credentials that were sent and are not acknowledged yet.
     pub(crate) auth_in_flight: VecDeque<usize>,
     /// The bytes of credentials that are not written yet. Credentials do not keep the session alive, so
     /// they put no ping off.
-    unheeded: usize,
+    unwritten_auth: usize,
     next_xid: i32,
     in_flight: VecDeque<Option<Sent<T>>>,
     /// The changes to watches by the requests in flight, oldest first. Most requests have none.
@@ -163,7 +163,7 @@ impl<T> Sent<T> {
 
     /// Whether it was queued together with others.
     pub(crate) fn is_in_batch(&self) -> bool {
-        self.ends_batch || matches!(self.owner, Owner::LaterOne)
+        self.ends_batch || matches!(self.owner, Owner::InBatch)
     }
 }
 
@@ -181,17 +181,22 @@ pub(crate) enum Match<T, W> {
 }
 
 impl<T, W> Link<T, W> {
-    pub(crate) fn new(beat: Heartbeat, now: Instant, patience: Duration, first_xid: i32) -> Self {
+    pub(crate) fn new(
+        beat: Heartbeat,
+        now: Instant,
+        handshake_timeout: Duration,
+        first_xid: i32,
+    ) -> Self {
         Self {
-            phase: Phase::Greeting,
+            phase: Phase::Handshake,
             beat,
-            greeted_at: now,
-            answer_by: now + patience,
+            handshake_at: now,
+            answer_by: now + handshake_timeout,
             sasl: None,
-            first: First::Answered,
+            probe: Probe::Answered,
             read_only: false,
             auth_in_flight: VecDeque::new(),
-            unheeded: 0,
+            unwritten_auth: 0,
             next_xid: first_xid,
             in_flight: VecDeque::new(),
             changes: VecDeque::new(),
@@ -214,10 +219,10 @@ impl<T, W> Link<T, W> {
 
     pub(crate) fn wrote(&mut self, n: usize, now: Instant) {
         self.out.wrote(n);
-        if n > self.unheeded {
+        if n > self.unwritten_auth {
             self.beat.wrote(now);
         }
-        self.unheeded = self.unheeded.saturating_sub(n);
+        self.unwritten_auth = self.unwritten_auth.saturating_sub(n);
     }
 
     /// See [`Outgoing::make_room_for_secret`].
@@ -234,7 +239,7 @@ impl<T, W> Link<T, W> {
     pub(crate) fn write_auth(&mut self, len: usize, write: impl FnOnce(&mut Vec<u8>)) {
         self.make_room_for_secret(len);
         self.write_raw(write);
-        self.unheeded += len;
+        self.unwritten_auth += len;
     }
 
     /// Assigns the next xid to `frame` and queues it. `change` is its effect on watches.
@@ -303,7 +308,7 @@ impl<T, W> Link<T, W> {
         let mut token = Some(token);
         for left in (0..count).rev() {
             let ends_batch = left == 0;
-            let owner = token.take_if(|_| ends_batch).map_or(Owner::LaterOne, Owner::User);
+            let owner = token.take_if(|_| ends_batch).map_or(Owner::InBatch, Owner::User);
             let (frame, rest) = split_frame(frames);
             frames = rest;
             self.send(frame, Sent { ends_batch, ..Sent::new(owner, op) }, None, now);
@@ -351,7 +356,7 @@ impl<T, W> Link<T, W> {
 
     /// Notes that the merged reads at the front are being answered, one by one. Returns the number of
     /// results that their reply has.
-    pub(crate) fn divide_merged(&mut self) -> usize {
+    pub(crate) fn split_merged(&mut self) -> usize {
         let Some(merged) = self.merged.pop_front() else { return 0 };
         self.joined -= merged.reads - 1;
         merged.records
@@ -447,7 +452,7 @@ impl<T, W> Link<T, W> {
     /// Whether a caller waits for the reply with this xid, and not the client itself.
     pub(crate) fn is_from_caller(&self, xid: i32) -> bool {
         let sent = self.place(xid).and_then(|place| self.in_flight.get(place)?.as_ref());
-        sent.is_some_and(|sent| matches!(sent.owner, Owner::User(_) | Owner::LaterOne))
+        sent.is_some_and(|sent| matches!(sent.owner, Owner::User(_) | Owner::InBatch))
     }
 
     /// Whether `xid` is in flight, for a frame whose body will not be read.

@@ -49,6 +49,7 @@ use crate::error::Reason;
 use crate::proto::body::Body;
 use crate::proto::buffer::Buffer;
 use crate::proto::opcode::OpCode;
+use crate::proto::watcher_type::WatcherType;
 use crate::session::batch::Answers;
 use crate::session::event::WatchedEvent;
 use crate::session::state::SessionState;
@@ -77,7 +78,7 @@ pub(crate) enum Change<W> {
     /// Removes every watch of a `WatcherType` from the path.
     Remove {
         path: Arc<str>,
-        watcher_type: i32,
+        watcher_type: WatcherType,
     },
 }
 
@@ -148,7 +149,7 @@ impl<T, W> Effect<T, W> {
 
 /// Why a connection has to be closed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Drop {
+pub(crate) enum Disconnect {
     /// The server reported that the session has expired. The machine has handled it.
     Expired,
     /// The server rejected the credentials. The machine is in its terminal state.

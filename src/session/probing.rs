@@ -43,7 +43,7 @@ enum Asked {
     No,
     Yes,
     /// A reply is pending, but the question has changed.
-    InVain,
+    Outdated,
 }
 
 impl Probing {
@@ -53,7 +53,7 @@ impl Probing {
 
     /// Schedules `question`, no earlier than `from`. A question that is already being asked
     /// continues unchanged.
-    pub(crate) fn ask(&mut self, question: Question, from: Instant) {
+    pub(crate) fn schedule(&mut self, question: Question, from: Instant) {
         if self.question != Some(question) {
             self.stop();
             self.question = Some(question);
@@ -66,14 +66,14 @@ impl Probing {
         self.question = None;
         self.pause = FIRST_PAUSE;
         if self.asked == Asked::Yes {
-            self.asked = Asked::InVain;
+            self.asked = Asked::Outdated;
         }
     }
 
     /// Notes that the list of servers has changed, so that a pending reply no longer counts.
-    pub(crate) fn ask_others(&mut self) {
+    pub(crate) fn invalidate(&mut self) {
         if self.asked == Asked::Yes {
-            self.asked = Asked::InVain;
+            self.asked = Asked::Outdated;
         }
     }
 

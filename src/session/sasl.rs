@@ -27,7 +27,7 @@ pub(crate) trait Mechanism: fmt::Debug + Send {
 #[cfg_attr(not(any(feature = "sasl", feature = "gssapi")), allow(dead_code))]
 pub(crate) enum Step {
     /// Send this token.
-    Say(Secret),
+    Send(Secret),
     /// Both sides have proved who they are.
     Done,
 }

@@ -35,7 +35,7 @@ use crate::error::{FailedHost, Reason};
 use crate::session::hosts::{Backoff, Host, HostList};
 use crate::session::probing::{Probing, Question, Verdict};
 use crate::session::search::failures::Failures;
-use crate::session::search::round::STILL_LOOKED_UP;
+use crate::session::search::round::STILL_RESOLVING;
 
 /// The next thing to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,12 +47,12 @@ pub(crate) enum Step {
     /// step: certificates and tickets are fetched before it, and the TLS handshake follows it.
     Dial { id: usize, host: Host, address: SocketAddr },
     /// Ask the other servers, and report the result to [`Search::verdict`].
-    Ask(Question),
+    Probe(Question),
     /// Log that there has been no connection for this long. [`Search::tried`] returns the reasons.
     Report(Duration),
     /// Each host of the round has failed for a reason that waiting does not cure. The next round
     /// follows all the same.
-    NoHope {
+    Unrecoverable {
         /// Whether each one refused who the client is.
         refused: bool,
     },
@@ -126,7 +126,7 @@ enum Stage {
     Idle,
     Dialing,
     /// A server has accepted the connection, but not yet the session.
-    Greeting(Server),
+    Handshake(Server),
     Connected(Server),
 }
 
@@ -221,7 +221,7 @@ impl Search {
     /// each event and at the [`deadline`](Self::deadline).
     pub(crate) fn next(&mut self, now: Instant) -> Option<Step> {
         if let Some(question) = self.probing.due(now) {
-            return Some(Step::Ask(question));
+            return Some(Step::Probe(question));
         }
         if !matches!(self.stage, Stage::Dialing) {
             return if self.resolve_at? <= now { self.resolve_ahead(now) } else { None };
@@ -240,12 +240,12 @@ impl Search {
         loop {
             if self.is_round_over() {
                 let is_running = !self.dials.is_empty() || !self.lookups.is_empty();
-                let no_hope = self.failures.no_hope(self.hosts.hosts(), is_running);
+                let unrecoverable = self.failures.unrecoverable(self.hosts.hosts(), is_running);
                 // A pause must not add to the time for which a server that hangs keeps the others waiting.
                 let has_waited = self.round.is_slow && !self.quick.is_empty();
                 self.begin_round(if has_waited { self.round.begins } else { now }, now);
-                if no_hope.is_some() {
-                    return no_hope;
+                if unrecoverable.is_some() {
+                    return unrecoverable;
                 }
             }
             if self.start().is_none_or(|at| now < at) {
@@ -288,7 +288,7 @@ impl Search {
                     RESOLVE_AHEAD
                 }
                 // The name may be wrong for ever.
-                _ => (self.resolve_pause * 2).min(RARELY),
+                _ => (self.resolve_pause * 2).min(MAX_RESOLVE_PAUSE),
             };
             return self.plan_ahead(now);
         }
@@ -339,7 +339,7 @@ impl Search {
     pub(crate) fn connected(&mut self, id: usize, now: Instant) -> Option<Host> {
         let at = self.dials.iter().position(|dial| dial.id == id)?;
         let Dial { host, address, .. } = self.dials.swap_remove(at);
-        if let Stage::Greeting(_) = self.stage {
+        if let Stage::Handshake(_) = self.stage {
             // It was overtaken, so it is tried again.
             return None;
         }
@@ -358,7 +358,7 @@ impl Search {
             }
         }
         self.stage =
-            Stage::Greeting(Server { host: host.clone(), address, since: now, answer_by: now });
+            Stage::Handshake(Server { host: host.clone(), address, since: now, answer_by: now });
         Some(host)
     }
 
@@ -384,33 +384,37 @@ impl Search {
     /// next connection to another server.
     /// `left` is `None` without a session; a new session should be established as quickly as an old
     /// one is restored.
-    pub(crate) fn greeting_time(&mut self, left: Option<Duration>, timeout: Duration) -> Duration {
-        let time = self.time_for_greeting(left, timeout);
-        if let Stage::Greeting(server) = &mut self.stage {
+    pub(crate) fn handshake_timeout(
+        &mut self,
+        left: Option<Duration>,
+        timeout: Duration,
+    ) -> Duration {
+        let time = self.compute_handshake_timeout(left, timeout);
+        if let Stage::Handshake(server) = &mut self.stage {
             server.answer_by = server.since + time;
         }
         time
     }
 
-    fn time_for_greeting(&self, left: Option<Duration>, timeout: Duration) -> Duration {
-        let usual = (timeout / 3).clamp(GREETING_MIN, GREETING_MAX);
+    fn compute_handshake_timeout(&self, left: Option<Duration>, timeout: Duration) -> Duration {
+        let usual = (timeout / 3).clamp(HANDSHAKE_MIN, HANDSHAKE_MAX);
         if !self.round.is_first {
             let longer = usual.saturating_mul(2_u32.saturating_pow(self.slow_rounds));
-            return longer.min(timeout * 2 / 3).clamp(usual, GREETING_LAST);
+            return longer.min(timeout * 2 / 3).clamp(usual, HANDSHAKE_LONGEST);
         }
         let Round { addresses, left: hosts, overtaken, .. } = &self.round;
         let others = addresses.len() + hosts + overtaken.len();
         let again = usize::from(others == 0 && self.count_addresses() == 1);
         let to_try = u32::try_from(others + 1 + again).unwrap_or(u32::MAX);
         let left = left.filter(|left| !left.is_zero()).unwrap_or(timeout);
-        (left / to_try).clamp(GREETING_MIN, usual)
+        (left / to_try).clamp(HANDSHAKE_MIN, usual)
     }
 
     /// Records that the server has accepted the session and all credentials. If the server is
     /// read-only, the client keeps looking for another one.
     pub(crate) fn established(&mut self, read_only: bool, now: Instant) {
         match std::mem::replace(&mut self.stage, Stage::Idle) {
-            Stage::Greeting(server) => {
+            Stage::Handshake(server) => {
                 self.hosts.connected(&server.host);
                 self.dials.clear();
                 self.stage = Stage::Connected(server);
@@ -423,7 +427,7 @@ impl Search {
         self.quick.clear();
         self.probing.stop();
         if read_only {
-            self.probing.ask(Question::WhoTakesWrites, now);
+            self.probing.schedule(Question::WhoTakesWrites, now);
         }
     }
 
@@ -451,7 +455,8 @@ impl Search {
                 } else {
                     self.short_connections = self.short_connections.saturating_add(1);
                 }
-                let keeps_cutting = cause == Cause::Cut && self.short_connections >= MOST_SHORT;
+                let keeps_cutting =
+                    cause == Cause::Cut && self.short_connections >= MAX_SHORT_CONNECTIONS;
                 let cause = if keeps_cutting { Cause::Useless } else { cause };
                 self.useless = (cause == Cause::Useless).then_some(address);
                 self.begin_round(since, now);
@@ -463,13 +468,13 @@ impl Search {
                 }
                 self.round.addresses.extend(self.preferred.take());
             }
-            Stage::Greeting(Server { host, address, .. })
+            Stage::Handshake(Server { host, address, .. })
                 if cause == Cause::Again && self.hosts.hosts().contains(&host) =>
             {
                 self.round.addresses.push_front((host, address));
                 self.round.next_dial = now;
             }
-            Stage::Greeting(Server { host, address, answer_by, .. }) => {
+            Stage::Handshake(Server { host, address, answer_by, .. }) => {
                 self.note(&host, why);
                 if now >= answer_by {
                     self.was_too_slow(address);
@@ -477,7 +482,7 @@ impl Search {
                     self.failed_quickly(host, address);
                 }
                 if let Some(over) = self.session_over {
-                    self.probing.ask(Question::WhoIsBehind, over.max(now));
+                    self.probing.schedule(Question::WhoIsBehind, over.max(now));
                 }
                 self.round.next_dial = now;
             }
@@ -512,9 +517,9 @@ impl Search {
         self.dials.retain(|dial| stays(&dial.host));
         self.lookups.retain(|lookup| stays(&lookup.host));
         self.preferred = self.preferred.take().filter(|(host, _)| stays(host));
-        self.probing.ask_others();
+        self.probing.invalidate();
         let current = match &self.stage {
-            Stage::Greeting(server) | Stage::Connected(server) => Some(server.host.clone()),
+            Stage::Handshake(server) | Stage::Connected(server) => Some(server.host.clone()),
             Stage::Idle | Stage::Dialing => None,
         };
         // The pause belonged to the old list, and a removed host must not delay the new ones.
@@ -539,15 +544,15 @@ impl Search {
 
     /// Returns each host that has failed so far, with the reason.
     pub(crate) fn tried(&self) -> Vec<FailedHost> {
-        let greeted = match &self.stage {
-            Stage::Greeting(server) => {
+        let in_handshake = match &self.stage {
+            Stage::Handshake(server) => {
                 Some((&server.host, "connected, but the server does not respond"))
             }
             _ => None,
         };
         let dialed = self.dials.iter().map(|dial| (&dial.host, dial.state));
-        let looked_up = self.lookups.iter().map(|l| (&l.host, STILL_LOOKED_UP));
-        self.failures.list(greeted.into_iter().chain(dialed).chain(looked_up))
+        let looked_up = self.lookups.iter().map(|l| (&l.host, STILL_RESOLVING));
+        self.failures.list(in_handshake.into_iter().chain(dialed).chain(looked_up))
     }
 
     fn note(&mut self, host: &Host, why: Reason) {
@@ -581,9 +586,9 @@ impl Round {
 const SPREAD: Duration = Duration::from_millis(250);
 
 /// How long a connection lasts before the first of the other names is resolved, and the time between two
-/// of them. Many clients are done sooner. Each failure doubles it, up to [`RARELY`].
+/// of them. Many clients are done sooner. Each failure doubles it, up to [`MAX_RESOLVE_PAUSE`].
 const RESOLVE_AHEAD: Duration = Duration::from_secs(10);
-const RARELY: Duration = Duration::from_secs(3600);
+const MAX_RESOLVE_PAUSE: Duration = Duration::from_secs(3600);
 
 /// Shorter outages are reported only through the session states.
 const REPORT_AFTER: Duration = Duration::from_secs(10);
@@ -592,14 +597,14 @@ const REPORT_AFTER: Duration = Duration::from_secs(10);
 const GOOD_AFTER: Duration = Duration::from_secs(1);
 
 /// After this many short connections in a row, a server that cuts one is no longer tried first.
-const MOST_SHORT: u32 = 3;
+const MAX_SHORT_CONNECTIONS: u32 = 3;
 
 /// Enough time for a busy server.
-const GREETING_MIN: Duration = Duration::from_millis(300);
-const GREETING_MAX: Duration = Duration::from_secs(5);
+const HANDSHAKE_MIN: Duration = Duration::from_millis(300);
+const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 
 /// After several rounds in which that was too short.
-const GREETING_LAST: Duration = Duration::from_secs(20);
+const HANDSHAKE_LONGEST: Duration = Duration::from_secs(20);
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@
 //! that set its watch on the server, and removed by its event, with its handle, or with the
 //! session. The table also knows which watches the *server* has ([`entry`]), since servers before
 //! 3.9 confuse the watches of one path. [`Watches::before_send`] handles the consequences for
-//! requests, and [`Watches::meaning`] those for events. No other code needs to know about them.
+//! requests, and [`Watches::interpret`] those for events. No other code needs to know about them.
 //!
 //! * `removeWatches` for one kind may remove another kind too. A watch is therefore removed on the
 //!   server only if that cannot affect the remaining ones. Otherwise it stays, its events are
@@ -23,7 +23,7 @@ mod small_list;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use entry::{Ask, Entry, Lasting, Watcher};
+use entry::{Entry, Modes, SendAs, Watcher};
 pub(crate) use kind::WatchKind;
 
 use crate::path;
@@ -32,6 +32,7 @@ use crate::proto::frame;
 use crate::proto::jute::Writer;
 use crate::proto::opcode::OpCode;
 use crate::proto::request::AddWatchRequest;
+use crate::proto::watcher_type::WatcherType;
 use crate::session::{Arming, Change};
 
 /// The id of a watch. It is assigned by the client and never used twice.
@@ -46,7 +47,7 @@ pub(crate) enum Disarm {
     RenewAll,
     /// Send removeWatches with this `WatcherType`: 1 children, 2 data, 3 any. Servers before 3.9 do
     /// not know the more specific types 4 and 5.
-    Remove(i32),
+    Remove(WatcherType),
 }
 
 /// The number of watchers.
@@ -54,7 +55,7 @@ pub(crate) enum Disarm {
 struct Count {
     all: usize,
     /// The persistent ones, including the recursive ones.
-    lasting: usize,
+    persistent: usize,
     /// The recursive ones. If there are none, events need not check the parents of their path.
     recursive: usize,
 }
@@ -62,13 +63,13 @@ struct Count {
 impl Count {
     fn add(&mut self, kind: WatchKind) {
         self.all += 1;
-        self.lasting += usize::from(!kind.is_one_shot());
+        self.persistent += usize::from(!kind.is_one_shot());
         self.recursive += usize::from(kind == WatchKind::Recursive);
     }
 
     fn remove(&mut self, kind: WatchKind) {
         self.all -= 1;
-        self.lasting -= usize::from(!kind.is_one_shot());
+        self.persistent -= usize::from(!kind.is_one_shot());
         self.recursive -= usize::from(kind == WatchKind::Recursive);
     }
 }
@@ -97,10 +98,10 @@ impl<W> Watches<W> {
     pub(crate) fn before_send(&mut self, change: &Change<W>, request: &mut Vec<u8>) {
         match change {
             Change::Arm(Arming { path, kind, .. }) => match self.arming(path, *kind) {
-                Ask::AsItIs => {}
+                SendAs::Unchanged => {}
                 // The watch flag is the last byte of the reads that have one.
-                Ask::ReadOnly => request.last_mut().into_iter().for_each(|flag| *flag = 0),
-                Ask::WithRecursive => {
+                SendAs::WithoutWatch => request.last_mut().into_iter().for_each(|flag| *flag = 0),
+                SendAs::WithRecursive => {
                     let mut both = SetWatches::new();
                     both.push(WatchKind::Persistent.list(), path);
                     both.push(WatchKind::Recursive.list(), path);
@@ -142,7 +143,7 @@ impl<W> Watches<W> {
         }
     }
 
-    fn arming(&mut self, path: &Arc<str>, kind: WatchKind) -> Ask {
+    fn arming(&mut self, path: &Arc<str>, kind: WatchKind) -> SendAs {
         self.entries.entry(path.clone()).or_default().arming(kind)
     }
 
@@ -170,7 +171,7 @@ impl<W> Watches<W> {
             Some(entry) if entry.is_unused() => {
                 let stale = entry.stale;
                 self.entries.remove(path);
-                if stale { Disarm::Remove(ANY) } else { Disarm::Nothing }
+                if stale { Disarm::Remove(WatcherType::Any) } else { Disarm::Nothing }
             }
             _ => Disarm::Nothing,
         }
@@ -183,15 +184,15 @@ impl<W> Watches<W> {
         let kind = gone.kind;
         self.count.remove(kind);
         let still = entry.any(|k| k == kind || (k != WatchKind::Child && kind.shares_table(k)));
-        let lasting = entry.asked.any();
+        let persistent = entry.requested.any();
         let disarm = if entry.arming > 0 {
             entry.stale = true;
             Disarm::Nothing
         } else if entry.is_unused() {
-            let any = entry.stale || lasting;
+            let any = entry.stale || persistent;
             self.entries.remove(path);
-            Disarm::Remove(if any { ANY } else { kind.watcher_type() })
-        } else if still || (kind.is_one_shot() && lasting) {
+            Disarm::Remove(if any { WatcherType::Any } else { kind.watcher_type() })
+        } else if still || (kind.is_one_shot() && persistent) {
             Disarm::Nothing
         } else if kind.is_one_shot() && !entry.stale {
             Disarm::Remove(kind.watcher_type())
@@ -208,15 +209,15 @@ impl<W> Watches<W> {
     pub(crate) fn removed(
         &mut self,
         path: &str,
-        watcher_type: i32,
+        watcher_type: WatcherType,
         gone: impl FnMut(&Arc<str>, WatchId, W),
     ) -> Disarm {
         let Some(entry) = self.entries.get_mut(path) else { return Disarm::Nothing };
-        if watcher_type == ANY {
-            entry.held = Lasting::NONE;
+        if watcher_type == WatcherType::Any {
+            entry.confirmed = Modes::NONE;
         }
         match self.take_entry(path, |kind| kind.is_of_type(watcher_type), gone) {
-            Some(entry) if entry.stale => Disarm::Remove(ANY),
+            Some(entry) if entry.stale => Disarm::Remove(WatcherType::Any),
             _ => Disarm::Nothing,
         }
     }
@@ -270,15 +271,15 @@ impl<W> Watches<W> {
     /// there are other watches on its children. The child's event is therefore used for both. Later
     /// servers send the two events directly after each other, with the same zxid. But they send no
     /// second event after one that is replayed after a reconnect, which has no zxid.
-    pub(crate) fn meaning<'a>(
+    pub(crate) fn interpret<'a>(
         &mut self,
         event: EventKind,
         path: &'a str,
         zxid: Option<i64>,
     ) -> [Option<(EventKind, &'a str)>; 2] {
-        let told = self.implied.take();
+        let reported = self.implied.take();
         if event == EventKind::ChildrenChanged
-            && told.is_some_and(|(of, at)| &*of == path && at == zxid && zxid.is_some())
+            && reported.is_some_and(|(of, at)| &*of == path && at == zxid && zxid.is_some())
         {
             return [None, None];
         }
@@ -297,21 +298,21 @@ impl<W> Watches<W> {
         let parent = path::parent(path)?;
         let (key, entry) = self.entries.get_key_value(parent)?;
         let wanted = |kind| matches!(kind, WatchKind::Child | WatchKind::Persistent);
-        if !entry.held.recursive || !entry.any(wanted) {
+        if !entry.confirmed.recursive || !entry.any(wanted) {
             return None;
         }
         self.implied = Some((key.clone(), zxid));
         Some((EventKind::ChildrenChanged, parent))
     }
 
-    /// Calls `hear(id, sink, path, is its last)` for each watcher that the event concerns, and
+    /// Calls `notify(id, sink, path, is its last)` for each watcher that the event concerns, and
     /// removes the one-shot watchers. Returns whether the server now has a watch on `path` that is
     /// not needed.
     pub(crate) fn fire(
         &mut self,
         event: EventKind,
         path: &str,
-        mut hear: impl FnMut(WatchId, W, &Arc<str>, bool),
+        mut notify: impl FnMut(WatchId, W, &Arc<str>, bool),
     ) -> Disarm
     where
         W: Clone,
@@ -322,32 +323,32 @@ impl<W> Watches<W> {
         // Most events concern a single watch, which they also end. One lookup is then enough, and
         // the next read of the path adds a new entry. With persistent watches, the entry must be
         // looked at first.
-        let spends = self.count.lasting == 0
+        let spends = self.count.persistent == 0
             || self.entries.get(path).is_some_and(|e| e.any(|k| k.is_spent_by(event)));
         if spends {
             if let Some((known, mut entry)) = self.entries.remove_entry(path) {
                 for w in entry.watchers.iter() {
-                    if !w.kind.is_one_shot() && w.kind.hears(event, true) {
-                        hear(w.id, w.sink.clone(), &known, false);
+                    if !w.kind.is_one_shot() && w.kind.receives(event, true) {
+                        notify(w.id, w.sink.clone(), &known, false);
                     }
                 }
                 entry.watchers.take_if(
                     |w| w.kind.is_spent_by(event),
                     |w| {
                         self.count.remove(w.kind);
-                        hear(w.id, w.sink, &known, true);
+                        notify(w.id, w.sink, &known, true);
                     },
                 );
                 name = Some(known.clone());
                 if !entry.is_unused() {
                     self.entries.insert(known, entry);
                 } else if entry.stale {
-                    disarm = Disarm::Remove(ANY);
+                    disarm = Disarm::Remove(WatcherType::Any);
                 }
             }
         } else if let Some((known, entry)) = self.entries.get_key_value(path) {
-            for w in entry.watchers.iter().filter(|w| w.kind.hears(event, true)) {
-                hear(w.id, w.sink.clone(), known, false);
+            for w in entry.watchers.iter().filter(|w| w.kind.receives(event, true)) {
+                notify(w.id, w.sink.clone(), known, false);
             }
             name = Some(known.clone());
         }
@@ -356,8 +357,8 @@ impl<W> Watches<W> {
             for at in above(path) {
                 let Some(entry) = self.entries.get(at) else { continue };
                 for w in entry.watchers.iter() {
-                    if w.kind == WatchKind::Recursive && w.kind.hears(event, false) {
-                        hear(w.id, w.sink.clone(), &name, false);
+                    if w.kind == WatchKind::Recursive && w.kind.receives(event, false) {
+                        notify(w.id, w.sink.clone(), &name, false);
                     }
                 }
             }
@@ -366,8 +367,8 @@ impl<W> Watches<W> {
     }
 
     /// Visits every persistent watcher, since they may have missed events during a reconnect.
-    pub(crate) fn lasting(&self, mut visit: impl FnMut(&Arc<str>, WatchId, &W)) {
-        if self.count.lasting == 0 {
+    pub(crate) fn each_persistent(&self, mut visit: impl FnMut(&Arc<str>, WatchId, &W)) {
+        if self.count.persistent == 0 {
             return;
         }
         for (path, entry) in &self.entries {
@@ -380,7 +381,7 @@ impl<W> Watches<W> {
     /// Visits each path with one-shot watches on its data and on its children, whose deletion is
     /// replayed for both. Only persistent watches notice that.
     pub(crate) fn each_replayed_twice(&self, visit: impl FnMut(&Arc<str>)) {
-        if self.count.lasting == 0 {
+        if self.count.persistent == 0 {
             return;
         }
         let is_both = |entry: &Entry<W>| {
@@ -457,9 +458,6 @@ fn above(path: &str) -> impl Iterator<Item = &str> {
 
 /// The size of the header before the body of a request: xid and opcode.
 const REQUEST_HEADER: usize = 8;
-
-/// The server's `WatcherType` for all watches of a path.
-const ANY: i32 = 3;
 
 #[cfg(test)]
 mod tests;

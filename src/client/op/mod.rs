@@ -35,7 +35,9 @@ pub use read::{
     Exists, GetAcl, GetChildren, GetChildrenWithStat, GetData, GetDataOrNull, MultiRead, ReadItem,
     ReadOutcome,
 };
-pub use watching::{AddWatch, CheckWatches, RemoveWatches, WatchMode, WatcherType};
+pub use watching::{AddWatch, CheckWatches, RemoveWatches, WatchMode};
+
+pub use crate::proto::watcher_type::WatcherType;
 pub use write::{Delete, SetAcl, SetData, Version};
 
 use crate::client::chroot::Chroot;

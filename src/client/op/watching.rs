@@ -12,6 +12,7 @@ use crate::proto::code::Code;
 use crate::proto::jute::Writer;
 use crate::proto::opcode::OpCode;
 use crate::proto::request::{AddWatchRequest, RemoveWatchesRequest};
+use crate::proto::watcher_type::WatcherType;
 use crate::session::Change;
 use crate::session::event::WatchedEvent;
 use crate::session::watches::WatchKind;
@@ -91,37 +92,6 @@ impl Operation for AddWatch<'_> {
     }
 }
 
-/// The type of watches to remove or to check.
-///
-/// [`Persistent`](Self::Persistent) and [`Recursive`](Self::Recursive) require ZooKeeper 3.9.
-/// Source: `Watcher.WatcherType`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum WatcherType {
-    /// One-shot watches on children.
-    Children,
-    /// One-shot watches on data and existence.
-    Data,
-    /// All watches.
-    Any,
-    /// Watches set with [`WatchMode::Persistent`].
-    Persistent,
-    /// Watches set with [`WatchMode::Recursive`].
-    Recursive,
-}
-
-impl WatcherType {
-    pub(crate) fn raw(self) -> i32 {
-        match self {
-            Self::Children => 1,
-            Self::Data => 2,
-            Self::Any => 3,
-            Self::Persistent => 4,
-            Self::Recursive => 5,
-        }
-    }
-}
-
 /// Removes all watches of one type from a path, in this client and on the server. Each of them gets
 /// [`EventKind::Ended`](crate::EventKind::Ended). Requires ZooKeeper 3.5.
 ///
@@ -155,7 +125,7 @@ impl Encode for RemoveWatches<'_> {
         let mut encoded = Encoded::new(out, OpCode::RemoveWatches, 8 + path.len(), |out| {
             RemoveWatchesRequest { path: &path, kind }.encode(&mut Writer::new(out));
         });
-        let remove = Change::Remove { path: path.as_ref().into(), watcher_type: kind };
+        let remove = Change::Remove { path: path.as_ref().into(), watcher_type: self.kind };
         encoded.change = Some(Box::new(remove));
         Ok((encoded, ()))
     }

@@ -203,7 +203,7 @@ impl GssApi {
                 if self.context.is_complete {
                     self.stage = Stage::Layers;
                 }
-                Ok(Step::Say(answer))
+                Ok(Step::Send(answer))
             }
             Stage::Layers => {
                 let offer = self.context.unwrap(token)?;
@@ -214,7 +214,7 @@ impl GssApi {
                     return Err(GssError { minor: 0, text });
                 }
                 self.stage = Stage::Choice;
-                self.context.wrap(&[NO_LAYER, 0, 0, 0]).map(Step::Say)
+                self.context.wrap(&[NO_LAYER, 0, 0, 0]).map(Step::Send)
             }
             Stage::Choice => Ok(self.done()),
         }

@@ -14,6 +14,7 @@ use crate::io::pipeline::Pipeline;
 use crate::io::question::Question;
 use crate::io::security::Prepared;
 use crate::io::when_disconnected::WhenDisconnected;
+use crate::proto::watcher_type::WatcherType;
 use crate::secret::Secret;
 use crate::session::hosts::Host;
 use crate::session::link::Owner;
@@ -43,7 +44,7 @@ pub(crate) enum Command {
     /// Remove watches from a path without a request to the server. Returns how many there were.
     EndWatches {
         path: String,
-        watcher_type: i32,
+        watcher_type: WatcherType,
         pin: Option<u64>,
         ended: Question<usize>,
     },

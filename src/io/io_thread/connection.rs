@@ -9,7 +9,7 @@ use crate::io::dial::Dialed;
 use crate::io::transport;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::proto::frame::FrameBuffer;
-use crate::session::Drop;
+use crate::session::Disconnect;
 use crate::session::search::Cause;
 use crate::session::state::SessionState;
 
@@ -32,7 +32,7 @@ impl IoThread {
             leaving: None,
         });
         let left = self.machine.lease_until().map(|until| until.saturating_duration_since(now));
-        let patience = self.dialer.search.greeting_time(left, self.machine.timeout());
+        let patience = self.dialer.search.handshake_timeout(left, self.machine.timeout());
         self.add_auths(true);
         if let Some(mechanism) = mechanism {
             self.machine.authenticate_by(mechanism);
@@ -96,7 +96,7 @@ impl IoThread {
             let room = space.len();
             match connection.transport.read(space) {
                 Ok(0) => {
-                    let why = closed_words(connection, self.machine.is_greeting());
+                    let why = closed_words(connection, self.machine.awaits_handshake());
                     self.lost(Cause::Cut, why, now);
                     return Arrived::End;
                 }
@@ -104,7 +104,7 @@ impl IoThread {
                     arrived = Arrived::Bytes;
                     connection.frames.filled(n);
                     connection.readable = n == room || connection.at_end;
-                    self.machine.heard(n, now);
+                    self.machine.received(n, now);
                     if let Err(drop) = self.handle_frames(now) {
                         self.on_drop(drop, now);
                         return Arrived::End;
@@ -125,10 +125,10 @@ impl IoThread {
         arrived
     }
 
-    fn handle_frames(&mut self, now: Instant) -> Result<(), Drop> {
+    fn handle_frames(&mut self, now: Instant) -> Result<(), Disconnect> {
         loop {
-            let is_greeting = self.machine.is_greeting();
-            if is_greeting {
+            let awaits_handshake = self.machine.awaits_handshake();
+            if awaits_handshake {
                 // Credentials that were added during the handshake. They must be sent before the requests
                 // that wait for its end.
                 self.add_auths(true);
@@ -141,7 +141,7 @@ impl IoThread {
                 Ok(Some(piece)) => {
                     self.progressed = true;
                     self.machine.on_piece(piece, now, &mut self.effects)?;
-                    if is_greeting {
+                    if awaits_handshake {
                         // It contained the session's password.
                         connection.frames.forget_returned();
                     }
@@ -150,31 +150,31 @@ impl IoThread {
                     }
                 }
                 Ok(None) => return Ok(()),
-                Err(error) => return Err(Drop::Protocol(error.to_string())),
+                Err(error) => return Err(Disconnect::Protocol(error.to_string())),
             }
         }
     }
 
-    pub(super) fn on_drop(&mut self, drop: Drop, now: Instant) {
+    pub(super) fn on_drop(&mut self, drop: Disconnect, now: Instant) {
         match drop {
-            Drop::Protocol(why) => {
+            Disconnect::Protocol(why) => {
                 // The reply with the expiry has not been stored yet. Its caller must not find the
                 // session still valid.
                 self.check_lease(now);
                 self.lost(Cause::Useless, why, now);
             }
-            Drop::Unusable(reason) => self.lost(Cause::Useless, reason, now),
-            Drop::NoMultiRead => {
+            Disconnect::Unusable(reason) => self.lost(Cause::Useless, reason, now),
+            Disconnect::NoMultiRead => {
                 self.note_old_server(false, now);
                 self.lost(Cause::Again, "the server cannot answer multi_read", now);
             }
-            Drop::Expired => {
+            Disconnect::Expired => {
                 self.lost(Cause::Useless, "the server reports that the session has expired", now);
             }
-            Drop::AuthFailed => {
+            Disconnect::AuthFailed => {
                 log::warn!("the server rejected the credentials; the client is closed");
             }
-            Drop::Closed => {
+            Disconnect::Closed => {
                 // A server without a quorum can end only a session of its own, which has no id here.
                 let is_alone = self.machine.state() == SessionState::ReadOnly;
                 if !is_alone || self.machine.session_id() == 0 {
@@ -246,12 +246,12 @@ impl IoThread {
 }
 
 /// Describes how the server closed the connection.
-fn closed_words(connection: &Connection, is_greeting: bool) -> &'static str {
+fn closed_words(connection: &Connection, awaits_handshake: bool) -> &'static str {
     let Connection { transport, frames, .. } = connection;
     match frames.is_empty() {
-        _ if is_greeting && frames.is_tls_alert() => "the port requires TLS",
+        _ if awaits_handshake && frames.is_tls_alert() => "the port requires TLS",
         false => "the server closed the connection in the middle of a frame",
-        true if is_greeting && !transport.is_tls() => {
+        true if awaits_handshake && !transport.is_tls() => {
             "the server closed the connection without an answer: the port may require TLS, or the server may \
              be starting or have too many connections"
         }

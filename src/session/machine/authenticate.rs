@@ -27,10 +27,10 @@ use crate::proto::multi;
 use crate::proto::opcode::OpCode;
 use crate::proto::request::AuthRequest;
 use crate::secret::Secret;
-use crate::session::link::{First, Link, Owner, Phase, Sent};
+use crate::session::link::{Link, Owner, Phase, Probe, Sent};
 use crate::session::sasl::{self, Mechanism, Step};
 use crate::session::state::SessionState;
-use crate::session::{Drop, Effect, Outcome, Reply};
+use crate::session::{Disconnect, Effect, Outcome, Reply};
 
 impl<T, W: Clone> Machine<T, W> {
     /// Sets the SASL mechanism for the next connection.
@@ -51,8 +51,8 @@ impl<T, W: Clone> Machine<T, W> {
     /// Whether the server has accepted the session, and has not answered the question whether it
     /// knows multi_read.
     pub(crate) fn awaits_multi_read(&self) -> bool {
-        let awaits = First::Sent(OpCode::MultiRead);
-        self.link.as_ref().is_some_and(|l| l.phase != Phase::Greeting && l.first == awaits)
+        let awaits = Probe::Sent(OpCode::MultiRead);
+        self.link.as_ref().is_some_and(|l| l.phase != Phase::Handshake && l.probe == awaits)
     }
 
     /// Whether the state is `Expired` because the client could not log in, and not because of a server's report.
@@ -62,7 +62,7 @@ impl<T, W: Clone> Machine<T, W> {
 
     /// Whether credentials that are added now are also sent on this connection.
     pub(crate) fn takes_auth(&self) -> bool {
-        self.link.as_ref().is_some_and(|link| link.phase != Phase::Greeting)
+        self.link.as_ref().is_some_and(|link| link.phase != Phase::Handshake)
     }
 
     /// Whether the credentials contain a password that is sent as it is.
@@ -86,7 +86,7 @@ impl<T, W: Clone> Machine<T, W> {
             auth.tokens.extend(token);
         }
         // Those that are added earlier are sent when their turn comes.
-        let takes = |link: &&mut Link<T, W>| link.phase != Phase::Greeting && link.sasl.is_none();
+        let takes = |link: &&mut Link<T, W>| link.phase != Phase::Handshake && link.sasl.is_none();
         if let Some(link) = self.link.as_mut().filter(takes) {
             send_auth(link, &self.auths, index);
         }
@@ -112,24 +112,24 @@ impl<T, W: Clone> Machine<T, W> {
             Some(mechanism) => {
                 let first = mechanism.first();
                 // A peer that has not proved itself may have granted any timeout.
-                let timeout = self.negotiated.min(self.options.timeout.max(MOST_RAISED));
+                let timeout = self.negotiated.min(self.options.timeout.max(MAX_RAISED_TIMEOUT));
                 // The time left until the session's expiry is for the other servers, and while the lease lasts,
                 // they get more of it. But a server that was slow at the handshake needs time for this too.
                 let share = if has_lease { timeout / 3 } else { timeout * 2 / 3 };
-                link.answer_by = (link.greeted_at + share).max(now + timeout / 3);
+                link.answer_by = (link.handshake_at + share).max(now + timeout / 3);
                 send_token(link, &first, now);
             }
-            None => self.trust(now, fx),
+            None => self.on_server_trusted(now, fx),
         }
     }
 
     /// The server has proved itself, as far as it has to. Only now does its handshake show that the session is
     /// alive.
-    fn trust(&mut self, now: Instant, fx: &mut Effects<T, W>) {
+    fn on_server_trusted(&mut self, now: Instant, fx: &mut Effects<T, W>) {
         let Some(link) = &self.link else { return };
         // A server without a quorum does not know whether the session has ended.
         self.may_have_ended &= link.read_only;
-        self.prolong_lease(link.greeted_at);
+        self.prolong_lease(link.handshake_at);
         self.send_auths(now, fx);
     }
 
@@ -144,12 +144,12 @@ impl<T, W: Clone> Machine<T, W> {
             return false;
         }
         // After a long gap, these handshakes were not what kept the session alive.
-        let now = link.greeted_at;
+        let now = link.handshake_at;
         let recent = self.failed_logins.filter(|(_, last, _)| now <= *last + 2 * self.negotiated);
         let (since, count) =
             recent.map_or((now, 1), |(since, _, count)| (since, count.saturating_add(1)));
         self.failed_logins = Some((since, now, count));
-        count >= LEAST_FAILED && now >= since + self.negotiated
+        count >= MIN_FAILED_LOGINS && now >= since + self.negotiated
     }
 
     fn send_auths(&mut self, now: Instant, fx: &mut Effects<T, W>) {
@@ -159,18 +159,18 @@ impl<T, W: Clone> Machine<T, W> {
         for index in 0..self.auths.len() {
             send_auth(link, &self.auths, index);
         }
-        send_first(link, now);
-        self.establish_if_through(now, fx);
+        send_probe(link, now);
+        self.establish_if_authenticated(now, fx);
     }
 
     /// Establishes the connection if the server has answered everything.
-    fn establish_if_through(&mut self, now: Instant, fx: &mut Effects<T, W>) {
-        let is_through = |link: &Link<T, W>| {
+    fn establish_if_authenticated(&mut self, now: Instant, fx: &mut Effects<T, W>) {
+        let is_authenticated = |link: &Link<T, W>| {
             link.phase == Phase::Authenticating
                 && link.auth_in_flight.is_empty()
-                && link.first == First::Answered
+                && link.probe == Probe::Answered
         };
-        if self.link.as_ref().is_some_and(is_through) {
+        if self.link.as_ref().is_some_and(is_authenticated) {
             self.may_need_sasl = false;
             self.establish(now, fx);
         }
@@ -183,7 +183,7 @@ impl<T, W: Clone> Machine<T, W> {
         body: &[u8],
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
+    ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else { return Ok(()) };
         let Some(mechanism) = &mut link.sasl else {
             return Err(protocol("a SASL token after the end of the exchange"));
@@ -193,12 +193,12 @@ impl<T, W: Clone> Machine<T, W> {
             code => Err(code),
         };
         match mechanism.answer(reply) {
-            Ok(Step::Say(token)) => send_token(link, &token, now),
+            Ok(Step::Send(token)) => send_token(link, &token, now),
             Ok(Step::Done) => {
                 link.sasl = None;
-                self.trust(now, fx);
+                self.on_server_trusted(now, fx);
             }
-            Err(reason) => return Err(Drop::Unusable(reason)),
+            Err(reason) => return Err(Disconnect::Unusable(reason)),
         }
         Ok(())
     }
@@ -208,13 +208,13 @@ impl<T, W: Clone> Machine<T, W> {
         header: &ReplyHeader,
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
+    ) -> Result<(), Disconnect> {
         // The leader refuses pings too while it ends the session.
-        self.verdict(OpCode::Ping, header.err, &[])?;
+        self.check_reply(OpCode::Ping, header.err, &[])?;
         let Some(link) = &mut self.link else { return Ok(()) };
-        if link.first == First::Sent(OpCode::Ping) {
-            link.first = First::Answered;
-            self.establish_if_through(now, fx);
+        if link.probe == Probe::Sent(OpCode::Ping) {
+            link.probe = Probe::Answered;
+            self.establish_if_authenticated(now, fx);
         } else if let Some(at) = link.beat.ponged() {
             self.prolong_lease(at);
         }
@@ -222,32 +222,32 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Handles the reply to an empty multi_read.
-    pub(super) fn on_first(
+    pub(super) fn on_probe(
         &mut self,
         header: &ReplyHeader,
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
+    ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else { return Ok(()) };
         // Also by a refusal, which does not mean that the server is old.
-        link.first = First::Answered;
-        self.verdict(OpCode::MultiRead, header.err, &[])?;
+        link.probe = Probe::Answered;
+        self.check_reply(OpCode::MultiRead, header.err, &[])?;
         let Some(link) = &mut self.link else { return Ok(()) };
         match Code::from_raw(header.err) {
-            Code::Unimplemented => return Err(Drop::NoMultiRead),
+            Code::Unimplemented => return Err(Disconnect::NoMultiRead),
             Code::Ok => link.merge_policy.start(),
             // It may be overloaded, for example.
             _ => {}
         }
-        self.establish_if_through(now, fx);
+        self.establish_if_authenticated(now, fx);
         Ok(())
     }
 
     /// The server requires a login that the client lacks. So do the next connections find out before
     /// they are reported.
-    pub(super) fn sasl_required(&mut self) -> Drop {
+    pub(super) fn sasl_required(&mut self) -> Disconnect {
         self.may_need_sasl = true;
-        Drop::Unusable(sasl::required())
+        Disconnect::Unusable(sasl::required())
     }
 
     pub(super) fn on_auth(
@@ -255,7 +255,7 @@ impl<T, W: Clone> Machine<T, W> {
         header: &ReplyHeader,
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
+    ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else {
             return Ok(());
         };
@@ -264,7 +264,7 @@ impl<T, W: Clone> Machine<T, W> {
         };
         if header.err != 0 {
             self.terminate(SessionState::AuthFailed, fx);
-            return Err(Drop::AuthFailed);
+            return Err(Disconnect::AuthFailed);
         }
         let waiting = self.auths.get_mut(index).map(|auth| std::mem::take(&mut auth.tokens));
         for token in waiting.into_iter().flatten() {
@@ -272,21 +272,21 @@ impl<T, W: Clone> Machine<T, W> {
                 Reply { op: OpCode::Auth, code: 0, zxid: header.zxid, body: Body::borrowed(&[]) };
             fx.push(Effect::Done { token, outcome: Outcome::Reply(reply), count: 1, armed: None });
         }
-        self.establish_if_through(now, fx);
+        self.establish_if_authenticated(now, fx);
         Ok(())
     }
 }
 
 /// Sends the first request, unless it was sent before or there is none.
-pub(super) fn send_first<T, W>(link: &mut Link<T, W>, now: Instant) {
-    let First::Due(op) = link.first else { return };
-    link.first = First::Sent(op);
+pub(super) fn send_probe<T, W>(link: &mut Link<T, W>, now: Instant) {
+    let Probe::Due(op) = link.probe else { return };
+    link.probe = Probe::Sent(op);
     if op == OpCode::Ping {
         return send_ping(link);
     }
     let mut frame = Vec::with_capacity(32);
     frame::request(&mut frame, op, |out| out.extend_from_slice(multi::EMPTY));
-    link.send(&frame, Sent::new(Owner::First, op), None, now);
+    link.send(&frame, Sent::new(Owner::Probe, op), None, now);
 }
 
 /// Sends a ping.
@@ -321,7 +321,7 @@ fn send_token<T, W>(link: &mut Link<T, W>, token: &Secret, now: Instant) {
 
 /// Servers raise a short timeout to two of their ticks, which is 4 s by default. A login gets the time that
 /// goes with up to this much.
-const MOST_RAISED: Duration = Duration::from_secs(10);
+const MAX_RAISED_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Fewer failed logins may be cuts before and after an outage.
-const LEAST_FAILED: u32 = 3;
+const MIN_FAILED_LOGINS: u32 = 3;

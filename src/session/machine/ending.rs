@@ -38,12 +38,12 @@ impl<T, W: Clone> Machine<T, W> {
         let mut count = u32::try_from(answers.len()).unwrap_or(u32::MAX);
         // The frames of the current batch, unless some of them were sent.
         let mut batch = (count == 0).then(Buffer::default);
-        let mut is_too_much = self.is_too_much(link.begun()) && failure == LOST;
+        let mut is_too_large = self.is_too_large(link.begun()) && failure == LOST;
         for Lost { sent, change, unsent } in link.drain() {
             if sent.is_in_batch() {
                 count += 1;
                 match (&mut batch, &unsent) {
-                    (Some(batch), Some(frame)) if !is_too_much => batch.extend_from_slice(frame),
+                    (Some(batch), Some(frame)) if !is_too_large => batch.extend_from_slice(frame),
                     _ => batch = None,
                 }
             }
@@ -55,7 +55,7 @@ impl<T, W: Clone> Machine<T, W> {
             let op = sent.op;
             let (unsent, failure) = match unsent {
                 // The request that was being written is the first that was not sent.
-                Some(_) if std::mem::take(&mut is_too_much) && !sent.is_in_batch() => {
+                Some(_) if std::mem::take(&mut is_too_large) && !sent.is_in_batch() => {
                     (None, Failure::ConnectionLoss { sent: false })
                 }
                 unsent => (unsent, failure),
@@ -94,16 +94,16 @@ impl<T, W: Clone> Machine<T, W> {
     /// Notes the size of the request in the middle of which a connection ended, if it did. Returns
     /// whether that request must not be sent again: it may be larger than the server accepts, which
     /// closes each connection on which it arrives, and all other callers would suffer too.
-    fn is_too_much(&mut self, begun: Option<usize>) -> bool {
+    fn is_too_large(&mut self, begun: Option<usize>) -> bool {
         let (len, times) = self.cut_short;
         self.cut_short = match begun {
             Some(now) if now == len => (len, times + 1),
             now => (now.unwrap_or_default(), 1),
         };
-        begun.is_some() && self.cut_short.1 >= MOST_BEGUN
+        begun.is_some() && self.cut_short.1 >= MAX_PARTIAL_SENDS
     }
 
-    /// Asks the server to end the session. The reply is reported as [`Drop::Closed`].
+    /// Asks the server to end the session. The reply is reported as [`Disconnect::Closed`].
     pub(crate) fn close_session(&mut self, now: Instant) -> bool {
         let Some(link) = &mut self.link else {
             return false;
@@ -191,4 +191,4 @@ impl<T, W: Clone> Machine<T, W> {
 }
 
 /// How many connections may end in the middle of the same request.
-const MOST_BEGUN: u32 = 3;
+const MAX_PARTIAL_SENDS: u32 = 3;

@@ -11,7 +11,7 @@ mod receive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use authenticate::{send_first, send_ping};
+use authenticate::{send_ping, send_probe};
 
 use crate::proto::connect::ConnectRequest;
 use crate::proto::event::EventKind;
@@ -19,14 +19,15 @@ use crate::proto::frame;
 use crate::proto::jute::Writer;
 use crate::proto::opcode::OpCode;
 use crate::proto::request::RemoveWatchesRequest;
+use crate::proto::watcher_type::WatcherType;
 use crate::secret::Secret;
 use crate::session::event::WatchedEvent;
 use crate::session::heartbeat::Heartbeat;
-use crate::session::link::{First, Link, Owner, Phase, Sent};
+use crate::session::link::{Link, Owner, Phase, Probe, Sent};
 use crate::session::sasl::Mechanism;
 use crate::session::state::SessionState;
 use crate::session::watches::{Disarm, WatchId, WatchKind, Watches};
-use crate::session::{Drop, Effect, Request};
+use crate::session::{Disconnect, Effect, Request};
 
 /// The machine's fixed options.
 #[derive(Clone, Debug)]
@@ -205,8 +206,8 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Whether the server has not answered the handshake yet.
-    pub(crate) fn is_greeting(&self) -> bool {
-        self.link.as_ref().is_some_and(|link| link.phase == Phase::Greeting)
+    pub(crate) fn awaits_handshake(&self) -> bool {
+        self.link.as_ref().is_some_and(|link| link.phase == Phase::Handshake)
     }
 
     /// Whether requests may be [sent](Self::send) now.
@@ -225,7 +226,7 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Notes that bytes of any kind have arrived.
-    pub(crate) fn heard(&mut self, n: usize, now: Instant) {
+    pub(crate) fn received(&mut self, n: usize, now: Instant) {
         if let Some(link) = &mut self.link {
             link.beat.read(n, now);
         }
@@ -251,20 +252,20 @@ impl<T, W: Clone> Machine<T, W> {
         self.link.iter_mut().flat_map(Link::in_flight_mut)
     }
 
-    /// Starts the handshake on a newly opened socket. The server has `patience` to reply. Does
+    /// Starts the handshake on a newly opened socket. The server has `handshake_timeout` to reply. Does
     /// nothing after the end of the client.
-    pub(crate) fn connected(&mut self, now: Instant, patience: Duration) {
+    pub(crate) fn connected(&mut self, now: Instant, handshake_timeout: Duration) {
         if self.state.is_terminal() {
             return;
         }
         let beat = Heartbeat::new(self.negotiated, now);
-        let mut link = Link::new(beat, now, patience, self.options.first_xid);
+        let mut link = Link::new(beat, now, handshake_timeout, self.options.first_xid);
         link.sasl = self.mechanism.take();
         link.merge_policy.limit_len(self.options.max_request);
-        link.first = match self.merge_reads {
-            true => First::Due(OpCode::MultiRead),
-            false if self.may_need_sasl => First::Due(OpCode::Ping),
-            false => First::Answered,
+        link.probe = match self.merge_reads {
+            true => Probe::Due(OpCode::MultiRead),
+            false if self.may_need_sasl => Probe::Due(OpCode::Ping),
+            false => Probe::Answered,
         };
         let timeout = self.options.timeout.min(self.first_timeout.unwrap_or(Duration::MAX));
         let request = ConnectRequest {
@@ -281,7 +282,7 @@ impl<T, W: Clone> Machine<T, W> {
             frame::end_frame(out, start);
         });
         if link.sasl.is_none() && self.auths.is_empty() {
-            send_first(&mut link, now);
+            send_probe(&mut link, now);
         }
         self.link = Some(link);
     }
@@ -327,7 +328,7 @@ impl<T, W: Clone> Machine<T, W> {
     pub(crate) fn end_watches(
         &mut self,
         path: &str,
-        watcher_type: i32,
+        watcher_type: WatcherType,
         fx: &mut Effects<T, W>,
     ) -> usize {
         let state = self.state;
@@ -338,12 +339,12 @@ impl<T, W: Clone> Machine<T, W> {
         })
     }
 
-    fn end_lasting_watches(&mut self, fx: &mut Effects<T, W>) {
+    fn end_persistent_watches(&mut self, fx: &mut Effects<T, W>) {
         let mut paths = Vec::new();
-        self.watches.lasting(|path, _, _| paths.push(path.clone()));
+        self.watches.each_persistent(|path, _, _| paths.push(path.clone()));
         for path in paths {
-            for lasting in [4, 5] {
-                self.end_watches(&path, lasting, fx);
+            for watcher_type in [WatcherType::Persistent, WatcherType::Recursive] {
+                self.end_watches(&path, watcher_type, fx);
             }
         }
     }
@@ -354,10 +355,10 @@ impl<T, W: Clone> Machine<T, W> {
             return Ok(());
         };
         match link.phase {
-            Phase::Greeting if now >= link.answer_by => {
+            Phase::Handshake if now >= link.answer_by => {
                 return Err("no reply to the handshake in time");
             }
-            Phase::Greeting => {}
+            Phase::Handshake => {}
             _ if link.sasl.is_some() && now >= link.answer_by => {
                 return Err("no reply to the SASL exchange in time");
             }
@@ -381,7 +382,7 @@ impl<T, W: Clone> Machine<T, W> {
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let link = self.link.as_ref()?;
         Some(match link.phase {
-            Phase::Greeting => link.answer_by,
+            Phase::Handshake => link.answer_by,
             _ if link.sasl.is_some() => link.answer_by,
             Phase::Authenticating => link.answer_by.min(link.beat.deadline()),
             _ => link.beat.deadline(),
@@ -396,7 +397,7 @@ impl<T, W: Clone> Machine<T, W> {
         // A server without a quorum can neither release the session's locks nor end it.
         self.failed_logins = self.failed_logins.filter(|_| link.read_only);
         // A login does not renew the session, so the first ping counts from the greeting.
-        link.beat.wrote(link.greeted_at);
+        link.beat.wrote(link.handshake_at);
         let mut bytes = Vec::new();
         let max = SET_WATCHES_MAX_LEN.min(self.options.max_request);
         self.watches.batches(max, |batch| {
@@ -414,7 +415,7 @@ impl<T, W: Clone> Machine<T, W> {
         // The server restores persistent watches, but does not replay the events that they missed.
         // The first connection of a session has no watches to restore.
         let state = self.state;
-        self.watches.lasting(|path, id, sink| {
+        self.watches.each_persistent(|path, id, sink| {
             let event = WatchedEvent::own(EventKind::Resync, path, state);
             fx.push(Effect::Fire { id, sink: sink.clone(), event, last: false });
         });
@@ -422,7 +423,7 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     fn disarm(&mut self, path: &str, disarm: Disarm, now: Instant) {
-        let Disarm::Remove(kind) = disarm else { return };
+        let Disarm::Remove(watcher_type) = disarm else { return };
         if self.keeps_watches {
             // A watch that remains there has at most one event, which is then ignored.
             return;
@@ -433,7 +434,7 @@ impl<T, W: Clone> Machine<T, W> {
         }
         let mut bytes = Vec::new();
         frame::request(&mut bytes, OpCode::RemoveWatches, |out| {
-            RemoveWatchesRequest { path, kind }.encode(&mut Writer::new(out));
+            RemoveWatchesRequest { path, kind: watcher_type.raw() }.encode(&mut Writer::new(out));
         });
         link.send(&bytes, Sent::new(Owner::Housekeeping, OpCode::RemoveWatches), None, now);
     }
@@ -454,8 +455,8 @@ fn ended_event(path: &Arc<str>, state: SessionState) -> WatchedEvent {
     WatchedEvent::own(EventKind::Ended, path, state)
 }
 
-fn protocol(what: &str) -> Drop {
-    Drop::Protocol(what.to_owned())
+fn protocol(what: &str) -> Disconnect {
+    Disconnect::Protocol(what.to_owned())
 }
 
 /// The password of a client without a session.

@@ -15,11 +15,12 @@ use crate::proto::merged::Results;
 use crate::proto::multi;
 use crate::proto::opcode::OpCode;
 use crate::proto::reply;
+use crate::proto::watcher_type::WatcherType;
 use crate::session::event::WatchedEvent;
 use crate::session::heartbeat::Heartbeat;
 use crate::session::link::{Answered, Link, Match, Owner, Phase, after};
 use crate::session::watches::{Disarm, WatchId, WatchKind};
-use crate::session::{Arming, Change, Drop, Effect, Failure, Outcome, Reply};
+use crate::session::{Arming, Change, Disconnect, Effect, Failure, Outcome, Reply};
 
 impl<T, W: Clone> Machine<T, W> {
     /// Handles a frame, or the start of one that is too large to read.
@@ -28,13 +29,13 @@ impl<T, W: Clone> Machine<T, W> {
         piece: Piece<'_>,
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
+    ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else {
             return Ok(());
         };
-        if link.phase == Phase::Greeting {
+        if link.phase == Phase::Handshake {
             return match piece {
-                Piece::Frame(bytes) => self.on_greeting(bytes, now, fx),
+                Piece::Frame(bytes) => self.on_handshake(bytes, now, fx),
                 Piece::Oversize { .. } => Err(protocol("the reply to the handshake is too large")),
             };
         }
@@ -45,14 +46,14 @@ impl<T, W: Clone> Machine<T, W> {
         }
     }
 
-    fn on_greeting(
+    fn on_handshake(
         &mut self,
         bytes: &[u8],
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
+    ) -> Result<(), Disconnect> {
         let answer = ConnectResponse::decode(bytes)
-            .map_err(|e| Drop::Protocol(refusal(bytes).unwrap_or_else(|| e.to_string())))?;
+            .map_err(|e| Disconnect::Protocol(refusal(bytes).unwrap_or_else(|| e.to_string())))?;
         let read_only = answer.read_only.unwrap_or(false);
         if read_only && !self.options.read_only {
             return Err(protocol("a read-only server accepted a client that needs to write"));
@@ -65,14 +66,14 @@ impl<T, W: Clone> Machine<T, W> {
                 return Err(protocol("the server is read-only and does not know the session"));
             }
             self.expire(fx);
-            return Err(Drop::Expired);
+            return Err(Disconnect::Expired);
         }
         if !read_only && self.id != 0 && answer.session_id != self.id {
             // The server created a new session without reporting that the old one has expired, as
             // some servers do (reliability.md A6). The old session has expired nevertheless. The
             // new one is not used: the next handshake creates one that both sides agree on.
             self.expire(fx);
-            return Err(Drop::Expired);
+            return Err(Disconnect::Expired);
         }
         let mut granted = Duration::from_millis(u64::try_from(answer.timeout_ms).unwrap_or(0));
         // A server without a quorum assigns ids that no other server knows.
@@ -112,13 +113,18 @@ impl<T, W: Clone> Machine<T, W> {
     /// Notes the transaction id of a reply. Only replies advance the last one. An event or a ping may
     /// be ahead of events of the same transaction that have not arrived yet (ZOOKEEPER-1417). So may
     /// the refusal of a write by a read-only server, which does not wait for its turn.
-    fn saw(&mut self, header: &ReplyHeader) {
+    fn record_zxid(&mut self, header: &ReplyHeader) {
         if header.zxid > 0 && Code::from_raw(header.err) != Code::NotReadOnly {
             self.last_zxid = header.zxid;
         }
     }
 
-    fn on_frame(&mut self, bytes: &[u8], now: Instant, fx: &mut Effects<T, W>) -> Result<(), Drop> {
+    fn on_frame(
+        &mut self,
+        bytes: &[u8],
+        now: Instant,
+        fx: &mut Effects<T, W>,
+    ) -> Result<(), Disconnect> {
         let mut reader = Reader::new(bytes);
         let header = ReplyHeader::decode(&mut reader).map_err(|e| protocol(&e.to_string()))?;
         match header.xid {
@@ -146,16 +152,16 @@ impl<T, W: Clone> Machine<T, W> {
         body: &[u8],
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
-        let heard = WatcherEvent::decode(body).map_err(|e| protocol(&e.to_string()))?;
-        let kind = EventKind::from_raw(heard.kind);
+    ) -> Result<(), Disconnect> {
+        let notification = WatcherEvent::decode(body).map_err(|e| protocol(&e.to_string()))?;
+        let kind = EventKind::from_raw(notification.kind);
         let zxid = (header.zxid > 0).then_some(header.zxid);
         let state = self.state;
-        let path = &*heard.path;
+        let path = &*notification.path;
         if self.link.as_mut().is_some_and(|link| link.replays.is_repeated(kind, path)) {
             return Ok(());
         }
-        for (kind, path) in self.watches.meaning(kind, path, zxid).into_iter().flatten() {
+        for (kind, path) in self.watches.interpret(kind, path, zxid).into_iter().flatten() {
             self.events += 1;
             let event_id = self.events;
             let disarm = self.watches.fire(kind, path, |id, sink, path, last| {
@@ -173,13 +179,13 @@ impl<T, W: Clone> Machine<T, W> {
         body: &[u8],
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
+    ) -> Result<(), Disconnect> {
         self.on_one_reply(header, body, now, fx)?;
         self.on_overdue(now, fx)
     }
 
     /// Handles refusals that arrived too early and whose turn has come.
-    fn on_overdue(&mut self, now: Instant, fx: &mut Effects<T, W>) -> Result<(), Drop> {
+    fn on_overdue(&mut self, now: Instant, fx: &mut Effects<T, W>) -> Result<(), Disconnect> {
         while let Some(header) = self.link.as_mut().and_then(Link::overdue) {
             self.on_one_reply(&header, &[], now, fx)?;
         }
@@ -192,7 +198,7 @@ impl<T, W: Clone> Machine<T, W> {
         body: &[u8],
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
+    ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else {
             return Ok(());
         };
@@ -201,7 +207,7 @@ impl<T, W: Clone> Machine<T, W> {
         let is_lost =
             matches!(Code::from_raw(header.err), Code::Unimplemented | Code::MarshallingError);
         if is_lost && link.is_merged(header.xid) {
-            return Err(Drop::NoMultiRead);
+            return Err(Disconnect::NoMultiRead);
         }
         if let Some(reads) = link.merged_reads(header.xid) {
             return self.on_merged(header, reads, body, now, fx);
@@ -232,9 +238,9 @@ impl<T, W: Clone> Machine<T, W> {
         body: &[u8],
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
+    ) -> Result<(), Disconnect> {
         if let Some(link) = &mut self.link {
-            let records = link.divide_merged();
+            let records = link.split_merged();
             link.merge_policy.replied(body.len() / records.max(1), || Duration::MAX);
         }
         let mut results = Results::new(body);
@@ -244,7 +250,7 @@ impl<T, W: Clone> Machine<T, W> {
             let Some(link) = &mut self.link else { return Ok(()) };
             if header.err == 0 && !link.repeats_next() {
                 let op = link.front_op().unwrap_or(OpCode::MultiRead);
-                (of_one.err, body) = results.next(op).map_err(|_| Drop::NoMultiRead)?;
+                (of_one.err, body) = results.next(op).map_err(|_| Disconnect::NoMultiRead)?;
             }
             let Match::Found(answered) = link.answer(&of_one) else {
                 return Err(protocol("a reply does not belong to any request"));
@@ -261,7 +267,7 @@ impl<T, W: Clone> Machine<T, W> {
         if header.err != 0 {
             return Ok(());
         }
-        results.end().map_err(|_| Drop::NoMultiRead)
+        results.end().map_err(|_| Disconnect::NoMultiRead)
     }
 
     /// Handles the reply to the oldest request.
@@ -272,22 +278,22 @@ impl<T, W: Clone> Machine<T, W> {
         body: &[u8],
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
+    ) -> Result<(), Disconnect> {
         // A SASL token does not count as a sign of life of the session: `ZooKeeperServer.processPacket`.
         if !matches!(sent.owner, Owner::Sasl) {
             self.prolong_lease(at);
         }
         if sent.is_in_batch() {
-            self.saw(header);
+            self.record_zxid(header);
             if let Some(link) = &mut self.link {
                 link.answers().push(header.err, header.zxid, body);
             }
             self.end_batch(sent.owner, fx);
-            return self.verdict(sent.op, header.err, body);
+            return self.check_reply(sent.op, header.err, body);
         }
         match sent.owner {
             Owner::User(token) => {
-                self.saw(header);
+                self.record_zxid(header);
                 let code = match sent.op {
                     // The reply to addWatch has its error code in the body, not in the header. If
                     // the body cannot be decoded, the watch is not set.
@@ -297,7 +303,9 @@ impl<T, W: Clone> Machine<T, W> {
                     _ => header.err,
                 };
                 let (armed, watches) = match change.map(|change| *change) {
-                    Some(Change::Arm(arming)) => self.settle(arming, sent.op, code, now, fx),
+                    Some(Change::Arm(arming)) => {
+                        self.register_watch(arming, sent.op, code, now, fx)
+                    }
                     Some(Change::Remove { path, watcher_type }) => {
                         if matches!(Code::from_raw(code), Code::Ok | Code::NoWatcher) {
                             self.removed(&path, watcher_type, now, fx);
@@ -308,50 +316,55 @@ impl<T, W: Clone> Machine<T, W> {
                     }
                     None => (None, Ok(())),
                 };
-                let verdict = self.verdict(sent.op, code, body);
+                let checked = self.check_reply(sent.op, code, body);
                 let body = Body::copy_of(sent.op, body);
                 let reply = Reply { op: sent.op, code, zxid: header.zxid, body };
                 fx.push(Effect::Done { token, outcome: Outcome::Reply(reply), count: 1, armed });
-                watches.and(verdict)
+                watches.and(checked)
             }
             Owner::SetWatches if header.err != 0 => {
                 if Code::from_raw(header.err) == Code::Unimplemented {
                     // A server before 3.6 does not support persistent watches, so they end. The
                     // others are restored on the next connection.
-                    self.end_lasting_watches(fx);
+                    self.end_persistent_watches(fx);
                 }
-                self.verdict(sent.op, header.err, body)?;
+                self.check_reply(sent.op, header.err, body)?;
                 Err(protocol(&format!(
                     "the server refused to restore the watches: {}",
                     Code::from_raw(header.err)
                 )))
             }
             Owner::Housekeeping => {
-                let verdict = self.verdict(sent.op, header.err, body);
+                let checked = self.check_reply(sent.op, header.err, body);
                 let unknown = Code::from_raw(header.err) == Code::Unimplemented;
                 self.keeps_watches |= unknown && sent.op == OpCode::RemoveWatches;
-                verdict
+                checked
             }
             Owner::Sasl => self.on_sasl(header, body, now, fx),
-            Owner::First => self.on_first(header, now, fx),
+            Owner::Probe => self.on_probe(header, now, fx),
             Owner::SetWatches => {
                 if let Some(link) = &mut self.link {
                     link.replays.answered();
                 }
                 Ok(())
             }
-            Owner::LaterOne => Ok(()),
+            Owner::InBatch => Ok(()),
             // The session remains. There is nothing more to ask of this server.
             Owner::CloseSession if header.err != 0 => {
                 let why = Code::from_raw(header.err);
                 Err(protocol(&format!("the server refused to close the session: {why}")))
             }
-            Owner::CloseSession => Err(Drop::Closed),
+            Owner::CloseSession => Err(Disconnect::Closed),
         }
     }
 
     /// Returns whether the connection can be kept after this reply.
-    pub(super) fn verdict(&mut self, op: OpCode, code: i32, body: &[u8]) -> Result<(), Drop> {
+    pub(super) fn check_reply(
+        &mut self,
+        op: OpCode,
+        code: i32,
+        body: &[u8],
+    ) -> Result<(), Disconnect> {
         // The reply to a refused transaction has the code in its body.
         let refusal = if op == OpCode::Multi && code == 0 { multi::refusal(body) } else { None };
         // The session has moved or has expired; the next handshake will show which.
@@ -383,7 +396,7 @@ impl<T, W: Clone> Machine<T, W> {
         len: usize,
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
+    ) -> Result<(), Disconnect> {
         let header =
             ReplyHeader::decode(&mut Reader::new(head)).map_err(|e| protocol(&e.to_string()))?;
         let Some(link) = &mut self.link else {
@@ -398,7 +411,7 @@ impl<T, W: Clone> Machine<T, W> {
         link.merge_policy.replied(len, || Duration::MAX);
         let reads = link.merged_reads(header.xid);
         if reads.is_some() {
-            link.divide_merged();
+            link.split_merged();
         }
         let mut of_one = header;
         for _ in 0..reads.unwrap_or(1) {
@@ -421,27 +434,27 @@ impl<T, W: Clone> Machine<T, W> {
         len: usize,
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> Result<(), Drop> {
-        if matches!(sent.owner, Owner::User(_) | Owner::LaterOne) {
+    ) -> Result<(), Disconnect> {
+        if matches!(sent.owner, Owner::User(_) | Owner::InBatch) {
             self.prolong_lease(at);
         }
         let failure = Failure::TooLarge { len, limit: self.options.max_reply };
         let Some(link) = &mut self.link else { return Ok(()) };
         if sent.is_in_batch() {
             link.answers().push_failed(failure);
-            self.saw(header);
+            self.record_zxid(header);
             self.end_batch(sent.owner, fx);
             return Ok(());
         }
         let Owner::User(token) = sent.owner else {
             return Err(protocol("a frame is too large"));
         };
-        self.saw(header);
+        self.record_zxid(header);
         let mut watches = Ok(());
         if let Some(Change::Arm(arming)) = change.map(|change| *change) {
             // The read was performed, so the server has set the watch, but its caller will not get
             // it.
-            let (armed, state) = self.settle(arming, sent.op, header.err, now, fx);
+            let (armed, state) = self.register_watch(arming, sent.op, header.err, now, fx);
             watches = state;
             if let Some((path, id)) = armed {
                 self.unwatch(&path, id, now, fx);
@@ -453,14 +466,14 @@ impl<T, W: Clone> Machine<T, W> {
 
     /// Enters a watch into the table or discards it, depending on the reply. Returns the watch, if
     /// it was set, and whether the connection can be kept.
-    fn settle(
+    fn register_watch(
         &mut self,
         arming: Arming<W>,
         op: OpCode,
         code: i32,
         now: Instant,
         fx: &mut Effects<T, W>,
-    ) -> (Option<Armed>, Result<(), Drop>) {
+    ) -> (Option<Armed>, Result<(), Disconnect>) {
         let Arming { path, kind, id, sink } = arming;
         let kind = match (op, Code::from_raw(code)) {
             (_, Code::Ok) => kind,
@@ -469,7 +482,7 @@ impl<T, W: Clone> Machine<T, W> {
             _ => {
                 let disarm = self.watches.not_armed(&path, kind);
                 fx.push(Effect::Forget { id, sink });
-                return (None, self.correct(&path, disarm, now));
+                return (None, self.repair_watches(&path, disarm, now));
             }
         };
         self.watches.armed(&path, kind, id, sink);
@@ -477,7 +490,12 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Restores the watches that the server must have, on a new connection if necessary.
-    fn correct(&mut self, path: &str, disarm: Disarm, now: Instant) -> Result<(), Drop> {
+    fn repair_watches(
+        &mut self,
+        path: &str,
+        disarm: Disarm,
+        now: Instant,
+    ) -> Result<(), Disconnect> {
         if disarm == Disarm::RenewAll {
             return Err(protocol("the server refused a persistent watch that is still in use"));
         }
@@ -486,7 +504,13 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Removes the watches of a `WatcherType` from `path`, as the server has done.
-    fn removed(&mut self, path: &str, watcher_type: i32, now: Instant, fx: &mut Effects<T, W>) {
+    fn removed(
+        &mut self,
+        path: &str,
+        watcher_type: WatcherType,
+        now: Instant,
+        fx: &mut Effects<T, W>,
+    ) {
         let state = self.state;
         let disarm = self.watches.removed(path, watcher_type, |path, id, sink| {
             let event = ended_event(path, state);

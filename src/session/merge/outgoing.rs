@@ -11,7 +11,7 @@ use zeroize::Zeroize;
 
 use crate::proto::jute::Reader;
 use crate::proto::merged;
-use crate::session::merge::policy::{MERGED_HEADERS, MOST, MergePolicy, ReadId};
+use crate::session::merge::policy::{MAX_READS, MERGED_HEADERS, MergePolicy, ReadId};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -95,7 +95,7 @@ impl Outgoing {
     #[cold]
     fn grow_without_copies(&mut self, len: usize) {
         if self.bytes.capacity() - self.bytes.len() < len {
-            let mut larger = Vec::with_capacity(2 * self.bytes.len() + len.max(LEAST));
+            let mut larger = Vec::with_capacity(2 * self.bytes.len() + len.max(MIN_CAPACITY));
             larger.extend_from_slice(&self.bytes);
             std::mem::replace(&mut self.bytes, larger).zeroize();
         }
@@ -152,16 +152,16 @@ impl Outgoing {
             if open.last == read && !open.full && merged::ends_with(&self.bytes, open.start, frame)
             {
                 open.reads += 1;
-                open.full = open.reads >= policy.most();
+                open.full = open.reads >= policy.max_reads();
                 return (open.reads, true);
             }
         }
         let is_small = policy.is_small(read);
         let weight = if is_small { 1 } else { policy.weight_of_unknown() };
         let is_again = !is_small && self.unknown.contains(&read);
-        let is_too_often = is_small && self.copies.get(read.place() % COUNTS) >= Some(&MOST_COPIES);
+        let is_too_often = is_small && self.copies.get(read.place() % COUNTS) >= Some(&MAX_COPIES);
         let may_join = !is_again && !is_too_often;
-        let room = policy.most_len().saturating_sub(frame.len());
+        let room = policy.max_len().saturating_sub(frame.len());
         self.make_room(frame.len() + MERGED_HEADERS);
         let reads = match &mut self.open {
             Some(open) if !open.full && may_join && self.bytes.len() - open.start <= room => {
@@ -169,13 +169,13 @@ impl Outgoing {
                 open.reads += 1;
                 open.weight += weight;
                 open.last = read;
-                open.full = open.reads >= policy.most() || open.weight >= MOST;
+                open.full = open.reads >= policy.max_reads() || open.weight >= MAX_READS;
                 open.reads
             }
             _ => {
                 self.unknown.clear();
                 self.copies = [0; COUNTS];
-                let full = policy.most() <= 1;
+                let full = policy.max_reads() <= 1;
                 self.open =
                     Some(Open { start: self.bytes.len(), reads: 1, weight, full, last: read });
                 self.append(frame, xid);
@@ -254,7 +254,7 @@ pub(crate) fn split_frame(frames: &[u8]) -> (&[u8], &[u8]) {
 }
 
 /// How often a frame reads the same node. If it has grown to 1 MB, the reply has 64 MB.
-const MOST_COPIES: u8 = 64;
+const MAX_COPIES: u8 = 64;
 
 /// The number of counts. There are enough that different nodes do not reach the limit together.
 const COUNTS: usize = 32;
@@ -266,7 +266,7 @@ const PING: usize = 12;
 const KEEP: usize = 256 * 1024;
 
 /// The first size of the buffer: enough for the handshake and ordinary requests.
-const LEAST: usize = 256;
+const MIN_CAPACITY: usize = 256;
 
 #[cfg(test)]
 mod tests {

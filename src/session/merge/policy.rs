@@ -5,7 +5,7 @@
 //! and its reads must not wait for others. So the first [few frames](AT_ONCE) are sent at once, and
 //! reads are held back only while those are being answered, as in Nagle's algorithm; and only if the
 //! server is [near](NEAR), since another round trip to a distant one costs more than it saves. If
-//! it answers as fast as one on the [same machine](BESIDE), only one frame is in flight: the wait is
+//! it answers as fast as one on the [same machine](SAME_HOST), only one frame is in flight: the wait is
 //! short, and the server may need the CPU of the callers.
 //!
 //! The server holds the whole reply in memory, up to three times, and sends nothing else meanwhile. A
@@ -27,7 +27,7 @@ pub(crate) struct MergePolicy {
     /// request is answered quickly.
     at_once: usize,
     /// The size of the largest frame of merged reads.
-    most_len: usize,
+    max_len: usize,
     /// The reads whose last reply was small, each at a place that depends on it. Empty while there is
     /// nothing to merge.
     small: Vec<ReadId>,
@@ -55,9 +55,9 @@ impl ReadId {
         Self((hash.wrapping_mul(FACTOR) >> 32) as u32 | 1)
     }
 
-    /// Returns a number below [`KNOWN`].
+    /// Returns a number below [`MAX_KNOWN`].
     pub(crate) fn place(self) -> usize {
-        (self.0 / 2) as usize % KNOWN
+        (self.0 / 2) as usize % MAX_KNOWN
     }
 }
 
@@ -67,7 +67,7 @@ impl MergePolicy {
             is_on: false,
             reply_len: FIRST_REPLY,
             at_once: usize::MAX,
-            most_len: MOST_LEN,
+            max_len: MAX_LEN,
             small: Vec::new(),
             small_in_a_row: 0,
         }
@@ -75,12 +75,12 @@ impl MergePolicy {
 
     /// Sets the size of the largest request that the server accepts.
     pub(crate) fn limit_len(&mut self, max_request: usize) {
-        self.most_len = MOST_LEN.min(max_request.saturating_sub(MERGED_HEADERS));
+        self.max_len = MAX_LEN.min(max_request.saturating_sub(MERGED_HEADERS));
     }
 
     #[inline]
-    pub(crate) fn most_len(&self) -> usize {
-        self.most_len
+    pub(crate) fn max_len(&self) -> usize {
+        self.max_len
     }
 
     pub(crate) fn start(&mut self) {
@@ -94,8 +94,8 @@ impl MergePolicy {
 
     /// Returns how many reads may be merged. Their replies arrive together, and others have to wait
     /// for them.
-    pub(crate) fn most(&self) -> usize {
-        (REPLY_MAX / self.reply_len.max(1)).clamp(1, MOST)
+    pub(crate) fn max_reads(&self) -> usize {
+        (REPLY_MAX / self.reply_len.max(1)).clamp(1, MAX_READS)
     }
 
     /// Whether the last reply to this read was small.
@@ -108,7 +108,7 @@ impl MergePolicy {
     /// reads each for the first time.
     #[inline]
     pub(crate) fn weight_of_unknown(&self) -> usize {
-        if self.small_in_a_row >= MANY { UNKNOWN / 2 } else { UNKNOWN }
+        if self.small_in_a_row >= MANY { UNKNOWN_WEIGHT / 2 } else { UNKNOWN_WEIGHT }
     }
 
     /// Whether reads wait for others to join them while `frames` requests are in flight, their own
@@ -121,7 +121,7 @@ impl MergePolicy {
     /// Prepares for merging: from now on, small replies are remembered.
     pub(crate) fn learn(&mut self) {
         if self.small.is_empty() {
-            self.small.resize(KNOWN, ReadId::default());
+            self.small.resize(MAX_KNOWN, ReadId::default());
         }
     }
 
@@ -147,7 +147,7 @@ impl MergePolicy {
         self.reply_len = len.max(self.reply_len - self.reply_len / 8);
         if self.at_once > 1 {
             let took = took();
-            if took < BESIDE {
+            if took < SAME_HOST {
                 self.at_once = 1;
             } else if took < NEAR {
                 self.at_once = AT_ONCE;
@@ -182,7 +182,7 @@ impl OldServers {
         let known = self.0.iter().position(|old| old.host == *host);
         let before = known.map(|at| self.0.swap_remove(at));
         let is_unsure = is_unsure && before.is_none_or(|old| now >= old.until);
-        self.0.push(OldServer { host: host.clone(), is_unsure, until: now + FORGOTTEN });
+        self.0.push(OldServer { host: host.clone(), is_unsure, until: now + RECHECK_AFTER });
     }
 
     /// Notes that a server knows multi_read.
@@ -200,16 +200,16 @@ const NEAR: Duration = Duration::from_millis(2);
 
 /// A server that answers within this time is probably on the same machine. With one frame in flight
 /// instead of 8, 8 threads read a quarter more there, and no number of threads reads less.
-const BESIDE: Duration = Duration::from_micros(250);
+const SAME_HOST: Duration = Duration::from_micros(250);
 
 /// The most reads in one frame. A server is hardly faster with more than 128, but the threads of a
 /// large crowd are woken together only if most of them are answered together
 /// ([`GroupWait`](crate::io::group_wait::GroupWait)).
-pub(crate) const MOST: usize = 512;
+pub(crate) const MAX_READS: usize = 512;
 
 /// As how many reads one counts whose reply may be large, as a node has up to 1 MB. Half as many
 /// after [`MANY`] small replies.
-const UNKNOWN: usize = MOST / 32;
+const UNKNOWN_WEIGHT: usize = MAX_READS / 32;
 
 /// After how many small replies in a row the next one is probably small too.
 const MANY: u32 = 1024;
@@ -221,10 +221,10 @@ const SMALL: usize = 2 * 1024;
 const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// How many small replies are remembered at most.
-const KNOWN: usize = 1024;
+const MAX_KNOWN: usize = 1024;
 
 /// The size in bytes of the largest frame, unless the servers accept less.
-const MOST_LEN: usize = 16 * 1024;
+const MAX_LEN: usize = 16 * 1024;
 
 /// By how many bytes a frame of merged reads may be larger than their own frames together.
 pub(crate) const MERGED_HEADERS: usize = 32;
@@ -236,7 +236,7 @@ const REPLY_MAX: usize = 256 * 1024;
 /// small numbers, and large replies do no harm.
 const FIRST_REPLY: usize = 16 * 1024;
 
-const FORGOTTEN: Duration = Duration::from_secs(3600);
+const RECHECK_AFTER: Duration = Duration::from_secs(3600);
 
 #[cfg(test)]
 mod tests {

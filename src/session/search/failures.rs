@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::error::{FailedHost, Reason};
 use crate::session::hosts::Host;
-use crate::session::search::{STILL_LOOKED_UP, Step};
+use crate::session::search::{STILL_RESOLVING, Step};
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(super) struct Failures {
     /// The addresses at which an attempt has timed out since the hosts were last expected to work.
     silent: HashSet<SocketAddr>,
     /// The number of rounds up to now after which waiting was in vain.
-    vain_rounds: u32,
+    unrecoverable_rounds: u32,
     /// The kinds of failures in this round.
     kinds: Kinds,
 }
@@ -31,27 +31,33 @@ struct Kinds {
     /// Whether one of them is something else than a refusal of the client's identity.
     others: bool,
     /// The hosts with a failure that does not pass by itself.
-    lasting: HashSet<Host>,
+    permanent: HashSet<Host>,
 }
 
 impl Failures {
     pub(super) fn new(hosts: &[Host]) -> Self {
         let (last, untried) = (Vec::new(), hosts.to_vec());
-        Self { last, untried, silent: HashSet::new(), vain_rounds: 0, kinds: Kinds::default() }
+        Self {
+            last,
+            untried,
+            silent: HashSet::new(),
+            unrecoverable_rounds: 0,
+            kinds: Kinds::default(),
+        }
     }
 
     /// Records a failure. `is_last` is whether the host has no other address to try in this round.
     pub(super) fn note(&mut self, host: &Host, why: Reason, is_last: bool) {
-        if is_last && why.why != STILL_LOOKED_UP {
+        if is_last && why.why != STILL_RESOLVING {
             self.untried.retain(|untried| untried != host);
         }
-        let Kinds { any, may_pass, others, lasting } = &mut self.kinds;
+        let Kinds { any, may_pass, others, permanent } = &mut self.kinds;
         *any = true;
         *may_pass |= why.failure.may_pass();
         *others |= !why.failure.is_refusal();
         if !why.failure.may_pass() {
-            lasting.insert(host.clone());
-        } else if lasting.contains(host) {
+            permanent.insert(host.clone());
+        } else if permanent.contains(host) {
             // That nobody listens at another address of the name must not hide a wrong password.
             return;
         }
@@ -83,12 +89,12 @@ impl Failures {
     /// Records that a server has accepted the client.
     pub(super) fn connected(&mut self) {
         self.last.clear();
-        self.vain_rounds = 0;
+        self.unrecoverable_rounds = 0;
     }
 
     pub(super) fn replace(&mut self, hosts: &[Host]) {
         self.last.retain(|(host, _)| hosts.contains(host));
-        self.vain_rounds = 0;
+        self.unrecoverable_rounds = 0;
         self.begin_round();
         self.expect(hosts);
     }
@@ -101,13 +107,14 @@ impl Failures {
     ///
     /// A name may stand for many servers although it has one address at a time. So names are tried
     /// in several rounds: one server that refuses the client says nothing about the others.
-    pub(super) fn no_hope(&mut self, hosts: &[Host], is_running: bool) -> Option<Step> {
+    pub(super) fn unrecoverable(&mut self, hosts: &[Host], is_running: bool) -> Option<Step> {
         let Kinds { any, may_pass, others, .. } = self.kinds;
-        let is_vain = any && !may_pass && !is_running;
-        self.vain_rounds = if is_vain { self.vain_rounds + 1 } else { 0 };
+        let is_unrecoverable = any && !may_pass && !is_running;
+        self.unrecoverable_rounds =
+            if is_unrecoverable { self.unrecoverable_rounds + 1 } else { 0 };
         let is_name = |host: &Host| host.name.parse::<IpAddr>().is_err();
         let rounds = if hosts.iter().any(is_name) { ROUNDS_BY_NAME } else { 1 };
-        (self.vain_rounds >= rounds).then_some(Step::NoHope { refused: !others })
+        (self.unrecoverable_rounds >= rounds).then_some(Step::Unrecoverable { refused: !others })
     }
 
     /// Returns each host that has failed, and those of `running` that have not, with the reason.

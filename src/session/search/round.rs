@@ -37,7 +37,7 @@ impl Search {
             return self.dial(host, address, now);
         }
         if self.lookups.iter().any(|lookup| lookup.host == host) {
-            self.use_known(&host, STILL_LOOKED_UP, now);
+            self.use_known(&host, STILL_RESOLVING, now);
             return None;
         }
         self.lookups.push(Lookup { host: host.clone(), awaited: Some(now + NAME_SERVER_SILENT) });
@@ -121,7 +121,7 @@ impl Search {
         while let Some(lookup) = self.lookups.iter_mut().find(is_late) {
             lookup.awaited = None;
             let host = lookup.host.clone();
-            self.use_known(&host, STILL_LOOKED_UP, now);
+            self.use_known(&host, STILL_RESOLVING, now);
         }
     }
 
@@ -256,4 +256,4 @@ const DIAL_AWAITED: Duration = Duration::from_secs(1);
 const NAME_SERVER_SILENT: Duration = Duration::from_millis(100);
 
 pub(crate) const STILL_CONNECTING: &str = "still connecting";
-pub(super) const STILL_LOOKED_UP: &str = "the host name is still being resolved";
+pub(super) const STILL_RESOLVING: &str = "the host name is still being resolved";

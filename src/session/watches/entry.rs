@@ -12,11 +12,12 @@
 //!   request would remove both.
 //!
 //! The server processes requests in order. So the mode that it will have when the next request
-//! reaches it is known when that request is sent ([`Entry::asked`]), and the mode that it had when
-//! it sent an event is known from the last reply before that event ([`Entry::held`]).
+//! reaches it is known when that request is sent ([`Entry::requested`]), and the mode that it had when
+//! it sent an event is known from the last reply before that event ([`Entry::confirmed`]).
 
 use super::small_list::{Keyed, SmallList};
 use super::{WatchId, WatchKind};
+use crate::proto::watcher_type::WatcherType;
 
 #[derive(Debug)]
 pub(super) struct Watcher<W> {
@@ -37,15 +38,15 @@ pub(super) struct Entry<W> {
     /// The requests in flight that set a watch on this path, and how many of them add a persistent
     /// watch for a caller.
     pub(super) arming: u32,
-    arming_lasting: u32,
+    arming_persistent: u32,
     /// The mode that the server will have once it has processed all requests sent so far.
-    pub(super) asked: Lasting,
+    pub(super) requested: Modes,
     /// The mode that the server had at its last reply.
-    pub(super) held: Lasting,
+    pub(super) confirmed: Modes,
     /// Whether a one-shot read requested no watch because of a persistent one that is not confirmed
     /// yet.
     relied: bool,
-    /// Whether a persistent watch was requested [together with](Ask::WithRecursive) the recursive one,
+    /// Whether a persistent watch was requested [together with](SendAs::WithRecursive) the recursive one,
     /// while such requests are in flight.
     paired: bool,
     /// Whether the server has more watches than `watchers` need.
@@ -54,22 +55,22 @@ pub(super) struct Entry<W> {
 
 /// The persistent watches that the server has on a path.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Lasting {
+pub(super) struct Modes {
     pub(super) persistent: bool,
     pub(super) recursive: bool,
 }
 
 /// How to send a request that sets a watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ask {
-    AsItIs,
+pub(super) enum SendAs {
+    Unchanged,
     /// Without requesting the watch.
-    ReadOnly,
+    WithoutWatch,
     /// Together with the recursive watch, which it would replace on servers before 3.9.
     WithRecursive,
 }
 
-impl Lasting {
+impl Modes {
     pub(super) const NONE: Self = Self { persistent: false, recursive: false };
 
     pub(super) fn any(self) -> bool {
@@ -98,34 +99,34 @@ impl<W> Entry<W> {
     }
 
     /// Notes that a request for a watch of `kind` is about to be sent.
-    pub(super) fn arming(&mut self, kind: WatchKind) -> Ask {
+    pub(super) fn arming(&mut self, kind: WatchKind) -> SendAs {
         self.arming += 1;
         if kind.is_one_shot() {
-            let covered = self.asked.covers(kind);
-            self.relied |= covered && !self.held.any();
-            return if covered { Ask::ReadOnly } else { Ask::AsItIs };
+            let covered = self.requested.covers(kind);
+            self.relied |= covered && !self.confirmed.any();
+            return if covered { SendAs::WithoutWatch } else { SendAs::Unchanged };
         }
-        self.arming_lasting += 1;
-        self.asked.add(kind);
-        if kind == WatchKind::Recursive || !self.asked.recursive {
-            return Ask::AsItIs;
+        self.arming_persistent += 1;
+        self.requested.add(kind);
+        if kind == WatchKind::Recursive || !self.requested.recursive {
+            return SendAs::Unchanged;
         }
         self.paired = true;
-        Ask::WithRecursive
+        SendAs::WithRecursive
     }
 
     /// Notes that the server has set the watch.
     pub(super) fn armed(&mut self, kind: WatchKind) {
-        self.settle(kind);
-        self.held.add(kind);
-        self.relied &= !self.held.any();
+        self.finish_arming(kind);
+        self.confirmed.add(kind);
+        self.relied &= !self.confirmed.any();
     }
 
     /// Notes that the server has set no watch. Returns whether later requests relied on it in vain.
     pub(super) fn refused(&mut self, kind: WatchKind) -> bool {
         // A persistent watch may have been requested together with this one, which is not to be set.
-        let was_paired = self.paired && kind == WatchKind::Recursive && !self.held.recursive;
-        self.settle(kind);
+        let was_paired = self.paired && kind == WatchKind::Recursive && !self.confirmed.recursive;
+        self.finish_arming(kind);
         if kind.is_one_shot() {
             return false;
         }
@@ -133,45 +134,45 @@ impl<W> Entry<W> {
         if std::mem::take(&mut self.relied) && !self.is_unused() {
             return true;
         }
-        if self.arming_lasting == 0 {
-            self.asked = self.held;
+        if self.arming_persistent == 0 {
+            self.requested = self.confirmed;
             return false;
         }
         was_paired
     }
 
-    fn settle(&mut self, kind: WatchKind) {
+    fn finish_arming(&mut self, kind: WatchKind) {
         self.arming = self.arming.saturating_sub(1);
         if !kind.is_one_shot() {
-            self.arming_lasting = self.arming_lasting.saturating_sub(1);
-            self.paired &= self.arming_lasting > 0;
+            self.arming_persistent = self.arming_persistent.saturating_sub(1);
+            self.paired &= self.arming_persistent > 0;
         }
     }
 
     /// Notes that a removal of all watches of a `WatcherType` is about to be sent. Returns whether
     /// the request must only check for them, because the removal would affect others.
-    pub(super) fn removing(&mut self, watcher_type: i32) -> bool {
-        if watcher_type == super::ANY {
-            (self.asked, self.stale) = (Lasting::NONE, false);
+    pub(super) fn removing(&mut self, watcher_type: WatcherType) -> bool {
+        if watcher_type == WatcherType::Any {
+            (self.requested, self.stale) = (Modes::NONE, false);
             return false;
         }
-        let only_checks = self.asked.any();
+        let only_checks = self.requested.any();
         self.stale |= only_checks;
         only_checks
     }
 
     /// Records that a removal was refused, so the server still has the same watches as before.
     pub(super) fn not_removed(&mut self) {
-        self.asked.persistent |= self.held.persistent;
-        self.asked.recursive |= self.held.recursive;
+        self.requested.persistent |= self.confirmed.persistent;
+        self.requested.recursive |= self.confirmed.recursive;
     }
 
     /// Resets the entry for a new connection, on which the server has exactly the watches that are
     /// needed.
     pub(super) fn renew(&mut self) {
-        let mut needed = Lasting::NONE;
+        let mut needed = Modes::NONE;
         self.watchers.iter().for_each(|w| needed.add(w.kind));
-        (self.asked, self.held) = (needed, needed);
+        (self.requested, self.confirmed) = (needed, needed);
         (self.relied, self.paired, self.stale) = (false, false, false);
     }
 }
@@ -181,9 +182,9 @@ impl<W> Default for Entry<W> {
         Self {
             watchers: SmallList::None,
             arming: 0,
-            arming_lasting: 0,
-            asked: Lasting::NONE,
-            held: Lasting::NONE,
+            arming_persistent: 0,
+            requested: Modes::NONE,
+            confirmed: Modes::NONE,
             relied: false,
             paired: false,
             stale: false,

@@ -1,6 +1,7 @@
 //! The kinds of watches, and how the server stores them.
 
 use crate::proto::event::EventKind;
+use crate::proto::watcher_type::WatcherType;
 
 /// The kind of a watch, as the client must remember it for a reconnect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,10 +36,10 @@ impl WatchKind {
 
     /// Whether `event`, on the watched path itself, ends a one-shot watch.
     pub(super) fn is_spent_by(self, event: EventKind) -> bool {
-        self.is_one_shot() && self.hears(event, true)
+        self.is_one_shot() && self.receives(event, true)
     }
 
-    pub(super) fn hears(self, event: EventKind, same_path: bool) -> bool {
+    pub(super) fn receives(self, event: EventKind, same_path: bool) -> bool {
         match self {
             Self::Data | Self::Exist => {
                 same_path
@@ -63,22 +64,21 @@ impl WatchKind {
     }
 
     /// Whether the server's `WatcherType` includes this kind.
-    pub(crate) fn is_of_type(self, watcher_type: i32) -> bool {
+    pub(crate) fn is_of_type(self, watcher_type: WatcherType) -> bool {
         match watcher_type {
-            1 => self == Self::Child,
-            2 => matches!(self, Self::Data | Self::Exist),
-            3 => true,
-            4 => self == Self::Persistent,
-            5 => self == Self::Recursive,
-            _ => false,
+            WatcherType::Children => self == Self::Child,
+            WatcherType::Data => matches!(self, Self::Data | Self::Exist),
+            WatcherType::Any => true,
+            WatcherType::Persistent => self == Self::Persistent,
+            WatcherType::Recursive => self == Self::Recursive,
         }
     }
 
-    pub(super) fn watcher_type(self) -> i32 {
+    pub(super) fn watcher_type(self) -> WatcherType {
         match self {
-            Self::Child => 1,
-            Self::Data | Self::Exist => 2,
-            Self::Persistent | Self::Recursive => 3,
+            Self::Child => WatcherType::Children,
+            Self::Data | Self::Exist => WatcherType::Data,
+            Self::Persistent | Self::Recursive => WatcherType::Any,
         }
     }
 }
