@@ -242,7 +242,7 @@ mod tests {
 
     fn said(step: Result<Step, Reason>) -> String {
         match step {
-            Ok(Step::Say(token)) => String::from_utf8(token.expose().to_vec()).unwrap(),
+            Ok(Step::Send(token)) => String::from_utf8(token.expose().to_vec()).unwrap(),
             other => panic!("{other:?}"),
         }
     }

@@ -113,9 +113,9 @@ mod tests {
     fn answer_to_a_former_question_is_none_to_the_next() {
         let now = Instant::now();
         let mut probing = Probing::new(now);
-        probing.ask(Question::WhoTakesWrites, now);
+        probing.schedule(Question::WhoTakesWrites, now);
         assert_eq!(probing.due(now), Some(Question::WhoTakesWrites));
-        probing.ask(Question::WhoIsBehind, now);
+        probing.schedule(Question::WhoIsBehind, now);
         assert_eq!(probing.due(now), None, "one at a time");
         assert_eq!(probing.answered(now), None);
         assert_eq!(probing.due(now), Some(Question::WhoIsBehind));
@@ -126,10 +126,10 @@ mod tests {
     fn question_that_was_stopped_is_neither_due_nor_answered() {
         let now = Instant::now();
         let mut probing = Probing::new(now);
-        probing.ask(Question::WhoIsBehind, now);
+        probing.schedule(Question::WhoIsBehind, now);
         assert!(probing.due(now).is_some());
         probing.stop();
-        probing.ask(Question::WhoIsBehind, now);
+        probing.schedule(Question::WhoIsBehind, now);
         assert_eq!(probing.answered(now), None, "asked of another session");
         probing.stop();
         assert_eq!((probing.deadline(), probing.due(now)), (None, None));
@@ -139,10 +139,10 @@ mod tests {
     fn other_servers_are_asked_the_same_at_once_whatever_the_former_ones_say() {
         let now = Instant::now();
         let mut probing = Probing::new(now);
-        probing.ask(Question::WhoIsBehind, now);
-        probing.ask_others();
+        probing.schedule(Question::WhoIsBehind, now);
+        probing.invalidate();
         assert_eq!(probing.due(now), Some(Question::WhoIsBehind), "nobody had been asked");
-        probing.ask_others();
+        probing.invalidate();
         assert_eq!(probing.due(now), None, "one at a time");
         assert_eq!(probing.answered(now), None);
         assert_eq!(probing.due(now), Some(Question::WhoIsBehind));
@@ -154,7 +154,7 @@ mod tests {
         let mut now = Instant::now();
         let mut probing = Probing::new(now);
         let mut pauses = |probing: &mut Probing| {
-            probing.ask(Question::WhoIsBehind, now);
+            probing.schedule(Question::WhoIsBehind, now);
             let mut pauses = Vec::new();
             for _ in 0..6 {
                 assert!(probing.due(now).is_some() && probing.answered(now).is_some());

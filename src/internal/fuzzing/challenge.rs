@@ -17,7 +17,7 @@ pub fn challenge(data: &[u8], allow: &dyn Fn(usize)) {
         allow(usize::MAX);
         assert!(!matches!(answer, Ok(Step::Done)), "nobody can guess the proof");
         match answer {
-            Ok(Step::Say(answer)) => {
+            Ok(Step::Send(answer)) => {
                 assert_eq!(step, 0, "there is one challenge");
                 let answer = String::from_utf8_lossy(answer.expose()).into_owned();
                 assert!(answer.len() < 512 + 2 * token.len() && !answer.contains(PASSWORD));

@@ -128,10 +128,10 @@ fn set_watches(given: Given<'_>) {
     let text = String::from_utf8_lossy(given.body);
     let mut lists: [Vec<&str>; 5] = Default::default();
     let mut batch = SetWatches::new();
-    let mut foretold = batch.len_with("") - 4;
+    let mut predicted = batch.len_with("") - 4;
     for (line, place) in text.lines().zip((0..sent).cycle()) {
         if let Some(list) = lists.get_mut(place) {
-            foretold = batch.len_with(line);
+            predicted = batch.len_with(line);
             list.push(line);
             batch.push(place, line);
         }
@@ -139,7 +139,7 @@ fn set_watches(given: Given<'_>) {
     let mut out = Vec::new();
     batch.encode(&mut out, 7);
     let sent = if batch.needs_two() { 5 } else { 3 };
-    assert_eq!(out.len(), foretold - (5 - sent) * 4);
+    assert_eq!(out.len(), predicted - (5 - sent) * 4);
     let mut reader = Reader::new(&out);
     assert_eq!(reader.i64(), Ok(7));
     for list in lists.iter().take(sent) {

@@ -1,16 +1,16 @@
 //! Tests the whole session machine: connections, requests, watches and the clock in any order,
 //! against a server that may send anything.
 //!
-//! The input is a script, and each step is a decision of the IO thread or of the server. [`Books`]
+//! The input is a script, and each step is a decision of the IO thread or of the server. [`Model`]
 //! records which outcomes the machine must deliver, [`Server`] which requests it has sent.
 
-mod books;
+mod model;
 mod server;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use self::books::{Books, Token};
+use self::model::{Model, Token};
 use self::server::Server;
 use super::BASE;
 use super::script::Script;
@@ -19,9 +19,10 @@ use crate::proto::frame::{self, FrameBuffer, Piece};
 use crate::proto::jute::Writer;
 use crate::proto::opcode::OpCode;
 use crate::proto::request::{AddWatchRequest, RemoveWatchesRequest, WatchedRead};
+use crate::proto::watcher_type::WatcherType;
 use crate::session::state::SessionState;
 use crate::session::watches::{WatchId, WatchKind};
-use crate::session::{Arming, Change, Drop, Handover, Machine, Options, Request};
+use crate::session::{Arming, Change, Disconnect, Handover, Machine, Options, Request};
 
 /// Runs the script. The first byte selects the options, the others are steps.
 ///
@@ -52,7 +53,7 @@ pub fn session(data: &[u8], allow: &dyn Fn(usize)) {
         now: Instant::now(),
         max_reply,
         connection: None,
-        books: Books::default(),
+        model: Model::default(),
         auths: 0,
         over: false,
         allow,
@@ -61,9 +62,9 @@ pub fn session(data: &[u8], allow: &dyn Fn(usize)) {
         run.step(&mut script, first_xid);
         run.carry_out();
     }
-    run.machine.terminate(SessionState::Closed, &mut run.books.effects);
-    run.books.carry_out();
-    run.books.nothing_is_owed();
+    run.machine.terminate(SessionState::Closed, &mut run.model.effects);
+    run.model.carry_out();
+    run.model.assert_complete();
     assert_eq!(run.machine.watch_count(), 0);
 }
 
@@ -72,7 +73,7 @@ struct Run<'a> {
     now: Instant,
     max_reply: usize,
     connection: Option<Connection>,
-    books: Books,
+    model: Model,
     auths: usize,
     /// Whether the IO thread has ended: the machine is in a terminal state.
     over: bool,
@@ -96,7 +97,7 @@ impl Run<'_> {
             6 => self.unwatch(script),
             7 => {
                 let path = script.pick(&PATHS);
-                self.machine.end_watches(path, script.pick(&TYPES), &mut self.books.effects);
+                self.machine.end_watches(path, script.pick(&TYPES), &mut self.model.effects);
             }
             8 => drop(self.machine.close_session(self.now)),
             9 => self.write(usize::from(script.byte()) + 1),
@@ -104,20 +105,20 @@ impl Run<'_> {
             11 => {
                 let len = script.byte();
                 if let Some(Connection { server, .. }) = &mut self.connection {
-                    server.in_step = false;
-                    self.books.forged = true;
+                    server.is_valid = false;
+                    self.model.forged = true;
                 }
-                self.hear(&[script.bytes(usize::from(len))]);
+                self.receive(&[script.bytes(usize::from(len))]);
             }
             12 => {
                 // The IO thread closes the connection before it gives up the session.
                 self.disconnect();
-                self.machine.give_up_session(&mut self.books.effects);
+                self.machine.give_up_session(&mut self.model.effects);
                 self.expired();
             }
             13 => match script.byte() % 8 {
                 0 => {
-                    self.machine.terminate(SessionState::Closed, &mut self.books.effects);
+                    self.machine.terminate(SessionState::Closed, &mut self.model.effects);
                     self.over = true;
                 }
                 1..5 => self.batch(script),
@@ -125,22 +126,22 @@ impl Run<'_> {
             },
             n => {
                 let Some(Connection { server, .. }) = &mut self.connection else { return };
-                let said = match n {
-                    14 => server.greeting(script, self.machine.session_id()),
+                let bytes = match n {
+                    14 => server.handshake(script, self.machine.session_id()),
                     15 | 16 => server.answer(script, self.max_reply),
                     17 => server.notification(script),
                     18 => server.special(script),
                     _ => server.too_large(script, self.max_reply),
                 };
-                for (member, what, in_turn) in server.said.drain(..) {
-                    self.books.say(member, what, in_turn);
+                for (member, what, in_turn) in server.responses.drain(..) {
+                    self.model.record(member, what, in_turn);
                 }
-                self.books.forged |= server.forged;
-                let cut = usize::from(script.byte()).min(said.len());
-                let (now, later) = said.split_at(cut);
-                self.hear(&[now, later]);
-                if self.connection.as_ref().is_some_and(|c| c.server.in_step) {
-                    self.books.all_came();
+                self.model.forged |= server.forged;
+                let cut = usize::from(script.byte()).min(bytes.len());
+                let (now, later) = bytes.split_at(cut);
+                self.receive(&[now, later]);
+                if self.connection.as_ref().is_some_and(|c| c.server.is_valid) {
+                    self.model.all_arrived();
                 }
             }
         }
@@ -154,12 +155,12 @@ impl Run<'_> {
         self.machine.connected(self.now, Duration::from_secs(1));
         let frames = FrameBuffer::new(self.max_reply);
         self.connection = Some(Connection { frames, server: Server::new(first_xid) });
-        self.books.new_server();
+        self.model.new_server();
     }
 
     fn disconnect(&mut self) {
         self.connection = None;
-        self.machine.disconnected(&mut self.books.effects);
+        self.machine.disconnected(&mut self.model.effects);
         assert_eq!(self.machine.output(), [0_u8; 0]);
         assert_eq!(self.machine.deadline(), None);
     }
@@ -186,7 +187,8 @@ impl Run<'_> {
             match op {
                 OpCode::AddWatch => AddWatchRequest { path, mode: 0 }.encode(&mut w),
                 OpCode::RemoveWatches => {
-                    RemoveWatchesRequest { path, kind: watcher_type }.encode(&mut w);
+                    let kind = watcher_type.map_or(0, WatcherType::raw);
+                    RemoveWatchesRequest { path, kind }.encode(&mut w);
                 }
                 _ => WatchedRead { path, watch }.encode(&mut w),
             }
@@ -194,13 +196,14 @@ impl Run<'_> {
         let path: Arc<str> = path.into();
         let change = match kind {
             Some(kind) => {
-                let id = self.books.new_watch();
+                let id = self.model.new_watch();
                 Some(Box::new(Change::Arm(Arming { path, kind, id, sink: id })))
             }
-            None if watcher_type != 0 => Some(Box::new(Change::Remove { path, watcher_type })),
-            None => None,
+            None => {
+                watcher_type.map(|watcher_type| Box::new(Change::Remove { path, watcher_type }))
+            }
         };
-        let token = self.books.new_request();
+        let token = self.model.new_request();
         self.machine.send(Request { frame: frame.into(), count: 1, op, change, token }, self.now);
     }
 
@@ -209,7 +212,7 @@ impl Run<'_> {
         if !self.machine.is_serving() {
             return;
         }
-        let (token, members) = self.books.new_batch(count);
+        let (token, members) = self.model.new_batch(count);
         let (mut frame, op) = (Vec::new(), OpCode::GetData);
         for member in members {
             frame::request(&mut frame, op, |out| {
@@ -225,7 +228,7 @@ impl Run<'_> {
         let credential = script.bytes(2).to_vec();
         if self.auths < 8 {
             self.auths += 1;
-            let token = (script.byte() % 2 == 0).then(|| self.books.new_auth());
+            let token = (script.byte() % 2 == 0).then(|| self.model.new_auth());
             self.machine.add_auth("digest".into(), credential.into(), token);
         }
     }
@@ -233,7 +236,7 @@ impl Run<'_> {
     fn unwatch(&mut self, script: &mut Script<'_>) {
         let path = script.pick(&PATHS);
         let id = WatchId(u64::from(script.byte()));
-        self.machine.unwatch(path, id, self.now, &mut self.books.effects);
+        self.machine.unwatch(path, id, self.now, &mut self.model.effects);
     }
 
     /// The socket accepts up to `most` bytes, and the server receives them.
@@ -243,13 +246,13 @@ impl Run<'_> {
         let (taken, _) = output.split_at(most.min(output.len()));
         let n = taken.len();
         if n > 0 {
-            connection.server.hear(taken);
+            connection.server.receive(taken);
             self.machine.wrote(n, self.now);
         }
     }
 
     /// The socket receives bytes, in as many reads.
-    fn hear(&mut self, reads: &[&[u8]]) {
+    fn receive(&mut self, reads: &[&[u8]]) {
         for bytes in reads {
             let mut rest = *bytes;
             while !rest.is_empty() {
@@ -262,57 +265,57 @@ impl Run<'_> {
                 }
                 frames.filled(n);
                 rest = later;
-                self.machine.heard(n, self.now);
-                if let Err(drop) = self.digest() {
-                    return self.on_drop(&drop);
+                self.machine.received(n, self.now);
+                if let Err(reason) = self.handle_frames() {
+                    return self.on_disconnect(&reason);
                 }
             }
         }
     }
 
-    fn digest(&mut self) -> Result<(), Drop> {
-        let held = 512 * (1 + self.books.len() + self.auths) + 2 * self.machine.output().len();
+    fn handle_frames(&mut self) -> Result<(), Disconnect> {
+        let held = 512 * (1 + self.model.len() + self.auths) + 2 * self.machine.output().len();
         let Some(Connection { frames, .. }) = &mut self.connection else { return Ok(()) };
         loop {
             frames.set_max_frame(self.machine.largest_reply());
-            let piece = frames.next().map_err(|error| Drop::Protocol(error.to_string()))?;
+            let piece = frames.next().map_err(|error| Disconnect::Protocol(error.to_string()))?;
             let Some(piece) = piece else { return Ok(()) };
             let (Piece::Frame(bytes) | Piece::Oversize { head: bytes, .. }) = piece;
             let zxid = self.machine.last_zxid();
 
             (self.allow)(BASE / 4 + 16 * bytes.len() + held);
-            let done = self.machine.on_piece(piece, self.now, &mut self.books.effects);
+            let done = self.machine.on_piece(piece, self.now, &mut self.model.effects);
             (self.allow)(usize::MAX);
 
             let moved = self.machine.last_zxid() != zxid;
             let expired = self.machine.state() == SessionState::Expired;
-            assert!(!moved || expired || self.books.has_reply(), "only replies move the zxid");
-            self.books.carry_out();
+            assert!(!moved || expired || self.model.has_reply(), "only replies move the zxid");
+            self.model.carry_out();
             done?;
         }
     }
 
     /// Reacts like the IO thread.
-    fn on_drop(&mut self, drop: &Drop) {
-        self.books.carry_out();
-        match drop {
-            Drop::Protocol(why) => {
-                let in_step = self.connection.as_ref().is_some_and(|c| c.server.in_step);
-                assert!(!in_step, "a sound server was left: {why}");
+    fn on_disconnect(&mut self, reason: &Disconnect) {
+        self.model.carry_out();
+        match reason {
+            Disconnect::Protocol(why) => {
+                let is_valid = self.connection.as_ref().is_some_and(|c| c.server.is_valid);
+                assert!(!is_valid, "a sound server was left: {why}");
                 self.disconnect();
             }
             // A server may refuse any request with the code for missing SASL.
-            Drop::Unusable(_) | Drop::NoMultiRead => self.disconnect(),
-            Drop::Expired => {
+            Disconnect::Unusable(_) | Disconnect::NoMultiRead => self.disconnect(),
+            Disconnect::Expired => {
                 self.disconnect();
                 self.expired();
             }
-            Drop::AuthFailed => {
+            Disconnect::AuthFailed => {
                 assert_eq!(self.machine.state(), SessionState::AuthFailed);
                 self.over = true;
             }
-            Drop::Closed => {
-                self.machine.terminate(SessionState::Closed, &mut self.books.effects);
+            Disconnect::Closed => {
+                self.machine.terminate(SessionState::Closed, &mut self.model.effects);
                 self.over = true;
             }
         }
@@ -323,14 +326,14 @@ impl Run<'_> {
         if self.machine.state() == SessionState::Expired {
             assert_eq!(self.machine.watch_count(), 0, "a watch outlived its session");
             assert_eq!((self.machine.session_id(), self.machine.last_zxid()), (0, 0));
-            self.machine.renew(&mut self.books.effects);
+            self.machine.renew(&mut self.model.effects);
         }
     }
 
     fn carry_out(&mut self) {
-        self.books.carry_out();
-        assert_eq!(self.machine.watch_count(), self.books.armed());
-        assert_eq!(self.machine.state(), self.books.state());
+        self.model.carry_out();
+        assert_eq!(self.machine.watch_count(), self.model.armed());
+        assert_eq!(self.machine.state(), self.model.state());
         if let Some(until) = self.machine.lease_until() {
             assert!(until <= self.now + self.machine.timeout(), "a lease from the future");
         }
@@ -338,24 +341,31 @@ impl Run<'_> {
 }
 
 /// The operation, the watch that it sets, and the `WatcherType` that it removes.
-const REQUESTS: [(OpCode, Option<WatchKind>, i32); 13] = [
-    (OpCode::GetData, None, 0),
-    (OpCode::GetData, Some(WatchKind::Data), 0),
-    (OpCode::Exists, Some(WatchKind::Data), 0),
-    (OpCode::GetChildren2, Some(WatchKind::Child), 0),
-    (OpCode::AddWatch, Some(WatchKind::Persistent), 0),
-    (OpCode::AddWatch, Some(WatchKind::Recursive), 0),
-    (OpCode::RemoveWatches, None, 1),
-    (OpCode::RemoveWatches, None, 2),
-    (OpCode::RemoveWatches, None, 3),
-    (OpCode::RemoveWatches, None, 4),
-    (OpCode::RemoveWatches, None, 5),
-    (OpCode::Multi, None, 0),
-    (OpCode::Sync, None, 0),
+const REQUESTS: [(OpCode, Option<WatchKind>, Option<WatcherType>); 13] = [
+    (OpCode::GetData, None, None),
+    (OpCode::GetData, Some(WatchKind::Data), None),
+    (OpCode::Exists, Some(WatchKind::Data), None),
+    (OpCode::GetChildren2, Some(WatchKind::Child), None),
+    (OpCode::AddWatch, Some(WatchKind::Persistent), None),
+    (OpCode::AddWatch, Some(WatchKind::Recursive), None),
+    (OpCode::RemoveWatches, None, Some(WatcherType::Children)),
+    (OpCode::RemoveWatches, None, Some(WatcherType::Data)),
+    (OpCode::RemoveWatches, None, Some(WatcherType::Any)),
+    (OpCode::RemoveWatches, None, Some(WatcherType::Persistent)),
+    (OpCode::RemoveWatches, None, Some(WatcherType::Recursive)),
+    (OpCode::Multi, None, None),
+    (OpCode::Sync, None, None),
 ];
 
 const PATHS: [&str; 7] = ["/", "/a", "/a/b", "/a/b/c", "/b", "/é", "/zookeeper/config"];
-const TYPES: [i32; 6] = [3, 1, 2, 4, 5, 0];
+const TYPES: [WatcherType; 6] = [
+    WatcherType::Any,
+    WatcherType::Children,
+    WatcherType::Data,
+    WatcherType::Persistent,
+    WatcherType::Recursive,
+    WatcherType::Any,
+];
 const CODES: [i32; 10] = [
     0,
     0,

@@ -24,7 +24,7 @@ fn started() -> GssApi {
 /// Returns the client's next token, `None` at the end, or the words of its refusal.
 fn reply(exchange: &mut GssApi, token: Option<&[u8]>) -> Result<Option<Vec<u8>>, String> {
     match exchange.answer(Ok(token)) {
-        Ok(Step::Say(token)) => Ok(Some(token.expose().to_vec())),
+        Ok(Step::Send(token)) => Ok(Some(token.expose().to_vec())),
         Ok(Step::Done) => Ok(None),
         Err(reason) => Err(reason.why),
     }

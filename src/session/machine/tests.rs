@@ -112,7 +112,7 @@ impl Bench {
         self.wrote();
     }
 
-    fn grant(&mut self, id: i64, timeout_ms: i32, read_only: bool) -> Result<(), Drop> {
+    fn grant(&mut self, id: i64, timeout_ms: i32, read_only: bool) -> Result<(), Disconnect> {
         let answer = ConnectResponse {
             timeout_ms,
             session_id: id,
@@ -125,16 +125,16 @@ impl Bench {
     }
 
     /// Returns the reply of a server to a session that it does not know.
-    fn refuse_session(&mut self) -> Result<(), Drop> {
+    fn refuse_session(&mut self) -> Result<(), Disconnect> {
         self.grant(0, 0, false)
     }
 
-    fn frame(&mut self, bytes: &[u8]) -> Result<(), Drop> {
-        self.machine.heard(1, self.now);
+    fn frame(&mut self, bytes: &[u8]) -> Result<(), Disconnect> {
+        self.machine.received(1, self.now);
         self.machine.on_piece(Piece::Frame(bytes), self.now, &mut self.fx)
     }
 
-    fn reply(&mut self, xid: i32, zxid: i64, err: i32, body: &[u8]) -> Result<(), Drop> {
+    fn reply(&mut self, xid: i32, zxid: i64, err: i32, body: &[u8]) -> Result<(), Disconnect> {
         let mut bytes = Vec::new();
         let mut writer = Writer::new(&mut bytes);
         writer.i32(xid);
@@ -145,7 +145,7 @@ impl Bench {
     }
 
     /// Returns the start of a reply that is too large to read.
-    fn oversize(&mut self, xid: i32) -> Result<(), Drop> {
+    fn oversize(&mut self, xid: i32) -> Result<(), Disconnect> {
         let mut head = Vec::new();
         let mut writer = Writer::new(&mut head);
         writer.i32(xid);
@@ -155,7 +155,7 @@ impl Bench {
         self.machine.on_piece(piece, self.now, &mut self.fx)
     }
 
-    fn event(&mut self, kind: i32, path: &str, zxid: i64) -> Result<(), Drop> {
+    fn event(&mut self, kind: i32, path: &str, zxid: i64) -> Result<(), Disconnect> {
         let mut body = Vec::new();
         let mut writer = Writer::new(&mut body);
         writer.i32(kind);

@@ -356,7 +356,7 @@ mod tests {
             out.bytes.shrink_to_fit();
             append(&mut out);
             // By itself, it would only have doubled.
-            assert!(out.bytes.capacity() > LEAST, "{n}");
+            assert!(out.bytes.capacity() > MIN_CAPACITY, "{n}");
         }
     }
 
@@ -382,7 +382,7 @@ mod tests {
         for last in [1, 100] {
             let (mut out, policy) = (Outgoing::default(), MergePolicy::new());
             let reads = (0..100).map(|n| read(&mut out, &format!("/{}", last.min(n)), &policy));
-            assert_eq!(reads.max(), Some(policy.most()), "{last}");
+            assert_eq!(reads.max(), Some(policy.max_reads()), "{last}");
         }
     }
 
@@ -395,9 +395,9 @@ mod tests {
         for path in paths {
             policy.note(ReadId::of(&get(path)), 1);
         }
-        let most = paths.len() * usize::from(MOST_COPIES);
-        for (n, path) in (0..2 * most).zip(paths.into_iter().cycle()) {
-            assert_eq!(read(&mut out, path, &policy), n % most + 1);
+        let max_reads = paths.len() * usize::from(MAX_COPIES);
+        for (n, path) in (0..2 * max_reads).zip(paths.into_iter().cycle()) {
+            assert_eq!(read(&mut out, path, &policy), n % max_reads + 1);
         }
     }
 

@@ -246,14 +246,14 @@ mod tests {
     fn large_replies_are_asked_for_in_small_numbers_for_a_while() {
         let mut policy = MergePolicy::new();
         let quick = || Duration::from_micros(100);
-        assert_eq!(policy.most(), 16);
+        assert_eq!(policy.max_reads(), 16);
         policy.replied(100_000, quick);
-        assert_eq!(policy.most(), 2);
+        assert_eq!(policy.max_reads(), 2);
         policy.replied(2_000_000, quick);
-        assert_eq!(policy.most(), 1);
+        assert_eq!(policy.max_reads(), 1);
         let small = (0..).take_while(|_| {
             policy.replied(100, quick);
-            policy.most() < MOST
+            policy.max_reads() < MAX_READS
         });
         assert!((20..200).contains(&small.count()));
     }
@@ -263,9 +263,9 @@ mod tests {
         let mut policy = MergePolicy::new();
         policy.learn();
         (0..MANY).for_each(|n| policy.note(ReadId(n), SMALL));
-        assert_eq!(policy.weight_of_unknown(), UNKNOWN / 2);
+        assert_eq!(policy.weight_of_unknown(), UNKNOWN_WEIGHT / 2);
         policy.note(ReadId(1), SMALL + 1);
-        assert_eq!(policy.weight_of_unknown(), UNKNOWN);
+        assert_eq!(policy.weight_of_unknown(), UNKNOWN_WEIGHT);
     }
 
     #[test]
@@ -288,7 +288,7 @@ mod tests {
         policy.replied(100, || NEAR / 2);
         policy.replied(100, || NEAR * 2);
         assert!(policy.holds(AT_ONCE + 1) && !policy.holds(AT_ONCE));
-        policy.replied(100, || BESIDE / 2);
+        policy.replied(100, || SAME_HOST / 2);
         policy.replied(100, || NEAR / 2);
         assert!(policy.holds(2) && !policy.holds(1));
     }
@@ -301,7 +301,7 @@ mod tests {
         old.add(&host(2), false, now);
         assert!(!old.contains(&host(1), now) && old.contains(&host(2), now));
         old.add(&host(1), true, now);
-        assert!(old.contains(&host(1), now) && !old.contains(&host(1), now + FORGOTTEN));
+        assert!(old.contains(&host(1), now) && !old.contains(&host(1), now + RECHECK_AFTER));
         old.add(&host(3), true, now);
         old.remove(&host(3));
         old.add(&host(3), true, now);

@@ -153,9 +153,9 @@ mod tests {
     fn rounds_of_hope(failures: &mut Failures, hosts: &[Host]) -> Option<u32> {
         (1..10).find(|_| {
             failures.note(&hosts[0], Reason::new(ConnectFailure::Credentials, "rejected"), true);
-            let no_hope = failures.no_hope(hosts, false);
+            let unrecoverable = failures.unrecoverable(hosts, false);
             failures.begin_round();
-            no_hope.is_some()
+            unrecoverable.is_some()
         })
     }
 

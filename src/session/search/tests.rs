@@ -74,7 +74,7 @@ struct Net {
     reports: Vec<u64>,
     /// The rounds after which waiting was in vain: when they ended, and whether each host had refused the
     /// client's identity.
-    no_hope: Vec<(Duration, bool)>,
+    unrecoverable: Vec<(Duration, bool)>,
     /// The times at which each host had failed.
     each_failed: Vec<Duration>,
     count: usize,
@@ -127,7 +127,7 @@ impl Net {
             asked: Vec::new(),
             looked_up: Vec::new(),
             reports: Vec::new(),
-            no_hope: Vec::new(),
+            unrecoverable: Vec::new(),
             each_failed: Vec::new(),
             count: 0,
         }
@@ -192,9 +192,11 @@ impl Net {
                     }
                 }
                 Step::Report(searching) => self.reports.push(searching.as_secs()),
-                Step::NoHope { refused } => self.no_hope.push((self.now - self.start, refused)),
+                Step::Unrecoverable { refused } => {
+                    self.unrecoverable.push((self.now - self.start, refused))
+                }
                 Step::EachFailed => self.each_failed.push(self.now - self.start),
-                Step::Ask(question) => {
+                Step::Probe(question) => {
                     self.asked.push((self.now - self.start, question));
                     self.later(ms(1), Event::Verdict);
                 }
@@ -212,7 +214,7 @@ impl Net {
                     return;
                 }
                 let left = self.session_until.map(|at| at.saturating_duration_since(self.now));
-                let patience = self.search.greeting_time(left, self.timeout);
+                let patience = self.search.handshake_timeout(left, self.timeout);
                 self.greeting_until = Some(self.now + patience);
                 self.greeted = address;
                 match address.and_then(|address| self.peers.get(&address)) {

@@ -39,12 +39,12 @@ fn fire(table: &mut Watches<()>, event: EventKind, path: &str) -> (Vec<u64>, Dis
 
 /// Whether a request that sets `kind` on `path` now would omit the watch.
 fn covered(table: &Watches<()>, path: &str, kind: WatchKind) -> bool {
-    table.entries.get(path).is_some_and(|entry| entry.asked.covers(kind))
+    table.entries.get(path).is_some_and(|entry| entry.requested.covers(kind))
 }
 
 /// Whether removing the one-shot watches on `path` would remove a persistent one too.
 fn is_shared(table: &Watches<()>, path: &str) -> bool {
-    table.entries.get(path).is_some_and(|entry| entry.asked.any())
+    table.entries.get(path).is_some_and(|entry| entry.requested.any())
 }
 
 fn take(table: &mut Watches<()>, path: &str, wanted: impl Fn(WatchKind) -> bool) -> Vec<u64> {
@@ -158,8 +158,8 @@ fn one_shot_under_a_lasting_watch_is_covered() {
 fn lasting_watch_in_flight_covers_until_it_is_refused() {
     let mut table: Watches<()> = Watches::new();
     let path = Arc::from("/a");
-    assert_eq!(table.arming(&path, Persistent), Ask::AsItIs);
-    assert_eq!(table.arming(&path, Data), Ask::ReadOnly);
+    assert_eq!(table.arming(&path, Persistent), SendAs::Unchanged);
+    assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
     table.not_armed("/a", Data);
     assert!(covered(&table, "/a", Data) && is_shared(&table, "/a"));
     table.not_armed("/a", Persistent);
@@ -168,7 +168,7 @@ fn lasting_watch_in_flight_covers_until_it_is_refused() {
 
 /// What the table makes of an event of the server, without the event itself.
 fn implied(table: &mut Watches<()>, event: EventKind, path: &str, zxid: i64) -> Option<String> {
-    let [own, implied] = table.meaning(event, path, Some(zxid));
+    let [own, implied] = table.interpret(event, path, Some(zxid));
     assert_eq!(own, Some((event, path)));
     implied.map(|(event, path)| {
         assert_eq!(event, EventKind::ChildrenChanged);
@@ -189,7 +189,7 @@ fn change_of_the_children_is_heard_once_beside_a_recursive_watch() {
         for event in [Created, Deleted] {
             assert_eq!(implied(&mut table, event, "/a/b", 9).as_deref(), Some("/a"));
             // A server since 3.9 sends it too.
-            assert_eq!(table.meaning(ChildrenChanged, "/a", Some(9)), [None, None]);
+            assert_eq!(table.interpret(ChildrenChanged, "/a", Some(9)), [None, None]);
             assert_eq!(implied(&mut table, ChildrenChanged, "/a", 9), None, "only that one");
         }
         for (path, zxid) in [("/a", 11), ("/b", 10)] {
@@ -212,18 +212,18 @@ fn refused_persistent_watch_costs_the_connection_only_if_a_read_relied_on_it() {
     let path = Arc::from("/a");
     // The read requested no watch of its own, so its watch would never fire.
     let mut table: Watches<()> = Watches::new();
-    assert_eq!(table.arming(&path, Persistent), Ask::AsItIs);
-    assert_eq!(table.arming(&path, Data), Ask::ReadOnly);
+    assert_eq!(table.arming(&path, Persistent), SendAs::Unchanged);
+    assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
     // Reads that fail by themselves change nothing about that.
     assert_eq!(table.not_armed("/a", Data), Disarm::Nothing);
-    assert_eq!(table.arming(&path, Data), Ask::ReadOnly);
+    assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
     assert_eq!(table.not_armed("/a", Persistent), Disarm::RenewAll);
 
     let mut table = Watches::new();
     arm(&mut table, "/a", Data, 1);
     table.arming(&path, Persistent);
     assert_eq!(table.not_armed("/a", Persistent), Disarm::Nothing, "it was there before");
-    assert_eq!(table.arming(&path, Data), Ask::AsItIs, "and the next one has to ask");
+    assert_eq!(table.arming(&path, Data), SendAs::Unchanged, "and the next one has to ask");
     assert_eq!(table.not_armed("/a", Data), Disarm::Nothing);
 
     // It relied on a watch that was set, before or after the read was sent.
@@ -233,14 +233,14 @@ fn refused_persistent_watch_costs_the_connection_only_if_a_read_relied_on_it() {
         if confirmed_first {
             table.armed(&path, Persistent, WatchId(1), ());
         }
-        assert_eq!(table.arming(&path, Data), Ask::ReadOnly);
+        assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
         if !confirmed_first {
             table.armed(&path, Persistent, WatchId(1), ());
         }
         table.armed(&path, Data, WatchId(2), ());
         table.arming(&path, Persistent);
         assert_eq!(table.not_armed("/a", Persistent), Disarm::Nothing, "{confirmed_first}");
-        assert_eq!(table.arming(&path, Data), Ask::ReadOnly);
+        assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
     }
 }
 
@@ -254,22 +254,22 @@ fn read_after_a_refused_persistent_watch_relies_on_the_next_one() {
         table.arming(&path, Persistent);
     }
     assert_eq!(table.not_armed("/a", Persistent), Disarm::Nothing);
-    assert_eq!(table.arming(&path, Data), Ask::ReadOnly);
+    assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
 }
 
 #[test]
 fn refused_recursive_watch_costs_the_connection_if_a_persistent_one_may_have_set_it() {
     let path = Arc::from("/a");
     let mut table: Watches<()> = Watches::new();
-    assert_eq!(table.arming(&path, Recursive), Ask::AsItIs);
-    assert_eq!(table.arming(&path, Persistent), Ask::WithRecursive);
+    assert_eq!(table.arming(&path, Recursive), SendAs::Unchanged);
+    assert_eq!(table.arming(&path, Persistent), SendAs::WithRecursive);
     assert_eq!(table.not_armed("/a", Recursive), Disarm::RenewAll);
 
     // Unless it was there before.
     let mut table = Watches::new();
     arm(&mut table, "/a", Recursive, 1);
     table.arming(&path, Recursive);
-    assert_eq!(table.arming(&path, Persistent), Ask::WithRecursive);
+    assert_eq!(table.arming(&path, Persistent), SendAs::WithRecursive);
     assert_eq!(table.not_armed("/a", Recursive), Disarm::Nothing);
 }
 
@@ -280,22 +280,26 @@ fn removal_on_request_is_known_to_the_requests_behind_it() {
     for lasting in [Persistent, Recursive] {
         let mut table = Watches::new();
         arm(&mut table, "/a", lasting, 1);
-        table.before_send(&removal(ANY), &mut Vec::new());
-        assert_eq!(table.arming(&path, Data), Ask::AsItIs, "nothing will be there to rely on");
+        table.before_send(&removal(WatcherType::Any), &mut Vec::new());
+        assert_eq!(
+            table.arming(&path, Data),
+            SendAs::Unchanged,
+            "nothing will be there to rely on"
+        );
         table.not_armed("/a", Data);
         // Refused: an overloaded server keeps the watch.
         table.not_removed("/a");
-        assert_eq!(table.arming(&path, Data), Ask::ReadOnly, "{lasting:?}");
+        assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch, "{lasting:?}");
     }
     // What was set behind it is new, and the server reports the changes of children by themselves.
     let mut table = Watches::new();
     arm(&mut table, "/a", Recursive, 1);
-    table.before_send(&removal(ANY), &mut Vec::new());
+    table.before_send(&removal(WatcherType::Any), &mut Vec::new());
     table.arming(&path, Persistent);
-    assert_eq!(table.removed("/a", ANY, |_, _, ()| ()), Disarm::Nothing);
+    assert_eq!(table.removed("/a", WatcherType::Any, |_, _, ()| ()), Disarm::Nothing);
     table.armed(&path, Persistent, WatchId(2), ());
     assert_eq!(implied(&mut table, EventKind::Created, "/a/b", 9), None);
-    assert_eq!(table.removed("/a", ANY, |_, _, ()| ()), Disarm::Nothing);
+    assert_eq!(table.removed("/a", WatcherType::Any, |_, _, ()| ()), Disarm::Nothing);
     assert!(table.entries.is_empty());
 }
 
@@ -308,9 +312,15 @@ fn removal_that_would_take_a_persistent_watch_along_is_made_up_for_later() {
     take(&mut table, "/a", |kind| kind == Persistent);
     let mut frame = Vec::new();
     frame::request(&mut frame, OpCode::RemoveWatches, |_| {});
-    table.before_send(&Change::Remove { path: "/a".into(), watcher_type: 2 }, &mut frame);
+    table.before_send(
+        &Change::Remove { path: "/a".into(), watcher_type: WatcherType::Data },
+        &mut frame,
+    );
     assert_eq!(frame[8..12], OpCode::CheckWatches.raw().to_be_bytes());
-    assert_eq!(table.removed("/a", 2, |_, _, ()| ()), Disarm::Remove(3));
+    assert_eq!(
+        table.removed("/a", WatcherType::Data, |_, _, ()| ()),
+        Disarm::Remove(WatcherType::Any)
+    );
 }
 
 #[test]
@@ -323,14 +333,19 @@ fn b9_watch_given_up_under_a_request_that_fails_is_taken_off_the_server() {
     // Not now, because the removal would reach the server after the requests in flight.
     assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Nothing));
     assert_eq!(table.not_armed("/a", Data), Disarm::Nothing, "one is still under way");
-    assert_eq!(table.not_armed("/a", Child), Disarm::Remove(3));
+    assert_eq!(table.not_armed("/a", Child), Disarm::Remove(WatcherType::Any));
     assert!(table.entries.is_empty());
 }
 
 #[test]
 fn last_watch_of_its_kind_is_taken_off_the_server() {
-    for (kind, watcher_type) in [(Data, 2), (Exist, 2), (Child, 1), (Persistent, 3), (Recursive, 3)]
-    {
+    for (kind, watcher_type) in [
+        (Data, WatcherType::Data),
+        (Exist, WatcherType::Data),
+        (Child, WatcherType::Children),
+        (Persistent, WatcherType::Any),
+        (Recursive, WatcherType::Any),
+    ] {
         let mut table = Watches::new();
         arm(&mut table, "/a", kind, 1);
         arm(&mut table, "/a", kind, 2);
@@ -347,8 +362,8 @@ fn data_and_exist_share_the_servers_table() {
     arm(&mut table, "/a", Exist, 2);
     arm(&mut table, "/a", Child, 3);
     assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Nothing));
-    assert_eq!(remove(&mut table, "/a", 3), Some(Disarm::Remove(1)));
-    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(2)));
+    assert_eq!(remove(&mut table, "/a", 3), Some(Disarm::Remove(WatcherType::Children)));
+    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(WatcherType::Data)));
 }
 
 #[test]
@@ -358,14 +373,14 @@ fn what_would_hurt_another_watch_stays_until_the_last_is_gone() {
     arm(&mut table, "/a", Persistent, 1);
     arm(&mut table, "/a", Recursive, 2);
     assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Nothing));
-    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Remove(3)));
+    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Remove(WatcherType::Any)));
 
     // A persistent watch that is dropped before a one-shot one is stale, and is removed with it...
     let mut table = Watches::new();
     arm(&mut table, "/a", Persistent, 1);
     arm(&mut table, "/a", Data, 2);
     assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Nothing));
-    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(3)));
+    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(WatcherType::Any)));
 
     // ... also if the one-shot watch ends with its event.
     let mut table = Watches::new();
@@ -373,28 +388,28 @@ fn what_would_hurt_another_watch_stays_until_the_last_is_gone() {
     arm(&mut table, "/a", Data, 2);
     remove(&mut table, "/a", 1);
     let (heard, disarm) = fire(&mut table, EventKind::DataChanged, "/a");
-    assert_eq!((heard, disarm), (vec![2], Disarm::Remove(3)));
+    assert_eq!((heard, disarm), (vec![2], Disarm::Remove(WatcherType::Any)));
 
     // A one-shot watch on a path with a persistent one was never set on the server.
     let mut table = Watches::new();
     arm(&mut table, "/a", Recursive, 1);
     arm(&mut table, "/a", Data, 2);
     assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Nothing));
-    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Remove(3)));
+    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Remove(WatcherType::Any)));
 
     // The request for the recursive watch that follows a persistent one leaves nothing in flight.
     let mut table = Watches::new();
     arm(&mut table, "/a", Recursive, 1);
     arm(&mut table, "/a", Persistent, 2);
     assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Nothing));
-    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Remove(3)));
+    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Remove(WatcherType::Any)));
 
     // A persistent watch that was ended in this client only is still there too.
     let mut table = Watches::new();
     arm(&mut table, "/a", Persistent, 1);
     arm(&mut table, "/a", Data, 2);
     take(&mut table, "/a", |kind| kind == Persistent);
-    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(3)));
+    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(WatcherType::Any)));
 }
 
 #[test]
@@ -405,7 +420,11 @@ fn watch_given_up_during_a_request_is_taken_off_with_the_last_one() {
     table.arming(&path, Child);
     assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Nothing));
     table.armed(&path, Child, WatchId(2), ());
-    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(3)), "not only that of the child");
+    assert_eq!(
+        remove(&mut table, "/a", 2),
+        Some(Disarm::Remove(WatcherType::Any)),
+        "not only that of the child"
+    );
 }
 
 #[test]
@@ -428,7 +447,7 @@ fn new_connection_owes_nothing_for_the_old_one() {
     remove(&mut table, "/a", 1);
     batches(&mut table, 1_000);
     // The new server has only the data watch.
-    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(2)));
+    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(WatcherType::Data)));
 
     // And it has the persistent watches, on which reads can rely.
     for lasting in [Persistent, Recursive] {
@@ -469,19 +488,18 @@ fn paths_without_watches_are_forgotten() {
 #[test]
 fn take_is_by_the_servers_watcher_type() {
     for (watcher_type, taken) in [
-        (1, vec![3]),
-        (2, vec![1, 2]),
-        (3, vec![1, 2, 3, 4, 5]),
-        (4, vec![4]),
-        (5, vec![5]),
-        (9, vec![]),
+        (WatcherType::Children, vec![3]),
+        (WatcherType::Data, vec![1, 2]),
+        (WatcherType::Any, vec![1, 2, 3, 4, 5]),
+        (WatcherType::Persistent, vec![4]),
+        (WatcherType::Recursive, vec![5]),
     ] {
         let mut table = Watches::new();
         for (id, kind) in (1..).zip(KINDS) {
             arm(&mut table, "/a", kind, id);
         }
         let ids = take(&mut table, "/a", |kind| kind.is_of_type(watcher_type));
-        assert_eq!(ids, taken, "{watcher_type}");
+        assert_eq!(ids, taken, "{watcher_type:?}");
         assert_eq!(table.len(), 5 - taken.len());
     }
 }

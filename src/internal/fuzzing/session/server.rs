@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::books::{Member, Said};
+use super::model::{Member, Response};
 use super::{CODES, EVENTS, PATHS};
 use crate::fuzzing::script::Script;
 use crate::proto::code::Code;
@@ -20,28 +20,28 @@ use crate::session::link::after;
 #[derive(Debug)]
 pub(super) struct Server {
     /// The start of an incomplete frame.
-    heard: Vec<u8>,
-    greeted: bool,
-    welcomed: bool,
+    partial: Vec<u8>,
+    has_handshake: bool,
+    has_replied: bool,
     closing: bool,
     /// The number of pings and credentials that have not been answered.
     pings: usize,
     auths: usize,
     /// Whether this server has sent only valid messages. Then none of them is a reason to close the
     /// connection.
-    pub(super) in_step: bool,
+    pub(super) is_valid: bool,
     /// Whether it has answered a request that was not sent. The client might send exactly that
     /// request next.
     pub(super) forged: bool,
     next_xid: i32,
-    unanswered: VecDeque<Asked>,
+    unanswered: VecDeque<Received>,
     /// Its replies to requests in batches, and whether each was in order, until they are recorded.
-    pub(super) said: Vec<(Member, Said, bool)>,
+    pub(super) responses: Vec<(Member, Response, bool)>,
     zxid: i64,
 }
 
 #[derive(Clone, Debug)]
-struct Asked {
+struct Received {
     xid: i32,
     /// Set if the request belongs to a batch.
     member: Option<Member>,
@@ -52,30 +52,30 @@ struct Asked {
 impl Server {
     pub(super) fn new(first_xid: i32) -> Self {
         Self {
-            heard: Vec::new(),
-            greeted: false,
-            welcomed: false,
+            partial: Vec::new(),
+            has_handshake: false,
+            has_replied: false,
             closing: false,
             pings: 0,
             auths: 0,
-            in_step: true,
+            is_valid: true,
             forged: false,
             next_xid: first_xid,
             unanswered: VecDeque::new(),
-            said: Vec::new(),
+            responses: Vec::new(),
             zxid: 1,
         }
     }
 
     /// Receives the client's messages: a ConnectRequest, then requests with consecutive xids.
-    pub(super) fn hear(&mut self, bytes: &[u8]) {
-        self.heard.extend_from_slice(bytes);
-        let heard = std::mem::take(&mut self.heard);
-        let mut reader = Reader::new(&heard);
+    pub(super) fn receive(&mut self, bytes: &[u8]) {
+        self.partial.extend_from_slice(bytes);
+        let partial = std::mem::take(&mut self.partial);
+        let mut reader = Reader::new(&partial);
         loop {
             let before = reader.clone();
             match reader.buffer() {
-                Ok(Some(frame)) if self.greeted => {
+                Ok(Some(frame)) if self.has_handshake => {
                     let mut header = Reader::new(frame);
                     let (xid, op) = (header.i32(), header.i32().map(OpCode::from_raw));
                     let op = op.unwrap_or_default();
@@ -92,12 +92,12 @@ impl Server {
                 }
                 Ok(Some(frame)) => {
                     assert!(frame.len() >= 29, "no greeting: {frame:?}");
-                    self.greeted = true;
+                    self.has_handshake = true;
                 }
                 Ok(None) => unreachable!("we sent a length of -1"),
                 // The rest has not arrived yet.
                 Err(_) => {
-                    self.heard = before.rest().to_vec();
+                    self.partial = before.rest().to_vec();
                     return;
                 }
             }
@@ -129,21 +129,21 @@ impl Server {
                     self.next_xid = after(self.next_xid);
                 }
                 self.closing = op == Some(OpCode::CloseSession);
-                self.unanswered.push_back(Asked { xid, member, reads });
+                self.unanswered.push_back(Received { xid, member, reads });
             }
         }
     }
 
-    pub(super) fn greeting(&mut self, script: &mut Script<'_>, asked_for: i64) -> Vec<u8> {
+    pub(super) fn handshake(&mut self, script: &mut Script<'_>, requested_id: i64) -> Vec<u8> {
         let timeout_ms = script.pick(&[10_000, 3_000, 1, 0, -1, i32::MAX]);
         let read_only = script.pick(&[Some(false), None, Some(true)]);
-        let session_id = match asked_for {
+        let session_id = match requested_id {
             0 => 7,
             id => id + i64::from(script.byte() % 8 == 1),
         };
-        let granted = timeout_ms > 0 || asked_for != 0;
-        self.in_step &= !self.welcomed && granted && read_only != Some(true);
-        self.welcomed = true;
+        let granted = timeout_ms > 0 || requested_id != 0;
+        self.is_valid &= !self.has_replied && granted && read_only != Some(true);
+        self.has_replied = true;
         let password = vec![7; 16];
         frame(|out| ConnectResponse { timeout_ms, session_id, password, read_only }.encode(out))
     }
@@ -151,28 +151,30 @@ impl Server {
     /// Answers the oldest request, a later one, or one that does not exist.
     pub(super) fn answer(&mut self, script: &mut Script<'_>, max_reply: usize) -> Vec<u8> {
         // The first request may have arrived together with the handshake.
-        self.in_step &= self.welcomed;
+        self.is_valid &= self.has_replied;
         let (err, place) = (script.pick(&CODES), script.byte());
         let place = if place < 128 { 0 } else { usize::from(place - 128) % 4 };
-        let asked = self.unanswered.remove(place);
-        self.forged |= asked.is_none();
-        let xid = asked.as_ref().map_or(self.next_xid, |asked| asked.xid);
-        if let Some(Asked { reads, .. }) = asked.as_ref().filter(|asked| !asked.reads.is_empty()) {
-            self.in_step &= place == 0 || err != 0;
+        let received = self.unanswered.remove(place);
+        self.forged |= received.is_none();
+        let xid = received.as_ref().map_or(self.next_xid, |received| received.xid);
+        if let Some(Received { reads, .. }) =
+            received.as_ref().filter(|received| !received.reads.is_empty())
+        {
+            self.is_valid &= place == 0 || err != 0;
             let err = if place == 0 { 0 } else { err };
             return self.answer_merged(script, xid, reads, err, max_reply);
         }
         let len = usize::from(script.byte() % 64);
         let (zxid, body) = (self.zxid(script), script.bytes(len));
-        match asked.as_ref().and_then(|asked| asked.member) {
+        match received.as_ref().and_then(|received| received.member) {
             Some(member) => {
-                self.in_step &= (place == 0 || err != 0) && is_of_request(err);
-                let said = Said::Reply { code: err, zxid, body: body.to_vec() };
-                self.said.push((member, said, place == 0));
+                self.is_valid &= (place == 0 || err != 0) && is_of_request(err);
+                let response = Response::Reply { code: err, zxid, body: body.to_vec() };
+                self.responses.push((member, response, place == 0));
             }
             // A refusal of the watches, or a body that reports a moved session. There is no need to
             // distinguish them.
-            None => self.in_step &= asked.is_some() && place == 0 && err == 0 && len == 0,
+            None => self.is_valid &= received.is_some() && place == 0 && err == 0 && len == 0,
         }
         reply(ReplyHeader { xid, zxid, err }, body)
     }
@@ -206,13 +208,13 @@ impl Server {
                 w.i32(code);
             }
             body.extend_from_slice(&result);
-            self.in_step &= is_of_request(code);
+            self.is_valid &= is_of_request(code);
             if let Some(member) = member {
-                let said = match HEADER + result.len() > max_reply {
-                    true => Said::TooLarge,
-                    false => Said::Reply { code, zxid, body: result },
+                let response = match HEADER + result.len() > max_reply {
+                    true => Response::TooLarge,
+                    false => Response::Reply { code, zxid, body: result },
                 };
-                self.said.push((*member, said, in_turn));
+                self.responses.push((*member, response, in_turn));
             }
         }
         body.extend_from_slice(multi::EMPTY);
@@ -220,7 +222,7 @@ impl Server {
     }
 
     pub(super) fn notification(&mut self, script: &mut Script<'_>) -> Vec<u8> {
-        self.in_step &= self.welcomed;
+        self.is_valid &= self.has_replied;
         let path = script.pick(&PATHS).into();
         let mut body = Vec::new();
         let event = WatcherEvent { kind: script.pick(&EVENTS), state: 3, path };
@@ -232,9 +234,9 @@ impl Server {
     pub(super) fn special(&mut self, script: &mut Script<'_>) -> Vec<u8> {
         let xid = script.pick(&[XID_PING, XID_AUTH]);
         let err = if xid == XID_AUTH { script.pick(&CODES) } else { 0 };
-        let asked = if xid == XID_PING { &mut self.pings } else { &mut self.auths };
-        self.in_step &= self.welcomed && *asked > 0;
-        *asked = asked.saturating_sub(1);
+        let received = if xid == XID_PING { &mut self.pings } else { &mut self.auths };
+        self.is_valid &= self.has_replied && *received > 0;
+        *received = received.saturating_sub(1);
         reply(ReplyHeader { xid, zxid: self.zxid(script), err }, &[])
     }
 
@@ -242,9 +244,11 @@ impl Server {
     pub(super) fn too_large(&mut self, script: &mut Script<'_>, max_reply: usize) -> Vec<u8> {
         let len = script.pick(&[101, 1_000, (1 << 20) + 1, i32::MAX]);
         let err = script.pick(&CODES);
-        let asked = self.unanswered.pop_front();
-        self.forged |= asked.is_none();
-        let xid = asked.as_ref().map_or_else(|| script.pick(&[-1, -2, -4, 1]), |asked| asked.xid);
+        let received = self.unanswered.pop_front();
+        self.forged |= received.is_none();
+        let xid = received
+            .as_ref()
+            .map_or_else(|| script.pick(&[-1, -2, -4, 1]), |received| received.xid);
         let zxid = self.zxid(script);
         let mut out = len.to_be_bytes().to_vec();
         ReplyHeader { xid, zxid, err }.encode(&mut Writer::new(&mut out));
@@ -253,15 +257,15 @@ impl Server {
         out.extend_from_slice(&body);
         let whole = out.len() == 4 + usize::try_from(len).unwrap_or(usize::MAX);
         // Too large for merged reads is another limit. The client may accept it, and finds no result.
-        self.forged |= asked.as_ref().is_some_and(|asked| !asked.reads.is_empty());
-        let member = asked.as_ref().and_then(|asked| asked.member);
-        self.in_step &= member.is_some() && whole && is_of_request(err);
+        self.forged |= received.as_ref().is_some_and(|received| !received.reads.is_empty());
+        let member = received.as_ref().and_then(|received| received.member);
+        self.is_valid &= member.is_some() && whole && is_of_request(err);
         if let Some(member) = member {
-            let said = match whole && sent <= max_reply {
-                true => Said::Reply { code: err, zxid, body },
-                false => Said::TooLarge,
+            let response = match whole && sent <= max_reply {
+                true => Response::Reply { code: err, zxid, body },
+                false => Response::TooLarge,
             };
-            self.said.push((member, said, true));
+            self.responses.push((member, response, true));
         }
         out
     }

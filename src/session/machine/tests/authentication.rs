@@ -19,7 +19,7 @@ impl Mechanism for TwoSteps {
     fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, Reason> {
         self.replies += 1;
         match reply {
-            Ok(Some(b"go on")) if self.replies == 1 => Ok(Step::Say("two".into())),
+            Ok(Some(b"go on")) if self.replies == 1 => Ok(Step::Send("two".into())),
             Ok(Some(b"done")) if self.replies == 2 => Ok(Step::Done),
             other => Err(Reason::new(ConnectFailure::Credentials, format!("{other:?}"))),
         }
@@ -91,7 +91,9 @@ fn refusal_ends_the_connection_and_not_the_client() {
     bench.grant(7, 6_000, false).unwrap();
     let xid = bench.wrote().last().unwrap().xid;
     match bench.reply(xid, 0, Code::AuthFailed.raw(), &[]) {
-        Err(Drop::Unusable(reason)) => assert_eq!(reason.failure, ConnectFailure::Credentials),
+        Err(Disconnect::Unusable(reason)) => {
+            assert_eq!(reason.failure, ConnectFailure::Credentials)
+        }
         other => panic!("{other:?}"),
     }
     bench.lose();
@@ -118,7 +120,9 @@ fn s33_first_ping_finds_out_whether_the_server_requires_sasl() {
     assert_eq!(bench.said(), []);
     let code = Code::SessionClosedRequireSaslAuth.raw();
     match bench.reply(XID_PING, 0, code, &[]) {
-        Err(Drop::Unusable(reason)) => assert_eq!(reason.failure, ConnectFailure::SaslRequired),
+        Err(Disconnect::Unusable(reason)) => {
+            assert_eq!(reason.failure, ConnectFailure::SaslRequired)
+        }
         other => panic!("{other:?}"),
     }
     bench.lose();
@@ -136,7 +140,7 @@ fn s33_first_ping_finds_out_whether_the_server_requires_sasl() {
     bench.grant(7, 6_000, false).unwrap();
     bench.get(1);
     let xid = bench.wrote().last().unwrap().xid;
-    assert!(matches!(bench.reply(xid, 0, code, &[]), Err(Drop::Unusable(_))));
+    assert!(matches!(bench.reply(xid, 0, code, &[]), Err(Disconnect::Unusable(_))));
     bench.lose();
     bench.connect();
     assert_eq!(bench.wrote_ops(), [GREETING, PING]);
@@ -236,7 +240,7 @@ fn question_about_merged_reads_finds_out_too_whether_the_server_requires_sasl() 
     bench.machine.merge_reads(true);
     bench.serve();
     let code = Code::SessionClosedRequireSaslAuth.raw();
-    assert!(matches!(bench.reply(1, 0, code, &[]), Err(Drop::Unusable(_))));
+    assert!(matches!(bench.reply(1, 0, code, &[]), Err(Disconnect::Unusable(_))));
     assert_eq!(bench.said(), []);
 }
 
@@ -261,13 +265,13 @@ fn peer_that_has_not_proved_itself_extends_no_lease_and_fires_no_watch() {
     bench.pass(1_000);
     log_in_again(&mut bench);
     assert_eq!(bench.machine.lease_until(), until);
-    assert!(matches!(bench.event(2, "/a", 0), Err(Drop::Protocol(_))));
+    assert!(matches!(bench.event(2, "/a", 0), Err(Disconnect::Protocol(_))));
 
     let xid = log_in_again(&mut bench);
-    let greeted_at = bench.now;
+    let handshake_at = bench.now;
     bench.pass(500);
     finish_login(&mut bench, xid);
-    assert_eq!(bench.machine.lease_until(), Some(greeted_at + ms(6_000)));
+    assert_eq!(bench.machine.lease_until(), Some(handshake_at + ms(6_000)));
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn in_state(state: SessionState) -> Bench {
             bench.serve();
             bench.lose();
             bench.connect();
-            assert_eq!(bench.refuse_session(), Err(Drop::Expired));
+            assert_eq!(bench.refuse_session(), Err(Disconnect::Expired));
         }
         AuthFailed | Closed => bench.machine.terminate(state, &mut bench.fx),
     }
@@ -51,7 +51,7 @@ fn step(bench: &mut Bench, to: SessionState) {
                 bench.machine.attach(Handover::new(7, [9; 16]));
             }
             bench.connect();
-            assert_eq!(bench.refuse_session(), Err(Drop::Expired));
+            assert_eq!(bench.refuse_session(), Err(Disconnect::Expired));
         }
         AuthFailed | Closed => bench.machine.terminate(to, &mut bench.fx),
     }
@@ -100,7 +100,7 @@ fn in_flight_fails_oldest_first_between_publishing_and_announcing() {
     let closed: Cause = |bench| bench.machine.terminate(Closed, &mut bench.fx);
     let refused: Cause = |bench| {
         bench.machine.add_auth("digest".into(), b"a:b".into(), None);
-        assert_eq!(bench.reply(XID_AUTH, 0, -115, &[]), Err(Drop::AuthFailed));
+        assert_eq!(bench.reply(XID_AUTH, 0, -115, &[]), Err(Disconnect::AuthFailed));
     };
     let causes = [
         (lost, Disconnected, Failure::ConnectionLoss { sent: true }),
@@ -167,7 +167,7 @@ fn a6_another_session_on_reconnect_is_an_expiry_and_is_not_taken_over() {
     bench.said();
     bench.connect();
     bench.wrote();
-    assert_eq!(bench.grant(8, 6_000, false), Err(Drop::Expired));
+    assert_eq!(bench.grant(8, 6_000, false), Err(Disconnect::Expired));
     assert_eq!(bench.said(), [Said::Published(Expired), Said::Announced(Expired)]);
     assert_eq!(bench.machine.session_id(), 0);
     assert_eq!(bench.machine.epoch(), 2);
@@ -181,7 +181,7 @@ fn a7_session_refused_is_typed_expired_and_forgets_everything_of_it() {
     bench.lose();
     bench.said();
     bench.connect();
-    assert_eq!(bench.refuse_session(), Err(Drop::Expired));
+    assert_eq!(bench.refuse_session(), Err(Disconnect::Expired));
     assert_eq!(bench.machine.lease_until(), None);
     bench.machine.renew(&mut bench.fx);
     bench.connect();
@@ -206,7 +206,7 @@ fn a13_new_session_with_no_time_to_live_is_refused_not_divided_by() {
     for timeout in [0, -1, i32::MIN] {
         let mut bench = Bench::new();
         bench.connect();
-        assert!(matches!(bench.grant(7, timeout, false), Err(Drop::Protocol(_))));
+        assert!(matches!(bench.grant(7, timeout, false), Err(Disconnect::Protocol(_))));
         assert_eq!(bench.machine.state(), Connecting);
         assert_eq!(bench.machine.session_id(), 0);
         assert_eq!(bench.said(), []);
@@ -260,7 +260,7 @@ fn a10_refused_write_does_not_hide_the_events_that_it_has_overtaken() {
 fn a11_read_only_server_is_refused_unless_wanted() {
     let mut bench = Bench::new();
     bench.connect();
-    assert!(matches!(bench.grant(5, 6_000, true), Err(Drop::Protocol(_))));
+    assert!(matches!(bench.grant(5, 6_000, true), Err(Disconnect::Protocol(_))));
     assert_eq!(bench.machine.state(), Connecting);
 }
 
@@ -300,7 +300,7 @@ fn a11_session_does_not_expire_because_a_read_only_server_does_not_know_it() {
     bench.said();
     bench.connect();
     let refused = bench.grant(0, 0, true);
-    assert!(matches!(refused, Err(Drop::Protocol(_))), "{refused:?}");
+    assert!(matches!(refused, Err(Disconnect::Protocol(_))), "{refused:?}");
     bench.lose();
     assert_eq!((bench.said(), bench.machine.state()), (vec![], Disconnected));
     bench.serve();
@@ -309,13 +309,13 @@ fn a11_session_does_not_expire_because_a_read_only_server_does_not_know_it() {
     bench.lose();
     bench.pass(6_000);
     bench.connect();
-    assert_eq!(bench.grant(0, 0, true), Err(Drop::Expired));
+    assert_eq!(bench.grant(0, 0, true), Err(Disconnect::Expired));
     // Nor one that another client left open, of which nothing is known here.
     let mut attached = Bench::read_only();
     attached.machine.attach(Handover::new(7, [9; 16]));
     attached.connect();
-    assert!(matches!(attached.grant(0, 0, true), Err(Drop::Protocol(_))));
-    assert_eq!(attached.grant(0, 0, false), Err(Drop::Expired));
+    assert!(matches!(attached.grant(0, 0, true), Err(Disconnect::Protocol(_))));
+    assert_eq!(attached.grant(0, 0, false), Err(Disconnect::Expired));
 }
 
 #[test]
@@ -360,7 +360,7 @@ fn a22_refused_credentials_end_the_client_on_a_reconnect_too() {
     bench.connect();
     bench.said();
     bench.grant(7, 6_000, false).unwrap();
-    assert_eq!(bench.reply(XID_AUTH, 0, -115, &[]), Err(Drop::AuthFailed));
+    assert_eq!(bench.reply(XID_AUTH, 0, -115, &[]), Err(Disconnect::AuthFailed));
     assert_eq!(
         bench.said(),
         [
@@ -377,7 +377,7 @@ fn nothing_comes_after_the_end_whatever_a_server_says() {
     bench.machine.add_auth("digest".into(), b"a:b".into(), None);
     bench.connect();
     bench.grant(7, 6_000, false).unwrap();
-    assert_eq!(bench.reply(XID_AUTH, 0, -115, &[]), Err(Drop::AuthFailed));
+    assert_eq!(bench.reply(XID_AUTH, 0, -115, &[]), Err(Disconnect::AuthFailed));
     bench.said();
     bench.connect();
     assert!(bench.machine.output().is_empty(), "greeted after the end");
@@ -400,7 +400,7 @@ fn credentials_are_replayed_in_the_next_session() {
         bench.lose();
         bench.connect();
         bench.wrote();
-        assert_eq!(bench.refuse_session(), Err(Drop::Expired));
+        assert_eq!(bench.refuse_session(), Err(Disconnect::Expired));
         bench.machine.renew(&mut bench.fx);
     }
 }
@@ -409,7 +409,7 @@ fn credentials_are_replayed_in_the_next_session() {
 fn a_credential_answer_that_was_not_asked_for_drops_the_connection() {
     let mut bench = Bench::serving();
     for err in [0, -115] {
-        assert!(matches!(bench.reply(XID_AUTH, 0, err, &[]), Err(Drop::Protocol(_))));
+        assert!(matches!(bench.reply(XID_AUTH, 0, err, &[]), Err(Disconnect::Protocol(_))));
     }
     assert_eq!(bench.machine.state(), Connected, "a stray -115 is no verdict");
 }
@@ -430,7 +430,7 @@ fn greeting_in_pieces_and_greeting_that_is_none() {
     for bytes in [&[][..], &[0; 7], &[0; 19], &[0xff; 35]] {
         let mut bench = Bench::new();
         bench.connect();
-        assert!(matches!(bench.frame(bytes), Err(Drop::Protocol(_))), "{bytes:?}");
+        assert!(matches!(bench.frame(bytes), Err(Disconnect::Protocol(_))), "{bytes:?}");
     }
     let mut bench = Bench::new();
     bench.connect();
@@ -449,7 +449,7 @@ fn refusal_in_place_of_a_greeting_is_named_and_nothing_else_is_taken_for_one() {
     ] {
         let mut bench = Bench::new();
         bench.connect();
-        let Err(Drop::Protocol(why)) = bench.frame(&bytes) else { panic!("{bytes:?}") };
+        let Err(Disconnect::Protocol(why)) = bench.frame(&bytes) else { panic!("{bytes:?}") };
         match words {
             Some(words) => assert!(why.contains(words), "{why}"),
             None => assert!(!why.contains("session"), "{why}"),
@@ -494,7 +494,7 @@ fn next_session_is_asked_for_as_the_first_was_whatever_the_last_one_got() {
     bench.lose();
     bench.connect();
     assert_ne!(bench.wrote(), first, "the same session, by its password");
-    assert_eq!(bench.refuse_session(), Err(Drop::Expired));
+    assert_eq!(bench.refuse_session(), Err(Disconnect::Expired));
     bench.machine.renew(&mut bench.fx);
     bench.connect();
     assert_eq!(bench.wrote(), first);

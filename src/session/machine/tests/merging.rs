@@ -261,7 +261,7 @@ fn server_that_cannot_answer_merged_reads_is_asked_for_single_ones() {
         bench.get(4);
         bench.wrote();
         // Also before its turn.
-        assert_eq!(bench.reply(4, 1, code.raw(), &[]), Err(Drop::NoMultiRead));
+        assert_eq!(bench.reply(4, 1, code.raw(), &[]), Err(Disconnect::NoMultiRead));
     }
 }
 
@@ -344,7 +344,7 @@ fn answers_that_do_not_fit_the_reads_drop_the_connection() {
         bench.get(2);
         bench.wrote();
         // The next connection does without merging.
-        assert_eq!(bench.reply(1, 1, 0, &results(codes)), Err(Drop::NoMultiRead));
+        assert_eq!(bench.reply(1, 1, 0, &results(codes)), Err(Disconnect::NoMultiRead));
         bench.lose();
     }
     // The second read has no reply of its own.
@@ -414,7 +414,7 @@ fn server_is_asked_with_the_handshake_whether_it_knows_merged_reads() {
     bench.connect();
     bench.grant(7, 6_000, false).unwrap();
     assert!(bench.machine.awaits_multi_read());
-    assert_eq!(bench.reply(1, 1, Code::Unimplemented.raw(), &[]), Err(Drop::NoMultiRead));
+    assert_eq!(bench.reply(1, 1, Code::Unimplemented.raw(), &[]), Err(Disconnect::NoMultiRead));
     assert!(!bench.machine.is_serving());
 }
 
@@ -423,9 +423,9 @@ fn question_about_merged_reads_is_open_only_between_the_handshake_and_its_answer
     let mut bench = Bench::new();
     bench.machine.merge_reads(true);
     bench.connect();
-    assert!(bench.machine.is_greeting() && !bench.machine.awaits_multi_read());
+    assert!(bench.machine.awaits_handshake() && !bench.machine.awaits_multi_read());
     bench.grant(7, 6_000, false).unwrap();
-    assert!(!bench.machine.is_greeting() && bench.machine.awaits_multi_read());
+    assert!(!bench.machine.awaits_handshake() && bench.machine.awaits_multi_read());
     bench.reply(1, 1, 0, multi::EMPTY).unwrap();
     assert!(!bench.machine.awaits_multi_read());
 }
@@ -458,7 +458,7 @@ fn repeated_reads_do_not_count_for_the_size_of_the_results() {
     for path in ["/a", "/b", "/c", "/c", "/d"] {
         bench.get_at(path, 0);
     }
-    assert_eq!(bench.machine.link.as_mut().unwrap().divide_merged(), 4);
+    assert_eq!(bench.machine.link.as_mut().unwrap().split_merged(), 4);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Requests and their replies: order, codes, batches, and replies that belong to no request.
 
+use crate::proto::watcher_type::WatcherType;
 use proptest::prelude::*;
 
 use super::SessionState::*;
@@ -46,7 +47,7 @@ fn c5_answers_that_fit_nothing_drop_the_connection_and_keep_the_session() {
             // A successful reply out of order: the first request is still unanswered.
             bench.get(2);
         }
-        assert!(matches!(bench.reply(xid, 1, 0, &[]), Err(Drop::Protocol(_))), "{xid}");
+        assert!(matches!(bench.reply(xid, 1, 0, &[]), Err(Disconnect::Protocol(_))), "{xid}");
         bench.lose();
         let failed = Said::Failed(1, Failure::ConnectionLoss { sent: true });
         assert!(bench.said().contains(&failed), "{xid}");
@@ -60,7 +61,7 @@ fn c5_second_answer_to_one_request_drops_the_connection() {
     let mut bench = Bench::serving();
     bench.get(1);
     bench.reply(1, 1, 0, &[]).unwrap();
-    assert!(matches!(bench.reply(1, 1, 0, &[]), Err(Drop::Protocol(_))));
+    assert!(matches!(bench.reply(1, 1, 0, &[]), Err(Disconnect::Protocol(_))));
 }
 
 #[test]
@@ -95,7 +96,7 @@ fn a8_session_moved_answers_its_request_and_drops_the_connection() {
         let mut bench = Bench::serving();
         bench.get(1);
         bench.get(2);
-        assert!(matches!(bench.reply(1, 1, code, &[]), Err(Drop::Protocol(_))));
+        assert!(matches!(bench.reply(1, 1, code, &[]), Err(Disconnect::Protocol(_))));
         bench.lose();
         assert_eq!(
             bench.said(),
@@ -130,7 +131,7 @@ fn c9_too_large_a_frame_that_answers_nothing_drops_the_connection() {
         let head = [&i32::to_be_bytes(xid)[..], &[0; 12]].concat();
         let piece = Piece::Oversize { head: &head, len: 2 << 20 };
         let result = bench.machine.on_piece(piece, bench.now, &mut bench.fx);
-        assert!(matches!(result, Err(Drop::Protocol(_))), "{xid}");
+        assert!(matches!(result, Err(Disconnect::Protocol(_))), "{xid}");
     }
 }
 
@@ -140,7 +141,7 @@ fn c4_short_header_drops_the_connection() {
         let mut bench = Bench::serving();
         bench.get(1);
         let bytes = [0, 0, 0, 1].repeat(4);
-        assert!(matches!(bench.frame(&bytes[..len]), Err(Drop::Protocol(_))), "{len}");
+        assert!(matches!(bench.frame(&bytes[..len]), Err(Disconnect::Protocol(_))), "{len}");
     }
 }
 
@@ -153,14 +154,14 @@ fn closing_sends_nothing_more_and_ends_with_the_answer() {
     assert!(!bench.machine.close_session(bench.now), "once");
     assert_eq!(bench.wrote_ops(), [OpCode::GetData.raw(), -11]);
     bench.reply(1, 1, 0, &[]).unwrap();
-    assert_eq!(bench.reply(2, 2, 0, &[]), Err(Drop::Closed));
+    assert_eq!(bench.reply(2, 2, 0, &[]), Err(Disconnect::Closed));
 }
 
 #[test]
 fn closing_that_is_refused_leaves_the_session() {
     let mut bench = Bench::serving();
     assert!(bench.machine.close_session(bench.now));
-    assert!(matches!(bench.reply(1, 1, -5, &[]), Err(Drop::Protocol(_))));
+    assert!(matches!(bench.reply(1, 1, -5, &[]), Err(Disconnect::Protocol(_))));
     assert_eq!(bench.machine.session_id(), 7);
 }
 
@@ -199,7 +200,7 @@ fn debug_print_shows_no_secret() {
 enum Blow {
     Frame(Vec<u8>),
     Reply(i32, i64, i32, Vec<u8>),
-    Greeting(i64, i32, bool),
+    Handshake(i64, i32, bool),
     Send,
     Watch(u64),
     Pass(u64),
@@ -217,7 +218,7 @@ fn blow() -> impl Strategy<Value = Blow> {
         (-5..12i32, -1..9i64, prop_oneof![Just(0), Just(-101), Just(-118), any::<i32>()], bytes)
             .prop_map(|(xid, zxid, err, body)| Blow::Reply(xid, zxid, err, body)),
         (0..4i64, prop_oneof![Just(6_000), Just(0), any::<i32>()], any::<bool>())
-            .prop_map(|(id, timeout, read_only)| Blow::Greeting(id, timeout, read_only)),
+            .prop_map(|(id, timeout, read_only)| Blow::Handshake(id, timeout, read_only)),
         Just(Blow::Send),
         (0..100u64).prop_map(Blow::Watch),
         (0..5_000u64).prop_map(Blow::Pass),
@@ -245,7 +246,7 @@ proptest! {
             match blow {
                 Blow::Frame(bytes) => result = bench.frame(&bytes),
                 Blow::Reply(xid, zxid, err, body) => result = bench.reply(xid, zxid, err, &body),
-                Blow::Greeting(id, timeout, read_only) => {
+                Blow::Handshake(id, timeout, read_only) => {
                     // Only a reply to the handshake has this form.
                     result = bench.grant(id, timeout, read_only);
                 }
@@ -466,7 +467,7 @@ fn requests_that_the_socket_did_not_take_whole_come_back_as_they_were() {
     bench.said();
     bench.get(2);
     bench.arm(OpCode::GetData, WatchKind::Data, "/a", 3);
-    let remove = Change::Remove { path: "/a".into(), watcher_type: 2 };
+    let remove = Change::Remove { path: "/a".into(), watcher_type: WatcherType::Data };
     bench.request(OpCode::RemoveWatches, 4, Some(remove));
     bench.batch(2, 5);
     bench.get(6);

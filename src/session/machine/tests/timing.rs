@@ -23,7 +23,7 @@ fn a17_silent_greeting_is_given_up_in_time() {
     assert_eq!(bench.machine.deadline(), Some(bench.now + ms(1_500)));
     bench.pass(1_499);
     // Bytes that are not a reply do not extend the session.
-    bench.machine.heard(1, bench.now);
+    bench.machine.received(1, bench.now);
     assert_eq!(bench.machine.tick(bench.now), Ok(()));
     bench.pass(1);
     assert!(bench.machine.tick(bench.now).is_err());
@@ -62,7 +62,7 @@ fn credentials_put_no_ping_off_because_they_do_not_keep_the_session_alive() {
     add(&mut bench);
     bench.get(1);
     assert_eq!(bench.wrote_ops(), [OpCode::Auth, OpCode::GetData].map(OpCode::raw));
-    bench.machine.heard(1, bench.now);
+    bench.machine.received(1, bench.now);
     bench.pass(749);
     bench.machine.tick(bench.now).unwrap();
     assert_eq!(bench.wrote(), []);
@@ -162,7 +162,7 @@ fn session_that_a_server_called_expired_counts_again_once_a_server_accepts_it() 
         bench.serve();
         bench.request(op, 1, None);
         let replied = bench.reply(1, 1, err, body);
-        assert_eq!(matches!(replied, Err(Drop::Protocol(_))), is_expiry, "{op:?} {err}");
+        assert_eq!(matches!(replied, Err(Disconnect::Protocol(_))), is_expiry, "{op:?} {err}");
         assert_eq!(bench.machine.lease_until().is_none(), is_expiry);
         bench.lose();
         // A server without a quorum does not know.
@@ -202,7 +202,7 @@ fn session_that_is_being_ended_counts_no_longer_whichever_request_finds_out() {
         let asked = bench.wrote().pop().expect("a request");
         assert!(bench.machine.lease_until().is_some());
         let refused = bench.reply(asked.xid, 1, EXPIRED, &[]);
-        assert!(matches!(refused, Err(Drop::Protocol(_))), "{n}: {refused:?}");
+        assert!(matches!(refused, Err(Disconnect::Protocol(_))), "{n}: {refused:?}");
         assert_eq!(bench.machine.lease_until(), None, "{n}");
     }
 }

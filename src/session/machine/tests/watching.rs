@@ -4,6 +4,7 @@ use super::SessionState::*;
 use super::*;
 use crate::proto::event::SetWatches;
 use crate::proto::request::AddWatchRequest;
+use crate::proto::watcher_type::WatcherType;
 
 /// Returns a machine that serves and has set watch `id`.
 fn watching(op: OpCode, kind: WatchKind, id: u64) -> Bench {
@@ -126,7 +127,7 @@ fn b12_zxid_of_an_event_is_an_option() {
 fn torn_event_drops_the_connection() {
     let mut bench = watching(OpCode::GetData, WatchKind::Data, 5);
     for body in [&[][..], &[0; 7], &[0, 0, 0, 3, 0, 0, 0, 3, 0, 0, 0, 9, b'/']] {
-        assert!(matches!(bench.reply(XID_NOTIFICATION, -1, 0, body), Err(Drop::Protocol(_))));
+        assert!(matches!(bench.reply(XID_NOTIFICATION, -1, 0, body), Err(Disconnect::Protocol(_))));
     }
 }
 
@@ -218,7 +219,7 @@ fn refused_watches_drop_the_connection() {
     bench.lose();
     bench.connect();
     bench.grant(7, 6_000, false).unwrap();
-    assert!(matches!(bench.reply(1, 1, -5, &[]), Err(Drop::Protocol(_))));
+    assert!(matches!(bench.reply(1, 1, -5, &[]), Err(Disconnect::Protocol(_))));
 }
 
 #[test]
@@ -446,8 +447,8 @@ fn persistent_watch_that_was_not_sent_is_requested_anew() {
 fn b7_removing_one_kind_under_a_lasting_watch_only_checks() {
     let mut bench = watching(OpCode::AddWatch, WatchKind::Persistent, 5);
     let change = |watcher_type| Some(Change::Remove { path: "/a".into(), watcher_type });
-    bench.request(OpCode::RemoveWatches, 6, change(2));
-    bench.request(OpCode::RemoveWatches, 7, change(3));
+    bench.request(OpCode::RemoveWatches, 6, change(WatcherType::Data));
+    bench.request(OpCode::RemoveWatches, 7, change(WatcherType::Any));
     assert_eq!(bench.wrote_ops(), [OpCode::CheckWatches.raw(), OpCode::RemoveWatches.raw()]);
     bench.reply(2, 1, 0, &[]).unwrap();
     assert_eq!(bench.said(), [Said::Answered(6, 0)], "5 is not of that type");
@@ -458,12 +459,14 @@ fn b7_removing_one_kind_under_a_lasting_watch_only_checks() {
 #[test]
 fn watches_removed_locally_get_their_last_event_each_by_its_type() {
     // ZooKeeper's WatcherType: children, data, any.
-    for (watcher_type, ended) in [(1, false), (2, true), (3, true)] {
+    for (watcher_type, ended) in
+        [(WatcherType::Children, false), (WatcherType::Data, true), (WatcherType::Any, true)]
+    {
         let mut bench = watching(OpCode::GetData, WatchKind::Data, 5);
         let count = bench.machine.end_watches("/a", watcher_type, &mut bench.fx);
-        assert_eq!(count, usize::from(ended), "{watcher_type}");
+        assert_eq!(count, usize::from(ended), "{watcher_type:?}");
         let heard = if ended { vec![Said::Heard(5, EventKind::Ended, true)] } else { Vec::new() };
-        assert_eq!(bench.said(), heard, "{watcher_type}");
+        assert_eq!(bench.said(), heard, "{watcher_type:?}");
         assert_eq!(bench.machine.watch_count(), usize::from(!ended));
     }
 }
@@ -479,7 +482,7 @@ fn server_that_knows_no_persistent_watches_ends_them_and_keeps_the_others() {
     bench.serve();
     bench.said();
     // Unimplemented: a server before 3.6.
-    assert!(matches!(bench.reply(1, 1, -6, &[]), Err(Drop::Protocol(_))));
+    assert!(matches!(bench.reply(1, 1, -6, &[]), Err(Disconnect::Protocol(_))));
     let said = bench.said();
     assert_eq!(said.len(), 2, "{said:?}");
     for id in [5, 6] {
@@ -504,7 +507,7 @@ fn other_refusals_of_watches_end_none() {
 #[test]
 fn refused_removal_leaves_the_watch() {
     let mut bench = watching(OpCode::AddWatch, WatchKind::Persistent, 5);
-    let change = Change::Remove { path: "/a".into(), watcher_type: 3 };
+    let change = Change::Remove { path: "/a".into(), watcher_type: WatcherType::Any };
     bench.request(OpCode::RemoveWatches, 6, Some(change));
     bench.reply(2, 1, -102, &[]).unwrap();
     assert_eq!(bench.said(), [Said::Answered(6, -102)]);
@@ -552,7 +555,7 @@ fn abandoned_watch_is_taken_off_once_nobody_watches_the_path() {
 
     let mut bench = abandoned();
     bench.reply(2, 1, 0, &[]).unwrap();
-    let change = Change::Remove { path: "/a".into(), watcher_type: 2 };
+    let change = Change::Remove { path: "/a".into(), watcher_type: WatcherType::Data };
     bench.request(OpCode::RemoveWatches, 7, Some(change));
     bench.wrote();
     bench.reply(3, 1, 0, &[]).unwrap();

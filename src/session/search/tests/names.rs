@@ -167,14 +167,14 @@ fn server_that_takes_the_client_is_found_behind_a_name_that_stands_for_many() {
         let mut net = Net::seeded(by_name(1), &peers, ms(10_000), seed);
         net.addresses.insert("zk1".into(), (1..=3).map(at).collect());
         assert_eq!(net.run_until_connected(ms(1_000)), Some(at(3)), "seed {seed}");
-        assert_eq!(net.no_hope, [], "seed {seed}");
+        assert_eq!(net.unrecoverable, [], "seed {seed}");
         // Once more, when the name server takes its time.
         for names in [Names::Answers(ms(1)), Names::Answers(ms(150)), Names::Silent] {
             net.names = names;
             net.now += Duration::from_secs(60);
             net.lose(Cause::Cut, ms(0));
             assert_eq!(net.run_until_connected(ms(2_000)), Some(at(3)), "seed {seed}, {names:?}");
-            assert_eq!(net.no_hope, [], "seed {seed}, {names:?}");
+            assert_eq!(net.unrecoverable, [], "seed {seed}, {names:?}");
         }
     }
 }
@@ -193,7 +193,7 @@ fn one_refusal_behind_a_name_says_nothing_about_the_next_server() {
         net.run_until_connected(ms(5));
         net.peers.insert(at(1), Peer::Serves);
         assert_eq!(net.run_until_connected(ms(1_000)), Some(at(1)));
-        assert_eq!(net.no_hope, []);
+        assert_eq!(net.unrecoverable, []);
     }
 }
 

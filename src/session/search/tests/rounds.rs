@@ -89,12 +89,12 @@ fn a17_servers_that_accept_and_never_answer_cost_no_session_while_a_quorum_is_we
 #[test]
 fn greeting_takes_a_third_of_the_session_once_nothing_can_be_saved() {
     let mut net = Net::new(by_address(1), &[Peer::HangsUp], ms(6_000));
-    assert_eq!(net.search.greeting_time(None, ms(6_000)), ms(2_000));
-    assert_eq!(net.search.greeting_time(None, ms(600)), ms(300));
+    assert_eq!(net.search.handshake_timeout(None, ms(6_000)), ms(2_000));
+    assert_eq!(net.search.handshake_timeout(None, ms(600)), ms(300));
     net.run_until_connected(ms(10_000));
     assert!(!net.search.round.is_first);
     for (timeout, limit) in [(100, 300), (6_000, 2_000), (60_000, 5_000)] {
-        assert_eq!(net.search.greeting_time(Some(ms(1)), ms(timeout)), ms(limit));
+        assert_eq!(net.search.handshake_timeout(Some(ms(1)), ms(timeout)), ms(limit));
     }
 }
 
@@ -103,12 +103,12 @@ fn server_that_is_too_slow_for_the_handshake_gets_more_time_with_each_round() {
     let mut net = Net::new(by_address(1), &[Peer::Hangs], ms(60_000));
     net.run_until_connected(ms(60_000));
     for (timeout, limit) in [(600, 400), (6_000, 4_000), (60_000, 20_000)] {
-        assert_eq!(net.search.greeting_time(None, ms(timeout)), ms(limit));
+        assert_eq!(net.search.handshake_timeout(None, ms(timeout)), ms(limit));
     }
     net.peers.insert(at(1), Peer::Serves);
     net.run_until_connected(ms(60_000)).expect("in the next round");
     net.lose(Cause::Useless, ms(0));
-    assert!(net.search.greeting_time(None, ms(60_000)) <= ms(5_000), "it was fast enough");
+    assert!(net.search.handshake_timeout(None, ms(60_000)) <= ms(5_000), "it was fast enough");
 }
 
 #[test]
@@ -402,7 +402,7 @@ fn new_list_in_the_first_round_leaves_each_server_its_share_of_the_session() {
     let mut net = Net::connected(by_address(5), ms(10_000));
     net.lose(Cause::Useless, ms(0));
     net.search.replace(by_address(6), net.now);
-    assert!(net.search.greeting_time(Some(ms(7_000)), ms(10_000)) <= ms(1_000));
+    assert!(net.search.handshake_timeout(Some(ms(7_000)), ms(10_000)) <= ms(1_000));
 }
 
 #[test]
@@ -421,10 +421,14 @@ fn s24_round_in_which_every_host_fails_for_good_leaves_no_hope() {
         for hosts in [by_address(3), by_name(3)] {
             let mut net = Net::new(hosts, &peers, ms(10_000));
             assert_eq!(net.run_until_connected(ms(4_000)), None);
-            assert_eq!(net.no_hope.first().map(|(_, refused)| *refused), expected, "{peers:?}");
-            let at_once =
-                net.no_hope.iter().all(|(at, _)| *at < ms(1_000)) || net.no_hope.len() > 1;
-            assert!(at_once, "{:?}", net.no_hope);
+            assert_eq!(
+                net.unrecoverable.first().map(|(_, refused)| *refused),
+                expected,
+                "{peers:?}"
+            );
+            let at_once = net.unrecoverable.iter().all(|(at, _)| *at < ms(1_000))
+                || net.unrecoverable.len() > 1;
+            assert!(at_once, "{:?}", net.unrecoverable);
         }
     }
 }
@@ -434,7 +438,7 @@ fn s34_host_that_takes_the_client_is_found_behind_those_that_refuse_it() {
     let rejects = Peer::Rejects(ConnectFailure::Credentials);
     let mut net = Net::new(by_name(3), &[rejects, rejects, Peer::Serves], ms(10_000));
     assert_eq!(net.run_until_connected(ms(1_000)), Some(at(3)));
-    assert_eq!(net.no_hope, []);
+    assert_eq!(net.unrecoverable, []);
 }
 
 #[test]
@@ -634,14 +638,14 @@ fn server_that_was_down_and_then_rejects_the_client_leaves_no_hope() {
     net.run_until_connected(ms(5));
     net.peers.insert(at(1), Peer::Rejects(ConnectFailure::Credentials));
     net.run_until_connected(ms(200));
-    assert!(matches!(net.no_hope[..], [(_, true), ..]), "{:?}", net.no_hope);
+    assert!(matches!(net.unrecoverable[..], [(_, true), ..]), "{:?}", net.unrecoverable);
 }
 
 #[test]
 fn last_of_several_servers_has_all_the_time_that_is_left_for_its_handshake() {
     let mut net = Net::new(by_address(2), &[Peer::Refuses, Peer::Hangs], ms(30_000));
     net.run_until_connected(ms(5));
-    assert_eq!(net.search.greeting_time(Some(ms(2_000)), net.timeout), ms(2_000));
+    assert_eq!(net.search.handshake_timeout(Some(ms(2_000)), net.timeout), ms(2_000));
 }
 
 #[test]

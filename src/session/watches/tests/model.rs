@@ -4,6 +4,14 @@ use proptest::prelude::*;
 
 use super::*;
 
+const TYPES: [WatcherType; 5] = [
+    WatcherType::Children,
+    WatcherType::Data,
+    WatcherType::Any,
+    WatcherType::Persistent,
+    WatcherType::Recursive,
+];
+
 /// The events that can happen to a table. Paths and ids are small numbers.
 #[derive(Clone, Debug)]
 enum Step {
@@ -11,7 +19,7 @@ enum Step {
     Refuse(usize, usize),
     Remove(usize),
     Fire(usize, usize),
-    Take(usize, i32),
+    Take(usize, WatcherType),
     End,
 }
 
@@ -24,7 +32,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (path.clone(), 0..5usize).prop_map(|(p, k)| Step::Refuse(p, k)),
         3 => (0..40usize).prop_map(Step::Remove),
         4 => (path.clone(), 0..6usize).prop_map(|(p, e)| Step::Fire(p, e)),
-        1 => (path, 1..6i32).prop_map(|(p, t)| Step::Take(p, t)),
+        1 => (path, prop::sample::select(&TYPES[..])).prop_map(|(p, t)| Step::Take(p, t)),
         1 => Just(Step::End),
     ]
 }
@@ -38,8 +46,8 @@ impl Model {
         let hears = |at: &str, kind: WatchKind| {
             let below =
                 at == "/" || path.strip_prefix(at).is_some_and(|rest| rest.starts_with('/'));
-            at == path && kind.hears(event, true)
-                || at != path && below && kind == Recursive && kind.hears(event, false)
+            at == path && kind.receives(event, true)
+                || at != path && below && kind == Recursive && kind.receives(event, false)
         };
         let heard = self.0.iter().filter(|(_, at, kind)| hears(at, *kind));
         let mut heard: Vec<u64> = heard.map(|(id, ..)| *id).collect();
@@ -57,12 +65,14 @@ impl Model {
     fn check(&self, path: &str, disarm: Disarm) -> Result<(), TestCaseError> {
         let left = self.on(path);
         match disarm {
-            Disarm::Remove(3) => prop_assert!(left.is_empty(), "{left:?}"),
-            Disarm::Remove(2) => prop_assert!(left.iter().all(|k| *k == Child), "{left:?}"),
-            Disarm::Remove(1) => {
+            Disarm::Remove(WatcherType::Any) => prop_assert!(left.is_empty(), "{left:?}"),
+            Disarm::Remove(WatcherType::Data) => {
+                prop_assert!(left.iter().all(|k| *k == Child), "{left:?}")
+            }
+            Disarm::Remove(WatcherType::Children) => {
                 prop_assert!(left.iter().all(|k| matches!(k, Data | Exist)), "{left:?}")
             }
-            Disarm::Remove(other) => prop_assert!(false, "{other} is unknown before 3.9"),
+            Disarm::Remove(other) => prop_assert!(false, "{other:?} is unknown before 3.9"),
             Disarm::Nothing | Disarm::RenewAll => prop_assert!(!left.is_empty()),
         }
         Ok(())

@@ -15,6 +15,8 @@ use crate::proto::jute::Reader;
 
 /// `Exist` stands for a call of `exists`, whose reply decides between `Data` and `Exist`.
 const KINDS: [WatchKind; 5] = [Data, Child, Persistent, Recursive, Exist];
+/// The types that servers before 3.9 know.
+const TYPES: [WatcherType; 3] = [WatcherType::Children, WatcherType::Data, WatcherType::Any];
 const PATHS: [&str; 5] = ["/p", "/p/x", "/p/x/y", "/p/z", "/q"];
 
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +26,7 @@ enum Step {
     /// Drops the handle of a watch.
     Drop(usize),
     /// Sends a removal of all watches of a type.
-    Remove(usize, i32),
+    Remove(usize, WatcherType),
     /// The server processes its next request.
     Serve,
     /// Another client creates or deletes a node, or sets its data.
@@ -45,7 +47,7 @@ fn step() -> impl Strategy<Value = Step> {
         6 => (0..KINDS.len(), path.clone(), prop::bool::weighted(0.1))
             .prop_map(|(kind, path, refused)| Step::Arm(kind, path, refused)),
         2 => (0..8usize).prop_map(Step::Drop),
-        1 => (path.clone(), 1..4i32).prop_map(|(path, of)| Step::Remove(path, of)),
+        1 => (path.clone(), prop::sample::select(&TYPES[..])).prop_map(|(path, of)| Step::Remove(path, of)),
         8 => Just(Step::Serve),
         4 => path.clone().prop_map(Step::Toggle),
         2 => path.prop_map(Step::Set),
@@ -255,8 +257,8 @@ impl Watch {
     fn owe(&mut self, event: EventKind, path: &str) {
         let same = self.path == path;
         let below = above(path).any(|at| at == self.path);
-        let hears = same && self.kind.hears(event, true)
-            || self.kind == Recursive && below && self.kind.hears(event, false);
+        let hears = same && self.kind.receives(event, true)
+            || self.kind == Recursive && below && self.kind.receives(event, false);
         if hears && (self.due.is_empty() || !self.kind.is_one_shot()) {
             self.due.push((event, path.to_owned()));
         }
@@ -286,7 +288,9 @@ impl Client {
                 Recursive => (OpCode::AddWatch, path, 1),
                 _ => (OpCode::GetData, path, 1),
             },
-            Change::Remove { path, watcher_type } => (OpCode::RemoveWatches, path, *watcher_type),
+            Change::Remove { path, watcher_type } => {
+                (OpCode::RemoveWatches, path, watcher_type.raw())
+            }
         };
         frame::request(&mut frame, op, |out| {
             Writer::new(out).string(path);
@@ -304,7 +308,7 @@ impl Client {
             let mut frame = Vec::new();
             frame::request(&mut frame, OpCode::RemoveWatches, |out| {
                 Writer::new(out).string(path);
-                out.push(u8::try_from(watcher_type).unwrap());
+                out.push(u8::try_from(watcher_type.raw()).unwrap());
             });
             self.server.asked.push_back(Asked { frame, change: None, refused: false });
         }
@@ -401,7 +405,8 @@ impl Client {
         match self.server.said.pop_front() {
             None => {}
             Some(Said::Replay(event, path)) => {
-                for (event, path) in self.table.meaning(event, &path, None).into_iter().flatten() {
+                for (event, path) in self.table.interpret(event, &path, None).into_iter().flatten()
+                {
                     let mut heard = Vec::new();
                     let disarm = self.table.fire(event, path, |id, (), _, last| {
                         heard.extend(last.then_some(id));
@@ -414,7 +419,8 @@ impl Client {
                 }
             }
             Some(Said::Event(event, path, zxid)) => {
-                for (event, path) in self.table.meaning(event, &path, zxid).into_iter().flatten() {
+                for (event, path) in self.table.interpret(event, &path, zxid).into_iter().flatten()
+                {
                     let mut heard = Vec::new();
                     let disarm = self.table.fire(event, path, |id, (), _, _| heard.push(id));
                     heard.into_iter().for_each(|id| self.hear(id, Some((event, path))));

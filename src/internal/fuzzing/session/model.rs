@@ -35,14 +35,14 @@ const MEMBER: &str = "/batch/";
 
 /// What a server replied to one request of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Said {
+pub(super) enum Response {
     Reply { code: i32, zxid: i64, body: Vec<u8> },
     TooLarge,
 }
 
 /// Whether a reply has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Came {
+enum Arrival {
     Perhaps,
     Surely,
     /// Out of order. If its turn does not come, it is lost with the connection.
@@ -50,7 +50,7 @@ enum Came {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Owed {
+enum Expected {
     Answer,
     /// A batch with this number of requests.
     Answers(u32),
@@ -60,11 +60,11 @@ enum Owed {
 
 /// Carries out effects like the IO thread, and records what is still outstanding.
 #[derive(Debug, Default)]
-pub(super) struct Books {
+pub(super) struct Model {
     pub(super) effects: Vec<Effect<Token, WatchId>>,
-    owed: BTreeMap<Token, Owed>,
+    expected: BTreeMap<Token, Expected>,
     /// The replies of the current server to requests in batches.
-    said: BTreeMap<Member, (Said, Came)>,
+    responses: BTreeMap<Member, (Response, Arrival)>,
     /// Whether that server sent messages that were not recorded.
     pub(super) forged: bool,
     /// The watches that may still have events, and whether the reply that set them has arrived.
@@ -75,43 +75,45 @@ pub(super) struct Books {
     announced: Option<SessionState>,
 }
 
-impl Books {
+impl Model {
     pub(super) fn new_request(&mut self) -> Token {
-        self.owe(Owed::Answer)
+        self.expect(Expected::Answer)
     }
 
     /// Returns a batch of `count` requests.
     pub(super) fn new_batch(&mut self, count: u32) -> (Token, Vec<Member>) {
-        let token = self.owe(Owed::Answers(count));
+        let token = self.expect(Expected::Answers(count));
         (token, (0..count).map(|at| Member { token, at }).collect())
     }
 
     /// Records the only reply of a server to this request.
-    pub(super) fn say(&mut self, member: Member, said: Said, in_turn: bool) {
-        let came = if in_turn { Came::Perhaps } else { Came::Early };
-        assert_eq!(self.said.insert(member, (said, came)), None, "{member:?}");
+    pub(super) fn record(&mut self, member: Member, response: Response, in_turn: bool) {
+        let arrival = if in_turn { Arrival::Perhaps } else { Arrival::Early };
+        assert_eq!(self.responses.insert(member, (response, arrival)), None, "{member:?}");
     }
 
     /// Records that all replies so far have arrived.
-    pub(super) fn all_came(&mut self) {
-        for (_, came) in self.said.values_mut().filter(|(_, came)| *came == Came::Perhaps) {
-            *came = Came::Surely;
+    pub(super) fn all_arrived(&mut self) {
+        for (_, arrival) in
+            self.responses.values_mut().filter(|(_, arrival)| *arrival == Arrival::Perhaps)
+        {
+            *arrival = Arrival::Surely;
         }
     }
 
     /// Forgets the replies of the previous server.
     pub(super) fn new_server(&mut self) {
-        self.said.clear();
+        self.responses.clear();
         self.forged = false;
     }
 
     pub(super) fn new_auth(&mut self) -> Token {
-        self.owe(Owed::Acknowledgement)
+        self.expect(Expected::Acknowledgement)
     }
 
-    fn owe(&mut self, what: Owed) -> Token {
+    fn expect(&mut self, what: Expected) -> Token {
         self.tokens += 1;
-        self.owed.insert(Token(self.tokens), what);
+        self.expected.insert(Token(self.tokens), what);
         Token(self.tokens)
     }
 
@@ -123,8 +125,10 @@ impl Books {
 
     /// Returns the number of outstanding outcomes, to estimate the memory that they take.
     pub(super) fn len(&self) -> usize {
-        let each = |owed: &Owed| if let Owed::Answers(count) = owed { *count as usize } else { 1 };
-        self.owed.values().map(each).sum::<usize>() + self.watches.len()
+        let each = |expected: &Expected| {
+            if let Expected::Answers(count) = expected { *count as usize } else { 1 }
+        };
+        self.expected.values().map(each).sum::<usize>() + self.watches.len()
     }
 
     pub(super) fn armed(&self) -> usize {
@@ -139,7 +143,8 @@ impl Books {
     /// Whether the effects that have not been carried out include a reply, or a batch is being
     /// answered.
     pub(super) fn has_reply(&self) -> bool {
-        let in_batch = self.owed.values().any(|owed| matches!(owed, Owed::Answers(_)));
+        let in_batch =
+            self.expected.values().any(|expected| matches!(expected, Expected::Answers(_)));
         in_batch
             || self.effects.iter().any(|effect| match effect {
                 Effect::Done { token, outcome, .. } => {
@@ -147,7 +152,7 @@ impl Books {
                         Outcome::Reply(_) | Outcome::Failed(Failure::TooLarge { .. }) => true,
                         Outcome::Failed(_) | Outcome::Batch(_) => false,
                     };
-                    is_reply && self.owed.get(token) == Some(&Owed::Answer)
+                    is_reply && self.expected.get(token) == Some(&Expected::Answer)
                 }
                 _ => false,
             })
@@ -158,30 +163,33 @@ impl Books {
         for effect in std::mem::take(&mut self.effects) {
             match effect {
                 Effect::Done { token, outcome, armed, count } => {
-                    let owed = self.owed.remove(&token);
-                    assert!(owed.is_some(), "{token:?} ends twice: {outcome:?}");
-                    let (failed, in_order) = match (&outcome, owed) {
-                        (Outcome::Batch(answers), Some(Owed::Answers(sent))) => {
+                    let expected = self.expected.remove(&token);
+                    assert!(expected.is_some(), "{token:?} ends twice: {outcome:?}");
+                    let (failed, in_order) = match (&outcome, expected) {
+                        (Outcome::Batch(answers), Some(Expected::Answers(sent))) => {
                             assert_eq!(count, sent, "{token:?}");
                             let failed = self.check_answers(token, sent, answers);
                             (failed, !failed)
                         }
-                        (Outcome::Batch(_), owed) => {
-                            assert!(matches!(owed, Some(Owed::Answers(_))), "{token:?}: {owed:?}");
+                        (Outcome::Batch(_), expected) => {
+                            assert!(
+                                matches!(expected, Some(Expected::Answers(_))),
+                                "{token:?}: {expected:?}"
+                            );
                             (false, false)
                         }
-                        (other, Some(Owed::Answers(sent))) => {
+                        (other, Some(Expected::Answers(sent))) => {
                             assert_eq!(sent, 0, "a batch ends as {other:?}");
                             (false, false)
                         }
-                        (Outcome::Failed(failure), owed) => {
+                        (Outcome::Failed(failure), expected) => {
                             assert_eq!(count, 1);
                             self.check_failure(*failure);
-                            (owed == Some(Owed::Answer), false)
+                            (expected == Some(Expected::Answer), false)
                         }
-                        (Outcome::Reply(reply), owed) => {
+                        (Outcome::Reply(reply), expected) => {
                             assert_eq!(count, 1);
-                            (false, reply.code == 0 && owed == Some(Owed::Answer))
+                            (false, reply.code == 0 && expected == Some(Expected::Answer))
                         }
                     };
                     if failed {
@@ -189,8 +197,9 @@ impl Books {
                         last_failed = Some(token);
                     }
                     if in_order {
-                        let mut earlier = self.owed.range(..token);
-                        let passed = |(_, owed): (_, &Owed)| *owed == Owed::Acknowledgement;
+                        let mut earlier = self.expected.range(..token);
+                        let passed =
+                            |(_, expected): (_, &Expected)| *expected == Expected::Acknowledgement;
                         assert!(earlier.all(passed), "overtaken");
                     }
                     if let Some((_, id)) = armed {
@@ -199,12 +208,12 @@ impl Books {
                     }
                 }
                 Effect::Unsent(Request { count, change, token, .. }) => {
-                    let owed = self.owed.remove(&token);
-                    let sent = match owed {
-                        Some(Owed::Answers(sent)) => sent,
-                        owed => u32::from(owed == Some(Owed::Answer)),
+                    let expected = self.expected.remove(&token);
+                    let sent = match expected {
+                        Some(Expected::Answers(sent)) => sent,
+                        expected => u32::from(expected == Some(Expected::Answer)),
                     };
-                    assert_eq!(count, sent, "{token:?}: {owed:?}");
+                    assert_eq!(count, sent, "{token:?}: {expected:?}");
                     assert!(Some(token) > last_failed, "not the oldest first");
                     last_failed = Some(token);
                     assert!(!self.state().is_connected());
@@ -244,30 +253,34 @@ impl Books {
         let mut lost = None;
         for (at, ended) in (0..count).zip(answers.each()) {
             let member = Member { token, at };
-            let said = self.said.get(&member);
+            let response = self.responses.get(&member);
             match ended {
                 Ended::Failed(Failure::TooLarge { .. }) => {
-                    assert!(self.forged || said.is_some_and(|(said, _)| *said == Said::TooLarge));
+                    assert!(
+                        self.forged
+                            || response
+                                .is_some_and(|(response, _)| *response == Response::TooLarge)
+                    );
                 }
                 Ended::Failed(failure) => {
                     self.check_failure(failure);
                     assert!(lost.is_none_or(|lost| lost == failure), "{lost:?}, {failure:?}");
                     lost = Some(failure);
-                    let came = said.is_some_and(|(_, came)| *came == Came::Surely);
-                    assert!(self.forged || !came, "{member:?} had an answer: {said:?}");
+                    let arrival = response.is_some_and(|(_, arrival)| *arrival == Arrival::Surely);
+                    assert!(self.forged || !arrival, "{member:?} had an answer: {response:?}");
                     continue;
                 }
                 Ended::Reply { code, zxid, body } => {
                     let body = body.as_written();
-                    let same = said.is_some_and(|(said, _)| match said {
-                        Said::TooLarge => false,
-                        Said::Reply { code: c, zxid: z, body: b } => {
+                    let same = response.is_some_and(|(response, _)| match response {
+                        Response::TooLarge => false,
+                        Response::Reply { code: c, zxid: z, body: b } => {
                             // The zxid of a refusal is not used.
                             (*c, *z) == (code, zxid)
                                 && (**b == *body || code != 0 && body.is_empty())
                         }
                     });
-                    assert!(self.forged || same, "{member:?}: {code} {body:?}, said {said:?}");
+                    assert!(self.forged || same, "{member:?}: {code} {body:?}, said {response:?}");
                 }
             }
             assert_eq!(lost, None, "{member:?} was answered behind one that was lost");
@@ -288,8 +301,8 @@ impl Books {
         }
     }
 
-    pub(super) fn nothing_is_owed(&self) {
-        assert!(self.owed.is_empty(), "never answered: {:?}", self.owed);
+    pub(super) fn assert_complete(&self) {
+        assert!(self.expected.is_empty(), "never answered: {:?}", self.expected);
         assert!(self.watches.is_empty(), "never ended: {:?}", self.watches);
     }
 }
