@@ -10,8 +10,8 @@ use std::time::Duration;
 use clap::Args;
 use zookeeper_blocking::{Client, ClientBuilder, Sasl, Secret, Tls};
 
-use crate::args::GLOBAL;
 use crate::failure::Failure;
+use crate::help::GLOBAL;
 use crate::profile::Profile;
 
 #[derive(Args, Clone, Debug, Default)]

@@ -11,7 +11,7 @@ use zookeeper_blocking::{Client, ClientBuilder, ExpiryPolicy};
 use crate::connection::ConnectionArgs;
 use crate::failure::Failure;
 use crate::output::{Output, OutputArgs};
-use crate::signals::Signals;
+use crate::signals::{CLOSE_TIMEOUT, Signals};
 
 pub(crate) struct Context {
     pub(crate) connection: ConnectionArgs,
@@ -191,9 +191,6 @@ pub(crate) fn split_servers(connect: &str) -> (&str, &str) {
     let path = connect.get(hosts..).and_then(|hosts| hosts.find('/')).map(|path| hosts + path);
     connect.split_at(path.unwrap_or(connect.len()))
 }
-
-/// A server that does not answer must not delay the end of a script; the session expires instead.
-pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Most servers grant up to 40 s.
 const LASTING_SESSION: Duration = Duration::from_secs(30);

@@ -5,7 +5,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`args`] | the options that all commands share |
+//! | [`args`], [`help`] | the options that all commands share, and the general help |
 //! | [`command`] | one file per command, and the list of them |
 //! | [`child`] | runs the commands of `lock`, `elect` and others |
 //! | [`contender`], [`stay`], [`style`] | options and steps that several coordination commands share |
@@ -42,6 +42,7 @@ mod context;
 mod draft;
 mod failure;
 mod glob;
+mod help;
 mod input;
 mod output;
 mod profile;

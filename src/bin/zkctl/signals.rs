@@ -6,14 +6,13 @@
 
 use std::sync::Arc;
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use parking_lot::Mutex;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 use zookeeper_blocking::{Client, WeakClient};
 
-use crate::context::CLOSE_TIMEOUT;
 use crate::failure::Failure;
 
 #[derive(Clone)]
@@ -117,3 +116,6 @@ fn close(clients: &[WeakClient]) -> usize {
     }
     closed
 }
+
+/// A server that does not answer must not delay the end of a script; the session expires instead.
+pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);

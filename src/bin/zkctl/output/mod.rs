@@ -19,8 +19,8 @@ pub(crate) use pretty::pretty;
 pub(crate) use table::{Row, or_dash};
 use template::Template;
 
-use crate::args::GLOBAL;
 use crate::failure::Failure;
+use crate::help::GLOBAL;
 
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = GLOBAL)]

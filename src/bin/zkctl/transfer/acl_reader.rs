@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use zookeeper_blocking::{Acl, Client, Error, PendingAll, Stat, op};
 
-use super::location::Ensemble;
+use super::ensemble::Ensemble;
 use crate::context::Context;
 
 /// A node as the walk has read it.

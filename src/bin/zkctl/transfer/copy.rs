@@ -3,7 +3,7 @@
 use zookeeper_blocking::{Client, Version, op, path};
 
 use super::access::Access;
-use super::location::Ensemble;
+use super::ensemble::Ensemble;
 use super::record::is_below;
 use super::{Change, Record, Records, Scope, Writer, compare, place, print, tree};
 use crate::context::Context;

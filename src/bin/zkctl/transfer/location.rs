@@ -2,9 +2,8 @@
 
 use std::str::FromStr;
 
-use zookeeper_blocking::{Client, WhenDisconnected};
-
 use super::Records;
+use super::ensemble::Ensemble;
 use super::file;
 use super::tree::{self, Scope};
 use crate::connection::ConnectionArgs;
@@ -47,23 +46,6 @@ fn names_servers(text: &str) -> bool {
     let port =
         |host: &str| host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     text.split('/').next().is_some_and(|hosts| hosts.split(',').all(port))
-}
-
-/// Where a subtree of an ensemble is read or written.
-#[derive(Clone)]
-pub(crate) struct Ensemble {
-    pub(super) client: Client,
-    connection: ConnectionArgs,
-}
-
-impl Ensemble {
-    /// Returns one more client, which is still connecting. Without a connection, its calls fail at once.
-    pub(super) fn another_client(&self, context: &Context) -> Result<Client, Failure> {
-        let builder = self.connection.builder(self.connection.servers())?;
-        let client = builder.when_disconnected(WhenDisconnected::Fail).start()?;
-        context.signals.close_at_exit(&client);
-        Ok(client)
-    }
 }
 
 impl Location {

@@ -15,6 +15,7 @@ mod acl_reader;
 mod compare;
 mod copy;
 mod difference;
+mod ensemble;
 mod file;
 mod location;
 mod record;

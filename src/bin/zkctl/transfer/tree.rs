@@ -6,7 +6,7 @@ use zookeeper_blocking::{Acl, Client, Error, PendingAll, Stat, WalkNodes, op};
 
 use super::Records;
 use super::acl_reader::{AclReader, Node, PendingAcls, has_hidden_hash};
-use super::location::Ensemble;
+use super::ensemble::Ensemble;
 use super::record::{Kind, Record, is_below};
 use crate::context::Context;
 use crate::failure::{Failure, NOT_ALLOWED};

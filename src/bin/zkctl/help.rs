@@ -1,0 +1,23 @@
+//! The parts of the help that belong to no command.
+
+/// The heading of the options that all commands share, in the help of each command.
+pub(crate) const GLOBAL: &str = "Options of all commands";
+
+pub(crate) const EXIT_CODES: &str = "\
+Exit codes: 0 success; 1 no (exists, diff, lock -n ...); 2 wrong arguments; 3 no such node;
+4 node exists; 5 node has children; 6 version differs; 7 not allowed; 8 no connection;
+9 session expired; 10 the server cannot do this; 11 quota; 124 lock lost; 125 zkctl failed.";
+
+pub(crate) const SETTINGS: &str = "\
+Environment:
+  ZKCTL_CONNECT   the servers, as for --connect (also ZOOKEEPER_SERVERS, ZK_HOST, ZKHOSTS)
+  ZKCTL_AUTH      credentials, as in the file of --auth-file
+  ZKCTL_PROFILE, ZKCTL_TIMEOUT, ZKCTL_JAAS, ZKCTL_LOG   as --profile, --timeout, --jaas, --log
+
+Profiles are in ~/.config/zkctl/config.toml. Their settings are named like the options:
+  default = \"staging\"
+  [profile.staging]
+  connect = \"zk1.staging:2181,zk2.staging:2181\"
+  [profile.production]
+  connect = \"zks://zk1.example:2281/app\"
+  auth_file = \"/home/me/.zk-production\"";
