@@ -11,7 +11,7 @@ use zookeeper_blocking::{Acl, ChildNames, Stat};
 use crate::arguments::Context;
 use crate::codes::ZOK;
 use crate::records::{self, ACL_vector, String_vector};
-use crate::results::Lent;
+use crate::results::Temporary;
 
 /// The result of a call, or its error code.
 pub(crate) type Result<T = ()> = std::result::Result<T, c_int>;
@@ -108,7 +108,7 @@ impl Completion<StringsFn> {
     pub(crate) fn run(self, result: Result<ChildNames>) {
         let Some(call) = self.call else { return };
         match result {
-            Ok(names) => unsafe { call(ZOK, &*Lent(String_vector::from(&names)), self.data) },
+            Ok(names) => unsafe { call(ZOK, &*Temporary(String_vector::from(&names)), self.data) },
             Err(code) => unsafe { call(code, ptr::null(), self.data) },
         }
     }
@@ -119,7 +119,7 @@ impl Completion<StringsStatFn> {
         let Some(call) = self.call else { return };
         match result {
             Ok((names, stat)) => {
-                let names = Lent(String_vector::from(&names));
+                let names = Temporary(String_vector::from(&names));
                 let stat = records::Stat::from(stat);
                 unsafe { call(ZOK, &*names, &stat, self.data) };
             }
@@ -133,7 +133,7 @@ impl Completion<AclFn> {
         let Some(call) = self.call else { return };
         match result {
             Ok((acl, stat)) => {
-                let mut acl = Lent(ACL_vector::from(&*acl));
+                let mut acl = Temporary(ACL_vector::from(&*acl));
                 let mut stat = records::Stat::from(stat);
                 unsafe { call(ZOK, &mut *acl, &mut stat, self.data) };
             }

@@ -1,9 +1,7 @@
 //! The constants of the C API. They are variables there, which programs may have copied into their
 //! own memory by the dynamic linker.
 
-use std::ffi::{CStr, c_char, c_int};
-
-use crate::records::{ACL, ACL_vector, Id};
+use std::ffi::c_int;
 
 macro_rules! numbers {
     ($($name:ident = $value:expr,)*) => {
@@ -42,42 +40,4 @@ numbers! {
     ZOO_CHILD_EVENT = 4,
     ZOO_SESSION_EVENT = -1,
     ZOO_NOTWATCHING_EVENT = -2,
-}
-
-/// A variable that C programs read.
-#[repr(transparent)]
-struct Global<T>(T);
-
-// SAFETY: nothing here writes to it. A program that does so knows its own threads.
-unsafe impl<T> Sync for Global<T> {}
-
-const fn id(scheme: &'static CStr, id: &'static CStr) -> Id {
-    const fn text(text: &'static CStr) -> *mut c_char {
-        text.as_ptr().cast_mut()
-    }
-    Id { scheme: text(scheme), id: text(id) }
-}
-
-const fn one(acl: &'static Global<ACL>) -> Global<ACL_vector> {
-    Global(ACL_vector { count: 1, data: (&raw const acl.0).cast_mut() })
-}
-
-static OPEN: Global<ACL> = Global(ACL { perms: 31, id: id(c"world", c"anyone") });
-static READ: Global<ACL> = Global(ACL { perms: 1, id: id(c"world", c"anyone") });
-static CREATOR: Global<ACL> = Global(ACL { perms: 31, id: id(c"auth", c"") });
-
-#[unsafe(no_mangle)]
-static ZOO_ANYONE_ID_UNSAFE: Global<Id> = Global(id(c"world", c"anyone"));
-#[unsafe(no_mangle)]
-static ZOO_AUTH_IDS: Global<Id> = Global(id(c"auth", c""));
-#[unsafe(no_mangle)]
-static ZOO_OPEN_ACL_UNSAFE: Global<ACL_vector> = one(&OPEN);
-#[unsafe(no_mangle)]
-static ZOO_READ_ACL_UNSAFE: Global<ACL_vector> = one(&READ);
-#[unsafe(no_mangle)]
-static ZOO_CREATOR_ALL_ACL: Global<ACL_vector> = one(&CREATOR);
-
-/// Whether an array belongs to one of these constants, which cannot be freed.
-pub(crate) fn is_constant(data: *const ACL) -> bool {
-    [&OPEN, &READ, &CREATOR].into_iter().any(|acl| std::ptr::eq(&acl.0, data))
 }

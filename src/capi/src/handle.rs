@@ -1,36 +1,30 @@
 //! What a `zhandle_t` stands for: a client, and what the C API adds to it.
 
+use std::collections::HashMap;
 use std::ffi::c_int;
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU8, Ordering::SeqCst};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU8, Ordering, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use zookeeper_blocking::op::Operation;
+use zookeeper_blocking::recipes::lock::LockGuard;
 use zookeeper_blocking::{Client, Error, SessionState};
 
 use crate::codes::{self, ZBADARGUMENTS, ZCLOSING, ZINVALIDSTATE};
 use crate::completions::Result;
-use crate::locks::Locks;
 use crate::log_lines::{self, ERROR, INFO, LogFn};
-use crate::servers;
 use crate::session_id::SessionId;
-use crate::tickets;
+use crate::tickets::{self, Tickets, Zh};
 use crate::watchers::{Watcher, Watchers};
 
-/// A handle as C programs have it: a [ticket](tickets), or a null pointer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(transparent)]
-pub(crate) struct Zh(*mut Opaque);
-
-/// What a program believes to be there.
-pub(crate) enum Opaque {}
+/// The handles of the process.
+static HANDLES: Tickets<Handle> = Tickets::new();
 
 impl Zh {
-    pub(crate) const NONE: Self = Self(std::ptr::null_mut());
-
     /// Returns the handle, unless it is closed or was never opened.
     pub(crate) fn find(self) -> Option<Arc<Handle>> {
-        if self == Self::NONE { None } else { tickets::find(self.0.addr()) }
+        if self == Self::NONE { None } else { Handle::find(self.ticket()) }
     }
 
     /// Returns the handle that a call is made with.
@@ -47,11 +41,12 @@ pub(crate) struct Handle {
     /// The watcher of the session, which also gets the events of watches that are set by a flag.
     pub(crate) session_watcher: Mutex<Watcher>,
     pub(crate) watchers: Watchers,
-    pub(crate) locks: Locks,
+    /// The locks that the handle holds, by their fences.
+    pub(crate) locks: Mutex<HashMap<i64, LockGuard>>,
     pub(crate) log: Mutex<Option<LogFn>>,
     pub(crate) session_id: SessionId,
     /// The session timeout that the program has asked for.
-    pub(crate) asked_timeout: c_int,
+    pub(crate) requested_timeout: c_int,
     is_closing: AtomicBool,
     /// The state in which the session has ended, or 0.
     end: AtomicI32,
@@ -67,7 +62,7 @@ impl Handle {
         watcher: Watcher,
         log: Option<LogFn>,
         session_id: SessionId,
-        asked_timeout: c_int,
+        requested_timeout: c_int,
     ) -> Arc<Self> {
         let ticket = tickets::next();
         let handle = Arc::new(Self {
@@ -75,17 +70,22 @@ impl Handle {
             client: OnceLock::new(),
             session_watcher: Mutex::new(watcher),
             watchers: Watchers::default(),
-            locks: Locks::default(),
+            locks: Mutex::default(),
             log: Mutex::new(log),
             session_id,
-            asked_timeout,
+            requested_timeout,
             is_closing: AtomicBool::new(false),
             end: AtomicI32::new(0),
             held: Mutex::new(Vec::new()),
             users: AtomicU8::new(2),
         });
-        tickets::insert(ticket, handle.clone());
+        forget_handles_after_fork();
+        HANDLES.insert(ticket, handle.clone());
         handle
+    }
+
+    pub(crate) fn find(ticket: usize) -> Option<Arc<Self>> {
+        HANDLES.find(ticket)
     }
 
     pub(crate) fn ticket(&self) -> usize {
@@ -93,7 +93,7 @@ impl Handle {
     }
 
     pub(crate) fn zh(&self) -> Zh {
-        Zh(std::ptr::without_provenance_mut(self.ticket))
+        Zh::new(self.ticket)
     }
 
     /// Starts the client. Its callbacks may come at once, and wait here for it.
@@ -108,6 +108,16 @@ impl Handle {
     /// Returns the client for a call, if the session has not ended.
     pub(crate) fn usable(&self) -> Result<&Client> {
         if self.state() < 0 { Err(ZINVALIDSTATE) } else { self.client() }
+    }
+
+    /// Returns the address of the server, if there is a connection.
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
+        self.client().ok()?.connected_address()
+    }
+
+    /// Returns that address as text, which is empty without a connection.
+    pub(crate) fn server(&self) -> String {
+        self.address().map(|address| address.to_string()).unwrap_or_default()
     }
 
     /// Performs an operation and waits for its reply.
@@ -180,7 +190,7 @@ impl Handle {
             self.log_state(state);
             let watcher = *self.session_watcher.lock();
             self.watchers.begin_state();
-            self.watchers.tell_state(self.zh(), watcher, code);
+            self.watchers.notify_state(self.zh(), watcher, code);
         }
         let held = std::mem::take(&mut *self.held.lock());
         held.into_iter().for_each(|done| done());
@@ -192,7 +202,7 @@ impl Handle {
         let session = client.session_id();
         let (level, line) = match state {
             SessionState::Connected | SessionState::ReadOnly => {
-                let (server, ms) = (servers::current(self), client.session_timeout().as_millis());
+                let (server, ms) = (self.server(), client.session_timeout().as_millis());
                 let line = format!(
                     "session establishment complete on server {server}, sessionId=0x{session:x}, \
                      negotiated timeout={ms}"
@@ -212,9 +222,25 @@ impl Handle {
 
     /// The ticket remains valid until the program has closed the handle, and the last callback, which
     /// may still use it, has returned.
-    pub(crate) fn leave(&self) {
+    pub(crate) fn release(&self) {
         if self.users.fetch_sub(1, SeqCst) == 1 {
-            tickets::remove(self.ticket);
+            HANDLES.remove(self.ticket);
         }
+    }
+}
+
+/// Makes each forked child start without handles.
+fn forget_handles_after_fork() {
+    // Not a `Once`: a child that is forked while it runs would wait for it for ever. To register the
+    // function twice does no harm.
+    static IS_REGISTERED: AtomicBool = AtomicBool::new(false);
+    extern "C" fn forget() {
+        HANDLES.forget();
+    }
+    if !IS_REGISTERED.load(Ordering::Acquire) {
+        // SAFETY: the function only stores a null pointer. Without memory for it, children of this
+        // process find their parent's handles, which then refuse every call.
+        unsafe { libc::pthread_atfork(None, None, Some(forget)) };
+        IS_REGISTERED.store(true, Ordering::Release);
     }
 }

@@ -3,11 +3,10 @@
 //!
 //! | what | files |
 //! |---|---|
-//! | the life of a handle | [`life`], [`handle`], [`tickets`] |
-//! | what it reports | [`state`], [`session_id`], [`servers`] |
-//! | the calls | [`calls`] |
-//! | locks, for new C code | [`locks`] |
-//! | functions of the program that are called back | [`completions`], [`watchers`] |
+//! | opening and closing a handle | [`lifecycle`], [`handle`], [`tickets`] |
+//! | what it reports | [`state`], [`session_id`] |
+//! | requests, locks and the choice of the server | [`calls`], [`servers`] |
+//! | functions of the program that are called back | [`completions`], [`watchers`], [`armed`] |
 //! | values between C and Rust | [`arguments`], [`results`], [`records`], [`constants`], [`codes`] |
 //! | the log | [`log_lines`], [`environment`], and `log.c`, which takes any number of arguments |
 //! | panics | [`boundary`] |
@@ -23,6 +22,7 @@
 )]
 
 mod arguments;
+mod armed;
 mod boundary;
 mod calls;
 mod codes;
@@ -30,8 +30,7 @@ mod completions;
 mod constants;
 mod environment;
 mod handle;
-mod life;
-mod locks;
+mod lifecycle;
 mod log_lines;
 mod records;
 mod results;

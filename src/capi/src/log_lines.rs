@@ -7,8 +7,6 @@ use std::ffi::{CString, c_char, c_int};
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::thread;
 
-use crate::tickets;
-
 pub(crate) type LogFn = unsafe extern "C" fn(*const c_char);
 
 pub(crate) const ERROR: c_int = 1;
@@ -45,17 +43,19 @@ pub(crate) fn write(callback: Option<LogFn>, level: c_int, function: &str, line:
 }
 
 /// Receives what the client logs.
-struct Receiver;
+pub(crate) struct Logger {
+    /// Returns the program's log function for the handle with this ticket.
+    pub(crate) callback_of: fn(usize) -> Option<LogFn>,
+}
 
-impl log::Log for Receiver {
+impl log::Log for Logger {
     fn enabled(&self, metadata: &log::Metadata<'_>) -> bool {
         is_on(level(metadata.level()))
     }
 
     fn log(&self, record: &log::Record<'_>) {
         if self.enabled(record.metadata()) {
-            let callback = thread::current().name().and_then(ticket).and_then(tickets::find);
-            let callback = callback.and_then(|handle| *handle.log.lock());
+            let callback = thread::current().name().and_then(ticket).and_then(self.callback_of);
             let text = record.args().to_string();
             write(callback, level(record.level()), "zookeeper", &text);
         }
@@ -81,10 +81,10 @@ fn ticket(thread: &str) -> Option<usize> {
 }
 
 /// Makes the client log here.
-pub(crate) fn start() {
+pub(crate) fn start(logger: &'static Logger) {
     // Not a `Once`, for which a forked child might wait for ever.
     static IS_STARTED: AtomicBool = AtomicBool::new(false);
-    if !IS_STARTED.swap(true, Ordering::AcqRel) && log::set_logger(&Receiver).is_ok() {
+    if !IS_STARTED.swap(true, Ordering::AcqRel) && log::set_logger(logger).is_ok() {
         log::set_max_level(log::LevelFilter::Debug);
     }
 }

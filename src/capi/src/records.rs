@@ -4,9 +4,7 @@
 //! are the server's, and nothing fills them here. Their functions exist so that every program finds
 //! the functions that it was linked with.
 
-use std::ffi::{c_char, c_int};
-
-use crate::constants;
+use std::ffi::{CStr, c_char, c_int};
 
 /// A value inside a record.
 pub(crate) trait Value {
@@ -91,7 +89,7 @@ macro_rules! lists {
 
         impl Value for $name {
             unsafe fn free(&mut self) {
-                if self.data.is_null() || constants::is_constant(self.data.cast()) {
+                if self.data.is_null() || is_constant(self.data.cast()) {
                     return;
                 }
                 // SAFETY: the list has `count` items, and is from `malloc`, as the caller says.
@@ -217,4 +215,42 @@ records! {
     ErrorTxn { err: i32 }
     Txn { r#type: i32, data: Buffer }
     MultiTxn { txns: Txn_vector }
+}
+
+/// A variable that C programs read.
+#[repr(transparent)]
+struct Global<T>(T);
+
+// SAFETY: nothing here writes to it. A program that does so knows its own threads.
+unsafe impl<T> Sync for Global<T> {}
+
+const fn id(scheme: &'static CStr, id: &'static CStr) -> Id {
+    const fn text(text: &'static CStr) -> *mut c_char {
+        text.as_ptr().cast_mut()
+    }
+    Id { scheme: text(scheme), id: text(id) }
+}
+
+const fn one(acl: &'static Global<ACL>) -> Global<ACL_vector> {
+    Global(ACL_vector { count: 1, data: (&raw const acl.0).cast_mut() })
+}
+
+static OPEN: Global<ACL> = Global(ACL { perms: 31, id: id(c"world", c"anyone") });
+static READ: Global<ACL> = Global(ACL { perms: 1, id: id(c"world", c"anyone") });
+static CREATOR: Global<ACL> = Global(ACL { perms: 31, id: id(c"auth", c"") });
+
+#[unsafe(no_mangle)]
+static ZOO_ANYONE_ID_UNSAFE: Global<Id> = Global(id(c"world", c"anyone"));
+#[unsafe(no_mangle)]
+static ZOO_AUTH_IDS: Global<Id> = Global(id(c"auth", c""));
+#[unsafe(no_mangle)]
+static ZOO_OPEN_ACL_UNSAFE: Global<ACL_vector> = one(&OPEN);
+#[unsafe(no_mangle)]
+static ZOO_READ_ACL_UNSAFE: Global<ACL_vector> = one(&READ);
+#[unsafe(no_mangle)]
+static ZOO_CREATOR_ALL_ACL: Global<ACL_vector> = one(&CREATOR);
+
+/// Whether an array belongs to one of these constants, which cannot be freed.
+fn is_constant(data: *const ACL) -> bool {
+    [&OPEN, &READ, &CREATOR].into_iter().any(|acl| std::ptr::eq(&acl.0, data))
 }

@@ -96,9 +96,9 @@ pub(crate) fn acl(of: In<'_, ACL_vector>) -> Vec<Acl> {
 }
 
 /// A list that a program gets for the duration of a call.
-pub(crate) struct Lent<T: Value>(pub(crate) T);
+pub(crate) struct Temporary<T: Value>(pub(crate) T);
 
-impl<T: Value> Deref for Lent<T> {
+impl<T: Value> Deref for Temporary<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -106,13 +106,13 @@ impl<T: Value> Deref for Lent<T> {
     }
 }
 
-impl<T: Value> DerefMut for Lent<T> {
+impl<T: Value> DerefMut for Temporary<T> {
     fn deref_mut(&mut self) -> &mut T {
         &mut self.0
     }
 }
 
-impl<T: Value> Drop for Lent<T> {
+impl<T: Value> Drop for Temporary<T> {
     fn drop(&mut self) {
         // SAFETY: the list was made here, from `malloc`. The program may have freed it already, with
         // a function that has then emptied it.

@@ -6,9 +6,9 @@ use std::ptr;
 use crate::arguments::Context;
 use crate::boundary::{guard, guard_or};
 use crate::codes::{CLOSED, ZINVALIDSTATE};
-use crate::handle::Zh;
 use crate::log_lines::LogFn;
 use crate::session_id::ClientId;
+use crate::tickets::Zh;
 use crate::watchers::WatcherFn;
 
 #[unsafe(no_mangle)]
@@ -29,7 +29,7 @@ extern "C" fn zoo_recv_timeout(zh: Zh) -> c_int {
     guard_or(0, || {
         let Some(handle) = zh.find() else { return 0 };
         let granted = handle.client().map_or(0, |client| client.session_timeout().as_millis());
-        c_int::try_from(granted).ok().filter(|ms| *ms > 0).unwrap_or(handle.asked_timeout)
+        c_int::try_from(granted).ok().filter(|ms| *ms > 0).unwrap_or(handle.requested_timeout)
     })
 }
 

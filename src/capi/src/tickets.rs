@@ -10,16 +10,29 @@
 use std::collections::HashMap;
 use std::ptr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicPtr, AtomicUsize, Ordering};
 
 use parking_lot::RwLock;
 
-use crate::handle::Handle;
+/// A handle as C programs have it: a ticket, or a null pointer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(transparent)]
+pub(crate) struct Zh(*mut Opaque);
 
-type Table = RwLock<HashMap<usize, Arc<Handle>>>;
+/// What a program believes to be there.
+pub(crate) enum Opaque {}
 
-/// `None` until the first handle, and in a forked child.
-static TABLE: AtomicPtr<Table> = AtomicPtr::new(ptr::null_mut());
+impl Zh {
+    pub(crate) const NONE: Self = Self(ptr::null_mut());
+
+    pub(crate) fn new(ticket: usize) -> Self {
+        Self(ptr::without_provenance_mut(ticket))
+    }
+
+    pub(crate) fn ticket(self) -> usize {
+        self.0.addr()
+    }
+}
 
 static NEXT: AtomicUsize = AtomicUsize::new(1);
 
@@ -29,50 +42,54 @@ pub(crate) fn next() -> usize {
     NEXT.fetch_add(1, Ordering::Relaxed) << 4
 }
 
-pub(crate) fn find(ticket: usize) -> Option<Arc<Handle>> {
-    current()?.read().get(&ticket).cloned()
-}
+/// The entries by their tickets. The pointer is null until the first entry, and in a forked child.
+pub(crate) struct Tickets<T>(AtomicPtr<Table<T>>);
 
-pub(crate) fn insert(ticket: usize, handle: Arc<Handle>) {
-    // Not a `Once`: a child that is forked while it runs would wait for it for ever. To register the
-    // function twice does no harm.
-    static IS_REGISTERED: AtomicBool = AtomicBool::new(false);
-    extern "C" fn forget() {
-        TABLE.store(ptr::null_mut(), Ordering::Release);
+type Table<T> = RwLock<HashMap<usize, Arc<T>>>;
+
+impl<T: Send + Sync> Tickets<T> {
+    pub(crate) const fn new() -> Self {
+        Self(AtomicPtr::new(ptr::null_mut()))
     }
-    if !IS_REGISTERED.load(Ordering::Acquire) {
-        // SAFETY: the function only stores a null pointer. Without memory for it, children of this
-        // process find their parent's handles, which then refuse every call.
-        unsafe { libc::pthread_atfork(None, None, Some(forget)) };
-        IS_REGISTERED.store(true, Ordering::Release);
+
+    /// Abandons the table without taking its lock.
+    pub(crate) fn forget(&self) {
+        self.0.store(ptr::null_mut(), Ordering::Release);
     }
-    let table = current().unwrap_or_else(|| {
-        let new = Box::into_raw(Box::<Table>::default());
-        let order = Ordering::AcqRel;
-        match TABLE.compare_exchange(ptr::null_mut(), new, order, Ordering::Acquire) {
-            // SAFETY: it stays for as long as the process.
-            Ok(_) => unsafe { &*new },
-            Err(other) => {
-                // SAFETY: nobody else knows the new one. The other one stays.
-                unsafe {
-                    drop(Box::from_raw(new));
-                    &*other
+
+    pub(crate) fn find(&self, ticket: usize) -> Option<Arc<T>> {
+        self.table()?.read().get(&ticket).cloned()
+    }
+
+    pub(crate) fn insert(&self, ticket: usize, entry: Arc<T>) {
+        let table = self.table().unwrap_or_else(|| {
+            let new = Box::into_raw(Box::<Table<T>>::default());
+            let order = Ordering::AcqRel;
+            match self.0.compare_exchange(ptr::null_mut(), new, order, Ordering::Acquire) {
+                // SAFETY: it stays for as long as the process.
+                Ok(_) => unsafe { &*new },
+                Err(other) => {
+                    // SAFETY: nobody else knows the new one. The other one stays.
+                    unsafe {
+                        drop(Box::from_raw(new));
+                        &*other
+                    }
                 }
             }
-        }
-    });
-    table.write().insert(ticket, handle);
-}
-
-pub(crate) fn remove(ticket: usize) {
-    if let Some(table) = current() {
-        // Dropped after the lock is released.
-        let handle = table.write().remove(&ticket);
-        drop(handle);
+        });
+        table.write().insert(ticket, entry);
     }
-}
 
-fn current() -> Option<&'static Table> {
-    // SAFETY: a table is never freed.
-    unsafe { TABLE.load(Ordering::Acquire).as_ref() }
+    pub(crate) fn remove(&self, ticket: usize) {
+        if let Some(table) = self.table() {
+            // Dropped after the lock is released.
+            let entry = table.write().remove(&ticket);
+            drop(entry);
+        }
+    }
+
+    fn table(&self) -> Option<&Table<T>> {
+        // SAFETY: a table is never freed.
+        unsafe { self.0.load(Ordering::Acquire).as_ref() }
+    }
 }

@@ -4,9 +4,7 @@
 //! with every change of the session's state. Two watchers with the same function and
 //! context are one: however often it was set, it is called once for each event.
 //!
-//! The client has a callback for each watch that a call has set. The callback holds an [`Armed`],
-//! which is in the handle's table as long as the callback exists. The table is there to take
-//! watchers back.
+//! Each handle has a table of its watchers, so that a program can remove them.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::{c_char, c_int};
@@ -18,7 +16,7 @@ use zookeeper_blocking::{EventKind, SessionState, WatchedEvent};
 
 use crate::arguments::Context;
 use crate::codes;
-use crate::handle::{Handle, Zh};
+use crate::tickets::Zh;
 
 pub(crate) type WatcherFn = unsafe extern "C" fn(Zh, c_int, c_int, *const c_char, Context);
 
@@ -37,36 +35,12 @@ impl Watcher {
         (self.call.map_or(0, |call| call as usize), self.context)
     }
 
-    fn tell(self, zh: Zh, kind: c_int, state: c_int, path: &str) {
+    fn notify(self, zh: Zh, kind: c_int, state: c_int, path: &str) {
         let Some(call) = self.call else { return };
         // A path has no null character.
         let path = std::ffi::CString::new(path).unwrap_or_default();
         // SAFETY: the program promises a watcher function, which copes with the event thread.
         unsafe { call(zh, kind, state, path.as_ptr(), self.context) };
-    }
-}
-
-/// What a call with a watch wants.
-#[derive(Clone, Copy)]
-pub(crate) enum Watch {
-    /// The session watcher, if the flag is set.
-    Flag(c_int),
-    /// This watcher, if it has a function.
-    By(Watcher),
-}
-
-impl Watch {
-    pub(crate) fn by(call: Option<WatcherFn>, context: Context) -> Self {
-        Self::By(Watcher { call, context })
-    }
-
-    pub(crate) fn watcher(self, handle: &Handle) -> Option<Watcher> {
-        let watcher = match self {
-            Self::Flag(0) => return None,
-            Self::Flag(_) => *handle.session_watcher.lock(),
-            Self::By(watcher) => watcher,
-        };
-        watcher.call.is_some().then_some(watcher)
     }
 }
 
@@ -78,10 +52,10 @@ pub(crate) const DATA: c_int = 2;
 #[derive(Default)]
 pub(crate) struct Watchers {
     set: Mutex<HashMap<Arc<str>, Vec<Arc<Registration>>>>,
-    told: Mutex<Told>,
+    notified: Mutex<Notified>,
 }
 
-struct Registration {
+pub(crate) struct Registration {
     watcher: Watcher,
     /// [`CHILDREN`] or [`DATA`].
     kind: c_int,
@@ -90,7 +64,7 @@ struct Registration {
 }
 
 #[derive(Default)]
-struct Told {
+struct Notified {
     /// The number of the last event of a node, and the watchers that were called for it.
     event: u64,
     of_event: HashSet<Identity>,
@@ -98,90 +72,79 @@ struct Told {
     of_state: HashSet<Identity>,
 }
 
-/// The watcher of one watch.
-pub(crate) struct Armed {
-    handle: Arc<Handle>,
-    path: Arc<str>,
-    registration: Arc<Registration>,
-}
-
-impl Armed {
-    pub(crate) fn new(handle: Arc<Handle>, path: &str, kind: c_int, watcher: Watcher) -> Self {
+impl Watchers {
+    /// Adds a watcher to the table. Returns the table's copy of the path, and the entry.
+    pub(crate) fn register(
+        &self,
+        path: &str,
+        kind: c_int,
+        watcher: Watcher,
+    ) -> (Arc<str>, Arc<Registration>) {
         let registration = Registration { watcher, kind, is_removed: AtomicBool::new(false) };
         let registration = Arc::new(registration);
-        let mut set = handle.watchers.set.lock();
+        let mut set = self.set.lock();
         let path = match set.get_key_value(path) {
             Some((known, _)) => known.clone(),
             None => path.into(),
         };
         set.entry(path.clone()).or_default().push(registration.clone());
-        drop(set);
-        Self { handle, path, registration }
+        (path, registration)
     }
 
-    /// Handles an event of the client, on the event thread.
-    pub(crate) fn hear(&self, event: &WatchedEvent) {
-        let Registration { watcher, is_removed, .. } = &*self.registration;
-        let watchers = &self.handle.watchers;
+    pub(crate) fn unregister(&self, path: &str, registration: &Arc<Registration>) {
+        let mut set = self.set.lock();
+        if let Some(others) = set.get_mut(path) {
+            others.retain(|other| !Arc::ptr_eq(other, registration));
+            if others.is_empty() {
+                set.remove(path);
+            }
+        }
+    }
+
+    /// Calls a registered watcher with an event of the client, unless it has already seen it.
+    pub(crate) fn on_event(&self, zh: Zh, registration: &Registration, event: &WatchedEvent) {
+        let Registration { watcher, is_removed, .. } = registration;
         if is_removed.load(Relaxed) {
             return;
         }
         match (codes::of_event(event.kind), event.kind) {
             (Some(kind), _) => {
-                if watchers.is_first(event.id, *watcher) {
+                if self.is_first(event.id, *watcher) {
                     // The servers send no other state.
-                    watcher.tell(self.handle.zh(), kind, codes::CONNECTED, &event.path);
+                    watcher.notify(zh, kind, codes::CONNECTED, &event.path);
                 }
             }
             // A watch also ends when it is removed, and with the handle.
             (None, EventKind::Ended) if !is_end(event.state) => {}
             (None, EventKind::StateChanged | EventKind::Ended) => {
                 if let Some(state) = codes::of_state(event.state) {
-                    watchers.tell_state(self.handle.zh(), *watcher, state);
+                    self.notify_state(zh, *watcher, state);
                 }
             }
             (None, _) => {}
         }
     }
-}
 
-fn is_end(state: SessionState) -> bool {
-    matches!(state, SessionState::Expired | SessionState::AuthFailed)
-}
-
-impl Drop for Armed {
-    fn drop(&mut self) {
-        let mut set = self.handle.watchers.set.lock();
-        if let Some(others) = set.get_mut(&self.path) {
-            others.retain(|other| !Arc::ptr_eq(other, &self.registration));
-            if others.is_empty() {
-                set.remove(&self.path);
-            }
-        }
-    }
-}
-
-impl Watchers {
     /// Begins a new state of the session: each watcher is called with it once.
     pub(crate) fn begin_state(&self) {
-        self.told.lock().of_state.clear();
+        self.notified.lock().of_state.clear();
     }
 
-    pub(crate) fn tell_state(&self, zh: Zh, watcher: Watcher, state: c_int) {
-        let is_first = self.told.lock().of_state.insert(watcher.identity());
+    pub(crate) fn notify_state(&self, zh: Zh, watcher: Watcher, state: c_int) {
+        let is_first = self.notified.lock().of_state.insert(watcher.identity());
         if is_first {
-            watcher.tell(zh, codes::SESSION_EVENT, state, "");
+            watcher.notify(zh, codes::SESSION_EVENT, state, "");
         }
     }
 
     /// Whether this watcher has not been called for the event yet.
     fn is_first(&self, event: u64, watcher: Watcher) -> bool {
-        let mut told = self.told.lock();
-        if told.event != event {
-            told.event = event;
-            told.of_event.clear();
+        let mut notified = self.notified.lock();
+        if notified.event != event {
+            notified.event = event;
+            notified.of_event.clear();
         }
-        told.of_event.insert(watcher.identity())
+        notified.of_event.insert(watcher.identity())
     }
 
     /// Whether a watcher is set on the path. `None` stands for any watcher.
@@ -204,6 +167,10 @@ impl Watchers {
             one.is_removed.store(true, Relaxed);
         }
     }
+}
+
+fn is_end(state: SessionState) -> bool {
+    matches!(state, SessionState::Expired | SessionState::AuthFailed)
 }
 
 impl Registration {

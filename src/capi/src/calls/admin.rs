@@ -8,12 +8,14 @@ use zookeeper_blocking::op;
 use super::log;
 use super::read::DataOut;
 use crate::arguments::{Context, In, Out, Text};
+use crate::armed::{Armed, Watch};
 use crate::boundary::guard;
 use crate::codes::{ZCONNECTIONLOSS, ZOPERATIONTIMEOUT};
 use crate::completions::{Completion, DataFn, Result, StringFn, VoidFn};
-use crate::handle::{Handle, Zh};
+use crate::handle::Handle;
 use crate::records::Stat;
-use crate::watchers::{Armed, DATA, Watch, WatcherFn};
+use crate::tickets::Zh;
+use crate::watchers::{DATA, WatcherFn};
 
 /// Adds credentials. The handle keeps them, even if `done` gets the error that no server was reached.
 #[unsafe(no_mangle)]
@@ -73,7 +75,7 @@ fn config(zh: Zh, watch: Watch) -> Result<(Arc<Handle>, op::GetConfig)> {
     let mut read = op::GetConfig::new();
     if let Some(watcher) = watch.watcher(&handle) {
         let armed = Armed::new(handle.clone(), CONFIG, DATA, watcher);
-        read = read.watch_with_states(move |event| armed.hear(&event));
+        read = read.watch_with_states(move |event| armed.on_event(&event));
     }
     Ok((handle, read))
 }

@@ -10,9 +10,9 @@ use crate::arguments::{Context, In, Out, Text};
 use crate::boundary::guard;
 use crate::codes::ZBADARGUMENTS;
 use crate::completions::{Completion, Result, StringFn, StringStatFn};
-use crate::handle::Zh;
 use crate::records::{ACL_vector, Stat};
 use crate::results;
+use crate::tickets::Zh;
 
 /// The arguments that describe a new node.
 #[derive(Clone, Copy)]

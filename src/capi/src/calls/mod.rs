@@ -1,11 +1,14 @@
-//! The calls that a server answers. Each has an asynchronous form, `zoo_a…`, whose result goes to a
-//! [completion](crate::completions), and most have one that waits.
+//! The calls that involve a server. Each request has an asynchronous form, `zoo_a…`, whose result goes
+//! to a [completion](crate::completions), and most have a blocking form. `locks.rs` has the locks for
+//! new C code, and `servers.rs` the calls that choose and report the server.
 
 mod admin;
 mod create;
+mod locks;
 mod multi;
 mod read;
 mod remove_watches;
+mod servers;
 mod write;
 
 use std::ffi::c_int;
@@ -14,7 +17,6 @@ use zookeeper_blocking::Version;
 
 use crate::handle::Handle;
 use crate::log_lines::{self, DEBUG};
-use crate::servers;
 
 /// Returns the version that a write expects; -1 stands for any.
 fn version(number: c_int) -> Version {
@@ -25,7 +27,7 @@ fn version(number: c_int) -> Version {
 /// these lines.
 fn log(handle: &Handle, function: &str, path: &str) {
     if log_lines::is_on(DEBUG) {
-        let line = format!("Sending request for path [{path}] to {}", servers::current(handle));
+        let line = format!("Sending request for path [{path}] to {}", handle.server());
         log_lines::write(*handle.log.lock(), DEBUG, function, &line);
     }
 }

@@ -10,9 +10,10 @@ use crate::arguments::{Context, In, Out, Text};
 use crate::boundary::guard;
 use crate::codes::{ZOK, ZRUNTIMEINCONSISTENCY, ZUNIMPLEMENTED};
 use crate::completions::{Completion, Result, VoidFn};
-use crate::handle::{Handle, Zh};
+use crate::handle::Handle;
 use crate::log_lines::{self, DEBUG};
 use crate::records::{ACL_vector, Stat};
+use crate::tickets::Zh;
 
 /// The `zoo_op_t` of the header.
 #[repr(C)]

@@ -8,12 +8,14 @@ use zookeeper_blocking::{WatchedEvent, op};
 
 use super::log;
 use crate::arguments::{Context, Out, Text};
+use crate::armed::{Armed, Watch};
 use crate::boundary::guard;
 use crate::codes::{ZBADARGUMENTS, ZNONODE};
 use crate::completions::{AclFn, Completion, DataFn, Result, StatFn, StringsFn, StringsStatFn};
-use crate::handle::{Handle, Zh};
+use crate::handle::Handle;
 use crate::records::{ACL_vector, Stat, String_vector};
-use crate::watchers::{Armed, CHILDREN, DATA, Watch, WatcherFn};
+use crate::tickets::Zh;
+use crate::watchers::{CHILDREN, DATA, WatcherFn};
 
 /// A read that may set a watch.
 trait Read<'a>: Sized {
@@ -24,7 +26,7 @@ trait Read<'a>: Sized {
 
     fn of(path: &'a str) -> Self;
 
-    fn watch(self, hear: impl FnMut(WatchedEvent) + Send + 'static) -> Self;
+    fn watch(self, on_event: impl FnMut(WatchedEvent) + Send + 'static) -> Self;
 }
 
 macro_rules! reads {
@@ -37,8 +39,8 @@ macro_rules! reads {
                 Self::new(path)
             }
 
-            fn watch(self, hear: impl FnMut(WatchedEvent) + Send + 'static) -> Self {
-                self.watch_with_states(hear)
+            fn watch(self, on_event: impl FnMut(WatchedEvent) + Send + 'static) -> Self {
+                self.watch_with_states(on_event)
             }
         }
     )* };
@@ -58,7 +60,7 @@ fn read<'a, R: Read<'a>>(zh: Zh, path: Text<'a>, watch: Watch) -> Result<(Arc<Ha
     let mut read = R::of(path);
     if let Some(watcher) = watch.watcher(&handle) {
         let armed = Armed::new(handle.clone(), path, R::KIND, watcher);
-        read = read.watch(move |event| armed.hear(&event));
+        read = read.watch(move |event| armed.on_event(&event));
     }
     Ok((handle, read))
 }

@@ -13,7 +13,8 @@ use crate::arguments::{Context, Text};
 use crate::boundary::guard;
 use crate::codes::{ZBADARGUMENTS, ZNOWATCHER};
 use crate::completions::{Completion, Result, VoidFn};
-use crate::handle::{Handle, Zh};
+use crate::handle::Handle;
+use crate::tickets::Zh;
 use crate::watchers::{CHILDREN, DATA, Watcher, WatcherFn};
 
 /// The watchers to take back.

@@ -8,9 +8,9 @@ use super::{log, version};
 use crate::arguments::{Context, In, Out, Text};
 use crate::boundary::guard;
 use crate::completions::{Completion, Result, StatFn, VoidFn};
-use crate::handle::Zh;
 use crate::records::{ACL_vector, Stat};
 use crate::results;
+use crate::tickets::Zh;
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_delete(zh: Zh, path: Text<'_>, expected: c_int) -> c_int {

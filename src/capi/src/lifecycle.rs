@@ -13,10 +13,11 @@ use crate::arguments::{Context, In, Text, set_errno};
 use crate::boundary::{guard, guard_or};
 use crate::codes::ZINVALIDSTATE;
 use crate::environment;
-use crate::handle::{Handle, Zh};
-use crate::log_lines::{self, INFO, LogFn};
+use crate::handle::Handle;
+use crate::log_lines::{self, INFO, LogFn, Logger};
 use crate::servers::{self, Unusable};
 use crate::session_id::{ClientId, SessionId};
+use crate::tickets::Zh;
 use crate::watchers::{Watcher, WatcherFn};
 
 /// The arguments that the three functions have in common.
@@ -95,7 +96,8 @@ impl Opening<'_> {
     }
 
     fn try_open(self) -> Result<Zh, c_int> {
-        log_lines::start();
+        static LOGGER: Logger = Logger { callback_of: |ticket| *Handle::find(ticket)?.log.lock() };
+        log_lines::start(&LOGGER);
         let host = self.host.get().filter(|host| !host.is_empty()).ok_or(libc::EINVAL)?;
         self.log_start(host);
         let (list, chroot) = host.split_at(host.find('/').unwrap_or(host.len()));
@@ -116,7 +118,7 @@ impl Opening<'_> {
         };
         if handle.start(start).is_none() {
             // Nobody will close the handle.
-            handle.leave();
+            handle.release();
             return Err(libc::EINVAL);
         }
         Ok(handle.zh())
@@ -175,7 +177,7 @@ struct LastCallback(Arc<Handle>);
 
 impl Drop for LastCallback {
     fn drop(&mut self) {
-        self.0.leave();
+        self.0.release();
     }
 }
 
@@ -189,16 +191,15 @@ extern "C" fn zookeeper_close(zh: Zh) -> c_int {
         }
         let client = handle.client()?;
         let session = client.session_id();
-        let line =
-            format!("Closing zookeeper sessionId=0x{session:x} to {}", servers::current(&handle));
+        let line = format!("Closing zookeeper sessionId=0x{session:x} to {}", handle.server());
         log_lines::write(*handle.log.lock(), INFO, "zookeeper_close", &line);
-        let patience =
+        let timeout =
             if client.state().is_connected() { CLOSE_CONNECTED } else { CLOSE_DISCONNECTED };
-        if client.close_timeout(patience).is_err() {
+        if client.close_timeout(timeout).is_err() {
             // The program may free what its callbacks use as soon as this function returns.
             let _ = client.close_timeout(Duration::MAX);
         }
-        handle.leave();
+        handle.release();
         Ok(())
     })
 }

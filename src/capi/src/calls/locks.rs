@@ -3,24 +3,19 @@
 //! A program knows a lock that it holds by its fence. So there is nothing that it could free twice,
 //! or use after its release.
 
-use std::collections::HashMap;
 use std::ffi::c_int;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use zookeeper_blocking::recipes::Lock;
-use zookeeper_blocking::recipes::lock::LockGuard;
 
 use crate::arguments::{Out, Text};
 use crate::boundary::{guard, guard_or};
 use crate::codes::{ZBADARGUMENTS, ZOPERATIONTIMEOUT};
 use crate::completions::Result;
-use crate::handle::{Handle, Zh};
+use crate::handle::Handle;
 use crate::records::String_vector;
 use crate::results;
-
-/// The locks that a handle holds, by their fences.
-pub(crate) type Locks = Mutex<HashMap<i64, LockGuard>>;
+use crate::tickets::Zh;
 
 fn lock(handle: &Handle, path: Text<'_>) -> Result<Lock> {
     Lock::new(handle.usable()?, path.required()?).map_err(|error| handle.code(&error))

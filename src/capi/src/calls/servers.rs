@@ -1,0 +1,137 @@
+//! The calls that replace the list of servers, or report the server that a handle is connected to.
+
+use std::collections::BTreeSet;
+use std::ffi::{CStr, CString, c_char, c_int};
+use std::net::SocketAddr;
+use std::ptr;
+
+use parking_lot::Mutex;
+
+use crate::arguments::Text;
+use crate::boundary::{guard, guard_or};
+use crate::codes::{self, ZBADARGUMENTS, ZSYSTEMERROR};
+use crate::servers::{Unusable, hosts};
+use crate::tickets::Zh;
+
+/// Replaces the servers. The handle moves to another one if its own is not in the list.
+#[unsafe(no_mangle)]
+extern "C" fn zoo_set_servers(zh: Zh, list: Text<'_>) -> c_int {
+    guard(|| {
+        let handle = zh.open()?;
+        let hosts = hosts(list.required()?, *handle.log.lock()).map_err(|why| match why {
+            Unusable::Invalid => ZBADARGUMENTS,
+            Unusable::Unknown => ZSYSTEMERROR,
+        })?;
+        handle.usable()?.set_hosts(&hosts).map_err(|error| handle.code(&error))
+    })
+}
+
+/// Does nothing: the client resolves names only when it connects, and on a thread of its own.
+#[unsafe(no_mangle)]
+extern "C" fn zoo_set_servers_resolution_delay(zh: Zh, delay_ms: c_int) -> c_int {
+    guard(|| {
+        zh.open()?;
+        if delay_ms < -1 { Err(ZBADARGUMENTS) } else { Ok(()) }
+    })
+}
+
+/// Does nothing: the client chooses the next server itself.
+#[unsafe(no_mangle)]
+extern "C" fn zoo_cycle_next_server(_: Zh) {}
+
+/// Returns the address of the server as `1.2.3.4:2181`; empty without a connection.
+#[unsafe(no_mangle)]
+extern "C" fn zoo_get_current_server(zh: Zh) -> *const c_char {
+    guard_or(ptr::null(), || match zh.find() {
+        Some(handle) => kept(&handle.server()).as_ptr(),
+        None => ptr::null(),
+    })
+}
+
+/// Returns a text that remains valid, for a program that keeps the pointer. There are as many of them
+/// as servers.
+fn kept(text: &str) -> &'static CStr {
+    static KEPT: Mutex<BTreeSet<&CStr>> = Mutex::new(BTreeSet::new());
+    let text = CString::new(text).unwrap_or_default();
+    let mut kept = KEPT.lock();
+    match kept.get(&*text) {
+        Some(known) => known,
+        None => {
+            let text = Box::leak(text.into_boxed_c_str());
+            kept.insert(text);
+            text
+        }
+    }
+}
+
+/// Stores the address of the server in `address`, which has room for `len` bytes, and returns it. Null
+/// without a connection to a server that accepts writes.
+///
+/// # Safety
+/// `address` is null, or has that room.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn zookeeper_get_connected_host(
+    zh: Zh,
+    address: *mut libc::sockaddr,
+    len: *mut libc::socklen_t,
+) -> *mut libc::sockaddr {
+    guard_or(ptr::null_mut(), || {
+        let server = zh.find().filter(|handle| handle.state() == codes::CONNECTED);
+        let server = server.and_then(|handle| handle.address());
+        // SAFETY: the pointer is null or valid.
+        let (Some(server), Some(len)) = (server, unsafe { len.as_mut() }) else {
+            return ptr::null_mut();
+        };
+        if address.is_null() {
+            return address;
+        }
+        let server = RawAddress::from(server);
+        let bytes = server.bytes();
+        let room = usize::try_from(*len).unwrap_or(0);
+        // SAFETY: there is room for `len` bytes, as the caller says.
+        unsafe {
+            address.cast::<u8>().copy_from_nonoverlapping(bytes.as_ptr(), bytes.len().min(room));
+        }
+        *len = libc::socklen_t::try_from(bytes.len()).unwrap_or(0);
+        address
+    })
+}
+
+/// An address as the system's functions have it.
+enum RawAddress {
+    V4(libc::sockaddr_in),
+    V6(libc::sockaddr_in6),
+}
+
+impl From<SocketAddr> for RawAddress {
+    fn from(address: SocketAddr) -> Self {
+        match address {
+            SocketAddr::V4(v4) => Self::V4(libc::sockaddr_in {
+                sin_family: libc::AF_INET as libc::sa_family_t,
+                sin_port: v4.port().to_be(),
+                sin_addr: libc::in_addr { s_addr: u32::from_ne_bytes(v4.ip().octets()) },
+                sin_zero: [0; 8],
+            }),
+            SocketAddr::V6(v6) => Self::V6(libc::sockaddr_in6 {
+                sin6_family: libc::AF_INET6 as libc::sa_family_t,
+                sin6_port: v6.port().to_be(),
+                sin6_flowinfo: v6.flowinfo(),
+                sin6_addr: libc::in6_addr { s6_addr: v6.ip().octets() },
+                sin6_scope_id: v6.scope_id(),
+            }),
+        }
+    }
+}
+
+impl RawAddress {
+    fn bytes(&self) -> &[u8] {
+        fn of<T>(value: &T) -> &[u8] {
+            // SAFETY: both structs consist of integers without gaps.
+            unsafe { std::slice::from_raw_parts(ptr::from_ref(value).cast(), size_of::<T>()) }
+        }
+        match self {
+            Self::V4(address) => of(address),
+            Self::V6(address) => of(address),
+        }
+    }
+}
