@@ -147,11 +147,11 @@ pub fn sequence_prefix(name: &str) -> Option<&str> {
 ///
 /// Source: ZooKeeper `PathUtils.validatePath`.
 pub(crate) fn validate(path: &str) -> Result<(), &'static str> {
-    if is_plain(path.as_bytes()) { Ok(()) } else { judge(path) }
+    if is_plain(path.as_bytes()) { Ok(()) } else { validate_fully(path) }
 }
 
 /// Applies the complete rule.
-fn judge(path: &str) -> Result<(), &'static str> {
+fn validate_fully(path: &str) -> Result<(), &'static str> {
     if path.is_empty() {
         return Err("the path is empty");
     }

@@ -83,7 +83,7 @@ impl Drop for Buffer {
         // While the thread is ending, it keeps nothing.
         let _ = KEPT.try_with(|kept| {
             let mut kept = kept.borrow_mut();
-            if kept.bytes + capacity <= MOST {
+            if kept.bytes + capacity <= MAX_KEPT {
                 bytes.clear();
                 kept.bytes += capacity;
                 kept.buffers.push(bytes);
@@ -118,7 +118,7 @@ const LARGEST: usize = 2 * 1024;
 
 /// The most that a thread keeps, as a total capacity in bytes: enough for a thousand replies of 100
 /// bytes.
-const MOST: usize = 256 * 1024;
+const MAX_KEPT: usize = 256 * 1024;
 
 #[cfg(test)]
 mod tests {

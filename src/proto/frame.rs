@@ -85,7 +85,7 @@ impl FrameBuffer {
         };
 
         self.idle = if room > INITIAL { 0 } else { self.idle.saturating_add(1) };
-        let most = if self.idle < PATIENCE { KEPT_BUSY } else { KEPT };
+        let most = if self.idle < SHRINK_AFTER_READS { KEPT_BUSY } else { KEPT };
         let len = if self.wide { room.max(INITIAL) } else { FIRST } + PAGE;
         let too_large = self.buf.len() > most + PAGE && room <= INITIAL;
         let too_small = self.buf.len() < len;
@@ -247,7 +247,7 @@ const KEPT: usize = 4 * INITIAL;
 /// reads several.
 const KEPT_BUSY: usize = 32 * INITIAL;
 /// That time, as a number of reads.
-const PATIENCE: u32 = 64;
+const SHRINK_AFTER_READS: u32 = 64;
 
 #[cfg(test)]
 mod tests;

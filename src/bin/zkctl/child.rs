@@ -23,7 +23,7 @@ use zookeeper_blocking::recipes::queue::HeldItem;
 use zookeeper_blocking::{Loss, Session, op, path};
 
 pub(crate) use processes::Processes;
-pub(crate) use programs::become_another;
+pub(crate) use programs::run_helper;
 
 use crate::connection::duration;
 use crate::context::Context;
@@ -198,7 +198,7 @@ impl Held<'_> {
                     return Err(self.lost(DELETED));
                 }
                 // The lock survives a lost connection.
-                Err(error) if error.is_transient() => thread::sleep(LOOK_EVERY),
+                Err(error) if error.is_transient() => thread::sleep(POLL_INTERVAL),
                 Err(error) => return Err(error.into()),
             }
         }
@@ -223,12 +223,12 @@ impl Held<'_> {
             select! {
                 recv(signals) -> signal => {
                     processes.forward(signal.unwrap_or_default());
-                    if processes.was_told_to_end() {
+                    if processes.is_end_requested() {
                         return None;
                     }
                 }
                 recv(gone) -> _ => return None,
-                default(LOOK_EVERY) => {}
+                default(POLL_INTERVAL) => {}
             }
         }
     }
@@ -247,4 +247,4 @@ const DELETED: &str = "somebody has deleted its node";
 pub(crate) const KILL_AFTER: Duration = Duration::from_secs(5);
 
 /// How often to look whether a server answers again.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -57,7 +57,7 @@ pub(crate) fn nodes(client: &Client, directory: &str, typed: &str) -> Vec<String
     names.retain(|name| name.starts_with(beginning));
     names.sort_unstable();
     let mut paths: Vec<String> = names.iter().map(|name| format!("{parent}{name}")).collect();
-    if names.len() <= MOST_WITH_SLASH {
+    if names.len() <= MAX_WITH_SLASH {
         let read = names.iter().map(|name| op::Exists::new(path::join(&whole, name)));
         for (path, stat) in paths.iter_mut().zip(client.submit_all(read).into_iter().flatten()) {
             if stat.is_ok_and(|stat| stat.is_some_and(|stat| stat.num_children > 0)) {
@@ -71,7 +71,7 @@ pub(crate) fn nodes(client: &Client, directory: &str, typed: &str) -> Vec<String
 /// Returns nothing if no server answers soon, because somebody waits at a prompt.
 fn connect(mut connection: ConnectionArgs) -> Option<Client> {
     // Before the profile, whose timeout is meant for commands.
-    connection.timeout.get_or_insert(PATIENCE);
+    connection.timeout.get_or_insert(CONNECT_TIMEOUT);
     let connection = connection.with_profile().ok()?;
     connection.builder(connection.servers()).ok()?.connect().ok()
 }
@@ -92,10 +92,10 @@ fn joined(words: Vec<OsString>) -> Vec<OsString> {
 }
 
 /// How long to wait for a server, unless `--timeout` or its variable says otherwise.
-const PATIENCE: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether a node has children is asked for each, up to this many.
-const MOST_WITH_SLASH: usize = 1_000;
+const MAX_WITH_SLASH: usize = 1_000;
 
 #[cfg(test)]
 mod tests {

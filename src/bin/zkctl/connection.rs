@@ -76,10 +76,10 @@ impl ConnectionArgs {
     pub(crate) fn with_profile(mut self) -> Result<Self, Failure> {
         let profile = Profile::load(self.profile.as_deref())?;
         // A profile that was asked for counts more than a variable, which may have been set long ago.
-        let asked_for = profile.connect.clone().filter(|_| self.profile.is_some());
+        let chosen = profile.connect.clone().filter(|_| self.profile.is_some());
         self.connect = self
             .connect
-            .or(asked_for)
+            .or(chosen)
             .or_else(|| VARIABLES.iter().find_map(|name| std::env::var(name).ok()))
             .or(profile.connect);
         self.timeout = self.timeout.or(parsed("timeout", profile.timeout)?);

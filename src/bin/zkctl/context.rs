@@ -24,7 +24,7 @@ pub(crate) struct Context {
     /// Whether the command is a line of a script or of the shell. Then others follow in the same session.
     pub(crate) is_line: bool,
     /// The exit code of the first failure that did not end the command.
-    complained: Cell<Option<u8>>,
+    reported: Cell<Option<u8>>,
 }
 
 impl Context {
@@ -36,7 +36,7 @@ impl Context {
             client: Rc::default(),
             directory: RefCell::new("/".into()),
             is_line: false,
-            complained: Cell::new(None),
+            reported: Cell::new(None),
         })
     }
 
@@ -49,7 +49,7 @@ impl Context {
             client: Rc::clone(&self.client),
             directory: self.directory.clone(),
             is_line: true,
-            complained: Cell::new(None),
+            reported: Cell::new(None),
         }
     }
 
@@ -91,11 +91,11 @@ impl Context {
     /// The client of a command that holds or awaits something for a long time. Its session survives the
     /// restart of the servers, unless `--session-timeout` says otherwise. If it expires even so, the client
     /// gets a new one.
-    pub(crate) fn lasting_client(&self) -> Result<&Client, Failure> {
+    pub(crate) fn long_lived_client(&self) -> Result<&Client, Failure> {
         if let Some(client) = self.client.get() {
             return Ok(client);
         }
-        let timeout = self.connection.session_timeout.unwrap_or(LASTING_SESSION);
+        let timeout = self.connection.session_timeout.unwrap_or(LONG_SESSION_TIMEOUT);
         let builder = self.connection.builder(self.connection.servers())?;
         self.connect(builder.session_timeout(timeout).expiry_policy(ExpiryPolicy::Renew))
     }
@@ -127,11 +127,11 @@ impl Context {
     }
 
     /// Prints a failure that does not end the command, such as one node of many that must not be read.
-    pub(crate) fn complain(&self, failure: &Failure) -> Result<(), Failure> {
+    pub(crate) fn report(&self, failure: &Failure) -> Result<(), Failure> {
         // What was printed before must also appear before.
         self.output.flush()?;
         let code = failure.report();
-        self.complained.set(self.complained.get().or(Some(code)));
+        self.reported.set(self.reported.get().or(Some(code)));
         Ok(())
     }
 
@@ -158,8 +158,8 @@ impl Context {
     /// it.
     pub(crate) fn end(&self, ended: Result<(), Failure>) -> Result<(), Failure> {
         let flushed = self.output.flush();
-        let complained = self.complained.take().map_or(Ok(()), |code| Err(Failure::Reported(code)));
-        ended.and(flushed).and(complained)
+        let reported = self.reported.take().map_or(Ok(()), |code| Err(Failure::Reported(code)));
+        ended.and(flushed).and(reported)
     }
 
     /// Closes the session, so that its ephemeral nodes are gone when the process has ended.
@@ -193,4 +193,4 @@ pub(crate) fn split_servers(connect: &str) -> (&str, &str) {
 }
 
 /// Most servers grant up to 40 s.
-const LASTING_SESSION: Duration = Duration::from_secs(30);
+const LONG_SESSION_TIMEOUT: Duration = Duration::from_secs(30);

@@ -8,7 +8,7 @@
 //! | [`args`], [`help`] | the options that all commands share, and the general help |
 //! | [`command`] | one file per command, and the list of them |
 //! | [`child`] | runs the commands of `lock`, `elect` and others |
-//! | [`contender`], [`stay`], [`style`] | options and steps that several coordination commands share |
+//! | [`contender`], [`keep_alive`], [`style`] | options and steps that several coordination commands share |
 //! | [`completion`] | completes the paths of live nodes |
 //! | [`connection`], [`profile`] | from options, environment and profiles to a client |
 //! | [`context`] | what a command gets: the client, paths, and the output |
@@ -44,6 +44,7 @@ mod failure;
 mod glob;
 mod help;
 mod input;
+mod keep_alive;
 mod output;
 mod profile;
 mod progress;
@@ -52,7 +53,6 @@ mod script;
 mod servers;
 mod shell;
 mod signals;
-mod stay;
 mod style;
 mod transfer;
 mod ui;
@@ -65,7 +65,7 @@ use args::Args;
 use context::Context;
 
 fn main() -> ExitCode {
-    if let Some(code) = child::become_another() {
+    if let Some(code) = child::run_helper() {
         return code;
     }
     // Answers the shell's requests for completions, and continues if there is none.
@@ -78,7 +78,7 @@ fn main() -> ExitCode {
         Err(failure) => return failure.report().into(),
     };
     let ended = args.command.run(&context);
-    context.signals.let_end();
+    context.signals.wait_if_exiting();
     // First the output, so that a reader has it even if the session takes long to close.
     let ended = context.end(ended);
     context.close();

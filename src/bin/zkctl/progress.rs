@@ -38,9 +38,9 @@ impl Progress {
         self.0.inc(nodes);
     }
 
-    /// Removes the line while `ask` has the terminal.
-    pub(crate) fn pause<T>(&self, ask: impl FnOnce() -> T) -> T {
-        self.0.suspend(ask)
+    /// Removes the line while `prompt` has the terminal.
+    pub(crate) fn pause<T>(&self, prompt: impl FnOnce() -> T) -> T {
+        self.0.suspend(prompt)
     }
 
     /// Removes the line, so that messages stand alone. After a long copy it stays: it says how fast that was.

@@ -25,7 +25,7 @@ struct State {
     /// Gets the signals while a command handles them itself.
     taken_by: Option<Sender<i32>>,
     /// A signal to end was taken.
-    has_asked_to_end: bool,
+    is_end_requested: bool,
     is_ending: bool,
 }
 
@@ -54,13 +54,13 @@ impl Signals {
     pub(crate) fn take(&self) -> Receiver<i32> {
         let (sender, receiver) = unbounded();
         let mut state = self.0.lock();
-        (state.taken_by, state.has_asked_to_end) = (Some(sender), false);
+        (state.taken_by, state.is_end_requested) = (Some(sender), false);
         receiver
     }
 
     /// Whether somebody wanted this process to end since a command last began to handle the signals.
-    pub(crate) fn has_asked_to_end(&self) -> bool {
-        self.0.lock().has_asked_to_end
+    pub(crate) fn is_end_requested(&self) -> bool {
+        self.0.lock().is_end_requested
     }
 
     /// Closes all clients, so that a command that uses one ends. Returns whether there was any.
@@ -71,7 +71,7 @@ impl Signals {
 
     /// Does not return if a signal is ending the process. What the command then says, such as that its client
     /// is closed, is of no interest.
-    pub(crate) fn let_end(&self) {
+    pub(crate) fn wait_if_exiting(&self) {
         while self.0.lock().is_ending {
             thread::sleep(CLOSE_TIMEOUT);
         }
@@ -80,7 +80,7 @@ impl Signals {
     fn handle(&self, signal: i32) {
         let mut state = self.0.lock();
         if state.taken_by.as_ref().is_some_and(|taker| taker.send(signal).is_ok()) {
-            state.has_asked_to_end |= matches!(signal, SIGINT | SIGQUIT | SIGTERM);
+            state.is_end_requested |= matches!(signal, SIGINT | SIGQUIT | SIGTERM);
             return;
         }
         drop(state);

@@ -37,7 +37,7 @@ pub(crate) fn for_each(
         // Everybody may know that it exists.
         if let Some(stat) = client.exists(path)? {
             visit(Entry { path: path.to_owned(), data: Vec::new(), stat })?;
-            context.complain(&error.into())?;
+            context.report(&error.into())?;
         }
     }
     Ok(())

@@ -29,7 +29,7 @@ pub(crate) struct Processes {
     watchdog: Option<Child>,
     /// Receives a message when the first process has ended.
     pub(crate) ended: Receiver<()>,
-    was_told_to_end: bool,
+    is_end_requested: bool,
 }
 
 impl Processes {
@@ -65,7 +65,7 @@ impl Processes {
             let _ = sender.send(());
         });
         let watchdog = watchdog.map_err(failed)?;
-        Ok(Self { first, pid, has_group, watchdog, ended, was_told_to_end: false })
+        Ok(Self { first, pid, has_group, watchdog, ended, is_end_requested: false })
     }
 
     /// Passes on a signal that this process got.
@@ -76,7 +76,7 @@ impl Processes {
             return;
         }
         let is_for_all = matches!(signal, Signal::INT | Signal::QUIT | Signal::TERM);
-        self.was_told_to_end |= is_for_all || signal == Signal::HUP;
+        self.is_end_requested |= is_for_all || signal == Signal::HUP;
         // Servers want the others, such as HUP for "read your configuration", only in their first process.
         if is_for_all {
             self.signal(signal);
@@ -86,8 +86,8 @@ impl Processes {
     }
 
     /// Whether this process got a signal to end, which the command got too.
-    pub(crate) fn was_told_to_end(&self) -> bool {
-        self.was_told_to_end
+    pub(crate) fn is_end_requested(&self) -> bool {
+        self.is_end_requested
     }
 
     /// Lets no process run before [`resume`](Self::resume).
@@ -125,10 +125,10 @@ impl Processes {
     ) -> Result<ExitStatus, Failure> {
         let status = self.first.wait().map_err(|error| Failure::io("wait", error))?;
         let was_killed = status.signal().is_some();
-        if was_killed && !self.was_told_to_end {
+        if was_killed && !self.is_end_requested {
             self.signal(Signal::TERM);
         }
-        if was_killed || self.was_told_to_end {
+        if was_killed || self.is_end_requested {
             self.wait_for_others(deadline, gone);
             self.signal(Signal::KILL);
         }

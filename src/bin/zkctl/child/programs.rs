@@ -38,7 +38,7 @@ pub(super) fn watchdog(group: Pid) -> Command {
 }
 
 /// Becomes one of these programs, if the arguments say so.
-pub(crate) fn become_another() -> Option<ExitCode> {
+pub(crate) fn run_helper() -> Option<ExitCode> {
     let mut args = std::env::args_os().skip(1);
     let program = args.next()?;
     let pid = |arg: Option<OsString>| Pid::from_raw(arg?.to_str()?.parse().ok()?);

@@ -124,7 +124,7 @@ impl Change {
             return Ok(change(client, &path)?);
         }
         walk::for_each(context, &path, None, |entry| match change(client, &entry.path) {
-            Err(error) if error.code() == Some(Code::NoAuth) => context.complain(&error.into()),
+            Err(error) if error.code() == Some(Code::NoAuth) => context.report(&error.into()),
             Err(error) if error.is_no_node() && entry.path != path => Ok(()),
             changed => Ok(changed?),
         })

@@ -74,7 +74,7 @@ impl Barrier {
 }
 
 fn recipe(context: &Context, path: &str) -> Result<Recipe, Failure> {
-    Ok(Recipe::new(context.lasting_client()?, &context.path(path))?)
+    Ok(Recipe::new(context.long_lived_client()?, &context.path(path))?)
 }
 
 fn enter(
@@ -84,7 +84,7 @@ fn enter(
     wait: &WaitArgs,
     command: &CommandArgs,
 ) -> Result<(), Failure> {
-    let barrier = DoubleBarrier::new(context.lasting_client()?, &context.path(path), count)?;
+    let barrier = DoubleBarrier::new(context.long_lived_client()?, &context.path(path), count)?;
     let barrier = barrier.identifier(identifier());
     let inside = wait.wait(|| barrier.try_enter(), |time| barrier.enter_timeout(time))?;
     let ended = match command.words() {
@@ -96,7 +96,7 @@ fn enter(
         }
         None => Ok(()),
     };
-    if context.signals.has_asked_to_end() {
+    if context.signals.is_end_requested() {
         return ended;
     }
     let left = inside.leave_timeout(Duration::MAX);

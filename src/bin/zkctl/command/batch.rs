@@ -24,7 +24,7 @@ impl Batch {
         for line in Script::open(&self.file)? {
             let (number, words) = line?;
             match Line::run(&words, context) {
-                Err(failure) if self.keep_going => context.complain(&failure.at_line(number))?,
+                Err(failure) if self.keep_going => context.report(&failure.at_line(number))?,
                 ended => ended.map_err(|failure| failure.at_line(number))?,
             }
         }

@@ -8,8 +8,8 @@ use crate::connection::ttl;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::DataArgs;
+use crate::keep_alive;
 use crate::output::Node;
-use crate::stay;
 
 /// Create a node and print its path
 #[derive(Args, Debug)]
@@ -100,7 +100,7 @@ impl Create {
     fn hold(&self, session: &Session, path: &str) -> Result<(), Failure> {
         let reads_stdin = self.data.as_deref() == Some("-");
         let own = session.clone();
-        stay::until_end(session, !reads_stdin, move || !own.is_alive())?;
+        keep_alive::until_end(session, !reads_stdin, move || !own.is_alive())?;
         // Says why, if the session is lost.
         session.exists(path).map(drop).map_err(Failure::from)
     }

@@ -44,7 +44,7 @@ impl Elect {
     }
 
     fn run_command(self, context: &Context) -> Result<(), Failure> {
-        let election = Election::new(context.lasting_client()?, &context.path(&self.path))?
+        let election = Election::new(context.long_lived_client()?, &context.path(&self.path))?
             .identifier(self.contender.identifier())
             .name_style(self.style.into());
         if self.observe {
@@ -52,7 +52,7 @@ impl Elect {
         }
         loop {
             let ended = self.contender.run(context, &election);
-            if !self.repeat || context.signals.has_asked_to_end() {
+            if !self.repeat || context.signals.is_end_requested() {
                 return ended;
             }
             match ended {

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::servers::{AdminArgs, Server, ask_each};
+use crate::servers::{AdminArgs, Server, query_each};
 
 /// Send a four-letter word, such as mntr or ruok, to each server
 ///
@@ -35,9 +35,9 @@ impl FourLetter {
             return Err(Failure::usage(format!("{:?} is not a word", self.word)));
         }
         let servers = Server::connected(context);
-        let answers = ask_each(&servers, |server| match self.admin {
-            true => server.ask_admin(self.port, &self.word),
-            false => server.ask(&self.word).map(Value::String),
+        let answers = query_each(&servers, |server| match self.admin {
+            true => server.query_admin(self.port, &self.word),
+            false => server.query(&self.word).map(Value::String),
         });
         for (server, answer) in servers.iter().zip(answers) {
             if context.output.is_text() && servers.len() > 1 {
@@ -51,7 +51,7 @@ impl FourLetter {
                     };
                     context.output.record(&Answer { server: &server.name, answer }, text)?;
                 }
-                Err(failure) => context.complain(&failure)?,
+                Err(failure) => context.report(&failure)?,
             }
         }
         Ok(())

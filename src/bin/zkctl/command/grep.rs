@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::Ink;
+use crate::output::AnsiColor;
 use crate::walk;
 
 /// Print the lines of data in a subtree that match a regular expression
@@ -67,7 +67,7 @@ impl Grep {
                 let found = Match { path, line: Some(line + 1), text: Some(text) };
                 context.output.record(
                     &found,
-                    format_args!("{}: {text}", context.output.paint(Ink::Magenta, path)),
+                    format_args!("{}: {text}", context.output.paint(AnsiColor::Magenta, path)),
                 )?;
             }
             Ok(())

@@ -59,7 +59,7 @@ impl Lock {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let recipe = |client| self.recipe(client, &context.path(&self.path));
         let ended = context
-            .lasting_client()
+            .long_lived_client()
             .and_then(recipe)
             .and_then(|recipe| self.contender.run(context, &recipe));
         ended.map_err(Failure::not_child)

@@ -32,7 +32,7 @@ pub(crate) struct Mirror {
 impl Mirror {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let scope = Scope { recursive: true, acl: !self.no_acl };
-        let other = if self.yes { Other::Delete } else { Other::Ask };
+        let other = if self.yes { Other::Delete } else { Other::Confirm };
         let rules = Rules { scope, different: Different::Overwrite, other, dry_run: self.dry_run };
         self.from.check_apart(&self.to, context)?;
         let (_, records) = self.from.read(context, scope)?;

@@ -5,7 +5,7 @@ use zookeeper_blocking::{Stat, path};
 use crate::context::Context;
 use crate::failure::{Failure, NO};
 use crate::output::{Hex, Row, or_dash, parse_id, shortened};
-use crate::servers::{AdminArgs, Connection, Server, ask_each};
+use crate::servers::{AdminArgs, Connection, Server, query_each};
 
 /// Show who holds a lock or an ephemeral node: the session, and where its client connects from
 ///
@@ -44,24 +44,24 @@ impl Owner {
             return Err(Failure::Refused { code: NO, why });
         }
         // The client may be connected to a server that the connect string does not name.
-        let mut asked = Server::connected(context);
-        let mut refusals = self.find(&asked, &mut lines);
+        let mut queried = Server::connected(context);
+        let mut refusals = self.find(&queried, &mut lines);
         if lines.iter().any(|line| line.address.is_none()) {
             if let Ok(mut others) = Server::configured(context) {
-                others.retain(|server| asked.iter().all(|before| before.name != server.name));
+                others.retain(|server| queried.iter().all(|before| before.name != server.name));
                 refusals.extend(self.find(&others, &mut lines));
-                asked.extend(others);
+                queried.extend(others);
             }
         }
         let is_found = lines.iter().all(|line| line.address.is_some());
         context.output.table(["PATH", "SESSION", "ADDRESS", "SERVER", "DATA"], &lines)?;
-        if is_found { Ok(()) } else { refusals.iter().try_for_each(|why| context.complain(why)) }
+        if is_found { Ok(()) } else { refusals.iter().try_for_each(|why| context.report(why)) }
     }
 
     /// Asks servers for the addresses that are still missing.
     fn find(&self, servers: &[Server], lines: &mut [Line]) -> Vec<Failure> {
         let mut refusals = Vec::new();
-        let answers = ask_each(servers, |server| Connection::all(server, self.admin));
+        let answers = query_each(servers, |server| Connection::all(server, self.admin));
         for (server, answer) in servers.iter().zip(answers) {
             let connections = match answer {
                 Ok(connections) => connections,
@@ -98,7 +98,7 @@ fn ephemeral(context: &Context, path: &str) -> Result<Vec<Line>, Failure> {
             Ok(_) => {}
             // It has gone since.
             Err(error) if error.is_no_node() => {}
-            Err(error) => context.complain(&error.into())?,
+            Err(error) => context.report(&error.into())?,
         }
     }
     found.sort_unstable_by_key(|(czxid, ..)| *czxid);

@@ -8,8 +8,8 @@ use crate::child::CommandArgs;
 use crate::contender::identifier;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::keep_alive;
 use crate::output::Hex;
-use crate::stay;
 
 /// Show which processes are there, and be one of them
 #[derive(Args, Debug)]
@@ -82,14 +82,14 @@ impl Party {
 
 impl PartyArgs {
     fn join(&self, context: &Context, name: &str, command: &CommandArgs) -> Result<(), Failure> {
-        let (client, path) = (context.lasting_client()?, context.path(&self.path));
+        let (client, path) = (context.long_lived_client()?, context.path(&self.path));
         let member = match self.style {
             Style::Kazoo => Recipe::new(client, &path)?.identifier(name).join(),
             Style::KazooShallow => ShallowParty::new(client, &path, name)?.join(),
             // A member of this name that was killed is there until its session has expired.
             Style::Curator => GroupMember::new(client, &path, name)?.join_timeout(Duration::MAX),
         }?;
-        stay::with_node(context, &member, command)
+        keep_alive::with_node(context, &member, command)
     }
 
     fn list(&self, context: &Context) -> Result<(), Failure> {

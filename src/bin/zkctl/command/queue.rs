@@ -153,7 +153,7 @@ impl Put {
 
 impl Take {
     fn run(&self, context: &Context) -> Result<(), Failure> {
-        match self.queue.open(context, context.lasting_client()?)? {
+        match self.queue.open(context, context.long_lived_client()?)? {
             Recipe::Locking(queue) => {
                 let item = self.wait.wait(|| queue.try_get(), |time| queue.get_timeout(time))?;
                 self.print(context, item.path(), item.data())?;
@@ -178,7 +178,7 @@ impl Take {
     }
 
     fn run_command(&self, context: &Context) -> Result<(), Failure> {
-        let Recipe::Locking(queue) = self.queue.open(context, context.lasting_client()?)? else {
+        let Recipe::Locking(queue) = self.queue.open(context, context.long_lived_client()?)? else {
             return Err(Failure::usage(
                 "this queue would lose an item whose command fails; see --lock-path",
             ));
@@ -191,7 +191,7 @@ impl Take {
             Err(Failure::Child(code)) => !matches!(code, 126 | 127),
             Err(_) => false,
         };
-        if is_to_blame && !context.signals.has_asked_to_end() {
+        if is_to_blame && !context.signals.is_end_requested() {
             if let Err(error) = item.requeue() {
                 log::info!("{error}");
             }

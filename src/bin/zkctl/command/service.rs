@@ -10,7 +10,7 @@ use crate::child::CommandArgs;
 use crate::contender::host_name;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::stay;
+use crate::keep_alive;
 
 /// Register a service, or find those that are registered
 ///
@@ -106,9 +106,9 @@ impl Register {
             instance.id = id;
         }
         // The node of an earlier run may still be there until its session has expired.
-        let discovery = Discovery::new(context.lasting_client()?, &context.path(&self.path))?;
+        let discovery = Discovery::new(context.long_lived_client()?, &context.path(&self.path))?;
         let registration = discovery.register_timeout(&instance, Duration::MAX)?;
-        stay::with_node(context, &registration, &self.command)
+        keep_alive::with_node(context, &registration, &self.command)
     }
 }
 

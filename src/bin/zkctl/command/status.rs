@@ -29,7 +29,7 @@ impl Status {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let servers =
             if self.all { Server::configured(context)? } else { Server::connected(context) };
-        let states = ServerState::all(&servers, QUESTIONS, self.max_behind);
+        let states = ServerState::all(&servers, QUERIES, self.max_behind);
         context.output.table(HEADINGS, &states)?;
         let problem =
             |state: &ServerState| Some(format!("{}: {}", state.server, state.problem.as_ref()?));
@@ -43,7 +43,7 @@ impl Status {
     }
 }
 
-const QUESTIONS: usize = 20;
+const QUERIES: usize = 20;
 
 const HEADINGS: [&str; 9] =
     ["SERVER", "MODE", "VERSION", "ZXID", " BEHIND", " LATENCY", " CLIENTS", " WAITING", " NODES"];

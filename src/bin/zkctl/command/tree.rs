@@ -3,7 +3,7 @@ use zookeeper_blocking::path;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::{Ink, Node, shortened};
+use crate::output::{AnsiColor, Node, shortened};
 use crate::walk;
 
 /// Draw a subtree, each node below its parent
@@ -41,11 +41,11 @@ impl Tree {
             let name = if level == 0 { &entry.path } else { path::name(&entry.path) };
             match entry.stat.num_children {
                 0 => line += name,
-                _ => line += &context.output.paint(Ink::Blue, name),
+                _ => line += &context.output.paint(AnsiColor::Blue, name),
             }
             coming.push(entry.stat.num_children);
             if self.data && !entry.data.is_empty() {
-                line += &context.output.paint(Ink::Grey, " = ");
+                line += &context.output.paint(AnsiColor::Grey, " = ");
                 line += &shortened(&entry.data);
             }
             match entry.stat.num_children {

@@ -15,7 +15,7 @@ use crate::child::{CommandArgs, KILL_AFTER, Processes};
 use crate::connection::duration;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::{Ink, Node, shortened};
+use crate::output::{AnsiColor, Node, shortened};
 
 /// Print what changes in a subtree, or run a command after each change
 ///
@@ -71,7 +71,7 @@ struct Record<'a> {
 
 impl Watch {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let cache = Cache::open(context.lasting_client()?, &context.path(&self.path))?;
+        let cache = Cache::open(context.long_lived_client()?, &context.path(&self.path))?;
         let (nodes, events) = cache.subscribe_with_snapshot();
         let existing = nodes.into_iter().filter(|_| self.initial);
         let existing = existing.map(|(path, node)| Change { event: "exists", path, node });
@@ -126,7 +126,7 @@ impl Watch {
                     let Some(mut last) = running.take() else { continue };
                     let status = last.finish(Instant::now() + KILL_AFTER, &never())?;
                     let is_startable = !matches!(status.code(), Some(126 | 127));
-                    if self.restart || last.was_told_to_end() || !is_startable {
+                    if self.restart || last.is_end_requested() || !is_startable {
                         return Failure::of_child(status);
                     }
                 }
@@ -174,7 +174,7 @@ impl Change {
     fn print(&self, context: &Context, with_data: bool) -> Result<(), Failure> {
         let mut text = format!("{} {}", self.event, self.path);
         if with_data && self.event != "deleted" {
-            text += &context.output.paint(Ink::Grey, " = ");
+            text += &context.output.paint(AnsiColor::Grey, " = ");
             text += &shortened(&self.node.data);
         }
         context.output.record(&self.record(), text)

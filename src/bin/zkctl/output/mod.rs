@@ -62,7 +62,7 @@ enum Color {
 
 /// The colours by their ANSI codes, which terminals show as their user likes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Ink {
+pub(crate) enum AnsiColor {
     Red = 31,
     Green = 32,
     Yellow = 33,
@@ -146,9 +146,9 @@ impl Output {
     }
 
     /// Colours a part of a text, if there are colours.
-    pub(crate) fn paint(&self, ink: Ink, text: impl Display) -> String {
+    pub(crate) fn paint(&self, color: AnsiColor, text: impl Display) -> String {
         match self.has_colors {
-            true => format!("\x1b[{}m{text}\x1b[0m", ink as u8),
+            true => format!("\x1b[{}m{text}\x1b[0m", color as u8),
             false => text.to_string(),
         }
     }

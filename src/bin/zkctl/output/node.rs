@@ -131,7 +131,7 @@ pub(crate) fn shortened(data: &[u8]) -> String {
     let Ok(text) = std::str::from_utf8(data) else {
         return format!("({} bytes)", data.len());
     };
-    let mut shown: String = text.chars().take(MOST_CHARACTERS).collect();
+    let mut shown: String = text.chars().take(MAX_CHARACTERS).collect();
     if shown.len() < text.len() {
         shown.push('…');
     }
@@ -164,4 +164,4 @@ pub(crate) fn write_stat(stat: &Stat) -> String {
 }
 
 /// How much of the data [`shortened`] shows.
-const MOST_CHARACTERS: usize = 60;
+const MAX_CHARACTERS: usize = 60;

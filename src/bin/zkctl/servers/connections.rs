@@ -18,11 +18,11 @@ impl Connection {
     /// The connections to a server. Most servers do not answer to the four-letter word `cons`, but have an
     /// admin server.
     pub(crate) fn all(server: &Server, admin: AdminArgs) -> Result<Vec<Self>, Failure> {
-        match server.ask("cons") {
+        match server.query("cons") {
             Ok(answer) => Ok(answer.lines().filter_map(Self::parse).collect()),
             Err(refused) if refused.exit_code() == UNABLE => {
                 // What the user can change is the whitelist, or the port.
-                let answer = server.ask_admin(admin, "connections").map_err(|error| {
+                let answer = server.query_admin(admin, "connections").map_err(|error| {
                     let why =
                         [&refused, &error].map(|failure| failure.message().unwrap_or_default());
                     Failure::Refused { code: UNABLE, why: why.join("; ") }

@@ -77,7 +77,7 @@ impl Server {
     }
 
     /// Returns the answer to a four-letter word.
-    pub(crate) fn ask(&self, word: &str) -> Result<String, Failure> {
+    pub(crate) fn query(&self, word: &str) -> Result<String, Failure> {
         let answer = self.builder("")?.connect_timeout(self.timeout()).four_letter_word(word);
         let answer = answer.map_err(|error| match error {
             Error::Connect { tried, .. } => self.silent(tried.first().map_or("", |host| &host.why)),
@@ -94,7 +94,7 @@ impl Server {
     }
 
     /// Returns the answer of the admin server, which knows the four-letter words and other commands.
-    pub(crate) fn ask_admin(&self, admin: AdminArgs, command: &str) -> Result<Value, Failure> {
+    pub(crate) fn query_admin(&self, admin: AdminArgs, command: &str) -> Result<Value, Failure> {
         let host = self.name.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
         let host = host.map_or(self.name.as_str(), |(host, _)| host);
         let answer = admin::get(host, admin.admin_port, command, self.timeout())
@@ -120,14 +120,17 @@ impl Server {
 }
 
 /// Asks all servers at the same time, and returns the answers in the order of the servers.
-pub(crate) fn ask_each<T: Send>(servers: &[Server], ask: impl Fn(&Server) -> T + Sync) -> Vec<T> {
-    let ask = &ask;
+pub(crate) fn query_each<T: Send>(
+    servers: &[Server],
+    query: impl Fn(&Server) -> T + Sync,
+) -> Vec<T> {
+    let query = &query;
     thread::scope(|scope| {
         let asking: Vec<_> =
-            servers.iter().map(|server| scope.spawn(move || ask(server))).collect();
+            servers.iter().map(|server| scope.spawn(move || query(server))).collect();
         asking
             .into_iter()
-            .map(|asked| asked.join().unwrap_or_else(|why| resume_unwind(why)))
+            .map(|queried| queried.join().unwrap_or_else(|why| resume_unwind(why)))
             .collect()
     })
 }

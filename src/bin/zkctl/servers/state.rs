@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-use super::{Report, Server, ask_each};
+use super::{Report, Server, query_each};
 
 #[derive(Serialize)]
 pub(crate) struct ServerState {
@@ -22,8 +22,8 @@ pub(crate) struct ServerState {
 
 impl ServerState {
     /// Asks all servers at the same time, and each this often, because a slow one is fast now and then.
-    pub(crate) fn all(servers: &[Server], questions: usize, max_behind: i64) -> Vec<Self> {
-        let mut states = ask_each(servers, |server| Self::ask(server, questions));
+    pub(crate) fn all(servers: &[Server], queries: usize, max_behind: i64) -> Vec<Self> {
+        let mut states = query_each(servers, |server| Self::query(server, queries));
         let zxids = states.iter().filter_map(|state| Some(state.report.zxid.as_ref()?.0));
         let newest = zxids.max().unwrap_or(0);
         for state in &mut states {
@@ -32,18 +32,18 @@ impl ServerState {
         states
     }
 
-    fn ask(server: &Server, questions: usize) -> Self {
+    fn query(server: &Server, queries: usize) -> Self {
         let start = Instant::now();
         let mut times = Vec::new();
         let answer = loop {
-            let asked = Instant::now();
-            let answer = server.ask("srvr");
+            let queried = Instant::now();
+            let answer = server.query("srvr");
             if answer.is_err() {
                 times.clear();
                 break answer;
             }
-            times.push(asked.elapsed());
-            if times.len() >= questions || start.elapsed() > ENOUGH {
+            times.push(queried.elapsed());
+            if times.len() >= queries || start.elapsed() > ENOUGH {
                 break answer;
             }
             thread::sleep(GAP);

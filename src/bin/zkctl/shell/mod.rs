@@ -44,7 +44,7 @@ fn run_script(state: &mut State, context: &Context) -> Result<(), Failure> {
         match state.run(&words) {
             Ok(Next::End) => break,
             Ok(Next::Line) => {}
-            Err(failure) => context.complain(&failure.at_line(number))?,
+            Err(failure) => context.report(&failure.at_line(number))?,
         }
         state.renew()?;
     }

@@ -78,7 +78,7 @@ impl<'a> AclReader<'a> {
                 .collect();
             return;
         };
-        if opened.elapsed() > PATIENCE {
+        if opened.elapsed() > CONNECT_TIMEOUT {
             self.helpers.retain(|client| client.state().is_connected());
         }
     }
@@ -106,7 +106,7 @@ const MANY: usize = 3_000;
 /// How many connections are opened. With twice as many, a server is hardly faster.
 const HELPERS: usize = 8;
 /// How long a helper may take to connect.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {

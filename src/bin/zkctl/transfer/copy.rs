@@ -35,7 +35,7 @@ pub(crate) enum Other {
     Keep,
     Delete,
     /// Delete them if the user agrees.
-    Ask,
+    Confirm,
 }
 
 /// Copies `records` to the subtree `root` of `ensemble`.
@@ -150,7 +150,7 @@ impl Copy<'_> {
         {
             return Ok(());
         }
-        if self.rules.other == Other::Ask {
+        if self.rules.other == Other::Confirm {
             let question = format!("delete {path} and all others that are not in the source");
             self.progress.pause(|| self.context.confirm(&question))?;
             self.rules.other = Other::Delete;
@@ -166,7 +166,7 @@ impl Copy<'_> {
             // The copy would end there.
             Change::Differs(old, _) if self.rules.different == Different::Fail => {
                 print(self.context, self.root, change, false)?;
-                self.context.complain(&differs(&place(self.root, &old.path)))
+                self.context.report(&differs(&place(self.root, &old.path)))
             }
             change => print(self.context, self.root, change, false),
         }

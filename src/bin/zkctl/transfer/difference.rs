@@ -6,7 +6,7 @@ use super::{Change, place};
 use crate::acl::AclList;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::{Ink, shortened};
+use crate::output::{AnsiColor, shortened};
 
 #[derive(Serialize)]
 struct Difference {
@@ -25,14 +25,14 @@ pub(crate) fn print(
     change: &Change,
     values: bool,
 ) -> Result<(), Failure> {
-    let (sign, ink, name, record) = match change {
+    let (sign, color, name, record) = match change {
         Change::Same(_) => return Ok(()),
-        Change::OnlyFirst(record) => ("-", Ink::Red, "removed", record),
-        Change::OnlySecond(record) => ("+", Ink::Green, "added", record),
-        Change::Differs(record, _) => ("~", Ink::Yellow, "changed", record),
+        Change::OnlyFirst(record) => ("-", AnsiColor::Red, "removed", record),
+        Change::OnlySecond(record) => ("+", AnsiColor::Green, "added", record),
+        Change::Differs(record, _) => ("~", AnsiColor::Yellow, "changed", record),
     };
     let path = place(root, &record.path);
-    let mut text = context.output.paint(ink, format_args!("{sign} {path}"));
+    let mut text = context.output.paint(color, format_args!("{sign} {path}"));
     let mut fields = Vec::new();
     if let Change::Differs(before, after) = change {
         let mut differing = Vec::new();

@@ -79,11 +79,11 @@ impl Tree<'_> {
     /// Takes the next nodes from the walk, and asks for the rest.
     fn send(&mut self) -> Result<(), Failure> {
         let (mut nodes, mut bytes) = (Vec::new(), 0);
-        while nodes.len() < MOST_NODES && bytes < ENOUGH_BYTES {
+        while nodes.len() < MAX_NODES && bytes < ENOUGH_BYTES {
             let (path, data, stat) = match self.nodes.next() {
                 Some(Ok(node)) => node,
                 Some(Err(error)) if refused_path(&error).is_some() => {
-                    self.context.complain(&error.into())?;
+                    self.context.report(&error.into())?;
                     continue;
                 }
                 Some(Err(error)) if error.is_no_node() && self.may_be_missing => continue,
@@ -226,7 +226,7 @@ impl Iterator for Tree<'_> {
 /// Where the server keeps its quotas and its configuration.
 const SYSTEM: &str = "/zookeeper";
 /// The most nodes in a batch.
-const MOST_NODES: usize = 1_000;
+const MAX_NODES: usize = 1_000;
 /// The number of bytes from which a batch does not grow.
 const ENOUGH_BYTES: usize = 4 << 20;
 /// How many batches are in flight, so that the server always has something to do.

@@ -54,7 +54,7 @@ impl Writer {
     }
 
     fn send_if_enough(&mut self) -> Result<(), Failure> {
-        let is_enough = self.next.operations.len() + self.next.acls.len() >= MOST_OPERATIONS;
+        let is_enough = self.next.operations.len() + self.next.acls.len() >= MAX_OPERATIONS;
         if is_enough || self.bytes >= ENOUGH_BYTES { self.send() } else { Ok(()) }
     }
 
@@ -102,7 +102,7 @@ fn write(client: &Client, mut operations: Vec<TransactionOp<'static>>) -> Result
         let mut again = Vec::new();
         for (operation, result) in operations.into_iter().zip(results) {
             match result {
-                Err(error) if is_lost(&error) && tries < MOST_TRIES => again.push(operation),
+                Err(error) if is_lost(&error) && tries < MAX_TRIES => again.push(operation),
                 // Its parent is sent again too.
                 Err(error) if error.is_no_node() && !again.is_empty() => again.push(operation),
                 // Created by the last try.
@@ -123,8 +123,8 @@ fn is_lost(error: &Error) -> bool {
 }
 
 /// Each try waits for a connection, up to the timeout.
-const MOST_TRIES: u32 = 5;
+const MAX_TRIES: u32 = 5;
 /// The most operations that are handed over together.
-const MOST_OPERATIONS: usize = 10_000;
+const MAX_OPERATIONS: usize = 10_000;
 /// The number of bytes from which no more are collected.
 const ENOUGH_BYTES: usize = 8 << 20;

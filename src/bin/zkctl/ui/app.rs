@@ -17,7 +17,7 @@ use super::tree::Tree;
 use crate::context::Context;
 use crate::draft::Draft;
 use crate::failure::Failure;
-use crate::servers::{AdminArgs, Connection, Server, ask_each};
+use crate::servers::{AdminArgs, Connection, Server, query_each};
 use crate::signals::Signals;
 
 pub(super) struct App {
@@ -39,7 +39,7 @@ pub(super) struct App {
     /// The addresses of clients by their sessions.
     owners: HashMap<i64, String>,
     /// Whom to ask for them. Taken while they are asked.
-    to_ask: Option<(Vec<Server>, AdminArgs)>,
+    owner_sources: Option<(Vec<Server>, AdminArgs)>,
 }
 
 pub(super) enum Mode {
@@ -71,7 +71,7 @@ impl App {
         context: &Context,
         client: Client,
         root: &str,
-        to_ask: (Vec<Server>, AdminArgs),
+        owner_sources: (Vec<Server>, AdminArgs),
         events: Sender<Event>,
     ) -> Self {
         let writer =
@@ -89,7 +89,7 @@ impl App {
             has_colors: context.output.has_colors,
             searches: 0,
             owners: HashMap::new(),
-            to_ask: Some(to_ask),
+            owner_sources: Some(owner_sources),
             client,
             events,
         };
@@ -130,7 +130,7 @@ impl App {
             Event::Missed => self.read_all(),
             Event::Found { search, path } => self.found(search, path),
             Event::Key(key) => return self.key(key),
-            Event::Owners { connections, asked } => self.set_owners(connections, asked),
+            Event::Owners { connections, queried } => self.set_owners(connections, queried),
             Event::Resized => {}
             Event::Unwatched(error) => self.say(format!("changes are not shown: {error}")),
             Event::Servers(states) => self.servers.update(states),
@@ -195,14 +195,14 @@ impl App {
                 let parent = path::parent(path).unwrap_or("/");
                 if self.tree.row(parent).is_some_and(|row| row.is_open) {
                     // A new node lights up when it appears.
-                    self.reads.ask(Read::Children(parent.to_owned()));
+                    self.reads.request(Read::Children(parent.to_owned()));
                 } else {
-                    self.tree.light(path);
+                    self.tree.highlight(path);
                     self.read_stat(parent);
                 }
             }
             EventKind::DataChanged => {
-                self.tree.light(path);
+                self.tree.highlight(path);
                 self.read_stat(path);
             }
             EventKind::Resync => self.read_all(),
@@ -215,26 +215,26 @@ impl App {
 
     fn read_stat(&mut self, path: &str) {
         if self.tree.row(path).is_some() {
-            self.reads.ask(Read::Stat(path.to_owned()));
+            self.reads.request(Read::Stat(path.to_owned()));
         }
     }
 
     /// Reads what is visible of the tree and still unknown.
     pub(super) fn read_stats(&mut self, height: usize) {
         for path in self.tree.unknown(height) {
-            self.reads.ask(Read::Stat(path));
+            self.reads.request(Read::Stat(path));
         }
     }
 
     fn read_node(&mut self) {
-        self.reads.ask(Read::Data(self.node.path.clone()));
-        self.reads.ask(Read::Acl(self.node.path.clone()));
+        self.reads.request(Read::Data(self.node.path.clone()));
+        self.reads.request(Read::Acl(self.node.path.clone()));
     }
 
     /// Reads everything that is on the screen, because changes may have been missed.
     fn read_all(&mut self) {
         for path in self.tree.open_paths() {
-            self.reads.ask(Read::Children(path));
+            self.reads.request(Read::Children(path));
         }
         self.read_node();
     }
@@ -256,20 +256,20 @@ impl App {
         if !self.node.stat.is_some_and(|stat| stat.is_ephemeral()) || self.owner().is_some() {
             return;
         }
-        let Some((servers, admin)) = self.to_ask.take() else { return };
+        let Some((servers, admin)) = self.owner_sources.take() else { return };
         let events = self.events.clone();
-        let ask = move || {
-            let answers = ask_each(&servers, |server| Connection::all(server, admin));
+        let query = move || {
+            let answers = query_each(&servers, |server| Connection::all(server, admin));
             let connections = answers.into_iter().filter_map(Result::ok).flatten().collect();
-            let _ = events.send(Event::Owners { connections, asked: (servers, admin) });
+            let _ = events.send(Event::Owners { connections, queried: (servers, admin) });
         };
-        if let Err(error) = thread::Builder::new().name("owners".into()).spawn(ask) {
+        if let Err(error) = thread::Builder::new().name("owners".into()).spawn(query) {
             log::info!("{error}");
         }
     }
 
-    fn set_owners(&mut self, connections: Vec<Connection>, asked: (Vec<Server>, AdminArgs)) {
-        self.to_ask = Some(asked);
+    fn set_owners(&mut self, connections: Vec<Connection>, queried: (Vec<Server>, AdminArgs)) {
+        self.owner_sources = Some(queried);
         let clients = connections.into_iter().map(|found| (found.session_id, found.client));
         self.owners.extend(clients);
         if let Some(stat) = self.node.stat {
@@ -414,13 +414,13 @@ impl App {
 
     fn open(&mut self, path: &str) {
         self.tree.open(path);
-        self.reads.ask(Read::Children(path.to_owned()));
+        self.reads.request(Read::Children(path.to_owned()));
     }
 
     /// Opens all nodes above this one, and selects it.
     fn go_to(&mut self, path: &str) {
         for opened in self.tree.reveal(path) {
-            self.reads.ask(Read::Children(opened));
+            self.reads.request(Read::Children(opened));
         }
         self.show_selected();
     }

@@ -18,7 +18,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, app: &mut App) {
     let style = Styles::new(app.has_colors);
     let keys = keys(app, style);
     let keys_height = if keys.width() > usize::from(frame.area().width) { 2 } else { 1 };
-    let servers_height = 2 + app.servers.0.len().clamp(1, MOST_SERVERS) as u16;
+    let servers_height = 2 + app.servers.0.len().clamp(1, MAX_SERVERS) as u16;
     let rows = [Constraint::Min(5), Constraint::Length(servers_height)];
     let rows = rows.into_iter().chain([1, keys_height].map(Constraint::Length));
     let [nodes, servers, news, bottom] = Layout::vertical(rows).areas(frame.area());
@@ -38,11 +38,11 @@ pub(super) fn draw(frame: &mut Frame<'_>, app: &mut App) {
     let about_block = style.block("metadata", false);
     frame.render_widget(Paragraph::new(facts).block(about_block), about);
     draw_servers(frame, servers, app, style);
-    frame.render_widget(news_line(app, style), news);
+    frame.render_widget(status_line(app, style), news);
     frame.render_widget(Paragraph::new(keys).wrap(Wrap { trim: true }), bottom);
 }
 
-const MOST_SERVERS: usize = 7;
+const MAX_SERVERS: usize = 7;
 
 fn draw_tree(frame: &mut Frame<'_>, area: Rect, app: &mut App, style: Styles) {
     let height = usize::from(area.height.saturating_sub(2));
@@ -70,7 +70,7 @@ fn tree_line(row: &Row, root: usize, is_selected: bool, style: Styles) -> Line<'
     let name = if indentation.is_empty() { &row.path } else { path::name(&row.path) };
     let name_style = match () {
         () if is_selected => style.selected,
-        () if row.is_lit() => style.lit,
+        () if row.is_highlighted() => style.highlighted,
         () if stat.is_ephemeral() => style.ephemeral,
         () => Style::new(),
     };
@@ -155,7 +155,7 @@ fn draw_servers(frame: &mut Frame<'_>, area: Rect, app: &App, style: Styles) {
 }
 
 /// A question, what the user types, or the last news.
-fn news_line(app: &App, style: Styles) -> Line<'_> {
+fn status_line(app: &App, style: Styles) -> Line<'_> {
     match &app.mode {
         Mode::Confirm(change) => Line::styled(change.question(), style.question),
         Mode::Type { what: Typed::Search, text } => Line::raw(format!("search for: {text}_")),
@@ -190,20 +190,20 @@ fn keys(app: &App, style: Styles) -> Line<'static> {
     let can_write = matches!(app.mode, Mode::Walk) && app.can_write();
     let writes = writes.iter().filter(|_| can_write);
     let pairs = keys.iter().chain(writes).flat_map(|(key, what)| {
-        [Span::styled(*key, style.key), Span::raw(format!("{TIE}{what}  "))]
+        [Span::styled(*key, style.key), Span::raw(format!("{NO_BREAK_SPACE}{what}  "))]
     });
     Line::from(pairs.collect::<Vec<_>>())
 }
 
 /// Between a key and what it does there is no line break.
-const TIE: char = '\u{a0}';
+const NO_BREAK_SPACE: char = '\u{a0}';
 
 #[derive(Clone, Copy)]
 struct Styles {
     ephemeral: Style,
     graph: Style,
     key: Style,
-    lit: Style,
+    highlighted: Style,
     problem: Style,
     question: Style,
     quiet: Style,
@@ -215,7 +215,7 @@ impl Styles {
     fn new(has_colors: bool) -> Self {
         let color = |color| if has_colors { Style::new().fg(color) } else { Style::new() };
         let bold = Style::new().add_modifier(Modifier::BOLD);
-        let lit = match has_colors {
+        let highlighted = match has_colors {
             true => Style::new().fg(Color::Black).bg(Color::Yellow),
             false => bold.add_modifier(Modifier::UNDERLINED),
         };
@@ -223,7 +223,7 @@ impl Styles {
             ephemeral: color(Color::Magenta),
             graph: color(Color::Cyan),
             key: bold,
-            lit,
+            highlighted,
             problem: color(Color::Red),
             question: bold.patch(color(Color::Yellow)),
             quiet: color(Color::DarkGray),

@@ -53,7 +53,7 @@ enum Event {
     /// Which clients have which sessions, and who was asked.
     Owners {
         connections: Vec<Connection>,
-        asked: (Vec<Server>, AdminArgs),
+        queried: (Vec<Server>, AdminArgs),
     },
     Resized,
     Servers(Vec<ServerState>),
@@ -65,7 +65,7 @@ enum Event {
 
 /// Shows the subtree at `root` until the user leaves.
 pub(crate) fn run(context: &Context, root: &str, admin: AdminArgs) -> Result<(), Failure> {
-    let client = context.lasting_client()?;
+    let client = context.long_lived_client()?;
     // Fails before the screen is taken, so that the message stays.
     client.get_children_with_stat(root)?;
     let (sender, events) = unbounded();
@@ -83,8 +83,11 @@ pub(crate) fn run(context: &Context, root: &str, admin: AdminArgs) -> Result<(),
     loop {
         screen.draw(|frame| draw::draw(frame, &mut app))?;
         // A light has to go out, even if nothing happens.
-        let pause =
-            if app.tree.is_lit() { Duration::from_millis(200) } else { Duration::from_secs(60) };
+        let pause = if app.tree.is_highlighted() {
+            Duration::from_millis(200)
+        } else {
+            Duration::from_secs(60)
+        };
         let first = select! {
             recv(events) -> event => event.ok(),
             recv(signals) -> signal => {

@@ -36,7 +36,7 @@ impl Reads {
         Self { client, events, in_flight: HashMap::new() }
     }
 
-    pub(super) fn ask(&mut self, read: Read) {
+    pub(super) fn request(&mut self, read: Read) {
         if let Some(again) = self.in_flight.get_mut(&read) {
             *again = true;
             return;
@@ -52,7 +52,7 @@ impl Reads {
     /// To be called with each answer.
     pub(super) fn answered(&mut self, read: &Read) {
         if self.in_flight.remove(read) == Some(true) {
-            self.ask(read.clone());
+            self.request(read.clone());
         }
     }
 

@@ -36,8 +36,7 @@ impl Search {
         let look = move || {
             // Nodes that must not be read do not hide the others.
             let paths = paths.take_while(|_| !over.load(Ordering::Relaxed)).flatten();
-            for path in paths.filter(|path| path.to_lowercase().contains(&wanted)).take(MOST_FOUND)
-            {
+            for path in paths.filter(|path| path.to_lowercase().contains(&wanted)).take(MAX_FOUND) {
                 let found = Event::Found { search: number, path: Some(path) };
                 if events.send(found).is_err() {
                     return;
@@ -59,4 +58,4 @@ impl Drop for Search {
 }
 
 /// More than anybody reads.
-const MOST_FOUND: usize = 10_000;
+const MAX_FOUND: usize = 10_000;

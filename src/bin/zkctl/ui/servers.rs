@@ -27,12 +27,12 @@ pub(super) struct Servers(pub(super) Vec<Track>);
 
 /// Asks the servers once a second, until nobody wants to know.
 pub(super) fn watch(servers: Vec<Server>, events: Sender<Event>) -> Result<(), Failure> {
-    let ask = move || {
+    let query = move || {
         while events.send(Event::Servers(ServerState::all(&servers, 1, MAX_BEHIND))).is_ok() {
             thread::sleep(Duration::from_secs(1));
         }
     };
-    let spawned = thread::Builder::new().name("servers".into()).spawn(ask);
+    let spawned = thread::Builder::new().name("servers".into()).spawn(query);
     spawned.map(drop).map_err(|error| Failure::io("threads", error))
 }
 

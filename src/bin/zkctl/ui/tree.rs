@@ -21,21 +21,28 @@ pub(super) struct Row {
     pub(super) is_open: bool,
     /// Whether its children are here, and not still to come.
     is_read: bool,
-    is_asked: bool,
-    lit: Option<Instant>,
+    is_requested: bool,
+    highlighted: Option<Instant>,
 }
 
 /// How long a change is shown.
-const LIT: Duration = Duration::from_secs(2);
+const HIGHLIGHT_TIME: Duration = Duration::from_secs(2);
 
 impl Row {
     fn new(path: String) -> Self {
-        Self { path, stat: None, is_open: false, is_read: false, is_asked: false, lit: None }
+        Self {
+            path,
+            stat: None,
+            is_open: false,
+            is_read: false,
+            is_requested: false,
+            highlighted: None,
+        }
     }
 
     /// Whether the node, or one that is not visible below it, was changed just now.
-    pub(super) fn is_lit(&self) -> bool {
-        self.lit.is_some_and(|since| since.elapsed() < LIT)
+    pub(super) fn is_highlighted(&self) -> bool {
+        self.highlighted.is_some_and(|since| since.elapsed() < HIGHLIGHT_TIME)
     }
 }
 
@@ -97,10 +104,10 @@ impl Tree {
     /// Returns the visible nodes of which nothing is known, once each.
     pub(super) fn unknown(&mut self, height: usize) -> Vec<String> {
         let rows = self.rows.iter_mut().skip(self.first).take(height);
-        let unknown = rows.filter(|row| row.stat.is_none() && !row.is_asked);
+        let unknown = rows.filter(|row| row.stat.is_none() && !row.is_requested);
         unknown
             .map(|row| {
-                row.is_asked = true;
+                row.is_requested = true;
                 row.path.clone()
             })
             .collect()
@@ -125,7 +132,7 @@ impl Tree {
         self.change(|rows| {
             let end = subtree_end(rows, at);
             let Some(row) = rows.get_mut(at).filter(|row| row.is_open) else { return };
-            let lit = std::mem::replace(&mut row.is_read, true).then(Instant::now);
+            let highlighted = std::mem::replace(&mut row.is_read, true).then(Instant::now);
             let mut before = rows.split_off(at + 1);
             let after = before.split_off(end - at - 1);
             let mut before = before.into_iter().peekable();
@@ -135,7 +142,7 @@ impl Tree {
                 while before.next_if(|row| order(&row.path, &path).is_lt()).is_some() {}
                 match before.next_if(|row| row.path == path) {
                     Some(row) => rows.push(row),
-                    None => rows.push(Row { lit, ..Row::new(path.clone()) }),
+                    None => rows.push(Row { highlighted, ..Row::new(path.clone()) }),
                 }
                 while let Some(row) = before.next_if(|row| is_below(&row.path, &path)) {
                     rows.push(row);
@@ -146,16 +153,16 @@ impl Tree {
     }
 
     /// Shows that a node was changed, or that something was below one that is closed.
-    pub(super) fn light(&mut self, path: &str) {
+    pub(super) fn highlight(&mut self, path: &str) {
         let at = self.visible(path);
         if let Some(row) = self.rows.get_mut(at) {
-            row.lit = Some(Instant::now());
+            row.highlighted = Some(Instant::now());
         }
     }
 
     /// Whether a light is still to go out.
-    pub(super) fn is_lit(&self) -> bool {
-        self.rows.iter().any(Row::is_lit)
+    pub(super) fn is_highlighted(&self) -> bool {
+        self.rows.iter().any(Row::is_highlighted)
     }
 
     /// The paths of all open nodes.
