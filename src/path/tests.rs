@@ -77,7 +77,7 @@ fn plain_paths_are_legal_by_the_whole_rule() {
         paths = paths.iter().flat_map(longer).collect();
         for path in paths.iter().filter(|path| is_plain(path.as_bytes())) {
             plain += 1;
-            assert_eq!(judge(path), Ok(()), "{path:?}");
+            assert_eq!(validate_fully(path), Ok(()), "{path:?}");
         }
     }
     assert!(is_plain(b"/") && is_plain(b"/a/b.c") && plain > 100, "{plain}");

@@ -147,7 +147,7 @@ mod tests {
         let many: Vec<_> = (0..3_000).map(|_| Buffer::with_room(200)).collect();
         drop(many);
         let (count, bytes) = bytes_kept();
-        assert!(bytes <= MOST, "{bytes}");
+        assert!(bytes <= MAX_KEPT, "{bytes}");
         assert!(count >= 1_000, "{count}");
         drop(Buffer::with_room(LARGEST + 1));
         assert_eq!(bytes_kept(), (count, bytes), "a large one is not kept");
@@ -189,11 +189,11 @@ mod tests {
             drop(first);
             assert_eq!(Buffer::with_room(LARGEST).as_ptr() as usize, memory);
             let many: Vec<_> =
-                (0..2 * MOST / LARGEST).map(|_| Buffer::with_room(LARGEST)).collect();
+                (0..2 * MAX_KEPT / LARGEST).map(|_| Buffer::with_room(LARGEST)).collect();
             drop(many);
             bytes_kept()
         });
-        assert_eq!(kept.join().unwrap(), (MOST / LARGEST, MOST));
+        assert_eq!(kept.join().unwrap(), (MAX_KEPT / LARGEST, MAX_KEPT));
     }
 
     #[test]

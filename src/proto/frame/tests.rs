@@ -171,11 +171,11 @@ fn buffer_stays_large_while_large_frames_come() {
     let large = stream(&[vec![1; 500_000]]);
     feed(&mut buffer, &large, usize::MAX);
     let len = buffer.buf.len();
-    for _ in 0..4 * PATIENCE {
+    for _ in 0..4 * SHRINK_AFTER_READS {
         feed(&mut buffer, &large, usize::MAX);
         assert_eq!(buffer.buf.len(), len);
     }
-    for _ in 0..2 * PATIENCE {
+    for _ in 0..2 * SHRINK_AFTER_READS {
         feed(&mut buffer, &stream(&[vec![1; 10]]), usize::MAX);
     }
     assert_eq!(buffer.buf.capacity(), INITIAL + PAGE);
@@ -186,7 +186,7 @@ fn large_frames_that_follow_each_other_take_one_read_each() {
     let mut buffer = FrameBuffer::new(usize::MAX);
     let large = stream(&[vec![1; 500_000]]);
     feed(&mut buffer, &large, usize::MAX);
-    for _ in 0..4 * PATIENCE {
+    for _ in 0..4 * SHRINK_AFTER_READS {
         let mut rest = &large[..];
         read(&mut buffer, &mut rest, usize::MAX);
         assert_eq!(rest.len(), 0);
@@ -381,7 +381,7 @@ proptest! {
         drain(&mut buffer, &mut seen);
         prop_assert!(seen == expected(&frames, max_frame));
         prop_assert!(buffer.is_empty());
-        for _ in 0..=PATIENCE {
+        for _ in 0..=SHRINK_AFTER_READS {
             buffer.space();
         }
         prop_assert!(buffer.buf.capacity() <= KEPT + PAGE);

@@ -253,13 +253,14 @@ mod tests {
     #[test]
     fn new_children_light_up_and_open_ones_stay_open() {
         let mut tree = tree();
-        assert!(!tree.is_lit());
+        assert!(!tree.is_highlighted());
         tree.set_children("/", names(&["a", "c"]));
         assert_eq!(paths(&mut tree), ["/", "/a", "/a/x", "/a/y", "/c"]);
-        let lit: Vec<bool> = tree.window(100).0.iter().map(super::Row::is_lit).collect();
-        assert_eq!(lit, [false, false, false, false, true]);
-        tree.light("/a/x/deep/below");
-        assert!(tree.row("/a/x").is_some_and(super::Row::is_lit));
+        let highlighted: Vec<bool> =
+            tree.window(100).0.iter().map(super::Row::is_highlighted).collect();
+        assert_eq!(highlighted, [false, false, false, false, true]);
+        tree.highlight("/a/x/deep/below");
+        assert!(tree.row("/a/x").is_some_and(super::Row::is_highlighted));
     }
 
     #[test]
@@ -284,7 +285,7 @@ mod tests {
         assert_eq!(tree.selected(), "/b/c/d");
         tree.set_children("/b", names(&["a", "c"]));
         assert_eq!(tree.selected(), "/b/c/d");
-        assert!(!tree.is_lit(), "they are not new");
+        assert!(!tree.is_highlighted(), "they are not new");
         let mut below = Tree::new("/app");
         assert_eq!(below.reveal("/app/x/y"), ["/app", "/app/x"]);
         assert_eq!(paths(&mut below), ["/app", "/app/x", "/app/x/y"]);
