@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn s41_content_is_not_printed() {
+    fn content_is_not_printed() {
         let secret = Secret::from("horse");
         assert!(!format!("{secret:?} {:#?}", Some(&secret)).contains("horse"));
     }

@@ -84,7 +84,7 @@ fn plain_paths_are_legal_by_the_whole_rule() {
 }
 
 #[test]
-fn c11_accepts_what_the_server_accepts() {
+fn accepts_what_the_server_accepts() {
     for (path, plain, sequential) in ASKED {
         assert_eq!(validate(path).is_ok(), *plain, "{path:?}");
         assert_eq!(validate_sequential(path).is_ok(), *sequential, "{path:?}, sequential");
@@ -126,7 +126,7 @@ fn join_never_doubles_the_slash() {
 }
 
 #[test]
-fn e7_sequence_reads_what_the_server_prints_around_the_wrap() {
+fn sequence_reads_what_the_server_prints_around_the_wrap() {
     // Printed by Java's %010d.
     for (text, sequence) in [
         ("0000000000", 0),

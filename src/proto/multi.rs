@@ -221,7 +221,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn c8_the_culprit_is_the_one_with_a_code_of_its_own() {
+    fn the_culprit_is_the_one_with_a_code_of_its_own() {
         assert_eq!(culprit(&[MultiResult::Check]), None);
         let results = [error(0), error(-101), error(-2)];
         assert_eq!(culprit(&results), Some((1, Code::NoNode)));

@@ -249,7 +249,7 @@ mod tests {
 
     /// The exchange with a server 3.8.0, as it was recorded.
     #[test]
-    fn s28_exchange_is_that_of_a_real_server() {
+    fn exchange_is_that_of_a_real_server() {
         let mut bob = bob("bobsecret");
         assert_eq!(bob.first().expose(), b"");
         let answer = said(bob.answer(Ok(Some(CHALLENGE.as_bytes()))));
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn s26_null_token_is_no_success() {
+    fn null_token_is_no_success() {
         let mut unknown = bob("bobsecret");
         assert_eq!(unknown.answer(Ok(None)).unwrap_err(), unavailable());
 
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn s27_server_that_does_not_know_the_password_is_refused() {
+    fn server_that_does_not_know_the_password_is_refused() {
         for proof in ["rspauth=f6838b2167ca17891f7d1d22f2fbd1a8", "rspauth=", "", "x"] {
             let mut bob = bob("bobsecret");
             said(bob.answer(Ok(Some(CHALLENGE.as_bytes()))));
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn s29_name_and_password_are_hashed_each_for_itself() {
+    fn name_and_password_are_hashed_each_for_itself() {
         let hashed = |part: &[u8]| {
             let mut out = Secret::default();
             push_hashed(&mut out, part);
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn s30_challenge_of_a_hostile_server_is_refused() {
+    fn challenge_of_a_hostile_server_is_refused() {
         let long = format!("{CHALLENGE},x=\"{}\"", "a".repeat(1024 * 1024));
         for challenge in [
             "",

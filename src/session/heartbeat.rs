@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a16_silence_of_two_thirds_is_death_for_the_idle() {
+    fn silence_of_two_thirds_is_death_for_the_idle() {
         let start = Instant::now();
         let mut beat = Heartbeat::new(T, start);
         assert!(!beat.ping_due(start + ms(374)));
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a16_silence_of_two_thirds_is_death_for_the_busy_too() {
+    fn silence_of_two_thirds_is_death_for_the_busy_too() {
         let start = Instant::now();
         let mut beat = Heartbeat::new(T, start);
         for at in (0..2_000).step_by(10) {
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn c13_bytes_that_never_make_a_frame_are_no_life_for_ever() {
+    fn bytes_that_never_make_a_frame_are_no_life_for_ever() {
         let start = Instant::now();
         for (step, dies_at) in [(20, Some(6_000)), (16 * 1024, None)] {
             let mut beat = Heartbeat::new(T, start);
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn c13_whole_frames_of_before_do_not_count_for_one_that_never_ends() {
+    fn whole_frames_of_before_do_not_count_for_one_that_never_ends() {
         let start = Instant::now();
         let mut beat = Heartbeat::new(T, start);
         beat.read(PROGRESS - 1, start);
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn d11_pings_go_on_while_their_answers_are_stuck() {
+    fn pings_go_on_while_their_answers_are_stuck() {
         let start = Instant::now();
         let mut beat = Heartbeat::new(T, start);
         for n in 1..10 {

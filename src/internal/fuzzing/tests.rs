@@ -23,7 +23,7 @@ fn replies_survive_the_corpus_and_what_is_made_of_it() {
 
 #[cfg(feature = "sasl")]
 #[test]
-fn s30_challenges_survive_the_corpus_and_what_is_made_of_it() {
+fn challenges_survive_the_corpus_and_what_is_made_of_it() {
     run("challenge", challenge);
 }
 

@@ -114,7 +114,7 @@ fn password_in_the_connect_string_is_not_repeated() {
 }
 
 #[test]
-fn a24_chroot_slash_is_no_chroot() {
+fn chroot_slash_is_no_chroot() {
     for text in ["h1/", "zk://h1:2181/", " h1/ "] {
         assert_eq!(ConnectString::parse(text).unwrap().chroot, "", "{text}");
     }
@@ -185,7 +185,7 @@ fn same_name_with_another_port_is_another_server() {
 }
 
 #[test]
-fn a27_empty_list_changes_nothing() {
+fn empty_list_changes_nothing() {
     let mut list = fixed(servers(1, 3));
     list.next();
     assert!(!list.replace(Vec::new(), Some(&host("s1", 2181))));
@@ -195,7 +195,7 @@ fn a27_empty_list_changes_nothing() {
 }
 
 #[test]
-fn a27_current_server_removed_drops_the_connection() {
+fn current_server_removed_drops_the_connection() {
     let mut list = fixed(servers(1, 3));
     list.next();
     let current = host("s1", 2181);
@@ -210,7 +210,7 @@ fn a27_current_server_removed_drops_the_connection() {
 }
 
 #[test]
-fn a27_all_new_list_is_taken_connected_or_not() {
+fn all_new_list_is_taken_connected_or_not() {
     for current in [None, Some(host("s1", 2181))] {
         let mut list = fixed(servers(1, 3));
         list.next();
@@ -220,7 +220,7 @@ fn a27_all_new_list_is_taken_connected_or_not() {
 }
 
 #[test]
-fn a27_list_updated_before_the_first_connection_and_again_while_moving() {
+fn list_updated_before_the_first_connection_and_again_while_moving() {
     let mut list = fixed(servers(1, 3));
     assert!(list.replace(servers(4, 6), None));
     assert!(list.replace(servers(7, 8), None));
@@ -231,7 +231,7 @@ fn a27_list_updated_before_the_first_connection_and_again_while_moving() {
 }
 
 #[test]
-fn a27_same_list_keeps_the_connection_and_the_place() {
+fn same_list_keeps_the_connection_and_the_place() {
     let mut list = fixed(servers(1, 3));
     names(&mut list, 2);
     let current = host("s2", 2181);
@@ -245,7 +245,7 @@ fn a27_same_list_keeps_the_connection_and_the_place() {
 }
 
 #[test]
-fn a27_stale_current_divides_by_nothing() {
+fn stale_current_divides_by_nothing() {
     // No server was removed from the list, but the current one is not in it: 0 / 0.
     let mut list = fixed(servers(1, 3));
     list.next();
@@ -280,7 +280,7 @@ fn connection_ends_the_move() {
 }
 
 #[test]
-fn a27_client_without_connection_decides_for_the_server_it_would_go_to() {
+fn client_without_connection_decides_for_the_server_it_would_go_to() {
     // The last server, while nothing else has been decided.
     let mut list = fixed(servers(1, 3));
     list.connected(&host("s2", 2181));
@@ -339,7 +339,7 @@ fn assert_even(counts: &HashMap<String, usize>, over: &[Host], clients: usize) {
 }
 
 #[test]
-fn a27_rebalancing_evens_the_load() {
+fn rebalancing_evens_the_load() {
     let clients = 30_000;
     for (before, after) in [
         ((1, 3), (1, 5)),  // grows
@@ -375,7 +375,7 @@ fn rebalancing_moves_no_client_without_need() {
 }
 
 #[test]
-fn a25_first_attempt_comes_at_once_and_the_next_ones_spread() {
+fn first_attempt_comes_at_once_and_the_next_ones_spread() {
     let mut rng = Rng::with_seed(1);
     let mut first = Vec::new();
     let mut sixth = Vec::new();
@@ -396,7 +396,7 @@ fn a25_first_attempt_comes_at_once_and_the_next_ones_spread() {
 }
 
 #[test]
-fn a26_backoff_never_overflows() {
+fn backoff_never_overflows() {
     let mut rng = Rng::with_seed(1);
     let mut backoff = Backoff::default();
     for n in 0..1_000_000 {
@@ -412,7 +412,7 @@ fn a26_backoff_never_overflows() {
 }
 
 #[test]
-fn a26_million_failed_attempts_go_on_round_and_round() {
+fn million_failed_attempts_go_on_round_and_round() {
     let mut list = HostList::new(servers(1, 3), true, Rng::with_seed(1));
     for n in 0..1_000_000 {
         let due = list.hosts()[n % 3].clone();

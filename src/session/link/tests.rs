@@ -27,7 +27,7 @@ fn header(xid: i32, err: i32) -> ReplyHeader {
 }
 
 #[test]
-fn c6_xids_wrap_to_one_with_requests_in_flight() {
+fn xids_wrap_to_one_with_requests_in_flight() {
     let mut link = link(i32::MAX - 3);
     let xids: Vec<_> = (0..8).map(|n| send(&mut link, n)).collect();
     assert_eq!(xids[3], i32::MAX);
@@ -39,7 +39,7 @@ fn c6_xids_wrap_to_one_with_requests_in_flight() {
 }
 
 #[test]
-fn c5_an_answer_that_nobody_asked_for_matches_nothing() {
+fn an_answer_that_nobody_asked_for_matches_nothing() {
     let mut link = link(1);
     assert!(matches!(link.answer(&header(1, 0)), Match::Unknown));
     let xid = send(&mut link, 7);

@@ -130,7 +130,7 @@ fn several_watches_of_a_path_get_the_same_event() {
 }
 
 #[test]
-fn one_shot_under_a_lasting_watch_is_covered() {
+fn one_shot_under_a_persistent_watch_is_covered() {
     for (lasting, one_shot, expected) in [
         (Persistent, Data, true),
         (Persistent, Exist, true),
@@ -324,7 +324,7 @@ fn removal_that_would_take_a_persistent_watch_along_is_made_up_for_later() {
 }
 
 #[test]
-fn b9_watch_given_up_under_a_request_that_fails_is_taken_off_the_server() {
+fn watch_given_up_under_a_request_that_fails_is_taken_off_the_server() {
     let mut table = Watches::new();
     arm(&mut table, "/a", Persistent, 1);
     let path = Arc::from("/a");
@@ -518,7 +518,7 @@ fn batches_hold_each_path_once_in_each_of_its_lists() {
 }
 
 #[test]
-fn b2_batches_are_as_large_as_they_may_be_and_no_larger() {
+fn batches_are_as_large_as_they_may_be_and_no_larger() {
     let mut table = Watches::new();
     for n in 0..100 {
         arm(&mut table, &format!("/{n:05}"), KINDS[n % 3], n as u64);

@@ -44,7 +44,7 @@ const AUTH: i32 = OpCode::Auth as i32;
 const PING: i32 = OpCode::Ping as i32;
 
 #[test]
-fn s25_nothing_but_the_exchange_is_sent_until_it_is_through() {
+fn nothing_but_the_exchange_is_sent_until_it_is_through() {
     let mut bench = with_sasl();
     bench.machine.add_auth("digest".into(), b"a:b".into(), None);
     assert_eq!(bench.wrote_ops(), [GREETING]);
@@ -101,7 +101,7 @@ fn refusal_ends_the_connection_and_not_the_client() {
 }
 
 #[test]
-fn s32_each_connection_has_an_exchange_of_its_own() {
+fn each_connection_has_an_exchange_of_its_own() {
     let mut bench = with_sasl();
     bench.grant(7, 6_000, false).unwrap();
     bench.lose();
@@ -112,7 +112,7 @@ fn s32_each_connection_has_an_exchange_of_its_own() {
 }
 
 #[test]
-fn s33_first_ping_finds_out_whether_the_server_requires_sasl() {
+fn first_ping_finds_out_whether_the_server_requires_sasl() {
     let mut bench = Bench::with(Options { may_need_sasl: true, ..options() });
     bench.connect();
     assert_eq!(bench.wrote_ops(), [GREETING, PING], "together: it costs no round trip");

@@ -161,7 +161,7 @@ fn reconnect_asks_for_the_same_session() {
 }
 
 #[test]
-fn a6_another_session_on_reconnect_is_an_expiry_and_is_not_taken_over() {
+fn another_session_on_reconnect_is_an_expiry_and_is_not_taken_over() {
     let mut bench = Bench::serving();
     bench.lose();
     bench.said();
@@ -174,7 +174,7 @@ fn a6_another_session_on_reconnect_is_an_expiry_and_is_not_taken_over() {
 }
 
 #[test]
-fn a7_session_refused_is_typed_expired_and_forgets_everything_of_it() {
+fn session_refused_is_typed_expired_and_forgets_everything_of_it() {
     let mut bench = Bench::serving();
     bench.get(1);
     bench.reply(1, 55, 0, &[]).unwrap();
@@ -202,7 +202,7 @@ fn a7_session_refused_is_typed_expired_and_forgets_everything_of_it() {
 }
 
 #[test]
-fn a13_new_session_with_no_time_to_live_is_refused_not_divided_by() {
+fn new_session_with_no_time_to_live_is_refused_not_divided_by() {
     for timeout in [0, -1, i32::MIN] {
         let mut bench = Bench::new();
         bench.connect();
@@ -214,7 +214,7 @@ fn a13_new_session_with_no_time_to_live_is_refused_not_divided_by() {
 }
 
 #[test]
-fn a10_last_zxid_only_from_replies() {
+fn last_zxid_only_from_replies() {
     let mut bench = Bench::serving();
     let far = 1 << 40;
     bench.get(1);
@@ -239,7 +239,7 @@ fn a10_last_zxid_only_from_replies() {
 }
 
 #[test]
-fn a10_refused_write_does_not_hide_the_events_that_it_has_overtaken() {
+fn refused_write_does_not_hide_the_events_that_it_has_overtaken() {
     let mut bench = Bench::read_only();
     bench.serve();
     bench.arm(OpCode::GetData, WatchKind::Data, "/a", 5);
@@ -257,7 +257,7 @@ fn a10_refused_write_does_not_hide_the_events_that_it_has_overtaken() {
 }
 
 #[test]
-fn a11_read_only_server_is_refused_unless_wanted() {
+fn read_only_server_is_refused_unless_wanted() {
     let mut bench = Bench::new();
     bench.connect();
     assert!(matches!(bench.grant(5, 6_000, true), Err(Disconnect::Protocol(_))));
@@ -265,7 +265,7 @@ fn a11_read_only_server_is_refused_unless_wanted() {
 }
 
 #[test]
-fn a11_read_only_server_gives_no_session() {
+fn read_only_server_gives_no_session() {
     let mut bench = Bench::read_only();
     bench.connect();
     bench.grant(5, 6_000, true).unwrap();
@@ -292,7 +292,7 @@ fn a11_read_only_server_gives_no_session() {
 }
 
 #[test]
-fn a11_session_does_not_expire_because_a_read_only_server_does_not_know_it() {
+fn session_does_not_expire_because_a_read_only_server_does_not_know_it() {
     let mut bench = Bench::read_only();
     bench.serve();
     bench.lose();
@@ -319,7 +319,7 @@ fn a11_session_does_not_expire_because_a_read_only_server_does_not_know_it() {
 }
 
 #[test]
-fn a22_order_is_greeting_credentials_watches_requests() {
+fn order_is_handshake_credentials_watches_requests() {
     let mut bench = Bench::serving();
     bench.arm(OpCode::GetData, WatchKind::Data, "/a", 1);
     bench.reply(1, 1, 0, &[]).unwrap();
@@ -349,7 +349,7 @@ fn a22_order_is_greeting_credentials_watches_requests() {
 }
 
 #[test]
-fn a22_refused_credentials_end_the_client_on_a_reconnect_too() {
+fn refused_credentials_end_the_client_on_a_reconnect_too() {
     let mut bench = Bench::new();
     bench.machine.add_auth("digest".into(), b"a:b".into(), Some(1));
     bench.serve();
@@ -426,7 +426,7 @@ fn session_is_given_up_only_while_there_is_no_connection() {
 }
 
 #[test]
-fn greeting_in_pieces_and_greeting_that_is_none() {
+fn greeting_in_pieces_and_handshake_that_is_none() {
     for bytes in [&[][..], &[0; 7], &[0; 19], &[0xff; 35]] {
         let mut bench = Bench::new();
         bench.connect();
@@ -439,7 +439,7 @@ fn greeting_in_pieces_and_greeting_that_is_none() {
 }
 
 #[test]
-fn refusal_in_place_of_a_greeting_is_named_and_nothing_else_is_taken_for_one() {
+fn refusal_in_place_of_a_handshake_is_named_and_nothing_else_is_taken_for_one() {
     let header = |err: i32| [&[0; 12][..], &err.to_be_bytes()].concat();
     for (bytes, words) in [
         (header(Code::NotReadOnly.raw()), Some("read-only")),
@@ -520,7 +520,7 @@ fn session_is_attached_until_a_server_takes_it_or_a_new_one_is_asked_for() {
 }
 
 #[test]
-fn credentials_are_taken_from_the_answer_to_the_greeting_on() {
+fn credentials_are_taken_from_the_answer_to_the_handshake_on() {
     let mut bench = Bench::new();
     assert!(!bench.machine.takes_auth());
     bench.connect();

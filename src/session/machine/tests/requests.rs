@@ -39,7 +39,7 @@ fn answers_come_in_order_with_their_codes() {
 }
 
 #[test]
-fn c5_answers_that_fit_nothing_drop_the_connection_and_keep_the_session() {
+fn answers_that_fit_nothing_drop_the_connection_and_keep_the_session() {
     for xid in [2, 3, 99, i32::MAX, i32::MIN, -3, 0] {
         let mut bench = Bench::serving();
         bench.get(1);
@@ -57,7 +57,7 @@ fn c5_answers_that_fit_nothing_drop_the_connection_and_keep_the_session() {
 }
 
 #[test]
-fn c5_second_answer_to_one_request_drops_the_connection() {
+fn second_answer_to_one_request_drops_the_connection() {
     let mut bench = Bench::serving();
     bench.get(1);
     bench.reply(1, 1, 0, &[]).unwrap();
@@ -65,7 +65,7 @@ fn c5_second_answer_to_one_request_drops_the_connection() {
 }
 
 #[test]
-fn c6_reserved_xids_answer_no_request() {
+fn reserved_xids_answer_no_request() {
     let mut bench = Bench::serving();
     bench.get(1);
     bench.said();
@@ -75,7 +75,7 @@ fn c6_reserved_xids_answer_no_request() {
 }
 
 #[test]
-fn c6_xids_wrap_to_one_in_the_machine() {
+fn xids_wrap_to_one_in_the_machine() {
     let mut bench = Bench::with(Options { first_xid: i32::MAX - 1, ..options() });
     bench.serve();
     bench.said();
@@ -91,7 +91,7 @@ fn c6_xids_wrap_to_one_in_the_machine() {
 }
 
 #[test]
-fn a8_session_moved_answers_its_request_and_drops_the_connection() {
+fn session_moved_answers_its_request_and_drops_the_connection() {
     for code in [-118, -112] {
         let mut bench = Bench::serving();
         bench.get(1);
@@ -111,7 +111,7 @@ fn a8_session_moved_answers_its_request_and_drops_the_connection() {
 }
 
 #[test]
-fn c9_too_large_an_answer_fails_its_own_call_only() {
+fn too_large_an_answer_fails_its_own_call_only() {
     let mut bench = Bench::serving();
     bench.get(1);
     bench.get(2);
@@ -124,7 +124,7 @@ fn c9_too_large_an_answer_fails_its_own_call_only() {
 }
 
 #[test]
-fn c9_too_large_a_frame_that_answers_nothing_drops_the_connection() {
+fn too_large_a_frame_that_answers_nothing_drops_the_connection() {
     for xid in [-1, -2, -4, 2, 77] {
         let mut bench = Bench::serving();
         bench.get(1);
@@ -136,7 +136,7 @@ fn c9_too_large_a_frame_that_answers_nothing_drops_the_connection() {
 }
 
 #[test]
-fn c4_short_header_drops_the_connection() {
+fn short_header_drops_the_connection() {
     for len in 0..16 {
         let mut bench = Bench::serving();
         bench.get(1);
@@ -166,7 +166,7 @@ fn closing_that_is_refused_leaves_the_session() {
 }
 
 #[test]
-fn c9_answer_of_the_largest_size_is_read() {
+fn answer_of_the_largest_size_is_read() {
     let mut bench = Bench::with(Options { max_reply: 20, ..options() });
     bench.serve();
     bench.said();
@@ -355,7 +355,7 @@ fn a_refusal_that_overtakes_within_a_batch_waits_for_its_turn() {
 }
 
 #[test]
-fn c5_a_second_answer_within_a_batch_drops_the_connection() {
+fn a_second_answer_within_a_batch_drops_the_connection() {
     for (first, second) in
         [((2, -6), (2, -6)), ((2, -6), (2, 0)), ((1, 0), (1, 0)), ((1, 0), (4, 0))]
     {

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a13_clocks_run_by_the_negotiated_timeout() {
+fn clocks_run_by_the_negotiated_timeout() {
     for granted in [1, 300, 30_000, i32::MAX] {
         let mut bench = Bench::new();
         bench.connect();
@@ -17,7 +17,7 @@ fn a13_clocks_run_by_the_negotiated_timeout() {
 }
 
 #[test]
-fn a17_silent_greeting_is_given_up_in_time() {
+fn silent_handshake_is_given_up_in_time() {
     let mut bench = Bench::new();
     bench.machine.connected(bench.now, ms(1_500));
     assert_eq!(bench.machine.deadline(), Some(bench.now + ms(1_500)));
@@ -69,7 +69,7 @@ fn credentials_put_no_ping_off_because_they_do_not_keep_the_session_alive() {
 }
 
 #[test]
-fn a16_requests_without_answers_do_not_hide_a_dead_server() {
+fn requests_without_answers_do_not_hide_a_dead_server() {
     let mut bench = Bench::serving();
     for token in 0..39 {
         bench.pass(100);

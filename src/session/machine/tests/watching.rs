@@ -18,7 +18,7 @@ fn watching(op: OpCode, kind: WatchKind, id: u64) -> Bench {
 }
 
 #[test]
-fn b1_watch_is_set_by_the_reply_that_says_so() {
+fn watch_is_set_by_the_reply_that_says_so() {
     use OpCode::{AddWatch, Exists, GetChildren, GetData};
     use WatchKind::{Child, Data, Recursive};
     let rows = [
@@ -52,7 +52,7 @@ fn b1_watch_is_set_by_the_reply_that_says_so() {
 }
 
 #[test]
-fn b1_watch_of_a_lost_request_is_forgotten() {
+fn watch_of_a_lost_request_is_forgotten() {
     let mut bench = Bench::serving();
     bench.arm(OpCode::Exists, WatchKind::Data, "/a", 5);
     bench.lose();
@@ -70,7 +70,7 @@ fn b1_watch_of_a_lost_request_is_forgotten() {
 }
 
 #[test]
-fn b1_addwatch_whose_answer_cannot_be_read_sets_nothing() {
+fn addwatch_whose_answer_cannot_be_read_sets_nothing() {
     let mut bench = Bench::serving();
     bench.arm(OpCode::AddWatch, WatchKind::Persistent, "/a", 5);
     bench.reply(1, 1, 0, &[0, 0]).unwrap();
@@ -102,7 +102,7 @@ fn one_shot_watch_gets_one_event_and_persistent_watch_all_until_it_ends() {
 }
 
 #[test]
-fn b8_event_that_nobody_knows_is_no_error() {
+fn event_that_nobody_knows_is_no_error() {
     let mut bench = watching(OpCode::GetData, WatchKind::Data, 5);
     bench.event(3, "/unknown", -1).unwrap();
     bench.event(99, "/a", -1).unwrap();
@@ -112,7 +112,7 @@ fn b8_event_that_nobody_knows_is_no_error() {
 }
 
 #[test]
-fn b12_zxid_of_an_event_is_an_option() {
+fn zxid_of_an_event_is_an_option() {
     let mut bench = watching(OpCode::AddWatch, WatchKind::Persistent, 5);
     for (raw, zxid) in [(-1, None), (0, None), (0x1_0000_0007, Some(0x1_0000_0007))] {
         bench.event(3, "/a", raw).unwrap();
@@ -155,7 +155,7 @@ fn watches_survive_a_connection_and_persistent_ones_get_a_resync() {
 }
 
 #[test]
-fn b11_after_a_reconnect_a_persistent_watch_reports_the_next_child_too() {
+fn after_a_reconnect_a_persistent_watch_reports_the_next_child_too() {
     for zxid in [-1, 9] {
         let mut bench = watching(OpCode::AddWatch, WatchKind::Persistent, 5);
         bench.arm(OpCode::AddWatch, WatchKind::Recursive, "/a", 6);
@@ -245,7 +245,7 @@ fn expiry_ends_every_watch_once_and_sets_none_again() {
 }
 
 #[test]
-fn b2_hundred_thousand_watches_come_back_in_batches_of_128_kib() {
+fn hundred_thousand_watches_come_back_in_batches_of_128_kib() {
     let mut bench = Bench::serving();
     // Multi-byte characters, because the limit is in bytes. Each path has 120 bytes, and every
     // fifth also has a persistent watch.
@@ -313,7 +313,7 @@ fn watches_come_back_in_requests_that_the_servers_accept() {
 }
 
 #[test]
-fn b2_path_larger_than_a_batch_goes_alone() {
+fn path_larger_than_a_batch_goes_alone() {
     let mut bench = Bench::serving();
     for (id, path) in [(1, "/".to_owned() + &"x".repeat(200_000)), (2, "/b".to_owned())] {
         bench.arm(OpCode::GetData, WatchKind::Data, &path, id);
@@ -383,7 +383,7 @@ fn watch_dropped_while_disconnected_is_not_set_again() {
 }
 
 #[test]
-fn b7_one_shot_read_under_a_persistent_watch_does_not_replace_it() {
+fn one_shot_read_under_a_persistent_watch_does_not_replace_it() {
     let mut bench = watching(OpCode::AddWatch, WatchKind::Persistent, 5);
     bench.arm(OpCode::GetData, WatchKind::Data, "/a", 6);
     let wrote = bench.wrote();
@@ -403,7 +403,7 @@ fn b7_one_shot_read_under_a_persistent_watch_does_not_replace_it() {
 }
 
 #[test]
-fn b7_both_lasting_kinds_on_a_path_are_added_by_one_request() {
+fn both_persistent_kinds_on_a_path_are_added_by_one_request() {
     // With two, the server would report nothing to the recursive one in between.
     let mut bench = watching(OpCode::AddWatch, WatchKind::Recursive, 5);
     bench.arm(OpCode::AddWatch, WatchKind::Persistent, "/a", 6);
@@ -444,7 +444,7 @@ fn persistent_watch_that_was_not_sent_is_requested_anew() {
 }
 
 #[test]
-fn b7_removing_one_kind_under_a_lasting_watch_only_checks() {
+fn removing_one_kind_under_a_persistent_watch_only_checks() {
     let mut bench = watching(OpCode::AddWatch, WatchKind::Persistent, 5);
     let change = |watcher_type| Some(Change::Remove { path: "/a".into(), watcher_type });
     bench.request(OpCode::RemoveWatches, 6, change(WatcherType::Data));

@@ -43,7 +43,7 @@ fn names_that_cannot_be_resolved_are_asked_for_less_and_less() {
 }
 
 #[test]
-fn a15_new_address_of_a_name_is_dialed_when_it_comes() {
+fn new_address_of_a_name_is_dialed_when_it_comes() {
     for after in [ms(1), ms(50), ms(900)] {
         let mut net = Net::connected(by_name(1), ms(4_000));
         net.peers = BTreeMap::from([(at(1), Peer::Refuses), (at(9), Peer::Serves)]);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a11_read_only_server_is_left_for_one_that_takes_writes() {
+fn read_only_server_is_left_for_one_that_takes_writes() {
     let mut net = Net::connected(by_address(3), ms(4_000));
     net.lose(Cause::Cut, ms(0));
     net.steps();
@@ -25,7 +25,7 @@ fn a11_read_only_server_is_left_for_one_that_takes_writes() {
 }
 
 #[test]
-fn a9_verdict_on_a_session_that_is_gone_does_not_end_the_next() {
+fn verdict_on_a_session_that_is_gone_does_not_end_the_next() {
     let mut net = Net::connected(by_address(1), ms(1_000));
     net.peers.insert(at(1), Peer::HangsUp);
     net.lose(Cause::Cut, ms(0));
@@ -35,7 +35,7 @@ fn a9_verdict_on_a_session_that_is_gone_does_not_end_the_next() {
 }
 
 #[test]
-fn a9_session_that_every_server_has_forgotten_is_given_up_once_its_time_is_over() {
+fn session_that_every_server_has_forgotten_is_given_up_once_its_time_is_over() {
     let mut net = Net::connected(by_address(2), ms(1_000));
     net.peers.values_mut().for_each(|peer| *peer = Peer::HangsUp);
     net.lose(Cause::Cut, ms(0));

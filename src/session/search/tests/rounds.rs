@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a18_pace_is_the_same_by_name_and_by_address() {
+fn pace_is_the_same_by_name_and_by_address() {
     for peer in [Peer::Refuses, Peer::HangsUp] {
         for hosts in [by_address(1), by_name(1)] {
             let mut net = Net::new(hosts, &[peer], ms(10_000));
@@ -15,7 +15,7 @@ fn a18_pace_is_the_same_by_name_and_by_address() {
 }
 
 #[test]
-fn a18_dial_that_fails_in_the_pause_does_not_end_it() {
+fn dial_that_fails_in_the_pause_does_not_end_it() {
     let mut net = Net::new(by_address(2), &[Peer::RefusesLate, Peer::Refuses], ms(10_000));
     net.run_until_connected(ms(1_024));
     // The round waits for a second, and the next one starts at least 25 ms later.
@@ -25,7 +25,7 @@ fn a18_dial_that_fails_in_the_pause_does_not_end_it() {
 }
 
 #[test]
-fn a18_answer_of_the_name_server_does_not_end_the_pause() {
+fn answer_of_the_name_server_does_not_end_the_pause() {
     let mut net = Net::connected(by_name(1), ms(10_000));
     net.peers.insert(at(1), Peer::Refuses);
     net.addresses.insert("zk1".into(), vec![at(9)]);
@@ -40,7 +40,7 @@ fn a18_answer_of_the_name_server_does_not_end_the_pause() {
 }
 
 #[test]
-fn a18_ensemble_without_a_quorum_is_not_called_more_often_than_one_server() {
+fn ensemble_without_a_quorum_is_not_called_more_often_than_one_server() {
     for count in [1, 3, 5] {
         let mut net = Net::connected(by_address(count), ms(1_000));
         net.peers.values_mut().for_each(|peer| *peer = Peer::HangsUp);
@@ -56,7 +56,7 @@ fn a18_ensemble_without_a_quorum_is_not_called_more_often_than_one_server() {
 }
 
 #[test]
-fn a14_hosts_that_swallow_packets_cost_their_head_start() {
+fn hosts_that_swallow_packets_cost_their_head_start() {
     let mut net =
         Net::new(by_address(3), &[Peer::Swallows, Peer::Swallows, Peer::Serves], ms(4_000));
     assert_eq!(net.run_until_connected(ms(1_000)), Some(at(3)));
@@ -71,7 +71,7 @@ fn host_that_swallows_packets_does_not_keep_others_from_their_next_turn() {
 }
 
 #[test]
-fn a17_servers_that_accept_and_never_answer_cost_no_session_while_a_quorum_is_well() {
+fn servers_that_accept_and_never_answer_cost_no_session_while_a_quorum_is_well() {
     for (count, hung, timeout) in [(5, 2, 10_000), (7, 3, 10_000), (7, 3, 4_000), (3, 1, 4_000)] {
         let timeout = ms(timeout);
         let mut net = Net::connected(by_address(count), timeout);
@@ -122,14 +122,14 @@ fn server_that_was_slower_than_one_that_hangs_is_dialed_again() {
 }
 
 #[test]
-fn a25_cut_connection_is_replaced_within_milliseconds() {
+fn cut_connection_is_replaced_within_milliseconds() {
     let mut net = Net::connected(by_address(3), ms(10_000));
     net.lose(Cause::Cut, ms(0));
     assert_eq!(net.run_until_connected(ms(3)), Some(at(1)), "the server is well");
 }
 
 #[test]
-fn a25_clients_of_a_server_that_went_down_come_to_the_others_one_after_the_other() {
+fn clients_of_a_server_that_went_down_come_to_the_others_one_after_the_other() {
     const CLIENTS: u64 = 200;
     let mut times: Vec<Duration> = (0..CLIENTS)
         .map(|client| {
@@ -148,7 +148,7 @@ fn a25_clients_of_a_server_that_went_down_come_to_the_others_one_after_the_other
 }
 
 #[test]
-fn a25_time_that_a_connection_served_counts_as_pause() {
+fn time_that_a_connection_served_counts_as_pause() {
     let mut net = Net::new(by_address(1), &[Peer::Serves], ms(10_000));
     // One lost connection after the other: pauses of up to 400 ms have already passed when they
     // start.
@@ -165,7 +165,7 @@ fn a25_time_that_a_connection_served_counts_as_pause() {
 }
 
 #[test]
-fn a27_new_list_is_dialed_at_once_and_the_old_one_no_more() {
+fn new_list_is_dialed_at_once_and_the_old_one_no_more() {
     let mut net =
         Net::new(by_address(2), &[Peer::Swallows, Peer::Refuses, Peer::Serves], ms(9_000));
     net.run_until_connected(ms(3_000));
@@ -406,7 +406,7 @@ fn new_list_in_the_first_round_leaves_each_server_its_share_of_the_session() {
 }
 
 #[test]
-fn s24_round_in_which_every_host_fails_for_good_leaves_no_hope() {
+fn round_in_which_every_host_fails_for_good_leaves_no_hope() {
     use ConnectFailure::{Credentials, SaslRequired, ServerCertificate};
     let rejects = |why| Peer::Rejects(why);
     for (peers, expected) in [
@@ -434,7 +434,7 @@ fn s24_round_in_which_every_host_fails_for_good_leaves_no_hope() {
 }
 
 #[test]
-fn s34_host_that_takes_the_client_is_found_behind_those_that_refuse_it() {
+fn host_that_takes_the_client_is_found_behind_those_that_refuse_it() {
     let rejects = Peer::Rejects(ConnectFailure::Credentials);
     let mut net = Net::new(by_name(3), &[rejects, rejects, Peer::Serves], ms(10_000));
     assert_eq!(net.run_until_connected(ms(1_000)), Some(at(3)));
