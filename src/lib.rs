@@ -84,9 +84,9 @@
 //! nodes again.
 //!
 //! The servers do not report everything. If a node is created and deleted again while the client is
-//! disconnected, a watch that waits for its creation reports neither. And if the client may not read a
-//! node when it changes, servers since 3.8.4 and 3.9.2 send no event, and forget a one-shot watch all
-//! the same. The [watches of the recipes](recipes::watch) look again from time to time.
+//! disconnected, a watch that waits for its creation reports neither. And if the client may not
+//! read a node when it changes, servers since 3.8.4 and 3.9.2 send no event, and still remove a
+//! one-shot watch. The [watches of the recipes](recipes::watch) read the node again periodically.
 //!
 //! # When things fail
 //!
@@ -106,11 +106,23 @@
 //! your threads ◀── replies ─── zk-io ── watch events, states, completions ──▶ zk-event
 //! ```
 //!
-//! Callbacks run on the thread `zk-event`, one at a time, in the order in which the server sent the
-//! events and replies that caused them. A callback may block, panic, call the client or close it.
-//! While it runs, later callbacks wait, but the session, the calls of other threads and their
-//! [`Watch`] handles keep working. A read can therefore return new data before the callback that
-//! reports the change has run.
+//! The callbacks for watches, session states and completed requests run on the thread `zk-event`,
+//! one at a time, in the order in which the server sent the events and replies that caused them. A
+//! callback may block, panic, call the client or close it. While it runs, later callbacks wait, but
+//! the session, the calls of other threads and their [`Watch`] handles keep working. A read can
+//! therefore return new data before the callback that reports the change has run.
+//!
+//! Recipes call your code on these threads:
+//!
+//! | code | thread |
+//! |---|---|
+//! | the callbacks of a [`DataWatch`](recipes::DataWatch), a [`ChildrenWatch`](recipes::ChildrenWatch) or a [`Configuration`](recipes::Configuration) | `zk-event` |
+//! | the function that parses a configuration | the calling thread for the first value, then `zk-event` |
+//! | the handler of a [`Consumer`](recipes::queue::Consumer), and its `on_error` | `zk-consumer`, one thread for each consumer |
+//! | the listener of a [`Latch`](recipes::Latch) | `zk-latch`, one thread for each latch |
+//! | a closure for a blocking call, such as `Election::run` or `Counter::update` | the calling thread |
+//!
+//! So a consumer's handler or a latch's listener can run at the same time as other callbacks.
 //!
 //! A callback should use a [`WeakClient`]. If it captures a [`Client`], it keeps the client running.
 //!

@@ -3,9 +3,11 @@
 //! # Threads
 //!
 //! Each client has two threads, which all its handles share. `zk-io` owns the socket, sends the
-//! heartbeats and reconnects. `zk-event` calls your callbacks. A short-lived thread, `zk-resolve`,
-//! looks up each host name. Some recipes add a thread of their own, for example [`Cache`] and
-//! [`Consumer`].
+//! heartbeats and reconnects. `zk-event` calls your callbacks. Work that may block runs on
+//! short-lived threads: `zk-resolve` looks up a host name, `zk-prepare` loads certificates and
+//! Kerberos tickets, and `zk-probe` queries the other servers. Some recipes add a thread of their
+//! own, for example [`Cache`] and [`Consumer`]; see
+//! [Threads and callbacks](crate#threads-and-callbacks).
 //!
 //! A [`Client`] can be cloned, sent to other threads and shared between them. Two things can delay
 //! a session or its callbacks:
@@ -41,8 +43,8 @@
 //! `std::process::exit` drops nothing at all. Otherwise the session, its ephemeral nodes and its
 //! locks remain until the session times out.
 //!
-//! Do not unload a shared library that contains this crate (`dlclose`), because a `zk-resolve`
-//! thread may still be running after `close` has returned.
+//! Do not unload a shared library that contains this crate (`dlclose`), because a `zk-resolve`,
+//! `zk-prepare` or `zk-probe` thread may still be running after `close` has returned.
 //!
 //! # Fork
 //!

@@ -90,15 +90,15 @@
 //! |---|---|---|---|
 //! | somebody who can read the traffic, without TLS | read all paths and data, `digest` passwords, and the session's password, with which the session can be taken over; guess SASL passwords offline | read a SASL password | `on_the_line` |
 //! | the same, with TLS | see when the client communicates, with which server, and how much data it transfers | read anything | `on_the_line` |
-//! | somebody who can change the traffic, without TLS | do everything that the client may | learn a SASL password, or pose as a server that knows it | `s27` |
-//! | the same, with TLS | cut connections; the session expires if this lasts longer than its timeout | change anything, or pose as a server, because the certificate must be valid for the server's name | `s11`, `s12`, `s24` |
-//! | a server with a certificate of your CA | pose as your ensemble if the client uses [`Verify::CaOnly`](crate::Verify::CaOnly) | do so if the client uses [`Verify::Full`](crate::Verify::Full) | `s11` |
-//! | a hostile server | send wrong data; delay the client until its deadlines | crash it, make it use memory without bound, or learn a SASL password | the fuzz targets; `s27`, `s30` |
-//! | another client of the ensemble | use nodes that are open to everyone; delete nodes that the ACLs permit it to delete, including those of locks | do anything that the ACLs do not permit | `e10_…` of each recipe |
-//! | a local user | read files that are open to everybody, such as a key that was not protected | read credentials in logs, errors or `Debug` output | `s41`, `s43` |
-//! | somebody with a memory image of the process | find the credentials, which the client keeps for its next connection | find those of clients that were dropped, except in the buffers of the kernel and of the TLS library | `s42` |
+//! | somebody who can change the traffic, without TLS | do everything that the client may | learn a SASL password, or pose as a server that knows it | `tests/offline/sasl.rs` |
+//! | the same, with TLS | cut connections; the session expires if this lasts longer than its timeout | change anything, or pose as a server, because the certificate must be valid for the server's name | `certificates_refused` |
+//! | a server with a certificate of your CA | pose as your ensemble if the client uses [`Verify::CaOnly`](crate::Verify::CaOnly) | do so if the client uses [`Verify::Full`](crate::Verify::Full) | `certificates_refused` |
+//! | a hostile server | send wrong data; delay the client until its deadlines | crash it, make it use memory without bound, or learn a SASL password | the fuzz targets; `passwords`, `tests/offline/sasl.rs` |
+//! | another client of the ensemble | use nodes that are open to everyone; delete nodes that the ACLs permit it to delete, including those of locks | do anything that the ACLs do not permit | the tests with `acl_is` in their names in `tests/live/recipes` |
+//! | a local user | read files that are open to everybody, such as a key that was not protected | read credentials in logs, errors or `Debug` output | `secrets` |
+//! | somebody with a memory image of the process | find the credentials, which the client keeps for its next connection | find those of clients that were dropped, except in the buffers of the kernel and of the TLS library | `secrets` |
 //!
-//! The tests are in `tests/live/security` and `tests/offline`.
+//! The column "tests" names files in `tests/live/security`, unless it gives another path.
 //!
 //! The client protects neither the program's own copies of its passwords nor the names and
 //! addresses in the log. If the host's clock is behind, the client accepts expired certificates.
