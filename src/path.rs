@@ -179,8 +179,8 @@ fn validate_fully(path: &str) -> Result<(), &'static str> {
 }
 
 /// Whether the path is of the usual form: printable ASCII, no empty name, no name that starts with
-/// a dot. This looks at each byte once, where the complete rule looks at each character several
-/// times. Every call pays for this check.
+/// a dot. This checks each byte once, while the complete rule checks each character several times.
+/// Every call pays for this check.
 fn is_plain(path: &[u8]) -> bool {
     let Some((b'/', below)) = path.split_first() else { return false };
     let mut most = ANYWHERE;

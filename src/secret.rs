@@ -40,7 +40,7 @@ impl Secret {
     }
 }
 
-/// Takes the same time wherever two secrets of one length differ.
+/// The time of the comparison does not depend on where two secrets of equal length differ.
 impl PartialEq for Secret {
     fn eq(&self, other: &Self) -> bool {
         let differ = |differ, (one, other): (&u8, &u8)| differ | (one ^ other);

@@ -29,7 +29,7 @@ pub struct ChildNames {
     places: Vec<Place>,
 }
 
-/// Where a name is. No reply has more than 2 GiB.
+/// The position of a name in the text. No reply is larger than 2 GiB.
 #[derive(Clone, Copy)]
 struct Place {
     start: u32,
@@ -70,8 +70,8 @@ impl ChildNames {
         let end = bytes.len() - reader.remaining();
         let rest = rest(&mut reader)?;
         bytes.truncate(end);
-        // Without the lengths, everything is text, and can be checked in one go. The count is the
-        // first of them.
+        // Without the lengths, everything is text, and can be validated in one pass. The count is
+        // treated as the first length.
         let starts = places.iter().map(|place| place.start as usize);
         for start in std::iter::once(LENGTH).chain(starts) {
             if let Some(length) = bytes.get_mut(start - LENGTH..start) {

@@ -232,8 +232,7 @@ const HEAD: usize = super::header::ReplyHeader::LEN;
 const MIN_SPACE: usize = 16 * 1024;
 /// The received bytes are moved to the start of a page. Some CPUs (including AMD's Zen 3) copy
 /// several times more slowly from the kernel to memory that starts 16 bytes after a page boundary,
-/// where large allocations start. Measured with replies of 512 KiB: 240 µs for the copy instead of
-/// 50.
+/// where large allocations start. For a reply of 512 KiB, the copy then takes 240 µs instead of 50.
 const PAGE: usize = 4096;
 /// The initial size. Many clients never read more at once, and memory that is never touched costs
 /// nothing.

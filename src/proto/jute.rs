@@ -148,8 +148,8 @@ impl<'a> Reader<'a> {
         }
         // The capacity is a power of two, like that of a growing vector. glibc decides how much
         // memory it returns to the system by the largest block that it has mapped. With an exact
-        // capacity, the memory of 10,000 names was returned and faulted in again with every call,
-        // which took a third of its time.
+        // capacity, the memory of 10,000 names would be returned and faulted in again with every
+        // call, which takes a third of its time.
         let room = count.min(self.remaining() * 3 / size_of::<T>().max(1));
         let mut elements = Vec::with_capacity(room.next_power_of_two());
         for _ in 0..count {

@@ -6,8 +6,8 @@
 //! its reply    header     { 4 false  0 [data stat] }  { -1 false code [code] }    end
 //! ```
 //!
-//! A read has the same record alone and in a multi_read, and so has its result. So reads are merged,
-//! and the reply is divided, without decoding them.
+//! A read has the same record alone and in a multi_read, and so has its result. So reads are
+//! merged, and the reply is split, without decoding them.
 //!
 //! Source: `MultiOperationRecord.java`, `MultiResponse.java`; `FinalRequestProcessor.java` answers
 //! each read as if it were alone.
@@ -48,8 +48,8 @@ pub(crate) fn ends_with(out: &[u8], start: usize, read: &[u8]) -> bool {
     let (Some(OpCode::MultiRead), Some(op)) = (op_of(frame), op_of(read)) else { return false };
     let record = read.get(HEADER..).unwrap_or_default();
     let before = frame.strip_suffix(EMPTY).and_then(|records| records.strip_suffix(record));
-    // What stands before each record in a multi_read. It cannot be a part of a longer path, which is UTF-8
-    // and has no byte 0xff.
+    // The header before each record in a multi_read. It cannot be part of a longer path, which is
+    // UTF-8 and has no byte 0xff.
     let before = before.and_then(|before| before.strip_suffix(&[0, 0xff, 0xff, 0xff, 0xff]));
     before.is_some_and(|before| before.ends_with(&op.raw().to_be_bytes()))
 }

@@ -50,7 +50,7 @@ pub(crate) enum MultiResult {
     Check,
     Children(Vec<String>),
     /// A node was created. ZooKeeper replies to create without a stat, and in a transaction also to
-    /// create2 (ZOOKEEPER-4026). The other kinds return one and are reported as create2 here.
+    /// create2. The other kinds return one and are reported as create2 here.
     Create {
         path: String,
         stat: Option<Stat>,

@@ -34,8 +34,8 @@ pub struct Stat {
     /// The number of times that a child was created or deleted.
     ///
     /// This is not the number of the next sequential child. The server counts only creates, and
-    /// reports twice that count minus the current number of children. The next number is `(cversion
-    /// + num_children) / 2`, unless the doubled count has wrapped around.
+    /// reports twice that count minus the current number of children. The next number is
+    /// `(cversion + num_children) / 2`, unless the doubled count has wrapped around.
     pub cversion: i32,
     /// The number of times that the ACL was set. This is the version that `set_acl` checks.
     pub aversion: i32,

@@ -58,8 +58,8 @@ impl Answers {
         self.failure = Some(failure);
     }
 
-    /// Returns the outcome of each request, in order, without an end: requests that were never sent
-    /// have failed too.
+    /// Returns the outcome of each request, in order. The iterator is endless: requests that were
+    /// never sent have failed too.
     pub(crate) fn each(&self) -> impl Iterator<Item = Ended<'_>> {
         let mut start = 0;
         let answered = self.answers.iter().map(move |answered| {

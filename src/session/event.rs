@@ -19,8 +19,7 @@ pub struct WatchedEvent {
     /// The state of the session when the event arrived.
     pub state: SessionState,
     /// The id (zxid) of the transaction that caused the event. `None` for changes that were made
-    /// while the client was disconnected, and with servers before 3.9, which do not report it
-    /// (ZOOKEEPER-4655).
+    /// while the client was disconnected, and with servers before 3.9, which do not report it.
     pub zxid: Option<i64>,
     /// Identifies the event within this client. All watches that report the same event have the
     /// same id, so a program with several watches on a node can handle an event only once. 0 for

@@ -52,9 +52,9 @@ impl Heartbeat {
         }
     }
 
-    /// Notes that a whole frame has arrived. If none does for long, the received bytes no longer
-    /// count: after a corrupted length, everything would be part of one endless frame, including
-    /// the replies to pings.
+    /// Notes that a whole frame has arrived. If none arrives for a long time, the received bytes no
+    /// longer count: after a corrupted length, everything would be part of one endless frame,
+    /// including the replies to pings.
     pub(crate) fn framed(&mut self, now: Instant) {
         self.last_progress = now;
         self.unfinished = 0;

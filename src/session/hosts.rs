@@ -3,7 +3,7 @@
 //!
 //! [`ConnectString`] is the parsed connect string, [`HostList`] goes through the hosts in random
 //! order, and [`Backoff`] spaces the attempts. None of them resolves a name or opens a socket.
-//! Names remain text, so that each attempt resolves them anew (ZOOKEEPER-2184).
+//! Names remain text, so that each attempt resolves them anew.
 //!
 //! [`HostList::replace`] moves clients when the list of servers changes. Each client decides on its
 //! own, with probabilities that give each server the same share of all clients:
@@ -313,7 +313,7 @@ fn old_probability(old: usize, before: usize, after: usize) -> f64 {
 }
 
 /// Finds a host after the chroot, as in `/app,host2:2181/app`, the syntax of some other systems.
-/// Without this check, the client would use a chroot that nobody intended, and find none of its
+/// Without this check, the client would use a chroot that was not intended, and find none of its
 /// nodes.
 fn host_in_chroot(chroot: &str) -> Option<&str> {
     let (first, others) = chroot.split_once(',')?;

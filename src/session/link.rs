@@ -2,7 +2,7 @@
 //!
 //! The server replies in the order of the requests. So the requests in flight form a queue with
 //! consecutive xids, and a reply's position is its distance from the front, without a map. Only an
-//! *error* may arrive early (protocol.md 1.5: unknown opcodes, read-only refusals). A successful
+//! *error* may arrive early (for an unknown opcode, or a write to a read-only server). A successful
 //! reply out of order means that the server is faulty, and ends the connection.
 
 use std::borrow::Cow;
@@ -31,10 +31,9 @@ pub(crate) enum Owner<T> {
     CloseSession,
     /// A token of the SASL exchange.
     Sasl,
-    /// The [first request](Probe), if it is no ping.
+    /// The [probe](Probe), unless it is a ping.
     Probe,
-    /// The caller of the batch that this request belongs to. The last request of the batch holds
-    /// its token.
+    /// A request of a batch other than its last one, which holds the token of the batch.
     InBatch,
 }
 
@@ -60,7 +59,7 @@ pub(crate) struct Answered<T, W> {
     pub(crate) at: Instant,
 }
 
-/// What the link does for a request beside passing its reply on.
+/// What the link does for a request besides passing its reply on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Plain,
@@ -99,7 +98,8 @@ pub(crate) enum Phase {
     Closing,
 }
 
-/// The request whose reply completes the authentication, if there is one.
+/// The first request of a connection, which finds out what the server requires and supports. Its
+/// reply completes the authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Probe {
     /// It follows the credentials.
@@ -114,18 +114,18 @@ pub(crate) struct Link<T, W> {
     pub(crate) beat: Heartbeat,
     /// The time at which the ConnectRequest was written.
     pub(crate) handshake_at: Instant,
-    /// The time by which its reply must arrive, then the last reply of the SASL exchange, and then those
-    /// to the credentials and the first request.
+    /// The deadline of the current step: the reply to the handshake, then the last reply of the
+    /// SASL exchange, then the replies to the credentials and the probe.
     pub(crate) answer_by: Instant,
-    /// The SASL exchange, until it is through.
+    /// The SASL exchange, until it is complete.
     pub(crate) sasl: Option<Box<dyn Mechanism>>,
     pub(crate) probe: Probe,
     /// Whether the server has lost its quorum.
     pub(crate) read_only: bool,
     /// The indices of the machine's credentials that were sent and are not acknowledged yet.
     pub(crate) auth_in_flight: VecDeque<usize>,
-    /// The bytes of credentials that are not written yet. Credentials do not keep the session alive, so
-    /// they put no ping off.
+    /// The bytes of credentials that are not written yet. Credentials do not keep the session
+    /// alive, so they do not postpone a ping.
     unwritten_auth: usize,
     next_xid: i32,
     in_flight: VecDeque<Option<Sent<T>>>,
@@ -138,7 +138,7 @@ pub(crate) struct Link<T, W> {
     /// Refusals that arrived early, for requests in batches and for merged reads. They wait for
     /// their turn.
     early: BTreeMap<i32, ReplyHeader>,
-    /// Whether and how reads are merged, and those that were, oldest first.
+    /// Whether and how reads are merged, and the merged frames in flight, oldest first.
     pub(crate) merge_policy: MergePolicy,
     merged: VecDeque<Merged>,
     /// The number of merged reads in flight that have no frame of their own.

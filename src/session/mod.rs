@@ -6,7 +6,7 @@
 //!
 //! ```text
 //!              connected()          ConnectResponse          last auth reply
-//!   no link ───────────────▶ Greeting ─────────────▶ Authenticating ─────────▶ Serving
+//!   no link ──────────────▶ Handshake ─────────────▶ Authenticating ─────────▶ Serving
 //!      ▲                        │                         │                      │
 //!      └────────────────────────┴──── disconnected() ─────┴──────────────────────┘
 //! ```
@@ -158,7 +158,8 @@ pub(crate) enum Disconnect {
     Unusable(Reason),
     /// The server violated the protocol, or requires another connection.
     Protocol(String),
-    /// The server does not know multi_read, or cannot answer it. The next connection does without.
+    /// The server does not know multi_read, or cannot answer it. The next connection does not merge
+    /// reads.
     NoMultiRead,
     /// The server has confirmed the end of the session.
     Closed,

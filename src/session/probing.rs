@@ -42,7 +42,7 @@ pub(crate) struct Probing {
 enum Asked {
     No,
     Yes,
-    /// A reply is pending, but the question has changed.
+    /// A reply is pending, but the question has changed, so the reply will be ignored.
     Outdated,
 }
 

@@ -14,8 +14,8 @@ use crate::proto::event::EventKind;
 pub(crate) struct Replays {
     /// The number of requests to restore watches that have no reply yet.
     requests: usize,
-    /// The nodes with watches of both kinds, and whether their deletion has been reported. No others are
-    /// remembered: a server could send deletions without an end.
+    /// The nodes with watches of both kinds, and whether their deletion has been reported. No
+    /// others are remembered: a server could send deletions endlessly.
     twice: HashMap<Arc<str>, bool>,
 }
 

@@ -1,4 +1,4 @@
-//! SASL, the exchange by which a client proves who it is before its first request.
+//! SASL, the exchange by which a client authenticates before its first request.
 //!
 //! The server and the client send tokens in turn. A [`Mechanism`] creates the client's tokens and
 //! checks the server's; it lasts for one connection.
@@ -28,7 +28,7 @@ pub(crate) trait Mechanism: fmt::Debug + Send {
 pub(crate) enum Step {
     /// Send this token.
     Send(Secret),
-    /// Both sides have proved who they are.
+    /// Both sides are authenticated.
     Done,
 }
 

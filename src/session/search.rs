@@ -3,7 +3,7 @@
 //! ```text
 //! begin, lost ─▶ ┌─────────┐ ─▶ Resolve(host)   ─▶ resolved
 //!  established ─▶ │ Search  │ ─▶ Dial(address)   ─▶ refused, connected
-//!      replace ─▶ └─────────┘ ─▶ Ask(question)   ─▶ verdict
+//!      replace ─▶ └─────────┘ ─▶ Probe(question) ─▶ verdict
 //! ```
 //!
 //! Each round gives every host one turn. The turns follow each other after a short head start, or
@@ -50,10 +50,10 @@ pub(crate) enum Step {
     Probe(Question),
     /// Log that there has been no connection for this long. [`Search::tried`] returns the reasons.
     Report(Duration),
-    /// Each host of the round has failed for a reason that waiting does not cure. The next round
-    /// follows all the same.
+    /// Each host of the round has failed for a reason that will not go away by itself. The next
+    /// round follows nevertheless.
     Unrecoverable {
-        /// Whether each one refused who the client is.
+        /// Whether each host refused the client's identity.
         refused: bool,
     },
     /// Each host has failed since the last connection, or since the last step of this kind.
@@ -100,8 +100,9 @@ pub(crate) struct Search {
     resolve_pause: Duration,
     /// The server to try first after the current connection.
     preferred: Option<(Host, SocketAddr)>,
-    /// The server of the last connection, if it has become useless, or else the first one that was too
-    /// slow. It is the last of its name to be tried: waiting for it again may outlast the lease.
+    /// The server of the last connection, if it stopped responding properly, or else the first
+    /// server that was too slow. Among the addresses of its name it is tried last: waiting for it
+    /// again may outlast the lease.
     useless: Option<SocketAddr>,
     /// The time at which the session of the last connection expires, unless a server accepts it
     /// before. `None` without a session.
@@ -170,7 +171,7 @@ struct Dial {
     /// The round waits for this attempt until then; `None` once it no longer waits.
     awaited: Option<Instant>,
     give_up: Instant,
-    /// What the attempt is waiting for, in the words of an error.
+    /// What the attempt is waiting for, as text for an error message.
     state: &'static str,
 }
 
@@ -281,13 +282,13 @@ impl Search {
         };
         let was_silent = self.lookups.swap_remove(at).awaited.is_none();
         if let Stage::Connected(_) = self.stage {
-            // Nothing is to be dialed now.
+            // There is a connection, so no address needs to be tried.
             self.resolve_pause = match answer {
                 Ok(addresses) if !addresses.is_empty() => {
                     self.remember(host, addresses);
                     RESOLVE_AHEAD
                 }
-                // The name may be wrong for ever.
+                // The name may never resolve.
                 _ => (self.resolve_pause * 2).min(MAX_RESOLVE_PAUSE),
             };
             return self.plan_ahead(now);
@@ -319,7 +320,8 @@ impl Search {
         }
     }
 
-    /// Sets the time limit of an attempt anew: the preparation of a connection has a longer one than the connection.
+    /// Extends the time limit of an attempt: preparing a connection may take longer than opening
+    /// it.
     pub(crate) fn extend(&mut self, id: usize, until: Instant) {
         if let Some(dial) = self.dials.iter_mut().find(|dial| dial.id == id) {
             dial.give_up = until;
@@ -374,9 +376,10 @@ impl Search {
     /// Returns how long the server may take to reply to the handshake: a third of the session
     /// timeout, at most 5 s.
     ///
-    /// A server that has just started, with all its clients at the door, may need longer. If they gave
-    /// up and began again, it would spend its time on sessions that nobody waits for. So the time
-    /// doubles with each round in which it was too short, up to two thirds of the session timeout.
+    /// A server that has just started may need longer, because all its clients connect at once. If
+    /// they gave up and began again, it would spend its time on sessions that no client waits for.
+    /// So the time doubles with each round in which it was too short, up to two thirds of the
+    /// session timeout.
     ///
     /// In the first round, it is at most the server's share of the time that the session has left.
     /// So servers that accept connections and never reply cost no session while others are healthy.
@@ -530,7 +533,7 @@ impl Search {
         let is_removed = current.as_ref().is_some_and(|host| !stays(host));
         let moves = self.hosts.replace(hosts, current.as_ref()) && current.is_some();
         self.failures.replace(self.hosts.hosts());
-        // A program may set its list every few seconds, which must not put the lookups off.
+        // A program may set its list every few seconds, which must not postpone the lookups.
         let planned = self.resolve_at;
         self.plan_ahead(now);
         self.resolve_at = self.resolve_at.map(|at| planned.unwrap_or(at));
@@ -603,7 +606,7 @@ const MAX_SHORT_CONNECTIONS: u32 = 3;
 const HANDSHAKE_MIN: Duration = Duration::from_millis(300);
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 
-/// After several rounds in which that was too short.
+/// The limit after several rounds in which the time was too short.
 const HANDSHAKE_LONGEST: Duration = Duration::from_secs(20);
 
 #[cfg(test)]

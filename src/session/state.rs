@@ -53,7 +53,7 @@ impl SessionState {
             (Self::Connecting | Self::Disconnected, Self::Connected | Self::ReadOnly)
             | (Self::Connected | Self::ReadOnly, Self::Disconnected)
             | (Self::Disconnected, Self::Expired)
-            // Only of a session that the user attached and no server knows.
+            // This happens only if the user attached a session that no server knows.
             | (Self::Connecting, Self::Expired)
             | (Self::Expired, Self::Connecting) => true,
             _ => false,

@@ -264,8 +264,9 @@ impl<W> Watches<W> {
         None
     }
 
-    /// Returns what an event of the server means: the event itself, and the change of the parent's
-    /// children that it implies; or nothing, if that was already reported with the previous event.
+    /// Returns the events to report for an event of the server: the event itself, and the change of
+    /// the parent's children that it implies; or nothing, if that was already reported with the
+    /// previous event.
     ///
     /// For a path whose mode is recursive, servers before 3.9 send no `ChildrenChanged`, even if
     /// there are other watches on its children. The child's event is therefore used for both. Later
@@ -305,7 +306,7 @@ impl<W> Watches<W> {
         Some((EventKind::ChildrenChanged, parent))
     }
 
-    /// Calls `notify(id, sink, path, is its last)` for each watcher that the event concerns, and
+    /// Calls `notify(id, sink, path, is_last)` for each watcher that the event concerns, and
     /// removes the one-shot watchers. Returns whether the server now has a watch on `path` that is
     /// not needed.
     pub(crate) fn fire(
@@ -410,16 +411,16 @@ impl<W> Watches<W> {
     /// `max` bytes, unless it contains a single path.
     ///
     /// The server closes the connection if a frame exceeds its `jute.maxbuffer`. With a single
-    /// request for all watches, a client with many watches could never reconnect (ZOOKEEPER-706).
+    /// request for all watches, a client with many watches could never reconnect.
     ///
     /// The paths are sent in the order in which they were first watched, which is probably their
-    /// order in the server's memory. In the order of the table's hashes, 100,000 paths took the
-    /// server half as long again.
+    /// order in the server's memory. In the order of the table's hashes, the server needs 50 %
+    /// longer for 100,000 paths.
     pub(crate) fn batches(&mut self, max: usize, mut send: impl FnMut(&SetWatches)) {
         let mut batch = SetWatches::new();
         self.entries.values_mut().for_each(Entry::renew);
-        // The new server may be behind. What it has reported before the event is then older, and the
-        // event must be heard again.
+        // The new server may be behind. Its replies are then older than the event, and the event
+        // must be reported again.
         self.implied = None;
         let mut entries: Vec<_> = self
             .entries

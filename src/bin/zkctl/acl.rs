@@ -17,7 +17,7 @@ impl AclList {
         self.0.iter().cloned()
     }
 
-    /// Refuses passwords in place of their hashes: nobody could log in with these entries.
+    /// Refuses passwords in place of their hashes: no client could match such an entry.
     pub(crate) fn check_hashes(&self) -> Result<(), Failure> {
         let is_hash = |text: &str| STANDARD.decode(text).is_ok_and(|hash| hash.len() == 20);
         for entry in self.0.iter().filter(|entry| entry.scheme == "digest") {
@@ -36,7 +36,7 @@ impl AclList {
         self.0
     }
 
-    /// Returns what can be parsed again.
+    /// Formats the entries so that they can be parsed again.
     pub(crate) fn text(entries: &[Acl]) -> String {
         entries.iter().map(Acl::to_string).collect::<Vec<_>>().join(",")
     }

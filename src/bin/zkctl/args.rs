@@ -43,8 +43,8 @@ impl Args {
         Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
     }
 
-    /// All options and commands. `-h` leaves out the options of all commands, which are many; `--help` has
-    /// them.
+    /// Returns the definition of all options and commands. `-h` omits the many global options;
+    /// `--help` shows them.
     pub(crate) fn definition() -> clap::Command {
         without_empty_paths(Self::command()).mut_args(|arg| {
             let is_global = arg.get_help_heading() == Some(GLOBAL);

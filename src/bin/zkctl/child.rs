@@ -74,7 +74,7 @@ pub(crate) enum OnSuspend {
     Ignore,
 }
 
-/// What a command needs while it runs: a node that belongs to a session.
+/// A node that belongs to a session, and that must exist while a command runs.
 pub(crate) struct Held<'a> {
     /// The lock, or whatever is held.
     path: &'a str,
@@ -112,7 +112,7 @@ pub(crate) fn run_while_held(
     let gone = held.watch_gone()?;
     let command = command.words().unwrap_or_default();
     let mut processes = Processes::start(&command, &held.variables(), input)?;
-    // At most a quarter of the session timeout: a server that is well has answered by then.
+    // At most a quarter of the session timeout: a healthy server has answered by then.
     let grace = loss.kill_after.min(held.session.session_timeout() / 4);
     loop {
         let now = Instant::now();
@@ -151,7 +151,7 @@ pub(crate) fn run_while_held(
         deadline = deadline.min(held.session.deadline().unwrap_or(now));
     }
     let status = processes.finish(deadline, &gone)?;
-    // The command may have gone on without the lock while this process was stopped.
+    // The command may have continued without the lock while this process was stopped.
     if !gone.is_empty() || !(is_silence_ignored || held.session.is_sure()) {
         return Err(held.lost(DELETED));
     }
@@ -173,7 +173,7 @@ pub(crate) fn run(context: &Context, command: &[OsString]) -> Result<(), Failure
 }
 
 impl Held<'_> {
-    /// What the command finds in its environment.
+    /// The environment variables of the command.
     fn variables(&self) -> [(&'static str, String); 4] {
         [
             ("ZKCTL_LOCK_PATH", self.path.into()),
@@ -183,7 +183,7 @@ impl Held<'_> {
         ]
     }
 
-    /// Receives a message when somebody deletes the node, or a server reports that the session has ended.
+    /// Receives a message when the node is deleted, or a server reports that the session has ended.
     fn watch_gone(&self) -> Result<Receiver<()>, Failure> {
         let (sender, receiver) = bounded(1);
         loop {
@@ -204,8 +204,8 @@ impl Held<'_> {
         }
     }
 
-    /// Waits until a server confirms that the session and the node have survived a silence. `None` if they have
-    /// not, or somebody wants the command to end.
+    /// Waits until a server confirms that the session and the node have survived an outage. Returns
+    /// `None` if they have not, or if a signal asks the command to end.
     fn wait_survived(
         &self,
         processes: &mut Processes,
@@ -213,7 +213,8 @@ impl Held<'_> {
         gone: &Receiver<()>,
     ) -> Option<Session> {
         loop {
-            // This handle begins without the earlier loss. There is none if the session has expired.
+            // A new handle does not carry the earlier loss. There is no handle if the session has
+            // expired.
             let session = self.session.session().ok()?;
             if session.is_sure() {
                 if let Ok(node) = session.with_timeout(Duration::from_secs(1)).exists(self.node) {
@@ -233,7 +234,8 @@ impl Held<'_> {
         }
     }
 
-    /// Says why it was lost: `otherwise` if the session knows of no reason yet.
+    /// Returns the failure for a lost node, with `otherwise` as the reason if the session has none
+    /// yet.
     fn lost(&self, otherwise: &str) -> Failure {
         let loss = self.session.loss();
         let why = loss.map_or_else(|| otherwise.into(), |loss| loss.to_string());
@@ -243,8 +245,8 @@ impl Held<'_> {
 
 const DELETED: &str = "somebody has deleted its node";
 
-/// How long a command may take to end after a signal, if nobody else waits for that.
+/// How long a command may take to end after a signal, if no other client waits for that.
 pub(crate) const KILL_AFTER: Duration = Duration::from_secs(5);
 
-/// How often to look whether a server answers again.
+/// How often to check whether a server answers again.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -11,7 +11,8 @@ use crate::args::Args;
 use crate::connection::ConnectionArgs;
 use crate::context::absolute_path;
 
-/// The commands for a shell that wants to complete a line. The line also says which servers have the nodes.
+/// Returns the commands for a shell's completion request. The line to complete also selects the
+/// servers.
 pub(crate) fn definition() -> Command {
     let words = std::env::args_os().skip_while(|word| word != "--").skip(1);
     let words = joined(words.collect());
@@ -27,7 +28,7 @@ pub(crate) fn definition() -> Command {
     })
 }
 
-/// Lets all arguments that are paths be completed by what `nodes` returns for their beginning.
+/// Makes all path arguments complete with what `nodes` returns for the typed prefix.
 pub(crate) fn with_nodes(
     command: Command,
     nodes: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
@@ -68,7 +69,7 @@ pub(crate) fn nodes(client: &Client, directory: &str, typed: &str) -> Vec<String
     paths
 }
 
-/// Returns nothing if no server answers soon, because somebody waits at a prompt.
+/// Returns `None` if no server answers soon, because the user is waiting at a prompt.
 fn connect(mut connection: ConnectionArgs) -> Option<Client> {
     // Before the profile, whose timeout is meant for commands.
     connection.timeout.get_or_insert(CONNECT_TIMEOUT);
@@ -94,7 +95,7 @@ fn joined(words: Vec<OsString>) -> Vec<OsString> {
 /// How long to wait for a server, unless `--timeout` or its variable says otherwise.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Whether a node has children is asked for each, up to this many.
+/// The most candidates that are checked for children, with one request each.
 const MAX_WITH_SLASH: usize = 1_000;
 
 #[cfg(test)]

@@ -63,7 +63,7 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true, value_name = "FILE", env = "ZKCTL_JAAS", hide_env = true)]
     pub(crate) jaas: Option<PathBuf>,
 
-    /// What was in the file with the credentials, for the next client: a pipe can be read only once.
+    /// The content of the credentials file, kept for the next client: a pipe can be read only once.
     #[arg(skip)]
     pub(crate) credentials: OnceLock<Secret>,
 }
@@ -72,10 +72,11 @@ pub(crate) struct ConnectionArgs {
 const VARIABLES: [&str; 4] = ["ZKCTL_CONNECT", "ZOOKEEPER_SERVERS", "ZK_HOST", "ZKHOSTS"];
 
 impl ConnectionArgs {
-    /// Fills in what only the profile says.
+    /// Fills in the settings that only the profile has.
     pub(crate) fn with_profile(mut self) -> Result<Self, Failure> {
         let profile = Profile::load(self.profile.as_deref())?;
-        // A profile that was asked for counts more than a variable, which may have been set long ago.
+        // An explicitly chosen profile takes precedence over a variable, which may have been set
+        // long ago.
         let chosen = profile.connect.clone().filter(|_| self.profile.is_some());
         self.connect = self
             .connect
@@ -137,7 +138,8 @@ impl ConnectionArgs {
         tls
     }
 
-    /// From a file or the environment, because everybody on the machine can read arguments.
+    /// Reads the credentials from a file or the environment, because every user of the machine can
+    /// read arguments.
     fn credentials(&self) -> Result<String, Failure> {
         let Some(file) = &self.auth_file else {
             return Ok(std::env::var("ZKCTL_AUTH").unwrap_or_default());

@@ -1,4 +1,4 @@
-//! How `lock` and `elect` wait for their turn, and how they list the holder and those who wait.
+//! How `lock` and `elect` wait for their turn, and how they list the holder and the waiters.
 
 use std::ops::Deref;
 use std::time::{Duration, Instant};
@@ -82,7 +82,7 @@ pub(crate) trait Turns {
 
     fn acquire(&self, timeout: Duration) -> Result<Self::Guard, Error>;
 
-    /// Those whose turn it is, and after them those that wait.
+    /// Returns the holders, followed by the waiters.
     fn contenders(&self) -> Result<Vec<Contender>, Error>;
 }
 
@@ -115,7 +115,7 @@ impl ContenderArgs {
         Ok(guard)
     }
 
-    /// What others see of this process.
+    /// The identifier that other clients see.
     pub(crate) fn identifier(&self) -> String {
         self.data.clone().unwrap_or_else(identifier)
     }
@@ -132,7 +132,7 @@ pub(crate) fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into()
 }
 
-/// The fields of nobody are null.
+/// The fields are null if there is no contender.
 #[derive(Default, Serialize)]
 struct Record<'a> {
     data: Option<String>,
@@ -141,7 +141,7 @@ struct Record<'a> {
     token: Option<i64>,
 }
 
-/// Prints who holds something or waits for it; an empty line for nobody.
+/// Prints a holder or a waiter; an empty line if there is none.
 pub(crate) fn print(context: &Context, contender: Option<&Contender>) -> Result<(), Failure> {
     let Some(contender) = contender else {
         return context.output.record(&Record::default(), "");

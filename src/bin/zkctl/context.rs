@@ -74,7 +74,7 @@ impl Context {
         Ok(())
     }
 
-    /// Whether there was a session that has ended for ever.
+    /// Whether the client has ended permanently.
     pub(crate) fn is_closed(&self) -> bool {
         self.client.get().is_some_and(|client| client.state().is_terminal())
     }
@@ -106,7 +106,8 @@ impl Context {
         Ok(self.client.get_or_init(|| client))
     }
 
-    /// A client that sees all nodes, and the path that is `/` for the other one (empty if it is the same).
+    /// Returns a client without a chroot, and the chroot of the usual client (empty if it has
+    /// none).
     pub(crate) fn client_without_chroot(&self) -> Result<(Client, String), Failure> {
         let client = self.client()?;
         if client.chroot() == "/" {
@@ -126,7 +127,8 @@ impl Context {
         absolute_path(start, argument)
     }
 
-    /// Prints a failure that does not end the command, such as one node of many that must not be read.
+    /// Prints a failure that does not end the command, such as one node of many that may not be
+    /// read.
     pub(crate) fn report(&self, failure: &Failure) -> Result<(), Failure> {
         // What was printed before must also appear before.
         self.output.flush()?;
@@ -142,7 +144,7 @@ impl Context {
         Ok(())
     }
 
-    /// Asks whether to do something that cannot be undone. Without a terminal, nobody can answer.
+    /// Asks for confirmation of something that cannot be undone. Fails without a terminal.
     pub(crate) fn confirm(&self, what: &str) -> Result<(), Failure> {
         if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
             return Err(Failure::usage(format!("this would {what}; add --yes to do it")));
@@ -154,8 +156,8 @@ impl Context {
         if answer.trim().eq_ignore_ascii_case("y") { Ok(()) } else { Err(Failure::No) }
     }
 
-    /// Hands over the output of a command, and fails if there was a complaint: the exit code must not hide
-    /// it.
+    /// Flushes the output of a command. Fails if a failure was [reported](Self::report), because
+    /// the exit code must not hide it.
     pub(crate) fn end(&self, ended: Result<(), Failure>) -> Result<(), Failure> {
         let flushed = self.output.flush();
         let reported = self.reported.take().map_or(Ok(()), |code| Err(Failure::Reported(code)));

@@ -1,4 +1,4 @@
-//! Data that somebody edits in a text editor, and then writes back.
+//! Data that the user edits in a text editor, and then writes back.
 
 use std::cell::Cell;
 use std::fs::{self, OpenOptions};
@@ -33,7 +33,7 @@ impl Draft {
         let file = TemporaryFile::new(path, data)?;
         run_editor(signals, &file)?;
         let mut edited = file.read()?;
-        // Editors end the last line, which most values do not.
+        // Editors append a final newline, which most values do not have.
         if edited.ends_with(b"\n") && !data.ends_with(b"\n") {
             edited.pop();
         }
@@ -41,7 +41,7 @@ impl Draft {
         Ok((draft.data != data).then_some(draft))
     }
 
-    /// Writes the data if nobody else has changed it since.
+    /// Writes the data if no other client has changed it since.
     ///
     /// # Errors
     /// Also returns the file with the text, which stays if the user may want it.

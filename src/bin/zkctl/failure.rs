@@ -16,7 +16,7 @@ pub(crate) enum Failure {
     Usage(String),
     /// The server or the client refused an operation.
     Client(Error),
-    /// The command itself refuses to go on, with one of the codes for the server's refusals.
+    /// The command itself refuses to continue, with one of the codes for the server's refusals.
     Refused { code: u8, why: String },
     /// A file, a terminal or a process failed.
     Io { what: String, error: io::Error },
@@ -102,7 +102,7 @@ impl Failure {
         }
     }
 
-    /// What the user reads; nothing if the exit code says it all.
+    /// Returns the message for the user, or `None` if the exit code is enough.
     pub(crate) fn message(&self) -> Option<String> {
         match self {
             Self::No | Self::BrokenPipe | Self::Child(_) | Self::Reported(_) => None,
@@ -165,8 +165,8 @@ fn of_error(error: &Error) -> u8 {
     }
 }
 
-/// The common refusals in the words of the command line, with what to do next; the others in those of the
-/// library.
+/// Describes the common refusals in terms of the command line, with what to do next. Other errors
+/// keep the library's message.
 fn of_client(error: &Error) -> String {
     if let Error::SessionExpired { .. } = error {
         return "the session has expired, and with it the ephemeral nodes".into();

@@ -1,4 +1,4 @@
-//! Commands that run only so that something exists meanwhile, such as an ephemeral node.
+//! Commands that run only to keep something alive, such as an ephemeral node.
 
 use std::fs::File;
 use std::io;
@@ -15,7 +15,8 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::Node;
 
-/// Runs the command while the node exists. Without a command, prints the node and stays until the end.
+/// Runs the command while the node exists. Without a command, prints the node and waits for a
+/// signal or the end of stdin.
 pub(crate) fn with_node(
     context: &Context,
     node: &KeptNode,
@@ -30,14 +31,14 @@ pub(crate) fn with_node(
     let own = client.clone();
     until_end(client, true, move || own.state().is_terminal())?;
     if client.state().is_terminal() {
-        // Says why.
+        // Returns the reason.
         client.session()?;
     }
     Ok(())
 }
 
-/// Returns when stdin has ended, if it is a pipe that nobody else reads, or when `is_over` returns true after the
-/// client's state has changed. Signals end the process.
+/// Returns when stdin has ended, if it is a pipe that nothing else reads, or when `is_over` returns
+/// true after the client's state has changed. Signals end the process.
 pub(crate) fn until_end(
     client: &Client,
     is_stdin_free: bool,
@@ -47,12 +48,12 @@ pub(crate) fn until_end(
     let (over, is_over_now) = (end.clone(), is_over.clone());
     let _listener = client.add_listener(move |_| {
         if is_over_now() {
-            // Nobody listens any more if stdin has ended too.
+            // The receiver is gone if stdin has ended too.
             let _ = over.send(());
         }
     });
-    // Programs that start this one hold it by a pipe. Where nobody is at the other end, stdin is a terminal or
-    // /dev/null.
+    // A parent program keeps this one alive through a pipe. Without such a parent, stdin is a
+    // terminal or /dev/null.
     if is_stdin_free && stdin_is_pipe() {
         let wait = move || {
             let _ = io::copy(&mut io::stdin(), &mut io::sink());

@@ -16,12 +16,12 @@
 //! | [`draft`] | data in a text editor |
 //! | [`failure`] | exit codes, error messages and what to do next |
 //! | [`acl`], [`script`] | arguments with a syntax of their own, and lines with commands |
-//! | [`progress`], [`samples`] | progress bars, and times that were measured |
-//! | [`servers`] | asks each server of the ensemble by itself |
+//! | [`progress`], [`samples`] | progress bars, and measured durations |
+//! | [`servers`] | queries each server of the ensemble separately |
 //! | [`shell`] | the interactive shell |
 //! | [`signals`] | Ctrl-C closes the session |
 //! | [`ui`] | the screen of `zkctl ui` |
-//! | [`walk`], [`transfer`] | looks at each node of a subtree; copies and compares subtrees |
+//! | [`walk`], [`transfer`] | visits each node of a subtree; copies and compares subtrees |
 //! | [`zkcli`] | the options of zkCli.sh |
 //!
 //! To add a command, copy one of the small files in `command`, and add it to the list there.
@@ -79,7 +79,7 @@ fn main() -> ExitCode {
     };
     let ended = args.command.run(&context);
     context.signals.wait_if_exiting();
-    // First the output, so that a reader has it even if the session takes long to close.
+    // Flush the output first, so that a reader has it even if the session takes long to close.
     let ended = context.end(ended);
     context.close();
     match ended {

@@ -1,4 +1,4 @@
-//! The profiles of the configuration file, for those who use several ensembles.
+//! The profiles of the configuration file, for users of several ensembles.
 //!
 //! ```toml
 //! default = "staging"

@@ -17,7 +17,7 @@ impl Progress {
             return Self(ProgressBar::hidden());
         }
         let bar = ProgressBar::new_spinner();
-        // A template with an error would be seen by the test that draws one.
+        // An error in the template would fail the test that draws a progress line.
         if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}{nodes}, {elapsed}") {
             bar.set_style(style.with_key("nodes", nodes));
         }
@@ -43,7 +43,8 @@ impl Progress {
         self.0.suspend(prompt)
     }
 
-    /// Removes the line, so that messages stand alone. After a long copy it stays: it says how fast that was.
+    /// Removes the line, so that messages stand alone. After a long copy it stays: it shows the
+    /// speed.
     pub(crate) fn end(&self) {
         match self.0.position() > 0 && self.0.elapsed() > LONG {
             true => self.0.abandon(),
@@ -56,7 +57,7 @@ impl Progress {
 fn nodes(state: &ProgressState, text: &mut dyn Write) {
     if state.pos() > 0 {
         let rate = HumanCount(state.per_sec() as u64);
-        // The bar cannot be told of an error.
+        // A write error cannot be reported to the bar.
         let nodes = if state.pos() == 1 { "node" } else { "nodes" };
         let _ = write!(text, ": {} {nodes}, {rate} a second", HumanCount(state.pos()));
     }

@@ -1,8 +1,8 @@
-//! Measured times: percentiles, and how they are distributed.
+//! Measured durations: their percentiles and their histogram.
 
 use std::time::Duration;
 
-/// Times in the order of their length.
+/// Durations in ascending order.
 pub(crate) struct Samples(Vec<Duration>);
 
 impl Samples {
@@ -15,14 +15,14 @@ impl Samples {
         self.0.len()
     }
 
-    /// Returns the time, in milliseconds, that this share of all did not exceed.
+    /// Returns the duration, in milliseconds, that this share of the samples did not exceed.
     pub(crate) fn percentile_ms(&self, share: f64) -> f64 {
         let rank = (share * self.0.len() as f64).ceil() as usize;
         let time = self.0.get(rank.saturating_sub(1)).copied().unwrap_or_default();
         (time.as_secs_f64() * 1e6).round() / 1e3
     }
 
-    /// Counts the times by their length. Each length is twice the one before it.
+    /// Counts the samples in buckets. Each bucket's limit is twice the previous one.
     pub(crate) fn counts(&self) -> [usize; LENGTHS] {
         let mut counts = [0; LENGTHS];
         for time in &self.0 {

@@ -24,7 +24,7 @@ struct State {
     clients: Vec<WeakClient>,
     /// Gets the signals while a command handles them itself.
     taken_by: Option<Sender<i32>>,
-    /// A signal to end was taken.
+    /// Whether a command has received a termination signal.
     is_end_requested: bool,
     is_ending: bool,
 }
@@ -58,7 +58,7 @@ impl Signals {
         receiver
     }
 
-    /// Whether somebody wanted this process to end since a command last began to handle the signals.
+    /// Whether a termination signal has arrived since a command last began to handle the signals.
     pub(crate) fn is_end_requested(&self) -> bool {
         self.0.lock().is_end_requested
     }
@@ -69,8 +69,8 @@ impl Signals {
         close(&clients) > 0
     }
 
-    /// Does not return if a signal is ending the process. What the command then says, such as that its client
-    /// is closed, is of no interest.
+    /// Blocks for ever if a signal is ending the process. Errors that the command would then print,
+    /// such as a closed client, are of no interest.
     pub(crate) fn wait_if_exiting(&self) {
         while self.0.lock().is_ending {
             thread::sleep(CLOSE_TIMEOUT);
@@ -87,7 +87,7 @@ impl Signals {
         self.end(signal);
     }
 
-    /// Ends the process as a signal does that no command takes.
+    /// Ends the process after a signal that no command handles.
     pub(crate) fn end(&self, signal: i32) {
         let mut state = self.0.lock();
         if std::mem::replace(&mut state.is_ending, true) {
@@ -106,7 +106,7 @@ impl Signals {
     }
 }
 
-/// Closes all within the time for one. Returns how many clients there still were.
+/// Closes all clients within one [`CLOSE_TIMEOUT`]. Returns how many still existed.
 fn close(clients: &[WeakClient]) -> usize {
     let (start, mut closed) = (Instant::now(), 0);
     for client in clients.iter().filter_map(WeakClient::upgrade) {

@@ -1,4 +1,4 @@
-//! The library whose programs take part.
+//! The option that selects Kazoo's or Curator's node names.
 
 use clap::ValueEnum;
 use zookeeper_blocking::recipes::NameStyle;

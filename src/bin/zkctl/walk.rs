@@ -1,4 +1,4 @@
-//! Looks at each node of a subtree: parents before their children, siblings sorted by name.
+//! Visits each node of a subtree: parents before their children, siblings sorted by name.
 
 use zookeeper_blocking::{Code, Error, Stat};
 
@@ -9,15 +9,15 @@ use crate::failure::Failure;
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) path: String,
-    /// Empty if the node must not be read.
+    /// Empty if the node may not be read.
     pub(crate) data: Vec<u8>,
     pub(crate) stat: Stat,
 }
 
 /// Calls `visit` for each node of a subtree, down to this many levels below its root.
 ///
-/// A node that must not be read does not hide the others: `visit` gets it without its data, and the user is
-/// told, as by `find` and `du`.
+/// A node that may not be read does not hide the others: `visit` gets it without its data, and the
+/// refusal is reported to the user, as `find` and `du` do.
 pub(crate) fn for_each(
     context: &Context,
     root: &str,
@@ -34,7 +34,7 @@ pub(crate) fn for_each(
             Err(error) => error,
         };
         let Some(path) = refused_path(&error) else { return Err(error.into()) };
-        // Everybody may know that it exists.
+        // Its `Stat` needs no permission.
         if let Some(stat) = client.exists(path)? {
             visit(Entry { path: path.to_owned(), data: Vec::new(), stat })?;
             context.report(&error.into())?;
@@ -43,7 +43,8 @@ pub(crate) fn for_each(
     Ok(())
 }
 
-/// Returns the path of a node that must not be read, if that is the error. The walk goes on after it.
+/// Returns the path of a node that may not be read, if that is the error. The walk continues after
+/// it.
 pub(crate) fn refused_path(error: &Error) -> Option<&str> {
     error.at().filter(|_| error.code() == Some(Code::NoAuth)).map(|at| &*at.path)
 }

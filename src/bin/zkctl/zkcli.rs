@@ -1,5 +1,5 @@
-//! The options of zkCli.sh before its command, such as `-server host:2181`, so that its scripts only need
-//! another name in front.
+//! The options of zkCli.sh before its command, such as `-server host:2181`, so that its scripts
+//! only need the program's name replaced.
 
 use std::ffi::OsString;
 
@@ -46,7 +46,7 @@ pub(crate) fn translate(args: impl IntoIterator<Item = OsString>) -> Vec<OsStrin
             Some("-client-configuration") => ("--client-configuration", true),
             // What `zkctl` always does.
             Some("-waitforconnection") => continue,
-            // An option of ours with its value, or the command: the rest is not ours to change.
+            // An option of zkctl with its value, or the command: the rest is left unchanged.
             _ => {
                 translated.push(arg);
                 translated.extend(args);

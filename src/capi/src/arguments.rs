@@ -1,4 +1,4 @@
-//! What C programs pass to a function, and where they want its results.
+//! The arguments that C programs pass to a function, and the pointers for its results.
 //!
 //! Each type here has the layout of the plain C argument, so that the functions can use it in their
 //! signatures. This file reads and writes through the pointers; the other files do not have to. It
@@ -84,7 +84,7 @@ impl<'a> In<'a, u8> {
     }
 }
 
-/// The place for a result, or a null pointer if the program does not want it.
+/// A pointer for a result, or a null pointer if the program does not want it.
 #[repr(transparent)]
 pub(crate) struct Out<T>(*mut T);
 
@@ -106,7 +106,8 @@ impl<T> Out<T> {
         }
     }
 
-    /// Like [`put`](Self::put), for a value that nobody would free if it was not wanted.
+    /// Like [`put`](Self::put), for a value that must be allocated only if it is wanted, since it
+    /// would leak otherwise.
     pub(crate) fn put_new(self, value: impl FnOnce() -> T) {
         if self.is_wanted() {
             self.put(value());
@@ -149,12 +150,13 @@ impl Out<u8> {
     }
 }
 
-/// A pointer that the program gets back with each call of a function. It is never followed here.
+/// A pointer that the program gets back with each call of a function. It is never dereferenced
+/// here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(transparent)]
 pub(crate) struct Context(*mut c_void);
 
-// SAFETY: nothing here looks at the value behind it. The program knows on which thread it gets it.
+// SAFETY: this library never dereferences it. The program knows on which thread it gets it.
 unsafe impl Send for Context {}
 // SAFETY: the same.
 unsafe impl Sync for Context {}
@@ -169,12 +171,12 @@ impl Context {
 }
 
 pub(crate) fn errno() -> c_int {
-    // SAFETY: the function returns the place of the calling thread.
+    // SAFETY: the function returns the address of the calling thread's `errno`.
     unsafe { *libc::__errno_location() }
 }
 
 /// Sets `errno`, which `zookeeper_init` uses to explain a null handle.
 pub(crate) fn set_errno(code: c_int) {
-    // SAFETY: the function returns the place of the calling thread.
+    // SAFETY: the function returns the address of the calling thread's `errno`.
     unsafe { *libc::__errno_location() = code };
 }

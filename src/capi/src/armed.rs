@@ -12,7 +12,7 @@ use crate::arguments::Context;
 use crate::handle::Handle;
 use crate::watchers::{Registration, Watcher, WatcherFn};
 
-/// What a call with a watch wants.
+/// The watcher that a call asks for.
 #[derive(Clone, Copy)]
 pub(crate) enum Watch {
     /// The session watcher, if the flag is set.

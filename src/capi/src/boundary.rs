@@ -15,8 +15,8 @@ pub(crate) fn guard(run: impl FnOnce() -> Result) -> c_int {
 /// Runs a function that returns another value. After a panic, which would be a fault of this library
 /// and has been printed, `otherwise` is returned.
 ///
-/// Leaves `errno` as it is: the locks of a call that succeeds may set it, and some programs look at it
-/// after every call.
+/// Leaves `errno` as it is: the locks of a call that succeeds may set it, and some programs check
+/// it after every call.
 pub(crate) fn guard_or<T>(otherwise: T, run: impl FnOnce() -> T) -> T {
     let errno = errno();
     let result = catch_unwind(AssertUnwindSafe(run)).unwrap_or(otherwise);

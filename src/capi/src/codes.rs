@@ -18,7 +18,8 @@ pub(crate) const ZAUTHFAILED: c_int = -115;
 pub(crate) const ZCLOSING: c_int = -116;
 pub(crate) const ZNOWATCHER: c_int = -121;
 
-/// The states of a handle. Before the first attempt, the original reports 999, and 0 between two.
+/// The states of a handle. Before the first attempt, Apache's library reports 999, and 0 between
+/// two.
 pub(crate) const CLOSED: c_int = 0;
 pub(crate) const CONNECTING: c_int = 1;
 pub(crate) const CONNECTED: c_int = 3;
@@ -32,7 +33,7 @@ pub(crate) const SESSION_EVENT: c_int = -1;
 /// Returns the code of a failed call.
 pub(crate) fn of_error(error: &Error) -> c_int {
     match error {
-        // The handle is closing; who calls it later gets `ZINVALIDSTATE`.
+        // The handle is closing. Later calls get `ZINVALIDSTATE`.
         Error::Closed { .. } => ZCLOSING,
         Error::Forked { .. } | Error::Start { .. } => ZINVALIDSTATE,
         Error::ConnectionLoss { .. } | Error::Connect { .. } => ZCONNECTIONLOSS,
@@ -74,7 +75,7 @@ pub(crate) fn of_event(kind: EventKind) -> Option<c_int> {
     }
 }
 
-/// Describes a code, in the words that programs compare.
+/// Describes a code. Some programs compare these exact strings.
 #[unsafe(no_mangle)]
 extern "C" fn zerror(code: c_int) -> *const c_char {
     let text = match code {

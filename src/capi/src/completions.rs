@@ -73,7 +73,8 @@ impl Completion<DataFn> {
             return unsafe { call(ZOK, ptr::null(), -1, &stat, self.data) };
         };
         let len = c_int::try_from(data.len()).unwrap_or(c_int::MAX);
-        // Many programs print the data as a text, though nobody promises them a null character.
+        // Many programs print the data as a string, although the API does not promise a null
+        // terminator.
         data.reserve_exact(1);
         data.push(0);
         unsafe { call(ZOK, data.as_ptr(), len, &stat, self.data) };

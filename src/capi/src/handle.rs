@@ -52,8 +52,8 @@ pub(crate) struct Handle {
     end: AtomicI32,
     /// Completions that are called after the session watcher has reported the lost connection.
     held: Mutex<Vec<Box<dyn FnOnce() + Send>>>,
-    /// How many still need the ticket: the program until it closes the handle, and the event thread
-    /// for its last callback.
+    /// How many users still need the ticket: the program until it closes the handle, and the event
+    /// thread for its last callback.
     users: AtomicU8,
 }
 
@@ -215,7 +215,7 @@ impl Handle {
         log_lines::write(*self.log.lock(), level, "check_events", &line);
     }
 
-    /// Begins to close the handle. Returns false if somebody else has done so.
+    /// Begins to close the handle. Returns false if another call has done so.
     pub(crate) fn begin_close(&self) -> bool {
         !self.is_closing.swap(true, SeqCst)
     }

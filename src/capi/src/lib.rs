@@ -1,5 +1,5 @@
-//! The C library `libzookeeper_mt.so.2`, on this client: programs that were built with Apache's
-//! library run on it as they are. `README.md` says how to use it, and where it differs.
+//! The C library `libzookeeper_mt.so.2`, implemented with this client: programs that were built
+//! with Apache's library run on it unchanged. `README.md` says how to use it, and where it differs.
 //!
 //! | what | files |
 //! |---|---|
@@ -11,9 +11,10 @@
 //! | the log | [`log_lines`], [`environment`], and `log.c`, which takes any number of arguments |
 //! | panics | [`boundary`] |
 //!
-//! The main crate has no unsafe code of its own, apart from the calls of Kerberos. Here it cannot be
-//! avoided. [`arguments`] follows the pointers of a program, [`results`] and [`records`] fill and free
-//! what it gets to keep, and [`completions`] and [`watchers`] call its functions.
+//! The main crate has no unsafe code of its own, apart from the calls into the Kerberos library.
+//! Here it cannot be avoided. [`arguments`] dereferences the pointers of a program, [`results`] and
+//! [`records`] fill and free what it gets to keep, and [`completions`] and [`watchers`] call its
+//! functions.
 
 #![allow(
     clippy::too_many_arguments,

@@ -117,7 +117,7 @@ impl Opening<'_> {
             }
         };
         if handle.start(start).is_none() {
-            // Nobody will close the handle.
+            // The program never gets the handle, so it will not close it.
             handle.release();
             return Err(libc::EINVAL);
         }
@@ -130,13 +130,13 @@ impl Opening<'_> {
         let mut builder = Client::builder(host)
             .name(&handle.ticket().to_string())
             .session_timeout(timeout)
-            // Long after a server that does not answer at all has been left.
+            // Much longer than the client takes to leave a server that does not answer at all.
             .call_timeout(timeout.max(Duration::from_secs(30)))
             .expiry_policy(ExpiryPolicy::Close)
             .when_disconnected(WhenDisconnected::TryEachServer)
             .read_only(self.flags & ACCEPT_READ_ONLY != 0)
             .shuffle(!IN_ORDER.load(Relaxed))
-            // The original has no limits, and an asynchronous call never waits there.
+            // Apache's library has no limits, and an asynchronous call never waits there.
             .max_in_flight(usize::MAX)
             .max_unsent_bytes(usize::MAX)
             .max_request(i32::MAX as usize)
@@ -207,7 +207,7 @@ extern "C" fn zookeeper_close(zh: Zh) -> c_int {
 /// How long a server may take to confirm the end of the session.
 const CLOSE_CONNECTED: Duration = Duration::from_secs(5);
 
-/// How long to look for one. Without it, the session ends by its timeout.
+/// How long to search for a server. Without one, the session ends by its timeout.
 const CLOSE_DISCONNECTED: Duration = Duration::from_secs(1);
 
 /// Whether new handles try the servers in the order of the list.

@@ -14,10 +14,10 @@ pub(crate) struct ClientId {
     pub(crate) password: [u8; 16],
 }
 
-/// The place that `zoo_client_id` returns.
+/// The memory that `zoo_client_id` returns.
 ///
-/// Programs read it whenever they like, also right after they have closed the handle, to continue the
-/// session with the next one. So the last places of closed handles are kept.
+/// Programs read it at any time, also right after they have closed the handle, to continue the
+/// session with the next one. So the memory of the most recently closed handles is kept.
 pub(crate) struct SessionId(Arc<Mutex<ClientId>>);
 
 static CLOSED: Mutex<VecDeque<Arc<Mutex<ClientId>>>> = Mutex::new(VecDeque::new());

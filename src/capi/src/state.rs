@@ -33,8 +33,8 @@ extern "C" fn zoo_recv_timeout(zh: Zh) -> c_int {
     })
 }
 
-/// Returns the place of the session's id and password. It can be read for some time after the handle
-/// is closed.
+/// Returns a pointer to the session's id and password. It can be read for some time after the
+/// handle is closed.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_client_id(zh: Zh) -> *const ClientId {
     guard_or(ptr::null(), || {
@@ -88,8 +88,8 @@ extern "C" fn zoo_set_log_callback(zh: Zh, callback: Option<LogFn>) {
     });
 }
 
-/// The original's locks of its list of credentials, which it exports by accident. There is nothing to
-/// lock here.
+/// Apache's library locks its list of credentials with these functions, and exports them by
+/// accident. There is nothing to lock here.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_lock_auth(_: Zh) -> c_int {
     0
@@ -100,7 +100,7 @@ extern "C" fn zoo_unlock_auth(_: Zh) -> c_int {
     0
 }
 
-/// Converts a number to the order of bytes of the protocol, or back.
+/// Converts a number to network byte order, or back.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_htonll(number: i64) -> i64 {
     number.to_be()

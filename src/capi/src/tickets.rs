@@ -1,8 +1,8 @@
-//! The handles of the process, and the numbers that C programs know them by.
+//! The table of handles, and the numbers by which C programs refer to them.
 //!
-//! What a program holds as a `zhandle_t *` is a ticket: a number that was never an address and is
-//! never given twice. So a handle that is used after its close is found to be unknown, instead of
-//! being followed into freed memory.
+//! The `zhandle_t *` of a program is a ticket: a number that was never an address and is never
+//! reused. So a handle that is used after its close is reported as unknown, instead of causing a
+//! use after free.
 //!
 //! A forked child starts with an empty table. Its parent's handles are unknown there, and it takes
 //! no lock to find that out: another thread of the parent may have held it during the fork.
@@ -19,7 +19,7 @@ use parking_lot::RwLock;
 #[repr(transparent)]
 pub(crate) struct Zh(*mut Opaque);
 
-/// What a program believes to be there.
+/// The type that a `zhandle_t *` appears to point to.
 pub(crate) enum Opaque {}
 
 impl Zh {
@@ -66,10 +66,10 @@ impl<T: Send + Sync> Tickets<T> {
             let new = Box::into_raw(Box::<Table<T>>::default());
             let order = Ordering::AcqRel;
             match self.0.compare_exchange(ptr::null_mut(), new, order, Ordering::Acquire) {
-                // SAFETY: it stays for as long as the process.
+                // SAFETY: a published table is never freed.
                 Ok(_) => unsafe { &*new },
                 Err(other) => {
-                    // SAFETY: nobody else knows the new one. The other one stays.
+                    // SAFETY: no other thread has seen the new table. The other one is never freed.
                     unsafe {
                         drop(Box::from_raw(new));
                         &*other

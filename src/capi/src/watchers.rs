@@ -27,7 +27,7 @@ pub(crate) struct Watcher {
     pub(crate) context: Context,
 }
 
-/// What makes two watchers one.
+/// Watchers with the same identity count as one.
 type Identity = (usize, Context);
 
 impl Watcher {
@@ -48,7 +48,7 @@ impl Watcher {
 pub(crate) const CHILDREN: c_int = 1;
 pub(crate) const DATA: c_int = 2;
 
-/// The watches of a handle, and whom their last event has reached.
+/// The watchers of a handle, and which of them were notified of the last event.
 #[derive(Default)]
 pub(crate) struct Watchers {
     set: Mutex<HashMap<Arc<str>, Vec<Arc<Registration>>>>,
@@ -59,7 +59,7 @@ pub(crate) struct Registration {
     watcher: Watcher,
     /// [`CHILDREN`] or [`DATA`].
     kind: c_int,
-    /// The program has taken the watcher back. Its watch remains until the node changes.
+    /// The program has removed the watcher. Its watch remains until the node changes.
     is_removed: AtomicBool,
 }
 
@@ -160,7 +160,7 @@ impl Watchers {
         set.get(path).is_some_and(|all| all.iter().any(is_other))
     }
 
-    /// Takes a watcher back, or all of them.
+    /// Removes a watcher, or all of them.
     pub(crate) fn remove(&self, path: &str, kind: c_int, watcher: Option<Watcher>) {
         let set = self.set.lock();
         for one in set.get(path).into_iter().flatten().filter(|one| one.is(kind, watcher)) {

@@ -1,19 +1,19 @@
 //! Authentication on a new connection.
 //!
 //! ```text
-//! Greeting ─▶ SASL exchange ─▶ credentials of `auth` ─▶ first request ─▶ Serving
-//!             (if configured)  (if there are any)       (if there is something to find out)
+//! Handshake ─▶ SASL exchange ─▶ credentials of `auth` ─▶ probe ─▶ Serving
+//!              (if configured)  (if there are any)       (if there is something to find out)
 //! ```
 //!
-//! Before a SASL exchange is through, nothing else is sent: a server that requires it answers a ping
-//! with an error and closes the connection.
+//! Before a SASL exchange is complete, nothing else is sent: a server that requires it answers a
+//! ping with an error and closes the connection.
 //!
-//! Such a server accepts the session of a client without SASL, and refuses its first request. Servers
-//! before 3.6 do not know multi_read, and close the connection on which it is sent. So the client
-//! sends a first request that changes nothing, and waits for the reply before it reports itself as
-//! connected: an empty multi_read, or a ping to a server that is known to be old. That costs no
-//! round trip: the request goes out together with the handshake, or with the credentials, which some
-//! servers accept in place of SASL.
+//! Such a server accepts the session of a client without SASL, and refuses its first request.
+//! Servers before 3.6 do not know multi_read, and close the connection on which it is sent. So the
+//! client sends a first request that changes nothing (the probe), and waits for the reply before it
+//! reports itself as connected: an empty multi_read, or a ping to a server that is known to be old.
+//! That costs no round trip: the request goes out together with the handshake, or with the
+//! credentials, which some servers accept in place of SASL.
 
 use std::time::{Duration, Instant};
 
@@ -43,13 +43,12 @@ impl<T, W: Clone> Machine<T, W> {
         self.merge_reads = merge;
     }
 
-    /// Whether the server has said that it knows multi_read.
+    /// Whether the server has confirmed that it supports multi_read.
     pub(crate) fn merges_reads(&self) -> bool {
         self.link.as_ref().is_some_and(|link| link.merge_policy.is_on())
     }
 
-    /// Whether the server has accepted the session, and has not answered the question whether it
-    /// knows multi_read.
+    /// Whether the server has accepted the session, but has not answered the empty multi_read yet.
     pub(crate) fn awaits_multi_read(&self) -> bool {
         let awaits = Probe::Sent(OpCode::MultiRead);
         self.link.as_ref().is_some_and(|l| l.phase != Phase::Handshake && l.probe == awaits)
@@ -65,7 +64,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.link.as_ref().is_some_and(|link| link.phase != Phase::Handshake)
     }
 
-    /// Whether the credentials contain a password that is sent as it is.
+    /// Whether the credentials contain a password that is sent in plain text.
     pub(crate) fn sends_password(&self) -> bool {
         self.auths.iter().any(|auth| auth.scheme == "digest")
     }
@@ -85,7 +84,8 @@ impl<T, W: Clone> Machine<T, W> {
         if let Some(auth) = self.auths.get_mut(index) {
             auth.tokens.extend(token);
         }
-        // Those that are added earlier are sent when their turn comes.
+        // Credentials that are added before this point are sent after the handshake and the SASL
+        // exchange.
         let takes = |link: &&mut Link<T, W>| link.phase != Phase::Handshake && link.sasl.is_none();
         if let Some(link) = self.link.as_mut().filter(takes) {
             send_auth(link, &self.auths, index);
@@ -111,10 +111,11 @@ impl<T, W: Clone> Machine<T, W> {
         match &mut link.sasl {
             Some(mechanism) => {
                 let first = mechanism.first();
-                // A peer that has not proved itself may have granted any timeout.
+                // A peer that is not authenticated yet may have granted any timeout.
                 let timeout = self.negotiated.min(self.options.timeout.max(MAX_RAISED_TIMEOUT));
-                // The time left until the session's expiry is for the other servers, and while the lease lasts,
-                // they get more of it. But a server that was slow at the handshake needs time for this too.
+                // The time left until the session expires is needed to try the other servers, and
+                // while the lease lasts, they get more of it. But a server that was slow at the
+                // handshake also needs time for the SASL exchange.
                 let share = if has_lease { timeout / 3 } else { timeout * 2 / 3 };
                 link.answer_by = (link.handshake_at + share).max(now + timeout / 3);
                 send_token(link, &first, now);
@@ -123,8 +124,8 @@ impl<T, W: Clone> Machine<T, W> {
         }
     }
 
-    /// The server has proved itself, as far as it has to. Only now does its handshake show that the session is
-    /// alive.
+    /// Continues after the server has authenticated itself, if it has to. Only now does its
+    /// handshake show that the session is alive.
     fn on_server_trusted(&mut self, now: Instant, fx: &mut Effects<T, W>) {
         let Some(link) = &self.link else { return };
         // A server without a quorum does not know whether the session has ended.
@@ -154,7 +155,7 @@ impl<T, W: Clone> Machine<T, W> {
 
     fn send_auths(&mut self, now: Instant, fx: &mut Effects<T, W>) {
         let Some(link) = &mut self.link else { return };
-        // As long as a server may be silent.
+        // The same limit as for a silent server.
         link.answer_by = now + self.negotiated * 2 / 3;
         for index in 0..self.auths.len() {
             send_auth(link, &self.auths, index);
@@ -229,7 +230,7 @@ impl<T, W: Clone> Machine<T, W> {
         fx: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else { return Ok(()) };
-        // Also by a refusal, which does not mean that the server is old.
+        // A refusal answers the probe too. It does not mean that the server is old.
         link.probe = Probe::Answered;
         self.check_reply(OpCode::MultiRead, header.err, &[])?;
         let Some(link) = &mut self.link else { return Ok(()) };
@@ -243,8 +244,8 @@ impl<T, W: Clone> Machine<T, W> {
         Ok(())
     }
 
-    /// The server requires a login that the client lacks. So do the next connections find out before
-    /// they are reported.
+    /// Notes that the server requires a login that the client lacks. Later connections then probe
+    /// for this before they are reported as connected.
     pub(super) fn sasl_required(&mut self) -> Disconnect {
         self.may_need_sasl = true;
         Disconnect::Unusable(sasl::required())
@@ -277,7 +278,7 @@ impl<T, W: Clone> Machine<T, W> {
     }
 }
 
-/// Sends the first request, unless it was sent before or there is none.
+/// Sends the probe, unless it was already sent or there is none.
 pub(super) fn send_probe<T, W>(link: &mut Link<T, W>, now: Instant) {
     let Probe::Due(op) = link.probe else { return };
     link.probe = Probe::Sent(op);
@@ -319,9 +320,10 @@ fn send_token<T, W>(link: &mut Link<T, W>, token: &Secret, now: Instant) {
     link.send(&frame, Sent::new(Owner::Sasl, OpCode::Sasl), None, now);
 }
 
-/// Servers raise a short timeout to two of their ticks, which is 4 s by default. A login gets the time that
-/// goes with up to this much.
+/// Servers raise a short session timeout to two of their ticks, which is 4 s by default. The time
+/// limit of a login follows a raised timeout only up to this value.
 const MAX_RAISED_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Fewer failed logins may be cuts before and after an outage.
+/// The number of failed logins in a row after which the session may be given up. Fewer may be
+/// connections that were cut before and after an outage.
 const MIN_FAILED_LOGINS: u32 = 3;

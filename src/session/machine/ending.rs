@@ -1,4 +1,4 @@
-//! What ends with a connection, what ends with the session, and what ends with the client.
+//! The end of a connection, of the session, and of the client.
 
 use std::time::Instant;
 
@@ -91,9 +91,10 @@ impl<T, W: Clone> Machine<T, W> {
         }
     }
 
-    /// Notes the size of the request in the middle of which a connection ended, if it did. Returns
-    /// whether that request must not be sent again: it may be larger than the server accepts, which
-    /// closes each connection on which it arrives, and all other callers would suffer too.
+    /// Records the size of the request that was partly written when the connection ended, if there
+    /// was one. Returns whether that request must not be sent again. It may exceed the server's
+    /// limit: the server then closes each connection on which it arrives, and the calls of all
+    /// other threads fail too.
     fn is_too_large(&mut self, begun: Option<usize>) -> bool {
         let (len, times) = self.cut_short;
         self.cut_short = match begun {

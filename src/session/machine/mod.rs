@@ -94,7 +94,7 @@ pub(crate) struct Machine<T, W> {
     auths: Vec<Auth<T>>,
     /// The SASL mechanism for the next connection.
     mechanism: Option<Box<dyn Mechanism>>,
-    /// Whether a server may require a login, or another one than the client has.
+    /// Whether a server may require a login that the client lacks.
     may_need_sasl: bool,
     /// The first and the last handshake of the current series of failed logins, and their number.
     failed_logins: Option<(Instant, Instant, u32)>,
@@ -108,8 +108,8 @@ pub(crate) struct Machine<T, W> {
     /// before 3.5. Such a server closes the connection when asked, so it is asked only once per
     /// session.
     keeps_watches: bool,
-    /// The size of the request in the middle of which the last connection ended, and how many
-    /// connections in a row ended so.
+    /// The size of the request that was partly written when the last connection ended, and how many
+    /// connections in a row ended that way.
     cut_short: (usize, u32),
     link: Option<Link<T, W>>,
 }
@@ -252,8 +252,8 @@ impl<T, W: Clone> Machine<T, W> {
         self.link.iter_mut().flat_map(Link::in_flight_mut)
     }
 
-    /// Starts the handshake on a newly opened socket. The server has `handshake_timeout` to reply. Does
-    /// nothing after the end of the client.
+    /// Starts the handshake on a newly opened socket. The server must reply within
+    /// `handshake_timeout`. Does nothing after the client has ended.
     pub(crate) fn connected(&mut self, now: Instant, handshake_timeout: Duration) {
         if self.state.is_terminal() {
             return;
@@ -396,7 +396,7 @@ impl<T, W: Clone> Machine<T, W> {
         link.phase = Phase::Serving;
         // A server without a quorum can neither release the session's locks nor end it.
         self.failed_logins = self.failed_logins.filter(|_| link.read_only);
-        // A login does not renew the session, so the first ping counts from the greeting.
+        // A login does not renew the session, so the first ping counts from the handshake.
         link.beat.wrote(link.handshake_at);
         let mut bytes = Vec::new();
         let max = SET_WATCHES_MAX_LEN.min(self.options.max_request);
@@ -472,8 +472,8 @@ const MERGED_REPLY: usize = 128 * 1024 * 1024;
 /// The size of a framed ConnectRequest without the password.
 const CONNECT_REQUEST_LEN: usize = 33;
 
-/// The figure of the Java client, but in encoded bytes, where Java counts characters:
-/// ZOOKEEPER-706.
+/// The largest SetWatches request. The Java client uses the same figure, but counts characters
+/// instead of encoded bytes.
 const SET_WATCHES_MAX_LEN: usize = 128 * 1024;
 
 #[cfg(test)]

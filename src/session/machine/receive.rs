@@ -70,8 +70,8 @@ impl<T, W: Clone> Machine<T, W> {
         }
         if !read_only && self.id != 0 && answer.session_id != self.id {
             // The server created a new session without reporting that the old one has expired, as
-            // some servers do (reliability.md A6). The old session has expired nevertheless. The
-            // new one is not used: the next handshake creates one that both sides agree on.
+            // ClickHouse Keeper may do. The old session has expired nevertheless. The new one is
+            // not used: the next handshake creates one that both sides agree on.
             self.expire(fx);
             return Err(Disconnect::Expired);
         }
@@ -110,9 +110,9 @@ impl<T, W: Clone> Machine<T, W> {
         }
     }
 
-    /// Notes the transaction id of a reply. Only replies advance the last one. An event or a ping may
-    /// be ahead of events of the same transaction that have not arrived yet (ZOOKEEPER-1417). So may
-    /// the refusal of a write by a read-only server, which does not wait for its turn.
+    /// Notes the transaction id of a reply. Only replies advance the last one. An event or a ping
+    /// may be ahead of events of the same transaction that have not arrived yet. So may the refusal
+    /// of a write by a read-only server, which does not wait for its turn.
     fn record_zxid(&mut self, header: &ReplyHeader) {
         if header.zxid > 0 && Code::from_raw(header.err) != Code::NotReadOnly {
             self.last_zxid = header.zxid;
@@ -202,8 +202,9 @@ impl<T, W: Clone> Machine<T, W> {
         let Some(link) = &mut self.link else {
             return Ok(());
         };
-        // A server answers so if it does not know the request, or if one of the reads has made it fail.
-        // Each has to get its own answer, so the next connection does without merging.
+        // The server sends these codes if it does not know multi_read, or if one of the reads made
+        // the whole request fail. Each read needs its own reply, so the next connection does not
+        // merge reads.
         let is_lost =
             matches!(Code::from_raw(header.err), Code::Unimplemented | Code::MarshallingError);
         if is_lost && link.is_merged(header.xid) {
@@ -228,9 +229,9 @@ impl<T, W: Clone> Machine<T, W> {
         }
     }
 
-    /// Divides the reply to merged reads. If the server refused the request as a whole, each of them
-    /// was refused. If its results cannot be read, the next connection does without merging, or no
-    /// merged read would ever be answered.
+    /// Splits the reply to merged reads. If the server refused the request as a whole, each read
+    /// was refused. If the results cannot be decoded, the next connection does not merge reads.
+    /// Otherwise no merged read would ever be answered.
     fn on_merged(
         &mut self,
         header: &ReplyHeader,
@@ -526,7 +527,7 @@ fn refusal(bytes: &[u8]) -> Option<String> {
     match Code::from_raw(header.err) {
         _ if bytes.len() != ReplyHeader::LEN => None,
         Code::Ok => None,
-        // ZOOKEEPER-3864: `ZooKeeperServer.processConnectRequest` of a read-only server.
+        // Sent by `ZooKeeperServer.processConnectRequest` of a read-only server.
         Code::NotReadOnly => Some(
             "the server is read-only and accepts no new session: localSessionsEnabled is off"
                 .into(),

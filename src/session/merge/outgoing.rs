@@ -3,7 +3,8 @@
 //! Plain reads that follow each other are merged into one multi_read, which a server answers in
 //! little more time than a single read. They can join the last frame as long as none of it is
 //! written. While enough requests are in flight, that frame is [held back](Outgoing::pending), so
-//! that more reads can join it. Any other request ends the merging, so nothing changes its place.
+//! that more reads can join it. Any other request ends the merging, so the order of the requests is
+//! preserved.
 
 use std::borrow::Cow;
 
@@ -22,7 +23,7 @@ pub(crate) struct Outgoing {
     open: Option<Open>,
     /// The reads in it whose replies may be large.
     unknown: Vec<ReadId>,
-    /// How often it reads the other nodes. A few nodes share each count.
+    /// How often the last frame reads each of the other nodes. A few nodes share each counter.
     copies: [u8; COUNTS],
     /// Whether the memory of `bytes` contains a secret.
     has_secret: bool,
@@ -32,7 +33,7 @@ pub(crate) struct Outgoing {
 struct Open {
     start: usize,
     reads: usize,
-    /// Their number, where a read counts several times whose reply may be large.
+    /// The sum of the reads' weights. A read whose reply may be large counts several times.
     weight: usize,
     /// Whether further reads would be too many.
     full: bool,
@@ -91,7 +92,7 @@ impl Outgoing {
         }
     }
 
-    /// Apart, because only the first requests of a connection come here.
+    /// A separate function, because only the first requests of a connection need it.
     #[cold]
     fn grow_without_copies(&mut self, len: usize) {
         if self.bytes.capacity() - self.bytes.len() < len {
@@ -123,7 +124,7 @@ impl Outgoing {
         self.append(frame, xid);
     }
 
-    /// Returns how many reads the frame has that further ones can join.
+    /// Returns the number of reads in the frame that further reads can join.
     pub(crate) fn open_reads(&self) -> usize {
         self.open.map_or(0, |open| open.reads)
     }
@@ -137,9 +138,9 @@ impl Outgoing {
     /// many reads its frame has now, and whether this one was left out because it is the same as the last.
     /// The frame has the xid of the first one.
     ///
-    /// Reads of the same node are merged only if its last reply was small. Otherwise a crowd that reads a
-    /// large node would get it many times in one reply. Even then they are not too many, because the node may
-    /// have grown since.
+    /// Reads of the same node are merged only if its last reply was small. Otherwise, when many
+    /// threads read a large node, one reply would contain it many times. Even for a small node
+    /// their number is limited, because it may have grown since.
     pub(crate) fn push_read(
         &mut self,
         frame: &[u8],
@@ -148,7 +149,7 @@ impl Outgoing {
         policy: &MergePolicy,
     ) -> (usize, bool) {
         if let Some(open) = &mut self.open {
-            // The id first, because it is quick to compare. Different reads seldom have the same.
+            // Compare the id first, because that is quick. Different reads seldom have the same id.
             if open.last == read && !open.full && merged::ends_with(&self.bytes, open.start, frame)
             {
                 open.reads += 1;
@@ -253,7 +254,7 @@ pub(crate) fn split_frame(frames: &[u8]) -> (&[u8], &[u8]) {
     len.and_then(|len| frames.split_at_checked(4 + len)).unwrap_or((frames, &[]))
 }
 
-/// How often a frame reads the same node. If it has grown to 1 MB, the reply has 64 MB.
+/// How often one frame may read the same node. If the node has grown to 1 MB, the reply has 64 MB.
 const MAX_COPIES: u8 = 64;
 
 /// The number of counts. There are enough that different nodes do not reach the limit together.
@@ -262,7 +263,7 @@ const COUNTS: usize = 32;
 /// The size of a ping.
 const PING: usize = 12;
 
-/// The memory that is kept.
+/// The capacity that the buffer keeps after a large write.
 const KEEP: usize = 256 * 1024;
 
 /// The first size of the buffer: enough for the handshake and ordinary requests.

@@ -8,9 +8,10 @@
 //! it answers as fast as one on the [same machine](SAME_HOST), only one frame is in flight: the wait is
 //! short, and the server may need the CPU of the callers.
 //!
-//! The server holds the whole reply in memory, up to three times, and sends nothing else meanwhile. A
-//! hundred merged reads of a node of 1 MB may exhaust it. Alone they cost little: it keeps one copy of
-//! the reply for all. So only nodes whose last reply was [small](SMALL) are read in large numbers.
+//! The server holds the whole reply in memory, up to three times, and sends nothing else meanwhile.
+//! A hundred merged reads of a node of 1 MB may exhaust it. As single requests they cost little,
+//! because the server shares one copy of the reply among them. So only nodes whose last reply was
+//! [small](SMALL) are merged in large numbers.
 
 use std::time::{Duration, Instant};
 
@@ -28,14 +29,14 @@ pub(crate) struct MergePolicy {
     at_once: usize,
     /// The size of the largest frame of merged reads.
     max_len: usize,
-    /// The reads whose last reply was small, each at a place that depends on it. Empty while there is
+    /// The reads whose last reply was small, in a table indexed by their hash. Empty while there is
     /// nothing to merge.
     small: Vec<ReadId>,
     /// How many replies in a row were small.
     small_in_a_row: u32,
 }
 
-/// Identifies the read of a node, nearly always.
+/// A hash that identifies the read of a node. Collisions are rare.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReadId(u32);
 
@@ -48,7 +49,7 @@ impl ReadId {
             let mut word = [0; 8];
             word.iter_mut().zip(chunk).for_each(|(to, from)| *to = *from);
             hash = (hash ^ u64::from_le_bytes(word)).wrapping_mul(FACTOR);
-            // A product passes differences on to its upper bits only.
+            // A multiplication spreads differences only to the upper bits.
             hash ^= hash >> 32;
         }
         // 0 stands for none.
@@ -104,8 +105,8 @@ impl MergePolicy {
         self.small.get(read.place()) == Some(&read)
     }
 
-    /// Returns as how many reads one counts whose reply may be large. Who reads a tree of small nodes
-    /// reads each for the first time.
+    /// Returns the weight of a read whose reply size is unknown. It is lower after many small
+    /// replies: a client that walks a tree of small nodes reads each for the first time.
     #[inline]
     pub(crate) fn weight_of_unknown(&self) -> usize {
         if self.small_in_a_row >= MANY { UNKNOWN_WEIGHT / 2 } else { UNKNOWN_WEIGHT }
@@ -156,18 +157,18 @@ impl MergePolicy {
     }
 }
 
-/// The servers that do not know multi_read. All others are asked on each connection, since a host
-/// name may stand for several servers.
+/// The servers that do not support multi_read. All others are probed on each connection, since a
+/// host name may stand for several servers.
 #[derive(Debug, Default)]
 pub(crate) struct OldServers(Vec<OldServer>);
 
 #[derive(Debug)]
 struct OldServer {
     host: Host,
-    /// Whether it has only closed the connection, once, instead of answering. That may have another
-    /// reason.
+    /// Whether the only evidence is that it closed one connection instead of answering, which may
+    /// have another cause.
     is_unsure: bool,
-    /// When to ask it again, because it may have been replaced.
+    /// When to probe it again, because it may have been replaced.
     until: Instant,
 }
 
@@ -177,7 +178,7 @@ impl OldServers {
     }
 
     /// Notes that a server does not know multi_read, or, if `is_unsure`, that the connection ended
-    /// before it answered the question.
+    /// before it answered the probe.
     pub(crate) fn add(&mut self, host: &Host, is_unsure: bool, now: Instant) {
         let known = self.0.iter().position(|old| old.host == *host);
         let before = known.map(|at| self.0.swap_remove(at));
@@ -192,22 +193,24 @@ impl OldServers {
 }
 
 /// How many frames may be in flight to a [near](NEAR) server before reads wait for others to join
-/// them. It makes no difference to a crowd, and with 8 no thread waits whose client has few of them.
+/// them. The value makes no difference with many threads. With 8, a client with few threads never
+/// delays a read.
 const AT_ONCE: usize = 8;
 
 /// A server that answers within this time is near.
 const NEAR: Duration = Duration::from_millis(2);
 
 /// A server that answers within this time is probably on the same machine. With one frame in flight
-/// instead of 8, 8 threads read a quarter more there, and no number of threads reads less.
+/// instead of 8, 8 threads get a quarter more reads per second there, and no number of threads gets
+/// fewer.
 const SAME_HOST: Duration = Duration::from_micros(250);
 
-/// The most reads in one frame. A server is hardly faster with more than 128, but the threads of a
-/// large crowd are woken together only if most of them are answered together
+/// The most reads in one frame. A server is hardly faster with more than 128, but a large number of
+/// waiting threads is woken together only if most of them are answered together
 /// ([`GroupWait`](crate::io::group_wait::GroupWait)).
 pub(crate) const MAX_READS: usize = 512;
 
-/// As how many reads one counts whose reply may be large, as a node has up to 1 MB. Half as many
+/// The weight of a read whose reply size is unknown, since a node may hold up to 1 MB. It is halved
 /// after [`MANY`] small replies.
 const UNKNOWN_WEIGHT: usize = MAX_READS / 32;
 

@@ -1,4 +1,4 @@
-//! Why the hosts have failed, and what follows from it for the client.
+//! Why the hosts have failed, and whether the client should keep waiting.
 
 use std::collections::HashSet;
 use std::net::{IpAddr, SocketAddr};
@@ -16,7 +16,7 @@ pub(super) struct Failures {
     untried: Vec<Host>,
     /// The addresses at which an attempt has timed out since the hosts were last expected to work.
     silent: HashSet<SocketAddr>,
-    /// The number of rounds up to now after which waiting was in vain.
+    /// The number of rounds in a row in which every failure was permanent.
     unrecoverable_rounds: u32,
     /// The kinds of failures in this round.
     kinds: Kinds,
@@ -26,11 +26,11 @@ pub(super) struct Failures {
 #[derive(Debug, Default)]
 struct Kinds {
     any: bool,
-    /// Whether one of them may pass by itself.
+    /// Whether one of them may be temporary.
     may_pass: bool,
-    /// Whether one of them is something else than a refusal of the client's identity.
+    /// Whether one of them is anything other than a refusal of the client's identity.
     others: bool,
-    /// The hosts with a failure that does not pass by itself.
+    /// The hosts with a permanent failure.
     permanent: HashSet<Host>,
 }
 
@@ -58,7 +58,7 @@ impl Failures {
         if !why.failure.may_pass() {
             permanent.insert(host.clone());
         } else if permanent.contains(host) {
-            // That nobody listens at another address of the name must not hide a wrong password.
+            // A refused connection at another address of the name must not hide a wrong password.
             return;
         }
         match self.last.iter_mut().find(|(known, _)| known == host) {
@@ -103,7 +103,8 @@ impl Failures {
         self.kinds = Kinds::default();
     }
 
-    /// Whether waiting is in vain after this round. An attempt that is still running may succeed.
+    /// Returns [`Step::Unrecoverable`] if waiting cannot help after this round. An attempt that is
+    /// still running may succeed.
     ///
     /// A name may stand for many servers although it has one address at a time. So names are tried
     /// in several rounds: one server that refuses the client says nothing about the others.
@@ -137,7 +138,7 @@ impl Failures {
     }
 }
 
-/// How many rounds in a row must be in vain before hosts with names count as useless.
+/// How many rounds in a row must fail permanently before hosts with names count as unusable.
 const ROUNDS_BY_NAME: u32 = 3;
 
 #[cfg(test)]

@@ -73,10 +73,11 @@ impl Search {
 
     /// Connects to the address, unless an attempt of an earlier round is still running there.
     ///
-    /// If there is no other address, it may be that of a load balancer, and lead to another server now.
-    /// Then such an attempt counts only if the server has accepted it, or if it is being prepared. Even that one gets
-    /// a second one beside it when it has used a quarter of the session's time. So does a preparation at any
-    /// address: those of all hosts may wait for requests that the KDC has lost.
+    /// If there is no other address, it may belong to a load balancer, and lead to another server
+    /// now. A running attempt then prevents a new one only if the server has accepted it, or if it
+    /// is being prepared. Even so, a second attempt starts once the first has used a quarter of the
+    /// session's remaining time. The same applies to a preparation at any address: the preparations
+    /// for all hosts may be waiting for requests that the KDC has lost.
     fn dial(&mut self, host: Host, address: SocketAddr, now: Instant) -> Option<Step> {
         let may_differ = self.count_addresses() == 1;
         let is_silent = |dial: &Dial| dial.awaited.is_none() && dial.give_up <= now + DIAL_MAX;
@@ -131,9 +132,9 @@ impl Search {
         self.quick.push((host, address));
     }
 
-    /// Records that a server has not replied to the handshake in time. Those that were down or had no
-    /// quorum are tried again first. They may have been counting the session's time meanwhile, and it
-    /// is not enough for a second such wait.
+    /// Records that a server has not replied to the handshake in time. Servers that were down or
+    /// had no quorum are tried again first. They may have been counting down the session's timeout
+    /// meanwhile, and what is left of it is too short for a second such wait.
     pub(super) fn was_too_slow(&mut self, address: SocketAddr) {
         self.round.is_slow = true;
         self.useless.get_or_insert(address);

@@ -1,7 +1,7 @@
 //! One path: its watchers in this client, and the watches that the server has for this connection.
 //!
 //! Servers before 3.9 have one mode per connection, path and table, and each request replaces the
-//! previous mode (ZOOKEEPER-4466). So this file decides what to request:
+//! previous mode. So this file decides what to request:
 //!
 //! * A one-shot read on a path with a persistent watch requests no watch, because the persistent
 //!   watch delivers its event.
@@ -122,7 +122,7 @@ impl<W> Entry<W> {
         self.relied &= !self.confirmed.any();
     }
 
-    /// Notes that the server has set no watch. Returns whether later requests relied on it in vain.
+    /// Notes that the server has set no watch. Returns whether later requests relied on that watch.
     pub(super) fn refused(&mut self, kind: WatchKind) -> bool {
         // A persistent watch may have been requested together with this one, which is not to be set.
         let was_paired = self.paired && kind == WatchKind::Recursive && !self.confirmed.recursive;

@@ -53,7 +53,7 @@ impl WatchKind {
             }
             Self::Persistent => same_path && event != EventKind::Resync,
             // A recursive watch reports children through their own events, never through
-            // ChildrenChanged (ZOOKEEPER-4475).
+            // ChildrenChanged.
             Self::Recursive => !matches!(event, EventKind::ChildrenChanged | EventKind::Resync),
         }
     }

@@ -1,4 +1,4 @@
-//! The processes that the system has, from /proc.
+//! The processes of the system, read from /proc.
 
 use std::fs;
 
@@ -8,7 +8,8 @@ struct Entry {
     pid: Pid,
     parent: Pid,
     group: Pid,
-    /// It has ended, and nobody has waited for it yet. In a container without an init that may stay so.
+    /// The process has ended, but was not reaped. In a container without an init process it may
+    /// never be.
     is_zombie: bool,
 }
 

@@ -18,9 +18,9 @@ use crate::failure::Failure;
 
 /// A command that runs, with the processes that it has started.
 ///
-/// They have a process group of their own, so that all of them get a signal: a shell script does not pass
-/// signals on. Except on a terminal: from another group they could not read its input. There, Ctrl-C
-/// reaches all of them without our help.
+/// They have a process group of their own, so that all of them get a signal: a shell script does
+/// not pass signals on. On a terminal they stay in this group, because another group could not read
+/// its input. There, the terminal sends Ctrl-C to all of them.
 pub(crate) struct Processes {
     first: Child,
     pid: Pid,
@@ -33,8 +33,8 @@ pub(crate) struct Processes {
 }
 
 impl Processes {
-    /// Starts a command, with these variables in its environment. It can read `input`, or else what this
-    /// process could read.
+    /// Starts a command with these environment variables. Its stdin is `input`, or else the stdin
+    /// of this process.
     ///
     /// Must be called on the main thread: when the thread ends, so does the command.
     pub(crate) fn start(
@@ -59,7 +59,7 @@ impl Processes {
         let watchdog = has_group.then(|| programs::watchdog(pid).spawn()).transpose();
         let (sender, ended) = bounded(1);
         thread::spawn(move || {
-            // The process stays a zombie, so that its id means no other process until `wait`.
+            // The process stays a zombie, so that its id is not reused before `wait`.
             let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
             while matches!(waitid(WaitId::Pid(pid), options), Err(Errno::INTR)) {}
             let _ = sender.send(());
@@ -77,7 +77,8 @@ impl Processes {
         }
         let is_for_all = matches!(signal, Signal::INT | Signal::QUIT | Signal::TERM);
         self.is_end_requested |= is_for_all || signal == Signal::HUP;
-        // Servers want the others, such as HUP for "read your configuration", only in their first process.
+        // Other signals, such as HUP for "reload your configuration", are meant only for a server's
+        // first process.
         if is_for_all {
             self.signal(signal);
         } else {
@@ -85,12 +86,12 @@ impl Processes {
         }
     }
 
-    /// Whether this process got a signal to end, which the command got too.
+    /// Whether this process got a termination signal, and passed it on to the command.
     pub(crate) fn is_end_requested(&self) -> bool {
         self.is_end_requested
     }
 
-    /// Lets no process run before [`resume`](Self::resume).
+    /// Stops all processes until [`resume`](Self::resume).
     pub(crate) fn pause(&self) {
         self.signal(Signal::STOP);
     }
@@ -116,8 +117,9 @@ impl Processes {
         self.end_watchdog();
     }
 
-    /// Returns the exit status of the first process, which has ended. If a signal ended it, the others end
-    /// too, at `deadline` by SIGKILL. Otherwise they may go on, as those of a shell's `command &`.
+    /// Returns the exit status of the first process, which has ended. If a signal ended it, the
+    /// others end too, at `deadline` by SIGKILL. Otherwise they may continue, like those of a
+    /// shell's `command &`.
     pub(crate) fn finish(
         &mut self,
         deadline: Instant,
@@ -138,7 +140,7 @@ impl Processes {
 
     /// Waits until no process of the group is left, after the first one has ended.
     fn wait_for_others(&mut self, deadline: Instant, gone: &Receiver<()>) {
-        // A process that nobody has waited for still counts.
+        // A process that was not reaped still counts.
         let _ = self.first.wait();
         while self.has_group
             && process_table::has_group(self.pid)

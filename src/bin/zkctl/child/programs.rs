@@ -32,12 +32,12 @@ pub(super) fn watchdog(group: Pid) -> Command {
     let mut watchdog = Command::new(OWN);
     watchdog.arg(WATCHDOG).arg(group.to_string());
     watchdog.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-    // Ctrl-C and the like must not reach it.
+    // Signals from the terminal, such as Ctrl-C, must not reach it.
     watchdog.process_group(0);
     watchdog
 }
 
-/// Becomes one of these programs, if the arguments say so.
+/// Runs one of these helper programs, if the arguments select one.
 pub(crate) fn run_helper() -> Option<ExitCode> {
     let mut args = std::env::args_os().skip(1);
     let program = args.next()?;

@@ -95,7 +95,7 @@ impl Change {
         })
     }
 
-    /// Changes the list entry by entry, and again if somebody else has changed it meanwhile.
+    /// Changes the list entry by entry, and again if another client has changed it meanwhile.
     fn apply(
         &self,
         context: &Context,

@@ -88,7 +88,8 @@ fn enter(
     let barrier = barrier.identifier(identifier());
     let inside = wait.wait(|| barrier.try_enter(), |time| barrier.enter_timeout(time))?;
     let ended = match command.words() {
-        // Nobody else gets anything if the connection is lost for a while.
+        // A temporarily lost connection gives no other client anything, so the command keeps
+        // running.
         Some(_) => {
             let loss =
                 LossArgs { on_suspend: OnSuspend::Ignore, kill_after: Duration::from_secs(5) };

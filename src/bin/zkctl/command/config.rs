@@ -46,6 +46,6 @@ pub(crate) fn print(context: &Context, config: &[u8]) -> Result<(), Failure> {
         return Member::all(config).iter().try_for_each(|member| context.output.record(member, ""));
     }
     context.output.bytes(config)?;
-    // A single server has none.
+    // A standalone server has no configuration.
     if config.is_empty() { Ok(()) } else { context.output.bytes(b"\n") }
 }

@@ -68,7 +68,7 @@ impl Create {
         Ok(())
     }
 
-    /// What to send to the server, here and in a transaction.
+    /// Returns the operation to send, here or in a transaction.
     pub(crate) fn operation(&self, context: &Context) -> Result<op::Create<'static>, Failure> {
         let mode = match (self.ephemeral, self.sequential) {
             _ if self.container => CreateMode::Container,
@@ -101,7 +101,7 @@ impl Create {
         let reads_stdin = self.data.as_deref() == Some("-");
         let own = session.clone();
         keep_alive::until_end(session, !reads_stdin, move || !own.is_alive())?;
-        // Says why, if the session is lost.
+        // Returns the reason if the session is lost.
         session.exists(path).map(drop).map_err(Failure::from)
     }
 }

@@ -73,7 +73,7 @@ impl Du {
 
 #[derive(Default)]
 struct Totals {
-    /// The smallest one first, so that it can make room.
+    /// The smallest first, so that it can be evicted.
     largest: BinaryHeap<Reverse<Total>>,
     top: usize,
     by_count: bool,

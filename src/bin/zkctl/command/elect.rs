@@ -91,5 +91,6 @@ impl Turns for Election {
     }
 }
 
-/// Before the next term, so that a command that ends at once is not started all the time.
+/// The pause before the next term, so that a command that ends at once is not restarted in a tight
+/// loop.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -93,7 +93,7 @@ impl Env {
         Ok(variables)
     }
 
-    /// What a shell accepts as a name.
+    /// Converts a path to a variable name that a shell accepts.
     fn name(&self, path: &str) -> String {
         let legal = |ch: char| match ch {
             ch if !ch.is_ascii_alphanumeric() => '_',

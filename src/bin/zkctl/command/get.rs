@@ -65,7 +65,8 @@ impl Get {
     }
 }
 
-/// Whether a terminal only shows the data. Other control characters would change the terminal, and hide a part.
+/// Whether a terminal can show the data safely. Other control characters would change its state and
+/// hide a part of the data.
 fn is_text(data: &[u8]) -> bool {
     let is_shown = |ch: char| !ch.is_control() || matches!(ch, '\t' | '\n' | '\r');
     std::str::from_utf8(data).is_ok_and(|text| text.chars().all(is_shown))

@@ -96,7 +96,7 @@ fn ephemeral(context: &Context, path: &str) -> Result<Vec<Line>, Failure> {
         match read {
             Ok((data, stat)) if stat.is_ephemeral() => found.push((stat.czxid, path, data, stat)),
             Ok(_) => {}
-            // It has gone since.
+            // It was deleted meanwhile.
             Err(error) if error.is_no_node() => {}
             Err(error) => context.report(&error.into())?,
         }

@@ -173,7 +173,7 @@ impl Take {
         } else {
             context.output.record(&Node { path, data: Some(data.into()), stat: None }, "")?;
         }
-        // An item that nobody has read must stay in the queue.
+        // An item must stay in the queue if it could not be written to stdout.
         context.output.flush()
     }
 

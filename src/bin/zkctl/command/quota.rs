@@ -160,7 +160,7 @@ fn check_others(client: &Client, place: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Also removes the nodes above that have no use without it.
+/// Also removes the ancestors that exist only for this quota.
 fn remove(client: &Client, place: &str) -> Result<(), Failure> {
     let transaction = client.transaction().delete(format!("{place}/{LIMITS}"), Version::Any);
     match transaction.delete(format!("{place}/{USED}"), Version::Any).commit() {

@@ -73,7 +73,7 @@ impl Reconfig {
     }
 }
 
-/// A list as the servers read it. `5=host:…` is what scripts for zkCli.sh say.
+/// Formats a list for the servers. Scripts for zkCli.sh write `5=host:…`.
 fn servers(list: &[String]) -> String {
     let with_name = |server: &String| match server.starts_with("server.") {
         true => server.clone(),
@@ -82,7 +82,7 @@ fn servers(list: &[String]) -> String {
     list.iter().map(with_name).collect::<Vec<_>>().join(",")
 }
 
-/// The version of a configuration, which is hexadecimal without a sign for it.
+/// Parses the version of a configuration, which is hexadecimal without a prefix.
 fn version(text: &str) -> Result<i64, String> {
     i64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|error| error.to_string())
 }

@@ -40,7 +40,7 @@ pub(crate) struct Rm {
 }
 
 impl Rm {
-    /// Deletes a subtree without a question.
+    /// Deletes a subtree without asking for confirmation.
     pub(crate) fn subtree(path: String) -> Self {
         Self {
             paths: vec![path],

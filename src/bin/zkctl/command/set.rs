@@ -43,7 +43,7 @@ impl Set {
                 written => break written?,
             }
             match client.create_with_parents(op::Create::new(&path).data(&data).with_stat()) {
-                // Somebody else created it just now.
+                // Another client created it just now.
                 Err(error) if error.is_node_exists() => {}
                 created => break created?.stat.unwrap_or_default(),
             }

@@ -22,7 +22,8 @@ pub(crate) struct Status {
     max_behind: i64,
 }
 
-/// A server that is well is some behind while others write, because it is asked a little earlier.
+/// A healthy server appears slightly behind while clients write, because it is queried a little
+/// earlier than the others.
 pub(crate) const MAX_BEHIND: i64 = 10_000;
 
 impl Status {

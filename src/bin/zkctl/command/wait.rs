@@ -62,14 +62,14 @@ impl Wait {
             let watch = match self.until.check(&client, &path, written) {
                 Ok(None) => return Ok(()),
                 Ok(Some(watch)) => watch,
-                // Servers may restart while somebody waits for hours.
+                // Servers may restart during a wait of hours.
                 Err(error) if is_lost(&error) && left.is_none_or(|left| left > PAUSE) => {
                     thread::sleep(PAUSE);
                     continue;
                 }
                 Err(error) => return Err(error.into()),
             };
-            // What happened is read again, whatever the event says.
+            // The node is read again, whatever the event says.
             match deadline {
                 None => drop(watch.recv()),
                 Some(deadline) => {
@@ -90,7 +90,7 @@ fn is_lost(error: &Error) -> bool {
 }
 
 impl Until {
-    /// Returns nothing if it is true, and otherwise a watch for the next change.
+    /// Returns `None` if the condition holds, and otherwise a watch for the next change.
     fn check(
         &self,
         client: &Client,

@@ -139,7 +139,7 @@ impl Watch {
     }
 }
 
-/// Passes the events on to a channel, for which one can wait together with others.
+/// Forwards the events to a channel, so that they can be selected together with other channels.
 fn forward(events: CacheEvents) -> Result<Receiver<Result<Change, Error>>, Failure> {
     let (sender, receiver) = unbounded();
     let forward = move || loop {

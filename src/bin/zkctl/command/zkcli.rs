@@ -1,5 +1,5 @@
-//! The commands of zkCli.sh that have another name here, with their options, so that old scripts need only
-//! another word in front. The help does not list them.
+//! The commands of zkCli.sh that have another name here, with their options, so that old scripts
+//! only need the program's name replaced. The help does not list them.
 
 use clap::Args;
 

@@ -1,4 +1,4 @@
-//! Binary data for people.
+//! Hex dumps of binary data.
 
 use std::fmt::Write;
 

@@ -60,7 +60,7 @@ enum Color {
     Never,
 }
 
-/// The colours by their ANSI codes, which terminals show as their user likes.
+/// The colours by their ANSI codes. The terminal's theme decides how they look.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum AnsiColor {
     Red = 31,
@@ -177,7 +177,7 @@ impl Output {
         if self.is_in_line.get() { self.bytes(b"\n") } else { Ok(()) }
     }
 
-    /// Hands over what is buffered. A command that prints events calls this after each.
+    /// Writes the buffered output. A command that prints events calls this after each.
     pub(crate) fn flush(&self) -> Result<(), Failure> {
         self.write(|writer| writer.flush())
     }

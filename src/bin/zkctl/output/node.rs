@@ -126,7 +126,7 @@ pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-/// The beginning of data on one line, for people.
+/// Returns the beginning of the data on one line, for display.
 pub(crate) fn shortened(data: &[u8]) -> String {
     let Ok(text) = std::str::from_utf8(data) else {
         return format!("({} bytes)", data.len());
@@ -140,7 +140,7 @@ pub(crate) fn shortened(data: &[u8]) -> String {
 
 /// Milliseconds since the epoch as RFC 3339 in UTC.
 pub(crate) fn time(ms: i64) -> String {
-    // A client can write any time into a snapshot; ours must only print it.
+    // A snapshot may contain any time, and zkctl must be able to print it.
     jiff::Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), |time| time.to_string())
 }
 

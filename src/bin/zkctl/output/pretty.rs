@@ -1,4 +1,4 @@
-//! JSON and XML with line breaks and indentation, for people.
+//! Pretty-printing of JSON and XML.
 
 use serde::de::IgnoredAny;
 

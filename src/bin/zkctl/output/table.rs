@@ -1,4 +1,4 @@
-//! Aligned columns for people.
+//! Tables with aligned columns.
 
 use std::fmt::Display;
 

@@ -1,4 +1,4 @@
-//! Which client has which session.
+//! Which client address has which session.
 
 use serde_json::Value;
 

@@ -1,4 +1,5 @@
-//! Asks each server by itself and without a session: by four-letter words, or by its admin server.
+//! Queries each server separately and without a session: with four-letter words, or through its
+//! admin server.
 //!
 //! This also works with servers that have no quorum.
 
@@ -52,8 +53,8 @@ impl Server {
         hosts.split(',').map(server).collect()
     }
 
-    /// The servers of the ensemble's configuration, or those of the connect string if it has none, as that of a
-    /// single server.
+    /// The servers of the ensemble's configuration, or those of the connect string if it has none,
+    /// as with a standalone server.
     pub(crate) fn configured(context: &Context) -> Result<Vec<Self>, Failure> {
         let (config, _) = context.client()?.get_config()?;
         let clients = Member::all(&config).into_iter().filter_map(|member| member.client);
@@ -105,7 +106,7 @@ impl Server {
         }
     }
 
-    /// A server that does not answer must not hold up what the others say.
+    /// A server that does not answer must not delay the answers of the others.
     fn timeout(&self) -> Duration {
         self.connection.timeout.unwrap_or(Duration::from_secs(5))
     }

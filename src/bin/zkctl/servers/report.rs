@@ -1,16 +1,17 @@
-//! What a server says about itself: the answer to `srvr`, which all servers allow.
+//! A server's report about itself: the answer to `srvr`, which all servers allow.
 
 use serde::Serialize;
 
 use crate::output::{Hex, parse_id};
 
-/// A server that does not serve, for example because it has no quorum, says none of this.
+/// A server that does not serve, for example because it has no quorum, reports none of these
+/// fields.
 #[derive(Serialize, Default)]
 pub(crate) struct Report {
     /// `leader`, `follower`, `observer`, `standalone` or `read-only`.
     pub(crate) mode: Option<String>,
     pub(crate) version: Option<String>,
-    /// The last transaction that the server has done.
+    /// The last transaction that the server has applied.
     pub(crate) zxid: Option<Hex>,
     /// How long requests took since the server was started.
     pub(crate) latency_avg_ms: Option<f64>,
@@ -45,8 +46,9 @@ impl Report {
         }
     }
 
-    /// How many transactions this server lacks of one that has done `newest`. The upper half of a zxid counts
-    /// the leaders: nobody knows how many transactions earlier ones have done.
+    /// Returns how many transactions this server is behind one that has applied `newest`. The upper
+    /// half of a zxid is the leader's epoch, and the number of transactions in earlier epochs is
+    /// unknown.
     pub(crate) fn behind(&self, newest: i64) -> Option<i64> {
         let own = self.zxid.as_ref()?.0;
         Some(if own >> 32 == newest >> 32 { newest - own } else { newest & 0xffff_ffff })

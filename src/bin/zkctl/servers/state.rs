@@ -1,4 +1,4 @@
-//! How each server of an ensemble is, compared with the others.
+//! The state of each server of an ensemble, compared with the others.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -12,16 +12,17 @@ pub(crate) struct ServerState {
     pub(crate) server: String,
     #[serde(flatten)]
     pub(crate) report: Report,
-    /// How many transactions the server lacks of those that another one has done.
+    /// How many transactions the server is behind the most advanced one.
     pub(crate) behind: Option<i64>,
-    /// How long the server took to answer just now: the average and the maximum of all questions.
+    /// How long the server took to answer just now: the average and the maximum of all queries.
     pub(crate) answer_ms: Option<f64>,
     pub(crate) answer_max_ms: Option<f64>,
     pub(crate) problem: Option<String>,
 }
 
 impl ServerState {
-    /// Asks all servers at the same time, and each this often, because a slow one is fast now and then.
+    /// Queries all servers at the same time, each of them `queries` times, because a slow server is
+    /// sometimes fast.
     pub(crate) fn all(servers: &[Server], queries: usize, max_behind: i64) -> Vec<Self> {
         let mut states = query_each(servers, |server| Self::query(server, queries));
         let zxids = states.iter().filter_map(|state| Some(state.report.zxid.as_ref()?.0));
@@ -83,16 +84,16 @@ impl ServerState {
         self.problem = Some(why);
     }
 
-    /// Whether no other server of the same ensemble can say this about itself.
+    /// Whether at most one server of an ensemble can report this mode.
     pub(crate) fn is_alone(&self) -> bool {
         matches!(self.report.mode.as_deref(), Some("leader" | "standalone"))
     }
 }
 
-/// Between two questions, so that a server that stops now and then is asked while it does.
+/// The pause between two queries, so that they also hit a server that stalls only sometimes.
 const GAP: Duration = Duration::from_millis(15);
 
-/// After this time, no more questions are asked.
+/// After this time, no more queries are sent.
 const ENOUGH: Duration = Duration::from_secs(1);
 
 /// Rounded to tenths.

@@ -1,4 +1,4 @@
-//! Edits and completes the lines that somebody types.
+//! Line editing and completion in the shell.
 
 use std::cell::RefCell;
 use std::ffi::OsString;
@@ -23,7 +23,7 @@ use crate::script;
 
 pub(super) struct Editor {
     history: FileHistory,
-    /// Where the history stays, if there is a place for it.
+    /// The history file, if there is a place for it.
     file: Option<PathBuf>,
 }
 
@@ -32,7 +32,7 @@ impl Editor {
         let mut history = FileHistory::with_config(&config());
         let file = history_file();
         if let Some(file) = &file {
-            // There is none before the first time.
+            // The file does not exist on the first run.
             let _ = history.load(file);
         }
         Self { history, file }
@@ -68,7 +68,7 @@ fn config() -> Config {
     Config::builder().completion_type(CompletionType::List).build()
 }
 
-/// Says where commands act, as other commands write it: `staging:/app` or `host:2181/app`.
+/// Returns the prompt: the current location, in the form `staging:/app` or `host:2181/app`.
 fn prompt(context: &Context) -> Result<String, Failure> {
     let place = match &context.connection.profile {
         Some(profile) => format!("{profile}:"),

@@ -106,7 +106,7 @@ impl ShellLine {
     }
 }
 
-/// Whether a line belongs into the history: not if it has a password, or if it only repeats another.
+/// Whether a line belongs in the history: not if it has a password, or if it only repeats another.
 pub(super) fn is_kept(words: &[String]) -> bool {
     !words.first().is_some_and(|command| command == "addauth" || command == "redo")
 }

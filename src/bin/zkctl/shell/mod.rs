@@ -20,7 +20,7 @@ pub(crate) fn run(context: &Context) -> Result<(), Failure> {
     if !(io::stdin().is_terminal() && io::stdout().is_terminal()) {
         return run_script(&mut state, context);
     }
-    // Somebody who has typed a wrong name should see it before the first command.
+    // The user should see a mistyped server name before the first command.
     state.context.client()?;
     let mut editor = Editor::new();
     'input: while let Some(lines) = editor.read(&state.context)? {
@@ -91,8 +91,8 @@ impl State {
         Ok(())
     }
 
-    /// Closes the client on Ctrl-C, so that whatever uses it ends. The thread ends when somebody else takes the
-    /// signals: the next line, or a command that runs another program.
+    /// Closes the client on Ctrl-C, so that whatever uses it ends. The thread ends when the signals
+    /// are taken over by the next line, or a command that runs another program.
     fn end_on_interrupt(&self) -> Result<(), Failure> {
         let signals = self.context.signals.clone();
         let taken = signals.take();

@@ -4,12 +4,12 @@ use zookeeper_blocking::{Acl, Client, Code, Error, Permissions};
 
 use super::record::{Record, is_below};
 
-/// An ACL counts from the moment in which the node is created: then nobody could copy the children of a node
-/// that only may be read. So such a node also permits everything to this machine until its children are
-/// written.
+/// An ACL applies from the moment the node is created, so the children of a read-only node could
+/// not be copied. Such a node therefore also grants all permissions to this machine until its
+/// children are written.
 pub(super) struct Access {
     client: Client,
-    /// This machine, as the server sees it. `None` before it was asked.
+    /// This machine's identity, as the server sees it. `None` until it was requested.
     machine: Option<Vec<Acl>>,
     /// The nodes above the current one that still get their own ACL.
     waiting: Vec<(String, Vec<Acl>)>,
@@ -40,7 +40,7 @@ impl Access {
         if next.is_some_and(|next| is_below(next, path)) { None } else { self.waiting.pop() }
     }
 
-    /// Returns nothing for servers before ZooKeeper 3.7, which do not tell.
+    /// Returns an empty list for servers before ZooKeeper 3.7, which do not report it.
     fn machine(&mut self) -> Result<&[Acl], Error> {
         if self.machine.is_none() {
             let identities = match self.client.who_am_i() {

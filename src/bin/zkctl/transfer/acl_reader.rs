@@ -31,8 +31,8 @@ impl<'a> AclReader<'a> {
         Self { context, ensemble, count: 0, helpers: Vec::new(), opened: None }
     }
 
-    /// Asks for the ACLs of these nodes, each helper for those of one part. The first client has enough to do with
-    /// the walk, if there are any helpers.
+    /// Requests the ACLs of these nodes, one part from each helper. If there are helpers, the first
+    /// client is left to the walk.
     pub(super) fn send(&mut self, nodes: &[Node]) -> Result<Vec<PendingAcls>, Error> {
         self.count += nodes.len();
         if self.count > MANY {
@@ -51,7 +51,8 @@ impl<'a> AclReader<'a> {
         parts.zip(clients).map(send).collect()
     }
 
-    /// Returns the answers in the order of the nodes. The first client is asked again for those that do not count.
+    /// Returns the answers in the order of the nodes. Answers that cannot be trusted are requested
+    /// again from the first client.
     pub(super) fn receive(
         &self,
         nodes: &[Node],

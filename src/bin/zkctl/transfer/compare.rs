@@ -1,4 +1,4 @@
-//! What differs between two subtrees.
+//! Compares two subtrees.
 
 use std::cmp::Ordering;
 use std::iter::Peekable;

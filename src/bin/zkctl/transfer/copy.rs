@@ -1,4 +1,4 @@
-//! Makes one subtree like another.
+//! Copies or mirrors one subtree to another.
 
 use zookeeper_blocking::{Client, Version, op, path};
 

@@ -14,7 +14,8 @@ pub(crate) struct Ensemble {
 }
 
 impl Ensemble {
-    /// Returns one more client, which is still connecting. Without a connection, its calls fail at once.
+    /// Returns an additional client, which is still connecting. Without a connection, its calls
+    /// fail at once.
     pub(super) fn another_client(&self, context: &Context) -> Result<Client, Failure> {
         let builder = self.connection.builder(self.connection.servers())?;
         let client = builder.when_disconnected(WhenDisconnected::Fail).start()?;

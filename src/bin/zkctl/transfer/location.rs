@@ -40,8 +40,8 @@ impl FromStr for Location {
     }
 }
 
-/// Whether a text begins with servers and their ports, as a connect string may. As a path it would be an odd one,
-/// and the copy would be on the wrong ensemble.
+/// Whether a text begins with servers and their ports, as a connect string may. If it were taken as
+/// a path, the copy would go to the wrong ensemble.
 fn names_servers(text: &str) -> bool {
     let port =
         |host: &str| host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());

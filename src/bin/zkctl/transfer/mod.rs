@@ -1,4 +1,4 @@
-//! Subtrees on their way from one place to another: `export`, `import`, `cp`, `mirror` and `diff`.
+//! Transfers of subtrees: `export`, `import`, `cp`, `mirror` and `diff`.
 //!
 //! ```text
 //! ensemble ─┬─► records ─► lines of an export

@@ -23,8 +23,8 @@ pub(crate) struct Record {
     pub(crate) has_children: bool,
 }
 
-/// Servers do not tell clients which nodes are containers or have a TTL, so an export never has them. A file
-/// that somebody has written may.
+/// Servers do not report which nodes are containers or have a TTL, so an export never has these
+/// kinds. A file that was written by hand may.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Persistent,

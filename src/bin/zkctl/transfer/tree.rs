@@ -66,17 +66,17 @@ struct Tree<'a> {
     is_over: bool,
 }
 
-/// Nodes, and what the walk does not tell about them.
+/// Nodes, and the pending requests for what the walk does not return.
 struct Batch {
     nodes: Vec<Node>,
-    /// Of one part of the nodes after the other.
+    /// One entry for each part of the nodes, in order.
     acls: Vec<PendingAcls>,
-    /// Whether those without bytes have data at all.
+    /// Whether the nodes without bytes have empty data or null data.
     empty: PendingAll<(Option<Vec<u8>>, Stat)>,
 }
 
 impl Tree<'_> {
-    /// Takes the next nodes from the walk, and asks for the rest.
+    /// Takes the next nodes from the walk, and requests the rest of their fields.
     fn send(&mut self) -> Result<(), Failure> {
         let (mut nodes, mut bytes) = (Vec::new(), 0);
         while nodes.len() < MAX_NODES && bytes < ENOUGH_BYTES {
@@ -146,7 +146,7 @@ impl Tree<'_> {
         Ok(())
     }
 
-    /// Returns nothing if the node is gone. An answer that was lost is asked for again.
+    /// Returns `None` if the node is gone. A request whose reply was lost is sent again.
     fn answer<T>(
         &self,
         path: &str,
@@ -227,7 +227,7 @@ impl Iterator for Tree<'_> {
 const SYSTEM: &str = "/zookeeper";
 /// The most nodes in a batch.
 const MAX_NODES: usize = 1_000;
-/// The number of bytes from which a batch does not grow.
+/// A batch stops growing at this number of bytes.
 const ENOUGH_BYTES: usize = 4 << 20;
 /// How many batches are in flight, so that the server always has something to do.
 const BATCHES: usize = 3;

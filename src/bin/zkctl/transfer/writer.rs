@@ -1,4 +1,4 @@
-//! Writes the nodes that a command reads elsewhere, at the same time.
+//! Writes the copied nodes while the command reads the next ones.
 
 use std::thread::{self, JoinHandle};
 
@@ -126,5 +126,5 @@ fn is_lost(error: &Error) -> bool {
 const MAX_TRIES: u32 = 5;
 /// The most operations that are handed over together.
 const MAX_OPERATIONS: usize = 10_000;
-/// The number of bytes from which no more are collected.
+/// The operations are sent when they reach this number of bytes.
 const ENOUGH_BYTES: usize = 8 << 20;

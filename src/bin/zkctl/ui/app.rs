@@ -1,4 +1,4 @@
-//! What the screen shows, and what each event changes about it.
+//! The state of the screen, and how each event changes it.
 
 use std::collections::HashMap;
 use std::thread;
@@ -29,7 +29,7 @@ pub(super) struct App {
     pub(super) node: Node,
     pub(super) servers: Servers,
     pub(super) mode: Mode,
-    /// The last news, until the next key.
+    /// The last status message, shown until the next key.
     pub(super) message: String,
     pub(super) root: String,
     /// Whether the arrow keys move the data and not the tree.
@@ -38,7 +38,7 @@ pub(super) struct App {
     searches: u32,
     /// The addresses of clients by their sessions.
     owners: HashMap<i64, String>,
-    /// Whom to ask for them. Taken while they are asked.
+    /// The servers to query for these addresses. `None` while a query runs.
     owner_sources: Option<(Vec<Server>, AdminArgs)>,
 }
 
@@ -164,7 +164,7 @@ impl App {
                 self.find_owner();
             }
             (Read::Stat(path), Answer::Stat(Some(stat))) => self.set_stat(&path, stat),
-            // The user has gone on, or the node has just been deleted.
+            // The user has selected another node, or the node has just been deleted.
             _ => {}
         }
     }
@@ -177,7 +177,7 @@ impl App {
                 self.tree.close(path);
                 self.say(why);
             }
-            // Its data says the same.
+            // The read of its data reports the same error.
             _ => {}
         }
     }
@@ -194,7 +194,7 @@ impl App {
             EventKind::Created | EventKind::Deleted => {
                 let parent = path::parent(path).unwrap_or("/");
                 if self.tree.row(parent).is_some_and(|row| row.is_open) {
-                    // A new node lights up when it appears.
+                    // A new node is highlighted when it appears.
                     self.reads.request(Read::Children(parent.to_owned()));
                 } else {
                     self.tree.highlight(path);
@@ -249,7 +249,7 @@ impl App {
     }
 }
 
-/// Whom the sessions belong to.
+/// The owners of sessions.
 impl App {
     /// Asks the servers for the address of the node's owner, if it is not known yet.
     fn find_owner(&mut self) {
@@ -273,7 +273,7 @@ impl App {
         let clients = connections.into_iter().map(|found| (found.session_id, found.client));
         self.owners.extend(clients);
         if let Some(stat) = self.node.stat {
-            // The servers do not tell everybody, and the client may have no connection just now.
+            // The servers may refuse the query, and the client may have no connection just now.
             self.owners.entry(stat.ephemeral_owner).or_insert_with(|| "an unknown address".into());
         }
     }
@@ -425,7 +425,7 @@ impl App {
         self.show_selected();
     }
 
-    /// Reads the selected node if it is another one than before.
+    /// Reads the selected node if the selection has changed.
     fn show_selected(&mut self) {
         if self.tree.selected() != self.node.path {
             self.node = Node::new(self.tree.selected(), self.node.form);

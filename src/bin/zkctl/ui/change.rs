@@ -1,4 +1,4 @@
-//! What the user can write, after a question.
+//! The writes that the user can make, after a confirmation.
 
 use std::thread;
 
@@ -18,7 +18,7 @@ pub(super) enum Change {
         path: String,
         stat: Stat,
     },
-    /// Writes what was edited, if nobody else has written meanwhile.
+    /// Writes what was edited, if no other client has written meanwhile.
     Write(Draft),
 }
 

@@ -1,4 +1,4 @@
-//! Puts the state on the screen.
+//! Draws the state on the screen.
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -154,7 +154,7 @@ fn draw_servers(frame: &mut Frame<'_>, area: Rect, app: &App, style: Styles) {
     frame.render_widget(Paragraph::new(lines).block(style.block("servers", false)), area);
 }
 
-/// A question, what the user types, or the last news.
+/// A confirmation prompt, the user's input, or the last status message.
 fn status_line(app: &App, style: Styles) -> Line<'_> {
     match &app.mode {
         Mode::Confirm(change) => Line::styled(change.question(), style.question),
@@ -211,7 +211,7 @@ struct Styles {
 }
 
 impl Styles {
-    /// Without colours, bold and underlined text says the same.
+    /// Without colours, bold and underlined text take their place.
     fn new(has_colors: bool) -> Self {
         let color = |color| if has_colors { Style::new().fg(color) } else { Style::new() };
         let bold = Style::new().add_modifier(Modifier::BOLD);

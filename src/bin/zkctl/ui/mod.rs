@@ -7,8 +7,8 @@
 //! |---|---|
 //! | [`app`] | what each event means |
 //! | [`tree`], [`node`], [`servers`], [`search`] | what the parts of the screen show |
-//! | [`reads`], [`change`] | asks the servers; writes, after a question |
-//! | [`draw`], [`screen`] | puts all that on the terminal |
+//! | [`reads`], [`change`] | reads nodes; writes them, after a confirmation |
+//! | [`draw`], [`screen`] | draws all that on the terminal |
 
 mod app;
 mod change;
@@ -50,7 +50,7 @@ enum Event {
     Key(Key),
     /// Changes were missed while there was no session.
     Missed,
-    /// Which clients have which sessions, and who was asked.
+    /// The sessions of the clients, and the servers that were queried.
     Owners {
         connections: Vec<Connection>,
         queried: (Vec<Server>, AdminArgs),
@@ -82,7 +82,7 @@ pub(crate) fn run(context: &Context, root: &str, admin: AdminArgs) -> Result<(),
     let mut signals = context.signals.take();
     loop {
         screen.draw(|frame| draw::draw(frame, &mut app))?;
-        // A light has to go out, even if nothing happens.
+        // A highlight has to end even if no event arrives.
         let pause = if app.tree.is_highlighted() {
             Duration::from_millis(200)
         } else {
@@ -142,7 +142,7 @@ fn watch_nodes(client: Client, root: String, events: Sender<Event>) -> Result<()
     spawned.map(drop).map_err(|error| Failure::io("threads", error))
 }
 
-/// Draws the screen anew when the window has another size.
+/// Redraws the screen when the window is resized.
 fn watch_size(events: Sender<Event>) -> Result<(), Failure> {
     let mut signals = Signals::new([SIGWINCH]).map_err(|error| Failure::io("signals", error))?;
     let watch = move || {

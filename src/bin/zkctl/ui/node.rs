@@ -1,4 +1,4 @@
-//! The selected node: its data in one of several forms, and everything else about it.
+//! The selected node: its data in one of several formats, and its metadata.
 
 use zookeeper_blocking::{Acl, Stat};
 
@@ -76,7 +76,7 @@ impl Node {
         self.scrolled = self.scrolled.saturating_add_signed(lines).min(last);
     }
 
-    /// What is known beside the data, as names and values. `address` is that of the owner's client.
+    /// Returns the metadata as names and values. `address` is that of the owner's client.
     pub(super) fn facts(&self, address: Option<&str>) -> Vec<(&'static str, String)> {
         let Some(stat) = &self.stat else { return Vec::new() };
         let mut facts = vec![

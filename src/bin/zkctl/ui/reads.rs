@@ -1,4 +1,4 @@
-//! Asks the servers in the background, so that the keys always work. The answers are events.
+//! Reads nodes in the background, so that the keys always work. The answers arrive as events.
 
 use std::collections::HashMap;
 
@@ -26,8 +26,8 @@ pub(super) enum Answer {
 pub(super) struct Reads {
     client: Client,
     events: Sender<Event>,
-    /// Whether to ask again when the answer is here, because there was a change meanwhile. A node that is
-    /// written all the time is read one time after the other.
+    /// Whether to repeat the read when its answer arrives, because the node changed meanwhile. A
+    /// node that is written constantly thus has one read in flight at a time.
     in_flight: HashMap<Read, bool>,
 }
 
@@ -42,7 +42,7 @@ impl Reads {
             return;
         }
         if let Err(error) = self.submit(read.clone()) {
-            // Only if the user goes on while no server answers for long.
+            // This happens only if the user keeps navigating during a long outage.
             log::info!("{read:?}: {error}");
             return;
         }
@@ -82,6 +82,6 @@ impl Reads {
 }
 
 fn send(events: &Sender<Event>, read: Read, answer: Result<Answer, Error>) {
-    // Nobody listens any more when the user has left.
+    // The receiver is gone after the user has quit.
     let _ = events.send(Event::Answer { read, answer });
 }

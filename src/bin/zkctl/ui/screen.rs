@@ -16,14 +16,14 @@ use crate::failure::Failure;
 
 type Backend = TermionBackend<AlternateScreen<RawTerminal<Stdout>>>;
 
-/// The terminal is as before when this is dropped.
+/// Restores the terminal when it is dropped.
 pub(super) struct Screen {
     terminal: Terminal<Backend>,
     /// After the terminal, which writes to standard output when it is dropped.
     _flush: FlushWhenDropped,
 }
 
-/// Flushes standard output, so that a text editor starts only when the terminal is as before.
+/// Flushes standard output, so that a text editor starts only when the terminal is restored.
 struct FlushWhenDropped;
 
 impl Screen {

@@ -12,7 +12,7 @@ use crate::failure::Failure;
 
 /// A search ends when this is dropped.
 pub(super) struct Search {
-    /// What it has found comes with this number, so that nothing of an earlier search is taken for it.
+    /// Tags the results, so that those of an earlier search are not mistaken for them.
     pub(super) number: u32,
     pub(super) text: String,
     pub(super) found: Vec<String>,
@@ -34,7 +34,7 @@ impl Search {
         let (wanted, over) = (text.to_lowercase(), Arc::clone(&is_over));
         let paths = client.walk(root).paths();
         let look = move || {
-            // Nodes that must not be read do not hide the others.
+            // Nodes that may not be read do not hide the others.
             let paths = paths.take_while(|_| !over.load(Ordering::Relaxed)).flatten();
             for path in paths.filter(|path| path.to_lowercase().contains(&wanted)).take(MAX_FOUND) {
                 let found = Event::Found { search: number, path: Some(path) };
@@ -57,5 +57,5 @@ impl Drop for Search {
     }
 }
 
-/// More than anybody reads.
+/// More results than a user would read.
 const MAX_FOUND: usize = 10_000;

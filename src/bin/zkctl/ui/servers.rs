@@ -1,4 +1,4 @@
-//! How the servers are, second by second.
+//! The state of the servers, updated every second.
 
 use std::collections::VecDeque;
 use std::thread;
@@ -25,7 +25,7 @@ pub(super) struct Track {
 #[derive(Default)]
 pub(super) struct Servers(pub(super) Vec<Track>);
 
-/// Asks the servers once a second, until nobody wants to know.
+/// Queries the servers once a second, until the receiver is dropped.
 pub(super) fn watch(servers: Vec<Server>, events: Sender<Event>) -> Result<(), Failure> {
     let query = move || {
         while events.send(Event::Servers(ServerState::all(&servers, 1, MAX_BEHIND))).is_ok() {
@@ -78,7 +78,7 @@ impl Track {
 /// A server that was restarted counts from 0 again.
 fn rate(before: &Track, state: &ServerState, now: Instant) -> Option<usize> {
     let received = state.report.received?.checked_sub(before.state.report.received?)?;
-    // The server has counted our question too.
+    // The server has counted this query too.
     let received = received.saturating_sub(1);
     let seconds = now.duration_since(before.taken_at).as_secs_f64();
     Some((received as f64 / seconds.max(0.1)).round() as usize)

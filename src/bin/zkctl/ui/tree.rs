@@ -125,7 +125,7 @@ impl Tree {
         });
     }
 
-    /// Notes which children a node has now. Those that are new light up.
+    /// Notes which children a node has now. Those that are new are highlighted.
     pub(super) fn set_children(&mut self, parent: &str, mut names: Vec<String>) {
         let Ok(at) = self.find(parent) else { return };
         names.sort_unstable();
@@ -152,7 +152,7 @@ impl Tree {
         });
     }
 
-    /// Shows that a node was changed, or that something was below one that is closed.
+    /// Highlights a changed node, or its nearest visible ancestor.
     pub(super) fn highlight(&mut self, path: &str) {
         let at = self.visible(path);
         if let Some(row) = self.rows.get_mut(at) {
@@ -160,7 +160,7 @@ impl Tree {
         }
     }
 
-    /// Whether a light is still to go out.
+    /// Whether any row is still highlighted.
     pub(super) fn is_highlighted(&self) -> bool {
         self.rows.iter().any(Row::is_highlighted)
     }
@@ -212,7 +212,7 @@ fn is_below(path: &str, root: &str) -> bool {
         .is_some_and(|rest| rest.len() > 1 && rest.starts_with('/'))
 }
 
-/// The order of a walk. (`/a/b` comes before `/a-b`, which the texts alone do not say.)
+/// The order of a walk: `/a/b` comes before `/a-b`, unlike in a comparison of the strings.
 fn order(one: &str, other: &str) -> std::cmp::Ordering {
     one.split('/').cmp(other.split('/'))
 }

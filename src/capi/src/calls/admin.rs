@@ -46,7 +46,7 @@ fn add_auth(
         let (handle, scheme, credential) = again;
         let result = result.map_err(|error| handle.code(&error));
         if matches!(result, Err(ZCONNECTIONLOSS | ZOPERATIONTIMEOUT)) {
-            // The handle may have ended meanwhile, and then nobody needs them.
+            // The handle may have ended meanwhile, and then they are not needed.
             let _ = add_auth(&handle, scheme, credential, drop);
         }
         done(result);

@@ -1,7 +1,7 @@
 //! Locks for new C code, declared in `zookeeper_lock.h`. Apache's library does not have them.
 //!
-//! A program knows a lock that it holds by its fence. So there is nothing that it could free twice,
-//! or use after its release.
+//! A program refers to a lock that it holds by its fence. So it has no pointer that it could free
+//! twice, or use after the release.
 
 use std::ffi::c_int;
 use std::time::Duration;

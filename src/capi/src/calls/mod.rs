@@ -23,8 +23,8 @@ fn version(number: c_int) -> Version {
     if number == -1 { Version::Any } else { Version::Exactly(number) }
 }
 
-/// Logs a call in the name of the asynchronous function, as the original does. Some programs look for
-/// these lines.
+/// Logs a call in the name of the asynchronous function, as Apache's library does. Some programs
+/// look for these lines.
 fn log(handle: &Handle, function: &str, path: &str) {
     if log_lines::is_on(DEBUG) {
         let line = format!("Sending request for path [{path}] to {}", handle.server());

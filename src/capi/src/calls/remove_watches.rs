@@ -1,4 +1,4 @@
-//! Taking watchers back.
+//! Removing watchers.
 //!
 //! A server knows paths, not watchers. So the watches of a path are removed there with its last
 //! watcher; before that, the server is only asked whether it has them.
@@ -17,7 +17,7 @@ use crate::handle::Handle;
 use crate::tickets::Zh;
 use crate::watchers::{CHILDREN, DATA, Watcher, WatcherFn};
 
-/// The watchers to take back.
+/// The watchers to remove.
 struct Removal<'a> {
     handle: Arc<Handle>,
     path: Cow<'a, str>,
@@ -56,7 +56,7 @@ fn watcher_type(kind: c_int) -> Result<WatcherType> {
 
 const ANY: c_int = CHILDREN | DATA;
 
-/// `local` is not 0 if the watchers are to be taken back even if no server can be asked.
+/// `local` is not 0 if the watchers are to be removed even if no server can be reached.
 fn remove(zh: Zh, path: Text<'_>, kind: c_int, watcher: Option<Watcher>, local: c_int) -> c_int {
     guard(|| {
         let of = watcher_type(kind)?;
@@ -155,7 +155,7 @@ extern "C" fn zoo_aremove_all_watches(
     remove_async(zh, path, kind, None, local, Completion::new(done, data))
 }
 
-/// A null function stands for all watchers, as it does in the original.
+/// A null function stands for all watchers, as it does in Apache's library.
 fn one(call: Option<WatcherFn>, context: Context) -> Option<Watcher> {
     call.is_some().then_some(Watcher { call, context })
 }

@@ -48,8 +48,8 @@ extern "C" fn zoo_get_current_server(zh: Zh) -> *const c_char {
     })
 }
 
-/// Returns a text that remains valid, for a program that keeps the pointer. There are as many of them
-/// as servers.
+/// Returns a string that is never freed, for a program that keeps the pointer. There is one for
+/// each server.
 fn kept(text: &str) -> &'static CStr {
     static KEPT: Mutex<BTreeSet<&CStr>> = Mutex::new(BTreeSet::new());
     let text = CString::new(text).unwrap_or_default();
