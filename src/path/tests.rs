@@ -4,7 +4,8 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// What a 3.8.0 server said to `create` without and with the sequential flag, parent present.
+/// Whether a 3.8.0 server accepts `create` without and with the sequential flag, if the parent
+/// exists.
 const ASKED: &[(&str, bool, bool)] = &[
     ("/", true, true),
     ("", false, false),
@@ -59,12 +60,12 @@ const ASKED: &[(&str, bool, bool)] = &[
     ("/zookeeper/x", true, true),
 ];
 
-// What the server does apart from the rule, found on 3.8.0 and not imitated here:
+// Further behaviour of a 3.8.0 server, which this module does not imitate:
 // * Only writes of data and ACLs, `check` and `create` go through the rule. `exists`,
 //   `get_data`, `get_children` take any text for a name that may be absent (NoNode), except
 //   that `exists` refuses U+0000; `""` reads the root.
 // * `create` looks for the parent first: `/t//a` and `/t/./b` are NoNode, not BadArguments.
-//   `set_data` says BadArguments for exactly what the rule forbids: ask that one.
+//   `set_data` returns BadArguments for exactly what the rule forbids, so use it to test the rule.
 // * `delete` looks for U+0000 and a missing `/` only, and refuses `/`, `/zookeeper` and
 //   `/zookeeper/config`, all of which are valid paths.
 #[test]

@@ -251,7 +251,7 @@ impl Run<'_> {
         }
     }
 
-    /// The socket receives bytes, in as many reads.
+    /// Receives bytes from the socket, with one read for each slice.
     fn receive(&mut self, reads: &[&[u8]]) {
         for bytes in reads {
             let mut rest = *bytes;

@@ -1,4 +1,4 @@
-//! Frames in all cuts and sizes.
+//! Frames of all sizes, split into reads in all ways.
 
 use proptest::prelude::*;
 

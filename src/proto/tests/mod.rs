@@ -1,10 +1,10 @@
 //! Messages of a real server: requests as this crate encodes them, and the replies, byte by byte.
 //!
 //! The server was Apache ZooKeeper 3.8.0, standalone, with `zookeeper.extendedTypesEnabled=true`.
-//! The messages were captured on 2026-11-22 with a script that writes prepared frames to a socket
-//! and prints the replies. It does not use this crate. Frames are shown without their length field,
-//! in the order of the capture. All of them belong to one session, except the connects and the last
-//! four exchanges. `/a` has data and two children, `/n` has null data.
+//! The messages were captured with a script that writes prepared frames to a socket and prints the
+//! replies. It does not use this crate. Frames are shown without their length field, in the order
+//! of the capture. All of them belong to one session, except the connects and the last four
+//! exchanges. `/a` has data and two children, `/n` has null data.
 
 // The repeated attribute marks this file as a test for scripts/check-layers.
 #[cfg(test)]

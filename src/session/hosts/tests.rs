@@ -152,7 +152,7 @@ fn others_come_before_the_server_that_was_lost() {
 
 #[test]
 fn connection_to_a_host_out_of_turn_moves_the_place() {
-    // Two attempts may run at the same time, and the earlier one may succeed (trap A14).
+    // Two attempts may run at the same time, and the earlier one may succeed.
     let mut list = fixed(servers(1, 4));
     names(&mut list, 3);
     list.connected(&host("s2", 2181));
@@ -309,8 +309,8 @@ fn move_in_vain_goes_on_round_and_round() {
     assert_eq!(names(&mut list, 6), "s3 s4 s1 s3 s4 s1");
 }
 
-/// Tells `clients` clients, spread evenly over `before`, about the new list `after`. Returns how
-/// many end on each server.
+/// Gives the new list `after` to `clients` clients, spread evenly over `before`. Returns how many
+/// end up on each server.
 fn spread(before: &[Host], after: &[Host], clients: usize) -> HashMap<String, usize> {
     let mut seeds = Rng::with_seed(20_261_122);
     let mut counts = HashMap::new();

@@ -1,4 +1,4 @@
-//! Requests in flight: their xids, and replies out of turn.
+//! Requests in flight: their xids, and replies out of order.
 
 use super::*;
 use std::time::Duration;

@@ -150,7 +150,7 @@ mod tests {
         [Host { name: name.into(), port: 2181 }]
     }
 
-    /// Returns after how many rounds of rejections there is no hope.
+    /// Returns after how many rounds of rejections the failure counts as unrecoverable.
     fn rounds_of_hope(failures: &mut Failures, hosts: &[Host]) -> Option<u32> {
         (1..10).find(|_| {
             failures.note(&hosts[0], Reason::new(ConnectFailure::Credentials, "rejected"), true);

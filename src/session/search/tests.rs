@@ -72,7 +72,7 @@ struct Net {
     looked_up: Vec<String>,
     /// The times in seconds at which the missing connection was reported.
     reports: Vec<u64>,
-    /// The rounds after which waiting was in vain: when they ended, and whether each host had refused the
+    /// The rounds that failed unrecoverably: when they ended, and whether each host had refused the
     /// client's identity.
     unrecoverable: Vec<(Duration, bool)>,
     /// The times at which each host had failed.

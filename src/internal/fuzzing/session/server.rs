@@ -256,7 +256,8 @@ impl Server {
         let body = vec![0; sent - HEADER];
         out.extend_from_slice(&body);
         let whole = out.len() == 4 + usize::try_from(len).unwrap_or(usize::MAX);
-        // Too large for merged reads is another limit. The client may accept it, and finds no result.
+        // Merged reads have a higher size limit. The client may accept the frame, and then finds no
+        // result in it.
         self.forged |= received.as_ref().is_some_and(|received| !received.reads.is_empty());
         let member = received.as_ref().and_then(|received| received.member);
         self.is_valid &= member.is_some() && whole && is_of_request(err);

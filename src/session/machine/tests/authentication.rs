@@ -5,7 +5,7 @@ use crate::error::{ConnectFailure, Reason};
 use crate::session::sasl::{Mechanism, Step};
 use crate::session::state::SessionState::*;
 
-/// A mechanism that sends `one`, then `two`, and is through after the second reply.
+/// A mechanism that sends `one`, then `two`, and is complete after the second reply.
 #[derive(Debug, Default)]
 struct TwoSteps {
     replies: usize,

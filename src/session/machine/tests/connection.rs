@@ -381,7 +381,7 @@ fn nothing_comes_after_the_end_whatever_a_server_says() {
     bench.said();
     bench.connect();
     assert!(bench.machine.output().is_empty(), "greeted after the end");
-    // The server refuses the session. This once led to an expiry.
+    // The server refuses the session. That must not count as an expiry.
     assert_eq!(bench.grant(0, 0, false), Ok(()));
     assert_eq!(bench.said(), []);
     assert_eq!(bench.machine.state(), AuthFailed);

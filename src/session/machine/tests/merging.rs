@@ -578,7 +578,7 @@ impl Model {
 enum Step {
     Get(u8),
     Set(u8),
-    /// Sends this many bytes, if there are so many.
+    /// Sends up to this many bytes.
     Write(usize),
     /// Delivers this many replies.
     Answer(usize),

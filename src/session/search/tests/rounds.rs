@@ -1,4 +1,4 @@
-//! The order and the pace of the connection attempts, and when they are in vain.
+//! The order and the rate of the connection attempts, and when they count as unrecoverable.
 
 use super::*;
 
@@ -413,7 +413,7 @@ fn round_in_which_every_host_fails_for_good_leaves_no_hope() {
         ([rejects(Credentials), rejects(SaslRequired), rejects(Credentials)], Some(true)),
         ([rejects(Credentials), rejects(ServerCertificate), rejects(Credentials)], Some(false)),
         ([rejects(ServerCertificate); 3], Some(false)),
-        // These may pass.
+        // These may be temporary.
         ([rejects(Credentials), Peer::Refuses, rejects(Credentials)], None),
         ([rejects(Credentials), Peer::HangsUp, rejects(Credentials)], None),
         ([rejects(Credentials), Peer::Swallows, rejects(Credentials)], None),

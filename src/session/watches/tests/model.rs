@@ -1,4 +1,4 @@
-//! The table beside a plain list that follows the same steps.
+//! Compares the table with a plain list that follows the same steps.
 
 use proptest::prelude::*;
 

@@ -499,7 +499,7 @@ impl Client {
     }
 }
 
-/// Takes the steps, and checks that each watch heard what it should.
+/// Takes the steps, and checks that each watch got the events that it should.
 fn check(one_mode: bool, steps: Vec<Step>) -> Result<(), TestCaseError> {
     let nodes = PATHS.map(|path| (path.to_owned(), Changed::default())).into();
     let server = Server { one_mode, nodes, ..Server::default() };
