@@ -80,8 +80,8 @@
 //!
 //! A watch reports *that* something has changed, not the new state of the node. So read the node
 //! again, and set the next watch with the same call. After a reconnect, a one-shot watch reports
-//! what it has missed. A persistent watch cannot: it reports [`EventKind::Resync`], and you read the
-//! nodes again.
+//! what it has missed. A persistent watch cannot: it reports [`EventKind::Resync`], and you read
+//! the nodes again.
 //!
 //! The servers do not report everything. If a node is created and deleted again while the client is
 //! disconnected, a watch that waits for its creation reports neither. And if the client may not
@@ -124,7 +124,8 @@
 //!
 //! So a consumer's handler or a latch's listener can run at the same time as other callbacks.
 //!
-//! A callback should use a [`WeakClient`]. If it captures a [`Client`], it keeps the client running.
+//! A callback should use a [`WeakClient`]. If it captures a [`Client`], it keeps the client
+//! running.
 //!
 //! # Performance
 //!
@@ -181,8 +182,8 @@
     deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)
 )]
 
-// Where to find what. A layer uses only those below it, which `scripts/check-layers` checks. The head
-// of a layer's `mod.rs` lists questions, and the file that answers each.
+// Where to find what. A layer uses only those below it, which `scripts/check-layers` checks. The
+// head of a layer's `mod.rs` lists questions, and the file that answers each.
 //
 // | layer | what it decides |
 // |---|---|

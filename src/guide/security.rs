@@ -54,9 +54,10 @@
 //! | … not found in Kerberos database | the connect string contains an IP address, but Kerberos knows the server only by its name |
 //!
 //! After a lost connection, the client keeps trying, because certificates and tickets can be
-//! renewed while it runs. It logs a warning with the reasons after 10 s, 20 s, 40 s and so on. It stops
-//! only if all servers have refused its SASL credentials, or one has refused those of [`ClientBuilder::auth`]. Its
-//! state is then [`SessionState::AuthFailed`](crate::SessionState::AuthFailed).
+//! renewed while it runs. It logs a warning with the reasons after 10 s, 20 s, 40 s and so on. It
+//! stops only if all servers have refused its SASL credentials, or one has refused those of
+//! [`ClientBuilder::auth`]. Its state is then
+//! [`SessionState::AuthFailed`](crate::SessionState::AuthFailed).
 //!
 //! # Permissions
 //!
@@ -77,12 +78,13 @@
 //!
 //! ZooKeeper's ACLs protect less than the permissions of files do:
 //!
-//! * **Each identity is enough by itself.** If several services share a certificate, `creator_all` admits all of
-//!   them. Use [`Acl::sasl`] instead.
-//! * **Children do not inherit an ACL**, and the client has no default of its own. Pass the ACL to each create, to
-//!   [`Client::ensure_path_with`](crate::Client::ensure_path_with), and to the `acl` option of each recipe.
-//! * **The parent's ACL decides who may delete a node.** Anybody can delete a private node in an open parent,
-//!   unless the node has children.
+//! * **Each identity is enough by itself.** If several services share a certificate, `creator_all`
+//!   admits all of them. Use [`Acl::sasl`] instead.
+//! * **Children do not inherit an ACL**, and the client has no default of its own. Pass the ACL to
+//!   each create, to [`Client::ensure_path_with`](crate::Client::ensure_path_with), and to the
+//!   `acl` option of each recipe.
+//! * **The parent's ACL decides who may delete a node.** Anybody can delete a private node in an
+//!   open parent, unless the node has children.
 //!
 //! # Threat model
 //!

@@ -40,8 +40,8 @@ pub(crate) fn merge(out: &mut Vec<u8>, start: usize, read: &[u8]) {
     end_frame(out, start);
 }
 
-/// Whether the last of the reads that were merged into the last frame of `out` is the same as `read`.
-/// False if the frame has only one read.
+/// Whether the last of the reads that were merged into the last frame of `out` is the same as
+/// `read`. False if the frame has only one read.
 #[inline]
 pub(crate) fn ends_with(out: &[u8], start: usize, read: &[u8]) -> bool {
     let frame = out.get(start..).unwrap_or_default();

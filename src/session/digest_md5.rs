@@ -108,8 +108,8 @@ impl Mechanism for DigestMd5 {
                 let why = "the server did not prove that it knows the password";
                 Err(Reason::new(ConnectFailure::Credentials, why))
             }
-            // With `zookeeper.allowSaslFailedClients`, the server answers a wrong password this way,
-            // and serves the client without knowing who it is.
+            // With `zookeeper.allowSaslFailedClients`, the server answers a wrong password this
+            // way, and serves the client without knowing who it is.
             (Stage::Proving { .. }, None) => Err(self.refused(Code::Ok)),
         }
     }
@@ -207,7 +207,8 @@ pub(crate) fn check_user(user: &str) -> Result<(), &'static str> {
 
 const UNQUOTABLE: fn(char) -> bool = |c| c == '"' || c == '\\' || c.is_control();
 
-/// Appends a part of what is hashed: text in ISO 8859-1 if all characters fit, anything else as it is.
+/// Appends a part of what is hashed: text in ISO 8859-1 if all characters fit, anything else as it
+/// is.
 fn push_hashed(out: &mut Secret, part: &[u8]) {
     let latin = |c: char| u8::try_from(u32::from(c));
     match std::str::from_utf8(part) {

@@ -2,9 +2,9 @@
 //! valid.
 //!
 //! T is the negotiated session timeout. A ping is sent after T/8 without a write: the
-//! [margin](crate::io::session_lease::margin) of the lease depends on that. The connection counts as
-//! dead after 2T/3 without a received byte, busy or idle. The last third is left to reach another
-//! server before the session expires.
+//! [margin](crate::io::session_lease::margin) of the lease depends on that. The connection counts
+//! as dead after 2T/3 without a received byte, busy or idle. The last third is left to reach
+//! another server before the session expires.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -67,9 +67,9 @@ pub(crate) struct ConnectString {
 impl ConnectString {
     /// Parses a connect string. The error says what is invalid, and where.
     ///
-    /// Spaces around hosts and a leading `zk://` are ignored; `zks://` stands for TLS. The port defaults to 2181. IPv6
-    /// addresses must be in brackets. The first `/` starts the chroot, which applies to all hosts;
-    /// a single `/` means no chroot.
+    /// Spaces around hosts and a leading `zk://` are ignored; `zks://` stands for TLS. The port
+    /// defaults to 2181. IPv6 addresses must be in brackets. The first `/` starts the chroot, which
+    /// applies to all hosts; a single `/` means no chroot.
     ///
     /// This is stricter than ZooKeeper's parser, which skips empty hosts and takes the last group
     /// of an IPv6 address without brackets as the port.

@@ -65,8 +65,8 @@ enum Kind {
     Plain,
     /// It has an entry in `changes`.
     Changes,
-    /// It is the same merged read as the one before it. So it is not sent, and gets the result of that
-    /// one.
+    /// It is the same merged read as the one before it. So it is not sent, and gets the result of
+    /// that one.
     Repeats,
 }
 
@@ -354,8 +354,8 @@ impl<T, W> Link<T, W> {
         self.merged.front().and_then(|next| self.merged_reads(next.xid)).unwrap_or(1)
     }
 
-    /// Notes that the merged reads at the front are being answered, one by one. Returns the number of
-    /// results that their reply has.
+    /// Notes that the merged reads at the front are being answered, one by one. Returns the number
+    /// of results that their reply has.
     pub(crate) fn split_merged(&mut self) -> usize {
         let Some(merged) = self.merged.pop_front() else { return 0 };
         self.joined -= merged.reads - 1;
@@ -471,8 +471,8 @@ impl<T, W> Link<T, W> {
         sendings.clear();
         let merged: HashSet<i32> = merged.drain(..).map(|merged| merged.xid).collect();
         let mut unsent: Vec<_> = out.unsent(|xid| merged.contains(&xid)).collect();
-        // The last requests are those that the socket has not accepted completely. So their frames are
-        // assigned from the last to the first.
+        // The last requests are those that the socket has not accepted completely. So their frames
+        // are assigned from the last to the first.
         let frame_of = |sent: &Option<Sent<T>>| match sent {
             Some(Sent { kind: Kind::Repeats, .. }) => unsent.last().cloned(),
             _ => unsent.pop(),

@@ -1,8 +1,8 @@
 //! The events that a server replays when the watches are restored.
 //!
-//! It replays one for each kind of one-shot watch on a node. So if a node had watches on its data and
-//! on its children and was deleted in the meantime, its deletion is reported twice, also to persistent
-//! watches.
+//! It replays one for each kind of one-shot watch on a node. So if a node had watches on its data
+//! and on its children and was deleted in the meantime, its deletion is reported twice, also to
+//! persistent watches.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -16,8 +16,8 @@ pub(crate) trait Mechanism: fmt::Debug + Send {
     /// Returns the first token. The client starts.
     fn first(&mut self) -> Secret;
 
-    /// Handles the reply to the last token: the server's token, which may be null, or its refusal. A
-    /// null token is not an empty one.
+    /// Handles the reply to the last token: the server's token, which may be null, or its refusal.
+    /// A null token is not an empty one.
     fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, Reason>;
 }
 

@@ -13,8 +13,8 @@
 //! `search/round.rs`.
 //!
 //! **Names** are resolved anew for each turn, since addresses change. If the name server does not
-//! respond or fails, the last known addresses are used, so that its outage costs no session. The names
-//! that were not needed so far are resolved while there is a connection.
+//! respond or fails, the last known addresses are used, so that its outage costs no session. The
+//! names that were not needed so far are resolved while there is a connection.
 //!
 //! **After a lost connection**, the client tries the same address again at once. If only the
 //! connection was lost, it is back within milliseconds. If that server is down, all its clients
@@ -242,7 +242,8 @@ impl Search {
             if self.is_round_over() {
                 let is_running = !self.dials.is_empty() || !self.lookups.is_empty();
                 let unrecoverable = self.failures.unrecoverable(self.hosts.hosts(), is_running);
-                // A pause must not add to the time for which a server that hangs keeps the others waiting.
+                // A pause must not add to the time for which a server that hangs keeps the others
+                // waiting.
                 let has_waited = self.round.is_slow && !self.quick.is_empty();
                 self.begin_round(if has_waited { self.round.begins } else { now }, now);
                 if unrecoverable.is_some() {
@@ -336,8 +337,8 @@ impl Search {
     }
 
     /// Records a successful connection attempt. The handshake follows, and the other attempts end.
-    /// Only those with an [extended](Self::extend) time limit continue until the session is accepted.
-    /// They may take seconds, and a server without a quorum would end them in each round.
+    /// Only those with an [extended](Self::extend) time limit continue until the session is
+    /// accepted. They may take seconds, and a server without a quorum would end them in each round.
     pub(crate) fn connected(&mut self, id: usize, now: Instant) -> Option<Host> {
         let at = self.dials.iter().position(|dial| dial.id == id)?;
         let Dial { host, address, .. } = self.dials.swap_remove(at);
@@ -347,7 +348,8 @@ impl Search {
         }
         for _ in 0..self.dials.len() {
             let slower = self.dials.remove(0);
-            // It would never reach its time limit if a server without a quorum ended it in each round.
+            // It would never reach its time limit if a server without a quorum ended it in each
+            // round.
             if slower.awaited.is_none() {
                 self.timed_out(&slower);
             }
@@ -383,10 +385,9 @@ impl Search {
     ///
     /// In the first round, it is at most the server's share of the time that the session has left.
     /// So servers that accept connections and never reply cost no session while others are healthy.
-    /// The only address gets half of that time, since it may be that of a load balancer, which leads the
-    /// next connection to another server.
-    /// `left` is `None` without a session; a new session should be established as quickly as an old
-    /// one is restored.
+    /// The only address gets half of that time, since it may be that of a load balancer, which
+    /// leads the next connection to another server. `left` is `None` without a session; a new
+    /// session should be established as quickly as an old one is restored.
     pub(crate) fn handshake_timeout(
         &mut self,
         left: Option<Duration>,
@@ -529,7 +530,8 @@ impl Search {
         let old = std::mem::replace(&mut self.round, Round::new(hosts.len(), now));
         self.round.addresses = old.addresses.into_iter().filter(|(host, _)| stays(host)).collect();
         self.round.is_first = old.is_first;
-        // For a client that is already moving, the rule looks at its next server instead of this one.
+        // For a client that is already moving, the rule looks at its next server instead of this
+        // one.
         let is_removed = current.as_ref().is_some_and(|host| !stays(host));
         let moves = self.hosts.replace(hosts, current.as_ref()) && current.is_some();
         self.failures.replace(self.hosts.hosts());
@@ -588,8 +590,9 @@ impl Round {
 /// second on average.
 const SPREAD: Duration = Duration::from_millis(250);
 
-/// How long a connection lasts before the first of the other names is resolved, and the time between two
-/// of them. Many clients are done sooner. Each failure doubles it, up to [`MAX_RESOLVE_PAUSE`].
+/// How long a connection lasts before the first of the other names is resolved, and the time
+/// between two of them. Many clients are done sooner. Each failure doubles it, up to
+/// [`MAX_RESOLVE_PAUSE`].
 const RESOLVE_AHEAD: Duration = Duration::from_secs(10);
 const MAX_RESOLVE_PAUSE: Duration = Duration::from_secs(3600);
 

@@ -24,8 +24,9 @@ pub enum SessionState {
     Disconnected,
     /// A server reported that the session has expired. Its ephemeral nodes and watches are gone.
     ///
-    /// The client also gives up a session that the servers have lost with their data, or in which it could
-    /// not log in for a whole session timeout. In the second case the nodes remain for one more timeout.
+    /// The client also gives up a session that the servers have lost with their data, or in which
+    /// it could not log in for a whole session timeout. In the second case the nodes remain for one
+    /// more timeout.
     #[doc(alias("LOST"))]
     Expired,
     /// The server rejected the credentials. No other state follows.

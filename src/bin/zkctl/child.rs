@@ -1,4 +1,5 @@
-//! Runs the commands of `lock`, `elect` and others, and ends them before another client can get the lock.
+//! Runs the commands of `lock`, `elect` and others, and ends them before another client can get the
+//! lock.
 //!
 //! | what happens | what the command gets |
 //! |---|---|

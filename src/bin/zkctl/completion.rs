@@ -49,8 +49,8 @@ fn add_completer(command: Command, completer: &ArgValueCompleter) -> Command {
         .mut_subcommands(|command| add_completer(command, completer))
 }
 
-/// The nodes whose paths begin like this, sorted. Those that have children end with a slash, so that the next
-/// name can follow.
+/// The nodes whose paths begin like this, sorted. Those that have children end with a slash, so
+/// that the next name can follow.
 pub(crate) fn nodes(client: &Client, directory: &str, typed: &str) -> Vec<String> {
     let (parent, beginning) = typed.rfind('/').map_or(("", typed), |at| typed.split_at(at + 1));
     let whole = absolute_path(directory, parent);

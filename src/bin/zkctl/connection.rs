@@ -1,7 +1,7 @@
 //! Where the servers are, and how to connect to them.
 //!
-//! Each setting comes from its option, else from its environment variable, else from the profile, else
-//! it has a default.
+//! Each setting comes from its option, else from its environment variable, else from the profile,
+//! else it has a default.
 
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -38,8 +38,8 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true)]
     pub(crate) read_only: bool,
 
-    /// Log in with the credentials in this file, one per line: sasl:USER:PASSWORD, kerberos (the ticket
-    /// from kinit), or digest:USER:PASSWORD (as addauth does; this is not SASL)
+    /// Log in with the credentials in this file, one per line: sasl:USER:PASSWORD, kerberos (the
+    /// ticket from kinit), or digest:USER:PASSWORD (as addauth does; this is not SASL)
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) auth_file: Option<PathBuf>,
 
@@ -59,7 +59,8 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) client_configuration: Option<PathBuf>,
 
-    /// Log in as the JAAS file of a Java client says: with a password, a Kerberos keytab or a ticket
+    /// Log in as the JAAS file of a Java client says: with a password, a Kerberos keytab or a
+    /// ticket
     #[arg(long, global = true, value_name = "FILE", env = "ZKCTL_JAAS", hide_env = true)]
     pub(crate) jaas: Option<PathBuf>,
 

@@ -94,7 +94,8 @@ impl ContenderArgs {
             return contenders.iter().try_for_each(|contender| print(context, Some(contender)));
         }
         let guard = self.acquire(context, turns)?;
-        // The drop of the guard ends the turn. It does not wait, but comes before all later requests.
+        // The drop of the guard ends the turn. It does not wait, but comes before all later
+        // requests.
         child::run_while_held(context, Held::from(&*guard), &self.command, &self.loss, None)
     }
 

@@ -21,7 +21,8 @@ pub(crate) struct Context {
     client: Rc<OnceCell<Client>>,
     /// Relative paths start here. Always `/`, except in the shell.
     directory: RefCell<String>,
-    /// Whether the command is a line of a script or of the shell. Then others follow in the same session.
+    /// Whether the command is a line of a script or of the shell. Then others follow in the same
+    /// session.
     pub(crate) is_line: bool,
     /// The exit code of the first failure that did not end the command.
     reported: Cell<Option<u8>>,
@@ -88,9 +89,9 @@ impl Context {
         self.connect(builder)
     }
 
-    /// The client of a command that holds or awaits something for a long time. Its session survives the
-    /// restart of the servers, unless `--session-timeout` says otherwise. If it expires even so, the client
-    /// gets a new one.
+    /// The client of a command that holds or awaits something for a long time. Its session survives
+    /// the restart of the servers, unless `--session-timeout` says otherwise. If it expires even
+    /// so, the client gets a new one.
     pub(crate) fn long_lived_client(&self) -> Result<&Client, Failure> {
         if let Some(client) = self.client.get() {
             return Ok(client);
@@ -119,8 +120,8 @@ impl Context {
         Ok((whole, client.chroot().to_owned()))
     }
 
-    /// The absolute path that an argument means: without its trailing slash, `.` and `..`, and below the
-    /// working directory if it is relative.
+    /// The absolute path that an argument means: without its trailing slash, `.` and `..`, and
+    /// below the working directory if it is relative.
     pub(crate) fn path(&self, argument: &str) -> String {
         let directory = self.directory.borrow();
         let start = if argument.starts_with('/') { "" } else { directory.as_str() };

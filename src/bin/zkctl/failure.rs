@@ -48,8 +48,8 @@ impl Failure {
         }
     }
 
-    /// Fails as a child process has: with its exit code, or 128 and the number of the signal that ended it, as in a
-    /// shell.
+    /// Fails as a child process has: with its exit code, or 128 and the number of the signal that
+    /// ended it, as in a shell.
     pub(crate) fn of_child(status: ExitStatus) -> Result<(), Self> {
         if status.success() {
             return Ok(());

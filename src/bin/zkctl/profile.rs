@@ -47,7 +47,8 @@ struct File {
 }
 
 impl Profile {
-    /// Reads the named profile, or the default one. Without a file and a name, there are no settings.
+    /// Reads the named profile, or the default one. Without a file and a name, there are no
+    /// settings.
     pub(crate) fn load(name: Option<&str>) -> Result<Self, Failure> {
         let path = path();
         let text = match std::fs::read_to_string(&path) {

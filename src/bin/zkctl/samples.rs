@@ -47,7 +47,8 @@ pub(crate) fn bars<'a>(numbers: impl IntoIterator<Item = &'a usize>, most: usize
 
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// The number of ranges that [`Samples::counts`] has: up to 64 µs, up to 128 µs, and so on, and more than 1 s.
+/// The number of ranges that [`Samples::counts`] has: up to 64 µs, up to 128 µs, and so on, and
+/// more than 1 s.
 pub(crate) const LENGTHS: usize = 16;
 const SHORTEST_US: u128 = 64;
 

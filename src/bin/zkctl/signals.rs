@@ -1,7 +1,7 @@
 //! What happens on Ctrl-C and the other signals that end a process.
 //!
-//! The first signal closes the session, so that its ephemeral nodes are deleted at once; a second one
-//! ends the process immediately. A command that runs a child process gets the signals instead
+//! The first signal closes the session, so that its ephemeral nodes are deleted at once; a second
+//! one ends the process immediately. A command that runs a child process gets the signals instead
 //! ([`Signals::take`]).
 
 use std::sync::Arc;

@@ -61,8 +61,8 @@ pub(crate) fn translate(args: impl IntoIterator<Item = OsString>) -> Vec<OsStrin
     translated
 }
 
-/// Writes the options of `reconfig` as `--add`, where zkCli.sh has `-add`, and those of `find` as `--name`, where
-/// the other find has `-name`.
+/// Writes the options of `reconfig` as `--add`, where zkCli.sh has `-add`, and those of `find` as
+/// `--name`, where the other find has `-name`.
 pub(crate) fn long_options<W: PartialEq<str> + for<'a> From<&'a str>>(mut words: Vec<W>) -> Vec<W> {
     let is_own = |word: &&mut W| **word != *"--";
     let mut own = words.iter_mut().take_while(is_own);

@@ -20,7 +20,8 @@ impl<'a> Text<'a> {
         Self(text, PhantomData)
     }
 
-    /// Returns `None` for a null pointer, and for a text that is not UTF-8, which no server accepts.
+    /// Returns `None` for a null pointer, and for a text that is not UTF-8, which no server
+    /// accepts.
     pub(crate) fn get(self) -> Option<&'a str> {
         if self.0.is_null() {
             return None;
@@ -88,8 +89,8 @@ impl<'a> In<'a, u8> {
 #[repr(transparent)]
 pub(crate) struct Out<T>(*mut T);
 
-// SAFETY: the results of `zoo_amulti` are written on the event thread. Until then the program leaves
-// the places alone.
+// SAFETY: the results of `zoo_amulti` are written on the event thread. Until then the program
+// leaves the places alone.
 unsafe impl<T> Send for Out<T> {}
 
 impl<T> Out<T> {

@@ -12,8 +12,8 @@ pub(crate) fn guard(run: impl FnOnce() -> Result) -> c_int {
     guard_or(ZSYSTEMERROR, || run().err().unwrap_or(ZOK))
 }
 
-/// Runs a function that returns another value. After a panic, which would be a fault of this library
-/// and has been printed, `otherwise` is returned.
+/// Runs a function that returns another value. After a panic, which would be a fault of this
+/// library and has been printed, `otherwise` is returned.
 ///
 /// Leaves `errno` as it is: the locks of a call that succeeds may set it, and some programs check
 /// it after every call.

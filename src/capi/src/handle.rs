@@ -220,8 +220,8 @@ impl Handle {
         !self.is_closing.swap(true, SeqCst)
     }
 
-    /// The ticket remains valid until the program has closed the handle, and the last callback, which
-    /// may still use it, has returned.
+    /// The ticket remains valid until the program has closed the handle, and the last callback,
+    /// which may still use it, has returned.
     pub(crate) fn release(&self) {
         if self.users.fetch_sub(1, SeqCst) == 1 {
             HANDLES.remove(self.ticket);
@@ -231,8 +231,8 @@ impl Handle {
 
 /// Makes each forked child start without handles.
 fn forget_handles_after_fork() {
-    // Not a `Once`: a child that is forked while it runs would wait for it for ever. To register the
-    // function twice does no harm.
+    // Not a `Once`: a child that is forked while it runs would wait for it for ever. To register
+    // the function twice does no harm.
     static IS_REGISTERED: AtomicBool = AtomicBool::new(false);
     extern "C" fn forget() {
         HANDLES.forget();

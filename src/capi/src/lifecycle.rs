@@ -60,8 +60,8 @@ extern "C" fn zookeeper_init2(
     Opening { host, watcher, timeout_ms, session, flags, log, tls: None }.open()
 }
 
-/// `files` names the CA, the client's certificates and its key, with commas between them. A password
-/// may follow; the key must not need it.
+/// `files` names the CA, the client's certificates and its key, with commas between them. A
+/// password may follow; the key must not need it.
 #[unsafe(no_mangle)]
 extern "C" fn zookeeper_init_ssl(
     host: Text<'_>,

@@ -26,8 +26,8 @@ impl From<zookeeper_blocking::Stat> for records::Stat {
     }
 }
 
-/// Returns a copy of the text, or null if there is no memory left. A text with a null character ends
-/// there.
+/// Returns a copy of the text, or null if there is no memory left. A text with a null character
+/// ends there.
 fn copy(text: &str) -> *mut c_char {
     let len = text.bytes().position(|byte| byte == 0).unwrap_or(text.len());
     // SAFETY: the new memory has room for `len` bytes and one more.
@@ -80,8 +80,9 @@ impl From<&[Acl]> for ACL_vector {
 
 /// Returns the ACL of an argument.
 ///
-/// In place of one that is empty or not text, which the client refuses itself, this returns one that
-/// the servers refuse. So the program gets the error in the order of its calls, in the completion.
+/// In place of one that is empty or not text, which the client refuses itself, this returns one
+/// that the servers refuse. So the program gets the error in the order of its calls, in the
+/// completion.
 pub(crate) fn acl(of: In<'_, ACL_vector>) -> Vec<Acl> {
     let text = |text: *mut c_char| Text::new(text).get();
     let convert = |one: &ACL| {
@@ -114,8 +115,8 @@ impl<T: Value> DerefMut for Temporary<T> {
 
 impl<T: Value> Drop for Temporary<T> {
     fn drop(&mut self) {
-        // SAFETY: the list was made here, from `malloc`. The program may have freed it already, with
-        // a function that has then emptied it.
+        // SAFETY: the list was made here, from `malloc`. The program may have freed it already,
+        // with a function that has then emptied it.
         unsafe { self.0.free() };
     }
 }

@@ -4,8 +4,8 @@ use std::net::ToSocketAddrs;
 
 use crate::log_lines::{self, ERROR, LogFn};
 
-/// Converts `host:port,host:port` to the client's form, and checks that at least one of the hosts has
-/// an address. Each host needs its port, and IPv6 addresses have no brackets.
+/// Converts `host:port,host:port` to the client's form, and checks that at least one of the hosts
+/// has an address. Each host needs its port, and IPv6 addresses have no brackets.
 pub(crate) fn hosts(list: &str, log: Option<LogFn>) -> Result<String, Unusable> {
     let mut hosts = Vec::new();
     for host in list.split(',').map(str::trim_start).filter(|host| !host.is_empty()) {

@@ -22,8 +22,8 @@ extern "C" fn is_unrecoverable(zh: Zh) -> c_int {
     guard(|| if zh.open()?.state() < 0 { Err(ZINVALIDSTATE) } else { Ok(()) })
 }
 
-/// Returns the session timeout: the one that the server has granted, or before that, the one that the
-/// program has asked for.
+/// Returns the session timeout: the one that the server has granted, or before that, the one that
+/// the program has asked for.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_recv_timeout(zh: Zh) -> c_int {
     guard_or(0, || {
@@ -62,8 +62,8 @@ extern "C" fn zoo_set_context(zh: Zh, context: Context) {
     });
 }
 
-/// Replaces the session watcher, and returns the previous one. That is never null for an open handle:
-/// some programs call it from the new one.
+/// Replaces the session watcher, and returns the previous one. That is never null for an open
+/// handle: some programs call it from the new one.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_set_watcher(zh: Zh, new: Option<WatcherFn>) -> Option<WatcherFn> {
     unsafe extern "C" fn nobody(_: Zh, _: c_int, _: c_int, _: *const c_char, _: Context) {}

@@ -54,7 +54,8 @@ impl<T, W: Clone> Machine<T, W> {
         self.link.as_ref().is_some_and(|l| l.phase != Phase::Handshake && l.probe == awaits)
     }
 
-    /// Whether the state is `Expired` because the client could not log in, and not because of a server's report.
+    /// Whether the state is `Expired` because the client could not log in, and not because of a
+    /// server's report.
     pub(crate) fn was_locked_out(&self) -> bool {
         self.was_locked_out
     }
@@ -134,10 +135,12 @@ impl<T, W: Clone> Machine<T, W> {
         self.send_auths(now, fx);
     }
 
-    /// Notes a connection that ended before it served. Returns whether the session has to be given up.
+    /// Notes a connection that ended before it served. Returns whether the session has to be given
+    /// up.
     ///
-    /// Each handshake renews the session on the servers, even if the login then fails or is not answered. A client that kept
-    /// trying would keep its locks for ever, without being able to use or release them.
+    /// Each handshake renews the session on the servers, even if the login then fails or is not
+    /// answered. A client that kept trying would keep its locks for ever, without being able to use
+    /// or release them.
     pub(super) fn is_locked_out(&mut self, link: &Link<T, W>) -> bool {
         let has_served = self.state == SessionState::Disconnected && self.lease_from.is_some();
         let has_nodes = has_served || self.attached;

@@ -1,8 +1,8 @@
 //! The part of the session that survives a reconnect.
 //!
 //! [`Machine::tick`] sends the pings that are due. `receive.rs` handles what the server sends,
-//! `authenticate.rs` what precedes the first request on a new connection, and `ending.rs` what ends with
-//! a connection or with the session.
+//! `authenticate.rs` what precedes the first request on a new connection, and `ending.rs` what ends
+//! with a connection or with the session.
 
 mod authenticate;
 mod ending;
@@ -83,8 +83,8 @@ pub(crate) struct Machine<T, W> {
     attached: bool,
     last_zxid: i64,
     negotiated: Duration,
-    /// The timeout that the session was created with. The servers grant a longer one later, but only
-    /// this one is in their log, and they return to it when they start again.
+    /// The timeout that the session was created with. The servers grant a longer one later, but
+    /// only this one is in their log, and they return to it when they start again.
     first_timeout: Option<Duration>,
     /// The time at which the latest answered request was sent.
     lease_from: Option<Instant>,
@@ -233,8 +233,8 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Returns the size of the largest reply that may arrive next. Merged reads are answered
-    /// together, and each of them may have as large a result as a single one. If their reply is even
-    /// larger, one of the results is too large.
+    /// together, and each of them may have as large a result as a single one. If their reply is
+    /// even larger, one of the results is too large.
     pub(crate) fn largest_reply(&self) -> usize {
         match self.link.as_ref().map_or(1, Link::reads_answered_next) {
             1 => self.options.max_reply,

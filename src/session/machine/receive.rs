@@ -95,9 +95,9 @@ impl<T, W: Clone> Machine<T, W> {
         Ok(())
     }
 
-    /// Whether the servers with a quorum may still have the session. A server without a quorum does not
-    /// know the latest sessions. Before 3.7, it also expires each session whose client is connected to
-    /// another server.
+    /// Whether the servers with a quorum may still have the session. A server without a quorum does
+    /// not know the latest sessions. Before 3.7, it also expires each session whose client is
+    /// connected to another server.
     fn may_be_valid_elsewhere(&self, now: Instant) -> bool {
         self.attached || self.lease_until().is_some_and(|until| now < until)
     }
@@ -135,8 +135,8 @@ impl<T, W: Clone> Machine<T, W> {
             XID_NOTIFICATION => self.on_event(&header, reader.rest(), now, fx),
             XID_PING => self.on_pong(&header, now, fx),
             XID_AUTH => self.on_auth(&header, now, fx),
-            // The limit applies to replies to callers only. An event or a reply to the client itself must
-            // always be read, or it would break every connection anew.
+            // The limit applies to replies to callers only. An event or a reply to the client
+            // itself must always be read, or it would break every connection anew.
             _ if bytes.len() > self.largest_reply().max(ReplyHeader::LEN)
                 && self.link.as_ref().is_some_and(|link| link.is_from_caller(header.xid)) =>
             {
@@ -280,7 +280,8 @@ impl<T, W: Clone> Machine<T, W> {
         now: Instant,
         fx: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
-        // A SASL token does not count as a sign of life of the session: `ZooKeeperServer.processPacket`.
+        // A SASL token does not count as a sign of life of the session:
+        // `ZooKeeperServer.processPacket`.
         if !matches!(sent.owner, Owner::Sasl) {
             self.prolong_lease(at);
         }
@@ -408,7 +409,8 @@ impl<T, W: Clone> Machine<T, W> {
         if !link.expects(header.xid) {
             return Err(protocol("a frame is too large"));
         }
-        // If the reply to merged reads is too large, so is at least one of them. Which one is unknown.
+        // If the reply to merged reads is too large, so is at least one of them. Which one is
+        // unknown.
         link.merge_policy.replied(len, || Duration::MAX);
         let reads = link.merged_reads(header.xid);
         if reads.is_some() {

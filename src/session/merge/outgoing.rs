@@ -83,8 +83,8 @@ impl Outgoing {
         self.make_room(len);
     }
 
-    /// Makes room for `len` bytes behind a secret. If the buffer grew by itself, it would leave a copy
-    /// of the secret in the old memory.
+    /// Makes room for `len` bytes behind a secret. If the buffer grew by itself, it would leave a
+    /// copy of the secret in the old memory.
     #[inline]
     fn make_room(&mut self, len: usize) {
         if self.has_secret {
@@ -134,9 +134,9 @@ impl Outgoing {
         self.open = None;
     }
 
-    /// Appends a plain read, or merges it with those before it as far as `policy` allows. Returns how
-    /// many reads its frame has now, and whether this one was left out because it is the same as the last.
-    /// The frame has the xid of the first one.
+    /// Appends a plain read, or merges it with those before it as far as `policy` allows. Returns
+    /// how many reads its frame has now, and whether this one was left out because it is the same
+    /// as the last. The frame has the xid of the first one.
     ///
     /// Reads of the same node are merged only if its last reply was small. Otherwise, when many
     /// threads read a large node, one reply would contain it many times. Even for a small node

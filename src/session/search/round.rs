@@ -45,8 +45,9 @@ impl Search {
         Some(Step::Resolve(host))
     }
 
-    /// Resolves a name that has no known address, while there is a connection. If the name server and the
-    /// connection fail together, no session is lost as long as another server can be reached.
+    /// Resolves a name that has no known address, while there is a connection. If the name server
+    /// and the connection fail together, no session is lost as long as another server can be
+    /// reached.
     pub(super) fn resolve_ahead(&mut self, now: Instant) -> Option<Step> {
         // Any of them, because some may never be resolved.
         let host = self.rng.choice(self.unknown_names())?;
@@ -193,8 +194,8 @@ impl Search {
         }
     }
 
-    /// Whether another address of the host is being tried in this round, or will be. Those that have
-    /// timed out before do not count, since one of them may be running at any time.
+    /// Whether another address of the host is being tried in this round, or will be. Those that
+    /// have timed out before do not count, since one of them may be running at any time.
     pub(super) fn is_tried(&self, host: &Host) -> bool {
         let Round { addresses, overtaken, left, is_first, .. } = &self.round;
         // In the first round, the address of the lost connection comes before its host's turn.
@@ -232,8 +233,8 @@ impl Search {
         self.failures.begin_round();
     }
 
-    /// Returns the head start of each address. All addresses but one may be unreachable, and the last
-    /// one's turn must come within a second.
+    /// Returns the head start of each address. All addresses but one may be unreachable, and the
+    /// last one's turn must come within a second.
     fn head_start(&self) -> Duration {
         (Duration::from_secs(1) / u32::try_from(self.count_addresses()).unwrap_or(u32::MAX).max(1))
             .clamp(Duration::from_millis(20), Duration::from_millis(250))

@@ -5,15 +5,15 @@
 //!
 //! * A one-shot read on a path with a persistent watch requests no watch, because the persistent
 //!   watch delivers its event.
-//! * A persistent watch on a path with a recursive one is requested together with the recursive one,
-//!   in one request: between two, the server would not report what is below the path. The recursive
-//!   mode then remains until the last watcher of the path is removed.
+//! * A persistent watch on a path with a recursive one is requested together with the recursive
+//!   one, in one request: between two, the server would not report what is below the path. The
+//!   recursive mode then remains until the last watcher of the path is removed.
 //! * One-shot watches are not removed on the server while there is a persistent one, because the
 //!   request would remove both.
 //!
 //! The server processes requests in order. So the mode that it will have when the next request
-//! reaches it is known when that request is sent ([`Entry::requested`]), and the mode that it had when
-//! it sent an event is known from the last reply before that event ([`Entry::confirmed`]).
+//! reaches it is known when that request is sent ([`Entry::requested`]), and the mode that it had
+//! when it sent an event is known from the last reply before that event ([`Entry::confirmed`]).
 
 use super::small_list::{Keyed, SmallList};
 use super::{WatchId, WatchKind};
@@ -46,8 +46,8 @@ pub(super) struct Entry<W> {
     /// Whether a one-shot read requested no watch because of a persistent one that is not confirmed
     /// yet.
     relied: bool,
-    /// Whether a persistent watch was requested [together with](SendAs::WithRecursive) the recursive one,
-    /// while such requests are in flight.
+    /// Whether a persistent watch was requested [together with](SendAs::WithRecursive) the
+    /// recursive one, while such requests are in flight.
     paired: bool,
     /// Whether the server has more watches than `watchers` need.
     pub(super) stale: bool,
@@ -124,7 +124,8 @@ impl<W> Entry<W> {
 
     /// Notes that the server has set no watch. Returns whether later requests relied on that watch.
     pub(super) fn refused(&mut self, kind: WatchKind) -> bool {
-        // A persistent watch may have been requested together with this one, which is not to be set.
+        // A persistent watch may have been requested together with this one, which is not to be
+        // set.
         let was_paired = self.paired && kind == WatchKind::Recursive && !self.confirmed.recursive;
         self.finish_arming(kind);
         if kind.is_one_shot() {

@@ -100,7 +100,8 @@ impl Processes {
         self.signal(Signal::CONT);
     }
 
-    /// Ends all processes: SIGTERM first, and SIGKILL at `deadline`, or when `gone` receives a message.
+    /// Ends all processes: SIGTERM first, and SIGKILL at `deadline`, or when `gone` receives a
+    /// message.
     pub(crate) fn end(&mut self, deadline: Instant, gone: &Receiver<()>) {
         if Instant::now() < deadline {
             self.signal(Signal::TERM);

@@ -1,5 +1,5 @@
-//! Helper processes of `lock`: one that the kernel kills with its parent, and a watchdog. zkctl starts itself as
-//! such a process, which needs no unsafe code between `fork` and `exec`.
+//! Helper processes of `lock`: one that the kernel kills with its parent, and a watchdog. zkctl
+//! starts itself as such a process, which needs no unsafe code between `fork` and `exec`.
 
 use std::ffi::{OsStr, OsString};
 use std::io::Read;

@@ -9,9 +9,9 @@ use crate::walk;
 
 /// Show or change who may do what with a node
 ///
-/// An entry is SCHEME:ID:PERMISSIONS. The permissions are letters: c create children, d delete children,
-/// r read, w write, a change the ACL. Examples: world:anyone:r, auth::cdrwa (who creates the entry),
-/// digest:USER:HASH:rw, ip:10.0.0.0/8:r, sasl:USER:rw
+/// An entry is SCHEME:ID:PERMISSIONS. The permissions are letters: c create children, d delete
+/// children, r read, w write, a change the ACL. Examples: world:anyone:r, auth::cdrwa (who creates
+/// the entry), digest:USER:HASH:rw, ip:10.0.0.0/8:r, sasl:USER:rw
 #[derive(Args, Debug)]
 pub(crate) struct Acl {
     #[command(subcommand)]

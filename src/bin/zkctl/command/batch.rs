@@ -6,8 +6,8 @@ use crate::script::{Line, Script};
 
 /// Run many commands in one session
 ///
-/// Each line is a command with its arguments, without `zkctl`. Quotes and comments are those of a shell.
-/// Ephemeral nodes are deleted at the end.
+/// Each line is a command with its arguments, without `zkctl`. Quotes and comments are those of a
+/// shell. Ephemeral nodes are deleted at the end.
 #[derive(Args, Debug)]
 pub(crate) struct Batch {
     /// The file with the commands, or - for stdin

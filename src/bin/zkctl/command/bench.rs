@@ -16,9 +16,10 @@ use crate::servers::Server;
 
 /// Measure how fast the ensemble answers
 ///
-/// Reads and writes one node, first one request after the other, and then with many in flight. The times are
-/// milliseconds: half of the requests took no longer than P50, 99 of 100 no longer than P99. The bars of
-/// the last column stand for up to 0.064 ms, 0.128 ms, and so on, twice as much each.
+/// Reads and writes one node, first one request after the other, and then with many in flight. The
+/// times are milliseconds: half of the requests took no longer than P50, 99 of 100 no longer than
+/// P99. The bars of the last column stand for up to 0.064 ms, 0.128 ms, and so on, twice as much
+/// each.
 #[derive(Args, Debug)]
 pub(crate) struct Bench {
     /// Where to create the node, which is deleted at the end

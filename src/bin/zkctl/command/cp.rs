@@ -8,10 +8,10 @@ use crate::transfer::{Different, Location, Other, Rules, Scope, copy};
 
 /// Copy a node or a subtree, also from one ensemble to another
 ///
-/// FROM and TO are /PATH, zk://SERVERS/PATH, or PROFILE:/PATH with the servers and credentials of a profile; FROM
-/// may also be the @FILE of an export. TO is the path of the copy itself, not of its parent, as in
-/// `zkctl cp -r /config/web staging:/config/web`. Missing parents are created. Nodes that are there already and equal
-/// are passed over. Ephemeral nodes are not copied.
+/// FROM and TO are /PATH, zk://SERVERS/PATH, or PROFILE:/PATH with the servers and credentials of a
+/// profile; FROM may also be the @FILE of an export. TO is the path of the copy itself, not of its
+/// parent, as in `zkctl cp -r /config/web staging:/config/web`. Missing parents are created. Nodes
+/// that are there already and equal are passed over. Ephemeral nodes are not copied.
 #[derive(Args, Debug)]
 pub(crate) struct Cp {
     /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH or @FILE

@@ -31,8 +31,8 @@ pub(crate) struct Create {
     #[arg(short, long)]
     sequential: bool,
 
-    /// Delete the node when this command ends. It runs until a signal, or until stdin ends if that is a
-    /// pipe
+    /// Delete the node when this command ends. It runs until a signal, or until stdin ends if that
+    /// is a pipe
     #[arg(short, long)]
     pub(crate) ephemeral: bool,
 

@@ -4,7 +4,8 @@ use crate::context::Context;
 use crate::draft::Draft;
 use crate::failure::Failure;
 
-/// Edit the data of a node in $VISUAL or $EDITOR, and write it if nobody else has changed it meanwhile
+/// Edit the data of a node in $VISUAL or $EDITOR, and write it if nobody else has changed it
+/// meanwhile
 #[derive(Args, Debug)]
 pub(crate) struct Edit {
     /// The node

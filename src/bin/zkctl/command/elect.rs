@@ -14,8 +14,9 @@ use crate::style::Style;
 
 /// Run a command as the leader: one at a time, on one of many machines
 ///
-/// The candidate that has waited longest is elected next. The command is stopped before anybody else can be
-/// elected. It finds the same variables in its environment as with `lock`, and zkctl exits as it does.
+/// The candidate that has waited longest is elected next. The command is stopped before anybody
+/// else can be elected. It finds the same variables in its environment as with `lock`, and zkctl
+/// exits as it does.
 #[derive(Args, Debug)]
 #[command(override_usage = "zkctl elect [OPTIONS] <PATH> -- <COMMAND>...")]
 pub(crate) struct Elect {
@@ -26,7 +27,8 @@ pub(crate) struct Elect {
     #[arg(long, value_enum, default_value_t)]
     style: Style,
 
-    /// Stand for election again when the command has ended or the leadership is lost, until a signal
+    /// Stand for election again when the command has ended or the leadership is lost, until a
+    /// signal
     #[arg(short, long, conflicts_with_all = ["nonblock", "within", "list", "observe"])]
     repeat: bool,
 

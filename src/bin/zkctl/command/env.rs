@@ -11,8 +11,8 @@ use crate::walk;
 
 /// Run a command with the data of a subtree as environment variables
 ///
-/// The data of /app/db/host is in DB_HOST, for the path /app. Nodes without data are left out. Without a
-/// command, the variables are printed as for `eval`.
+/// The data of /app/db/host is in DB_HOST, for the path /app. Nodes without data are left out.
+/// Without a command, the variables are printed as for `eval`.
 #[derive(Args, Debug)]
 pub(crate) struct Env {
     /// The node

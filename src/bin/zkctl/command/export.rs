@@ -7,9 +7,10 @@ use crate::transfer::{Line, Location, Scope};
 
 /// Write a subtree to stdout, from which `import` creates it again
 ///
-/// Each line is a node as a JSON object: its path, its data as text (data) or base64 (data_b64), and its ACL unless
-/// everybody may do everything. Ephemeral nodes are left out. Servers do not tell which nodes are containers or
-/// have a TTL, so they are exported like others. The ACLs of a large tree are read over several connections.
+/// Each line is a node as a JSON object: its path, its data as text (data) or base64 (data_b64),
+/// and its ACL unless everybody may do everything. Ephemeral nodes are left out. Servers do not
+/// tell which nodes are containers or have a TTL, so they are exported like others. The ACLs of a
+/// large tree are read over several connections.
 #[derive(Args, Debug)]
 pub(crate) struct Export {
     /// The node

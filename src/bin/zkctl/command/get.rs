@@ -24,8 +24,8 @@ pub(crate) struct Get {
     #[arg(short, long, conflicts_with = "hex")]
     base64: bool,
 
-    /// Write the data as hexadecimal numbers and text side by side. A terminal gets binary data like this
-    /// anyway
+    /// Write the data as hexadecimal numbers and text side by side. A terminal gets binary data
+    /// like this anyway
     #[arg(short = 'x', long)]
     hex: bool,
 

@@ -6,8 +6,8 @@ use crate::transfer::{Different, Location, Other, Rules, Scope, copy};
 
 /// Create the nodes of an export
 ///
-/// Nodes that are there already and equal are passed over, so an import that was interrupted continues when it is
-/// started again.
+/// Nodes that are there already and equal are passed over, so an import that was interrupted
+/// continues when it is started again.
 #[derive(Args, Debug)]
 pub(crate) struct Import {
     /// The file, or - for stdin

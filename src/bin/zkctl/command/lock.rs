@@ -12,12 +12,13 @@ use crate::failure::Failure;
 
 /// Run a command while holding a lock
 ///
-/// First come, first served. zkctl exits as the command does. If the lock is lost, for example because
-/// no server answers any more, the command is stopped before anybody else can get the lock, and the exit code
-/// is 124.
+/// First come, first served. zkctl exits as the command does. If the lock is lost, for example
+/// because no server answers any more, the command is stopped before anybody else can get the lock,
+/// and the exit code is 124.
 ///
-/// The command finds ZKCTL_LOCK_PATH, ZKCTL_LOCK_NODE, ZKCTL_SESSION_ID and ZKCTL_LOCK_TOKEN in its environment.
-/// The token is larger than those of all earlier holders: let what you protect refuse smaller ones.
+/// The command finds ZKCTL_LOCK_PATH, ZKCTL_LOCK_NODE, ZKCTL_SESSION_ID and ZKCTL_LOCK_TOKEN in its
+/// environment. The token is larger than those of all earlier holders: let what you protect refuse
+/// smaller ones.
 #[derive(Args, Debug)]
 #[command(override_usage = "zkctl lock [OPTIONS] <PATH> -- <COMMAND>...")]
 pub(crate) struct Lock {

@@ -6,8 +6,8 @@ use crate::transfer::{Different, Location, Other, Rules, Scope, copy};
 
 /// Make one subtree the same as another: create, overwrite, and delete what the other does not have
 ///
-/// FROM and TO are as for `cp`. Ephemeral nodes are neither copied nor deleted. The ACLs of large trees are read
-/// over several connections.
+/// FROM and TO are as for `cp`. Ephemeral nodes are neither copied nor deleted. The ACLs of large
+/// trees are read over several connections.
 #[derive(Args, Debug)]
 pub(crate) struct Mirror {
     /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH or @FILE

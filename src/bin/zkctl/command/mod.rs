@@ -139,7 +139,8 @@ commands! {
     DelQuota(zkcli),
 }
 
-/// The commands in groups. Tests check that each is named, and that the lines fit on every terminal.
+/// The commands in groups. Tests check that each is named, and that the lines fit on every
+/// terminal.
 pub(crate) const HELP_TEMPLATE: &str = "\
 {about}
 

@@ -9,10 +9,11 @@ use crate::servers::{AdminArgs, Connection, Server, query_each};
 
 /// Show who holds a lock or an ephemeral node: the session, and where its client connects from
 ///
-/// For a lock or another node that is not ephemeral, these are the owners of its ephemeral children, the oldest
-/// first. So the holder of a lock comes first (the holders, if it is shared), and those who wait follow. ADDRESS is
-/// `-` if the client has no connection just now. DATA is what the client says about itself. When a client asked for
-/// the lock is the ctime of its node; see `zkctl stat`. Exits with 1 if there is no ephemeral node.
+/// For a lock or another node that is not ephemeral, these are the owners of its ephemeral
+/// children, the oldest first. So the holder of a lock comes first (the holders, if it is shared),
+/// and those who wait follow. ADDRESS is `-` if the client has no connection just now. DATA is what
+/// the client says about itself. When a client asked for the lock is the ctime of its node; see
+/// `zkctl stat`. Exits with 1 if there is no ephemeral node.
 #[derive(Args, Debug)]
 pub(crate) struct Owner {
     /// The node, or the id of a session

@@ -22,7 +22,8 @@ pub(crate) struct Party {
 enum Action {
     /// Be a member while a command runs, or without a command until a signal
     ///
-    /// Without a command, this prints the member's node, and also ends when stdin does, if that is a pipe.
+    /// Without a command, this prints the member's node, and also ends when stdin does, if that is
+    /// a pipe.
     Join {
         #[command(flatten)]
         party: PartyArgs,

@@ -7,8 +7,8 @@ use crate::failure::Failure;
 
 /// Show or change how many nodes and bytes a subtree may have
 ///
-/// The server logs a warning when a limit is exceeded. It refuses what exceeds a hard limit, if it runs with
-/// enforceQuota=true.
+/// The server logs a warning when a limit is exceeded. It refuses what exceeds a hard limit, if it
+/// runs with enforceQuota=true.
 #[derive(Args, Debug)]
 pub(crate) struct Quota {
     #[command(subcommand)]
@@ -180,8 +180,8 @@ fn remove(client: &Client, place: &str) -> Result<(), Failure> {
 
 /// `count=5,bytes=-1=;countHardLimit=10`, where -1 means none.
 ///
-/// Source: ZooKeeper `StatsTrack.java`. `count` and `bytes` come first, and the second `=` makes old servers
-/// ignore the rest.
+/// Source: ZooKeeper `StatsTrack.java`. `count` and `bytes` come first, and the second `=` makes
+/// old servers ignore the rest.
 struct Numbers(Vec<(String, i64)>);
 
 impl Numbers {

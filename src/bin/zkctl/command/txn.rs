@@ -10,8 +10,8 @@ use crate::script::{self, Script};
 
 /// Write several nodes at once, or none of them
 ///
-/// Each line is one of: create [OPTIONS] PATH [DATA], set [-v VERSION] PATH DATA, rm [-v VERSION] PATH,
-/// check PATH VERSION. Quotes and comments are those of a shell.
+/// Each line is one of: create [OPTIONS] PATH [DATA], set [-v VERSION] PATH DATA, rm [-v VERSION]
+/// PATH, check PATH VERSION. Quotes and comments are those of a shell.
 #[derive(Args, Debug)]
 pub(crate) struct Txn {
     /// The file with the operations, or - for stdin

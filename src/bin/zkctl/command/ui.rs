@@ -7,8 +7,8 @@ use crate::ui;
 
 /// Show the tree, the nodes and the servers on the whole terminal
 ///
-/// All keys are on the screen. Changes light up when they happen. Nothing is written without a question, and with
-/// --read-only nothing can be written.
+/// All keys are on the screen. Changes light up when they happen. Nothing is written without a
+/// question, and with --read-only nothing can be written.
 #[derive(Args, Debug)]
 pub(crate) struct Ui {
     /// Only show this subtree

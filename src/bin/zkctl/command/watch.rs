@@ -19,12 +19,14 @@ use crate::output::{AnsiColor, Node, shortened};
 
 /// Print what changes in a subtree, or run a command after each change
 ///
-/// The command finds the last change in ZKCTL_EVENT (created, changed or deleted) and ZKCTL_PATH, and the transaction
-/// that last wrote the node in ZKCTL_ZXID. It can read all changes since its last run from stdin, as lines of
-/// JSON. There is one command at a time, and zkctl goes on if it fails.
+/// The command finds the last change in ZKCTL_EVENT (created, changed or deleted) and ZKCTL_PATH,
+/// and the transaction that last wrote the node in ZKCTL_ZXID. It can read all changes since its
+/// last run from stdin, as lines of JSON. There is one command at a time, and zkctl goes on if it
+/// fails.
 ///
-/// Of several changes to one node in quick succession, only the last may be reported. zkctl keeps a copy of the
-/// subtree in memory. It runs until it is stopped; `zkctl wait` ends when a node has a certain value.
+/// Of several changes to one node in quick succession, only the last may be reported. zkctl keeps a
+/// copy of the subtree in memory. It runs until it is stopped; `zkctl wait` ends when a node has a
+/// certain value.
 #[derive(Args, Debug)]
 pub(crate) struct Watch {
     /// The node at the top; it need not exist yet
@@ -42,7 +44,8 @@ pub(crate) struct Watch {
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "100ms")]
     debounce: Duration,
 
-    /// Start the command now, end it at each change and start it again. When it ends by itself, so does zkctl
+    /// Start the command now, end it at each change and start it again. When it ends by itself, so
+    /// does zkctl
     #[arg(short, long)]
     restart: bool,
 

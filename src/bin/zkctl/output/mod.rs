@@ -29,7 +29,8 @@ pub(crate) struct OutputArgs {
     #[arg(long, global = true)]
     json: bool,
 
-    /// Print each record by this template, such as '{path}\t{version}'; the names are those of --json
+    /// Print each record by this template, such as '{path}\t{version}'; the names are those of
+    /// --json
     #[arg(long, global = true, value_name = "TEMPLATE", conflicts_with = "json")]
     format: Option<Template>,
 

@@ -13,8 +13,9 @@ pub(crate) trait Row<const N: usize>: Serialize {
 }
 
 impl Output {
-    /// Prints records below headings, in columns as wide as their longest cell; with `--json` or `--format`,
-    /// only the records. A heading that starts with a space is that of a column of numbers.
+    /// Prints records below headings, in columns as wide as their longest cell; with `--json` or
+    /// `--format`, only the records. A heading that starts with a space is that of a column of
+    /// numbers.
     pub(crate) fn table<const N: usize>(
         &self,
         headings: [&str; N],

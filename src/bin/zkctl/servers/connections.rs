@@ -15,8 +15,8 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// The connections to a server. Most servers do not answer to the four-letter word `cons`, but have an
-    /// admin server.
+    /// The connections to a server. Most servers do not answer to the four-letter word `cons`, but
+    /// have an admin server.
     pub(crate) fn all(server: &Server, admin: AdminArgs) -> Result<Vec<Self>, Failure> {
         match server.query("cons") {
             Ok(answer) => Ok(answer.lines().filter_map(Self::parse).collect()),
@@ -35,8 +35,8 @@ impl Connection {
         }
     }
 
-    /// Reads ` /127.0.0.1:48216[1](queued=0,recved=3,sent=3,sid=0x1000006eb590000,…)`. A connection for a
-    /// four-letter word has no session.
+    /// Reads ` /127.0.0.1:48216[1](queued=0,recved=3,sent=3,sid=0x1000006eb590000,…)`. A connection
+    /// for a four-letter word has no session.
     fn parse(line: &str) -> Option<Self> {
         let (client, fields) = line.trim().split_once('(')?;
         let (client, _) = client.trim_start_matches('/').rsplit_once('[')?;

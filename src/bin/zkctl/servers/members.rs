@@ -35,8 +35,8 @@ impl Member {
     }
 }
 
-/// Where clients find a server that listens at `client`, which may be only a port, or mean all addresses of
-/// the host.
+/// Where clients find a server that listens at `client`, which may be only a port, or mean all
+/// addresses of the host.
 fn client_address(client: &str, address: &str) -> String {
     let (listens_at, port) = client.rsplit_once(':').unwrap_or(("", client));
     if !matches!(listens_at, "" | "0.0.0.0" | "[::]" | "[0:0:0:0:0:0:0:0]") {

@@ -94,7 +94,8 @@ impl Server {
         Ok(answer)
     }
 
-    /// Returns the answer of the admin server, which knows the four-letter words and other commands.
+    /// Returns the answer of the admin server, which knows the four-letter words and other
+    /// commands.
     pub(crate) fn query_admin(&self, admin: AdminArgs, command: &str) -> Result<Value, Failure> {
         let host = self.name.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
         let host = host.map_or(self.name.as_str(), |(host, _)| host);

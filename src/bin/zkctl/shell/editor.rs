@@ -38,7 +38,8 @@ impl Editor {
         Self { history, file }
     }
 
-    /// Returns nothing at Ctrl-D. Ctrl-C only discards the line. Pasted text can have several lines.
+    /// Returns nothing at Ctrl-D. Ctrl-C only discards the line. Pasted text can have several
+    /// lines.
     pub(super) fn read(&mut self, context: &Context) -> Result<Option<String>, Failure> {
         // A new one for each line, because it takes SIGINT as long as it exists.
         let history = std::mem::take(&mut self.history);

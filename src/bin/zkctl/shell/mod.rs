@@ -37,7 +37,8 @@ pub(crate) fn run(context: &Context) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Runs the lines of stdin. After a failure the next line runs; the exit code is that of the first failure.
+/// Runs the lines of stdin. After a failure the next line runs; the exit code is that of the first
+/// failure.
 fn run_script(state: &mut State, context: &Context) -> Result<(), Failure> {
     for line in Script::open("-")? {
         let (number, words) = line?;

@@ -1,7 +1,7 @@
 //! Reads the ACLs of many nodes.
 //!
-//! Each ACL needs a request of its own, and a server answers those of a connection one by one. So the ACLs of a
-//! large tree are read over several connections.
+//! Each ACL needs a request of its own, and a server answers those of a connection one by one. So
+//! the ACLs of a large tree are read over several connections.
 
 use std::iter;
 use std::time::{Duration, Instant};
@@ -69,7 +69,8 @@ impl<'a> AclReader<'a> {
         Ok(answers)
     }
 
-    /// Connects the helpers, and drops those that a server refuses or that have lost their connection.
+    /// Connects the helpers, and drops those that a server refuses or that have lost their
+    /// connection.
     fn open_helpers(&mut self) {
         let Some(opened) = self.opened else {
             self.opened = Some(Instant::now());
@@ -89,15 +90,16 @@ fn requests<'n>(nodes: impl IntoIterator<Item = &'n Node>) -> impl Iterator<Item
     nodes.into_iter().map(|(path, ..)| op::GetAcl::new(path))
 }
 
-/// Whether the answer is not older than what the walk saw: a helper's server may lag behind. A helper may also have
-/// fewer credentials, after `addauth` in the shell.
+/// Whether the answer is not older than what the walk saw: a helper's server may lag behind. A
+/// helper may also have fewer credentials, after `addauth` in the shell.
 fn counts(answer: &Answer, walked: &Stat) -> bool {
     answer.as_ref().is_ok_and(|(acl, stat)| {
         stat.czxid == walked.czxid && stat.aversion >= walked.aversion && !has_hidden_hash(acl)
     })
 }
 
-/// Whether the server has put an `x` in place of a password hash, because the client may not change the ACL.
+/// Whether the server has put an `x` in place of a password hash, because the client may not change
+/// the ACL.
 pub(super) fn has_hidden_hash(acl: &[Acl]) -> bool {
     acl.iter().any(|entry| entry.scheme == "digest" && entry.id.ends_with(":x"))
 }

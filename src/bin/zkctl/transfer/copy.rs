@@ -12,7 +12,8 @@ use crate::progress::Progress;
 
 /// What happens to nodes that are there already.
 ///
-/// Those that are equal stay as they are, so a copy that was interrupted continues when it is started again.
+/// Those that are equal stay as they are, so a copy that was interrupted continues when it is
+/// started again.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rules {
     pub(crate) scope: Scope,
@@ -62,8 +63,8 @@ pub(crate) fn copy(
         access: Access::new(client),
     };
     let existing = tree::read(context, ensemble, root, rules.scope, true);
-    // A node that is found missing cannot appear in `existing` later, when it was created here: its parent's
-    // children are listed by then.
+    // A node that is found missing cannot appear in `existing` later, when it was created here: its
+    // parent's children are listed by then.
     let copied = compare(existing, records).try_for_each(|change| {
         let change = change?;
         if let Change::Same(_) = &change {

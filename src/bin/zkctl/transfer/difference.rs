@@ -17,8 +17,8 @@ struct Difference {
     fields: Vec<&'static str>,
 }
 
-/// Prints `- path` for what is only in the first subtree, `+ path` for what is only in the second, and `~ path`
-/// for what differs. With `values`, what differs follows in the lines below.
+/// Prints `- path` for what is only in the first subtree, `+ path` for what is only in the second,
+/// and `~ path` for what differs. With `values`, what differs follows in the lines below.
 pub(crate) fn print(
     context: &Context,
     root: &str,

@@ -8,10 +8,11 @@ use super::Records;
 use super::record::{Line, Record, is_below, order};
 use crate::failure::Failure;
 
-/// Opens an export, or reads it from stdin if the name is `-`. Returns the path of its root, and the nodes.
+/// Opens an export, or reads it from stdin if the name is `-`. Returns the path of its root, and
+/// the nodes.
 ///
-/// They must be in the order of a walk, so that they can be compared with another subtree without having all in
-/// memory.
+/// They must be in the order of a walk, so that they can be compared with another subtree without
+/// having all in memory.
 pub(crate) fn read(name: &str) -> Result<(String, Records<'static>), Failure> {
     let reader: Box<dyn BufRead> = match name {
         "-" => Box::new(io::stdin().lock()),

@@ -74,7 +74,8 @@ pub(crate) fn place(root: &str, path: &str) -> String {
 
 /// A line of an export: `{"path":"/a","data":"x","acl":"world:anyone:r"}`.
 ///
-/// Binary data is in `data_b64`; without both, the node has none. Without `acl`, everybody may do everything.
+/// Binary data is in `data_b64`; without both, the node has none. Without `acl`, everybody may do
+/// everything.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Line<'a> {
     pub(crate) path: Cow<'a, str>,

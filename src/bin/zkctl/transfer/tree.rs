@@ -22,7 +22,8 @@ pub(crate) struct Scope {
     pub(crate) acl: bool,
 }
 
-/// Returns the nodes of a subtree, without the ephemeral ones: they belong to the sessions that created them.
+/// Returns the nodes of a subtree, without the ephemeral ones: they belong to the sessions that
+/// created them.
 ///
 /// Without a root there are none, if `may_be_missing`.
 pub(crate) fn read<'a>(

@@ -95,7 +95,8 @@ fn write_all(client: &Client, progress: &Progress, received: &Receiver<Work>) ->
     Ok(())
 }
 
-/// Sends operations again whose answers were lost: each has the same effect if it is performed twice.
+/// Sends operations again whose answers were lost: each has the same effect if it is performed
+/// twice.
 fn write(client: &Client, mut operations: Vec<TransactionOp<'static>>) -> Result<(), Error> {
     for tries in 1.. {
         let results = client.write_many(operations.iter().cloned());

@@ -1,7 +1,7 @@
 //! The ensemble on the screen of a terminal: the tree, a node, and the servers.
 //!
-//! One thread has the state ([`App`]) and draws it. Everything that takes time runs elsewhere and comes back
-//! as an [`Event`]: keys, answers, changes of nodes, and the states of the servers.
+//! One thread has the state ([`App`]) and draws it. Everything that takes time runs elsewhere and
+//! comes back as an [`Event`]: keys, answers, changes of nodes, and the states of the servers.
 //!
 //! | module | what it does |
 //! |---|---|

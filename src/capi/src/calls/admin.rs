@@ -17,7 +17,8 @@ use crate::records::Stat;
 use crate::tickets::Zh;
 use crate::watchers::{DATA, WatcherFn};
 
-/// Adds credentials. The handle keeps them, even if `done` gets the error that no server was reached.
+/// Adds credentials. The handle keeps them, even if `done` gets the error that no server was
+/// reached.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_add_auth(
     zh: Zh,

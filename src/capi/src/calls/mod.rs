@@ -1,6 +1,6 @@
-//! The calls that involve a server. Each request has an asynchronous form, `zoo_a…`, whose result goes
-//! to a [completion](crate::completions), and most have a blocking form. `locks.rs` has the locks for
-//! new C code, and `servers.rs` the calls that choose and report the server.
+//! The calls that involve a server. Each request has an asynchronous form, `zoo_a…`, whose result
+//! goes to a [completion](crate::completions), and most have a blocking form. `locks.rs` has the
+//! locks for new C code, and `servers.rs` the calls that choose and report the server.
 
 mod admin;
 mod create;

@@ -192,8 +192,9 @@ fn transaction<'a>(
     Ok((transaction, places))
 }
 
-/// Writes the results. If the transaction was refused, the operation that caused it has its code, the
-/// ones before it `ZOK`, and the ones after it `ZRUNTIMEINCONSISTENCY`. None of them was applied.
+/// Writes the results. If the transaction was refused, the operation that caused it has its code,
+/// the ones before it `ZOK`, and the ones after it `ZRUNTIMEINCONSISTENCY`. None of them was
+/// applied.
 fn fill(
     handle: &Handle,
     places: Vec<Place>,

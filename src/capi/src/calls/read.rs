@@ -1,5 +1,5 @@
-//! Reading nodes, with or without a watch. The functions with a `w` in their names take a watcher of
-//! their own; the others take a flag, which stands for the session watcher.
+//! Reading nodes, with or without a watch. The functions with a `w` in their names take a watcher
+//! of their own; the others take a flag, which stands for the session watcher.
 
 use std::ffi::c_int;
 use std::sync::Arc;
@@ -123,8 +123,8 @@ extern "C" fn zoo_awexists(
 
 // The data of a node.
 
-/// Where the data of a node goes. `len` is the size of the buffer, and then the number of bytes in it;
-/// -1 for null data. Data that does not fit is cut.
+/// Where the data of a node goes. `len` is the size of the buffer, and then the number of bytes in
+/// it; -1 for null data. Data that does not fit is cut.
 #[derive(Clone, Copy)]
 pub(super) struct DataOut {
     pub(super) buffer: Out<u8>,

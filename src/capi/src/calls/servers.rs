@@ -64,8 +64,8 @@ fn kept(text: &str) -> &'static CStr {
     }
 }
 
-/// Stores the address of the server in `address`, which has room for `len` bytes, and returns it. Null
-/// without a connection to a server that accepts writes.
+/// Stores the address of the server in `address`, which has room for `len` bytes, and returns it.
+/// Null without a connection to a server that accepts writes.
 ///
 /// # Safety
 /// `address` is null, or has that room.
