@@ -5,8 +5,8 @@ use crate::session::sasl::{Mechanism, Step};
 
 /// Answers up to three tokens of a server: each part of `data` that ends with a zero byte is one.
 ///
-/// Checked: no panic, memory use that depends on the received bytes, a short answer to a challenge, which never
-/// contains the password, and no success without a proof.
+/// Checked: no panic, memory use that depends on the received bytes, a short answer to a challenge,
+/// which never contains the password, and no success without a proof.
 pub fn challenge(data: &[u8], allow: &dyn Fn(usize)) {
     const PASSWORD: &str = "open sesame";
     let mut client = DigestMd5::new("bob".into(), PASSWORD.into(), "nonce".into());

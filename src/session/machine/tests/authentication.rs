@@ -244,7 +244,8 @@ fn question_about_merged_reads_finds_out_too_whether_the_server_requires_sasl() 
     assert_eq!(bench.said(), []);
 }
 
-/// A client with session 7, whose next connection has got as far as the first SASL token. Returns its xid.
+/// A client with session 7, whose next connection has got as far as the first SASL token. Returns
+/// its xid.
 fn log_in_again(bench: &mut Bench) -> i32 {
     bench.lose();
     bench.machine.authenticate_by(Box::new(TwoSteps::default()));
@@ -283,7 +284,8 @@ fn session_is_given_up_when_logins_have_failed_for_its_timeout() {
     finish_login(&mut bench, xid);
     assert_eq!(bench.machine.state(), Connected);
 
-    // The time starts anew after a login, and after a gap of more than two timeouts. Two failures are too few.
+    // The time starts anew after a login, and after a gap of more than two timeouts. Two failures
+    // are too few.
     bench.pass(1_000);
     let pauses = [0, 1, 12_001, 6_000, 12_001, 1, 5_998, 1];
     for (at, pause) in pauses.into_iter().enumerate() {

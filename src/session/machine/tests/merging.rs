@@ -192,7 +192,8 @@ fn read_that_repeats_the_last_one_is_not_sent_and_gets_its_answer() {
 fn crowd_that_reads_a_small_node_does_not_get_it_too_often_in_one_reply() {
     let mut bench = Bench::merging();
     bench.read_first(1);
-    // Each thread reads the common node, and then one of its own. All of them are known to be small.
+    // Each thread reads the common node, and then one of its own. All of them are known to be
+    // small.
     let mut read_all = || {
         for token in 0..200 {
             bench.get_at("/common", token);
