@@ -32,18 +32,19 @@
 //!
 //! | many calls at once, by | system calls per call | what is shared |
 //! |---|---|---|
-//! | 64 threads on one client | 1.1 | the write, the read, and one wake-up for all threads whose replies arrive together |
+//! | 64 threads on one client | 1.2 | the write, the read, and one wake-up for all threads whose replies arrive together |
 //! | [`submit`](Client::submit), 1,000 in flight | 0.01 | all of these; each call still costs a queue entry, an encoding and a decoding |
 //! | [`submit_all`](Client::submit_all) | 0.01 | also the queue entry, the slot for the reply and the reading of the clock |
 //!
-//! CI checks these figures; `scripts/bench` compares them with other clients.
+//! `scripts/bench/gates/run` in the repository counts the system calls of the first two rows.
+//! `scripts/bench/RESULTS.md` has rates and latencies, beside those of other clients.
 //!
 //! # Memory
 //!
 //! Paths and data are borrowed, and copied once, into the request. Replies are decoded in the
-//! thread that waits for them. Data of up to 2 KiB is copied once more, out of the reply; larger
-//! data stays in the buffer that it was received in. A request in flight takes about 173 bytes,
-//! including a path of up to 22 bytes.
+//! thread that waits for them. Data above 2 KiB is copied once, out of the read buffer; smaller
+//! data twice. `scripts/bench/RESULTS.md` gives the memory that a request in flight and a watch
+//! take.
 
 #[cfg(doc)]
 use crate::recipes::Cache;
