@@ -151,6 +151,8 @@ impl Cell {
                 matches!(name, "ours" | "java" | "kazoo") || (self.server, name) == (TLS, "cipher")
             }
             (_, "cipher") => false,
+            // Its driver hangs there until the time limit of three minutes.
+            ("inflight", "kazoo") => false,
             ("connect", "empty") => self.server == "null",
             (work, "empty") => work == "sync-get" && self.size == 100,
             ("lock", name) => !matches!(name, "raw" | "ours-batch" | "ours-c" | "c" | "c-nodns"),
