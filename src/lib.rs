@@ -222,27 +222,27 @@ mod secret;
 mod session;
 
 pub use client::builder::{ClientBuilder, ExpiryPolicy, WhenFull};
+pub use client::bulk::walk::{Walk, WalkNodes, WalkPaths};
 pub use client::op::{self, CreateMode, Created, Version, WatchMode, WatcherType};
-#[cfg(unix)]
-pub use client::poll_queue::{PollReceiver, PollSender, poll_queue};
 pub use client::retry::RetryPolicy;
 pub use client::server::{ServerVersion, four_letter_word};
 pub use client::session::{Session, SessionCredentials};
-pub use client::state_events::{StateEvents, StateListener};
 pub use client::transaction::{ClientTransaction, OpResult, Transaction, TransactionOp};
-pub use client::walk::{Walk, WalkNodes, WalkPaths};
+#[cfg(unix)]
+pub use client::watch::poll_queue::{PollReceiver, PollSender, poll_queue};
+pub use client::watch::states::{StateEvents, StateListener};
 pub use client::watch::{Watch, WatchWait};
 pub use client::{Client, Pending, PendingAll, WeakClient};
 pub use error::{Applied, At, ConnectFailure, Error, FailedHost, RecipeError, Result};
 #[cfg(feature = "gssapi")]
-pub use io::gssapi::Kerberos;
+pub use io::security::gssapi::Kerberos;
 #[cfg(any(feature = "sasl", feature = "gssapi"))]
-pub use io::sasl::Sasl;
+pub use io::security::sasl::Sasl;
+#[cfg(feature = "tls")]
+pub use io::security::tls::fingerprint::Fingerprint;
+#[cfg(feature = "tls")]
+pub use io::security::tls::settings::{Tls, TlsVersion, Verify};
 pub use io::session_lease::Loss;
-#[cfg(feature = "tls")]
-pub use io::tls::fingerprint::Fingerprint;
-#[cfg(feature = "tls")]
-pub use io::tls::settings::{Tls, TlsVersion, Verify};
 pub use io::when_disconnected::WhenDisconnected;
 pub use proto::acl::{Acl, ParseAclError, Permissions, digest_id};
 pub use proto::child_names::{ChildNames, ChildNamesIter};

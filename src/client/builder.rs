@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 
-use crate::client::calls::check_len;
+use crate::client::call::check_len;
 use crate::client::chroot::Chroot;
 use crate::client::handle::Handle;
 use crate::client::identities::Identities;
@@ -15,15 +15,15 @@ use crate::client::retry::RetryPolicy;
 use crate::client::session::SessionCredentials;
 use crate::client::{Client, Scope};
 use crate::error::{At, Error, Result, tried_words};
-use crate::io::event_thread::StateCallback;
+use crate::io::handoff::event::StateCallback;
 use crate::io::io_thread::{FirstFailure, Setup};
-#[cfg(any(feature = "sasl", feature = "gssapi"))]
-use crate::io::sasl::Sasl;
 use crate::io::security::Security;
+#[cfg(any(feature = "sasl", feature = "gssapi"))]
+use crate::io::security::sasl::Sasl;
 #[cfg(feature = "tls")]
-use crate::io::tls::settings::Tls;
+use crate::io::security::tls::settings::Tls;
 #[cfg(feature = "tls")]
-use crate::io::tls::source::Source;
+use crate::io::security::tls::source::Source;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::io::{random, threads};
 use crate::proto::request::AuthRequest;
@@ -453,7 +453,8 @@ impl ClientBuilder {
             return Err(invalid("the timeout in the session's credentials is below 1 ms".into()));
         }
         let chroot = Chroot::new(&parsed.chroot);
-        self.name_identities(&chroot.identities);
+        let identities = Identities::default();
+        self.name_identities(&identities);
         let security = self.security(parsed.is_secure).map_err(invalid)?;
         let setup = Setup {
             name: self.name,
@@ -483,6 +484,7 @@ impl ClientBuilder {
         let scope = Scope {
             shared: shared.clone(),
             chroot,
+            identities,
             timeout: self.call_timeout,
             deadline: None,
             wait_full: self.when_full == WhenFull::Wait,

@@ -4,21 +4,16 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use crate::client::identities::Identities;
-
-/// The part of the tree that a client uses as its root, and who the client is: what it takes to explain the
-/// reply to a request.
+/// The path prefix of a handle.
 #[derive(Clone, Debug)]
 pub struct Chroot {
     prefix: Arc<str>,
-    pub(crate) identities: Identities,
 }
 
 impl Chroot {
     /// `prefix` is empty for no chroot; otherwise it is a valid path other than "/".
     pub(crate) fn new(prefix: &str) -> Self {
-        let prefix = if prefix == "/" { "".into() } else { prefix.into() };
-        Self { prefix, identities: Identities::default() }
+        Self { prefix: if prefix == "/" { "".into() } else { prefix.into() } }
     }
 
     pub(crate) fn prefix(&self) -> &str {
@@ -27,12 +22,7 @@ impl Chroot {
 
     /// Returns a chroot below this one.
     pub(crate) fn below(&self, path: &str) -> Self {
-        Self { identities: self.identities.clone(), ..Self::new(&self.down(path)) }
-    }
-
-    /// Returns the whole tree, for the same client.
-    pub(crate) fn unrooted(&self) -> Self {
-        Self { identities: self.identities.clone(), ..Self::new("") }
+        Self::new(&self.down(path))
     }
 
     /// Converts a path to the server's path.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::error::{At, Error, Result};
-use crate::io::io_thread::Command;
+use crate::io::command::Command;
 use crate::io::shared::Shared;
 use crate::io::threads::Threads;
 

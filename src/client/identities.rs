@@ -1,96 +1,11 @@
-//! Logging in: the credentials that a program adds, and the identities that it has. The error of a call
-//! without permission names them.
+//! Who a client is logged in as. The error of a call without permission names these identities.
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use crate::client::Client;
-use crate::client::calls::{self, Limits};
-use crate::client::pending::{self, Waited, wait};
-use crate::error::{At, Error, Result};
-use crate::io::completion::Completion;
-use crate::io::io_thread::Command;
-use crate::io::slot::Slot;
-use crate::proto::request::AuthRequest;
 use crate::secret::Secret;
-use crate::session::Outcome;
-
-impl Client {
-    /// Adds credentials, such as `user:password` for the scheme `digest`, and waits for the server
-    /// to acknowledge them. The client sends them again on each new connection.
-    ///
-    /// # Errors
-    /// * [`Error::AuthFailed`] if the server rejected them. The client can then no longer be used.
-    /// * [`Error::Invalid`] if they exceed the [largest request](crate::ClientBuilder::max_request).
-    ///
-    /// # Blocking
-    /// Up to the call timeout.
-    #[doc(alias("zoo_add_auth", "addAuthInfo"))]
-    pub fn add_auth(&self, scheme: impl Into<String>, credential: impl Into<Secret>) -> Result<()> {
-        let slot = Slot::take();
-        let completion = |_| Completion::slot(&slot);
-        let deadline = self.queue_auth(scheme.into(), credential.into(), completion)?;
-        auth_result(match wait(&slot, deadline, Instant::now(), self.shared()) {
-            Waited::Outcome(outcome) => outcome,
-            Waited::Forked => return Err(Error::Forked { at: At::new(ADD_AUTH, "") }),
-        })
-    }
-
-    /// Adds credentials like [`add_auth`](Self::add_auth), but does not wait. Calls `done` on the
-    /// event thread when the server has acknowledged or rejected them, or at the call's deadline.
-    ///
-    /// # Errors
-    /// [`Error::Invalid`], [`Error::Busy`], [`Error::Closed`] and similar errors. After an error
-    /// `done` is dropped without being called.
-    ///
-    /// # Blocking
-    /// Only while too many requests are in flight.
-    #[doc(alias("zoo_add_auth", "add_auth_async"))]
-    pub fn add_auth_with(
-        &self,
-        scheme: impl Into<String>,
-        credential: impl Into<Secret>,
-        done: impl FnOnce(Result<()>) + Send + 'static,
-    ) -> Result<()> {
-        self.check_fork(ADD_AUTH, "")?;
-        let events = self.shared().events.clone();
-        let run = move |outcome| done(auth_result(outcome));
-        let completion = |deadline| Completion::callback(run, deadline, events);
-        self.queue_auth(scheme.into(), credential.into(), completion).map(drop)
-    }
-
-    /// Passes credentials to the IO thread. Returns the deadline of the call.
-    fn queue_auth(
-        &self,
-        scheme: String,
-        credential: Secret,
-        completion: impl FnOnce(Option<Instant>) -> Completion,
-    ) -> Result<Option<Instant>> {
-        // The server would close this connection, and every later one, because the credentials are
-        // sent again.
-        let request = AuthRequest { scheme: &scheme, credential: credential.expose() };
-        calls::check_len(request.len(), self.scope.max_request, ADD_AUTH, "")?;
-        let deadline = self.deadline(Instant::now());
-        self.enter(1, 0, Limits::of_call(deadline), ADD_AUTH, "")?;
-        self.scope.chroot.identities.add_auth(&scheme, &credential);
-        let command = Command::AddAuth { scheme, credential, token: completion(deadline) };
-        self.shared().command(command).map_err(|_| self.ended(ADD_AUTH, ""))?;
-        Ok(deadline)
-    }
-}
-
-/// Converts the outcome of added credentials.
-fn auth_result(outcome: Outcome) -> Result<()> {
-    match outcome {
-        Outcome::Reply(_) | Outcome::Batch(_) => Ok(()),
-        Outcome::Failed(failure) => Err(pending::failed(failure, At::new(ADD_AUTH, ""))),
-    }
-}
-
-const ADD_AUTH: &str = "add_auth";
 
 /// The identities of a client, shared by all its handles. Contains no secrets.
 #[derive(Clone, Default)]

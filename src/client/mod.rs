@@ -21,19 +21,15 @@
 pub(crate) mod builder;
 pub(crate) mod plain;
 
-pub(crate) mod background;
-mod batch;
-mod bulk_write;
-pub(crate) mod calls;
+mod auth;
+pub(crate) mod bulk;
+pub(crate) mod call;
 pub(crate) mod chroot;
 mod handle;
 pub(crate) mod identities;
 #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
 mod java_config;
 pub mod op;
-pub(crate) mod pending;
-#[cfg(unix)]
-pub(crate) mod poll_queue;
 pub(crate) mod protected_writes;
 pub(crate) mod refusal_pause;
 pub(crate) mod retry;
@@ -41,13 +37,9 @@ mod scope;
 pub(crate) mod server;
 pub(crate) mod session;
 mod short_path;
-pub(crate) mod state_events;
 pub(crate) mod transaction;
-pub(crate) mod tree;
 pub(crate) mod unique_create;
-pub(crate) mod walk;
 pub(crate) mod watch;
-pub(crate) mod watch_queue;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -56,15 +48,14 @@ use std::time::{Duration, Instant};
 
 use crate::client::handle::{Handle, deadline_after};
 use crate::error::{At, Error, Result};
-use crate::io::io_thread::Command;
-use crate::io::question::{self, Question, Unanswered};
+use crate::io::command::{Command, Question, Unanswered};
 use crate::io::shared::Shared;
 use crate::session::hosts::ConnectString;
 use crate::session::state::SessionState;
 use crate::session::watches::WatchId;
 
-pub use batch::PendingAll;
-pub use pending::Pending;
+pub use bulk::batch::PendingAll;
+pub use call::pending::Pending;
 pub(crate) use scope::Scope;
 
 /// A handle to a client of one ensemble.
@@ -145,9 +136,9 @@ impl Client {
         }
     }
 
-    /// See [`Scope::standing`].
-    fn standing(&self, op: &'static str, path: &str) -> Result<u64> {
-        self.scope.standing(op, path)
+    /// See [`Scope::check_session`].
+    fn check_session(&self, op: &'static str, path: &str) -> Result<u64> {
+        self.scope.check_session(op, path)
     }
 
     /// See [`Scope::ended`].
@@ -197,7 +188,7 @@ impl Client {
     /// read it.
     #[doc(alias("zoo_state", "getState", "client_state"))]
     pub fn state(&self) -> SessionState {
-        self.shared().standing().1
+        self.shared().epoch_and_state().1
     }
 
     /// Returns the session id, or 0 before the first session. Servers log it in hexadecimal. After
@@ -261,7 +252,7 @@ impl Client {
 
     /// Lets the IO thread act on this handle's session, and waits until `deadline`. After an error,
     /// it has not acted and will not.
-    pub(crate) fn ask_io<T>(
+    pub(crate) fn query_io_thread<T>(
         &self,
         op: &'static str,
         path: &str,
@@ -270,9 +261,9 @@ impl Client {
     ) -> Result<T> {
         self.check_fork(op, path)?;
         let pin = self.scope.pin;
-        question::ask(self.shared(), deadline, |question| command(pin, question)).map_err(|why| {
+        self.shared().query(deadline, |question| command(pin, question)).map_err(|why| {
             let at = || At::new(op, path);
-            match (why, self.standing(op, path)) {
+            match (why, self.check_session(op, path)) {
                 (Unanswered::TakenBack, _) => Error::Timeout { sent: false, at: at() },
                 (Unanswered::Refused, Err(error)) => error,
                 (Unanswered::Refused, Ok(_)) => Error::SessionExpired { sent: false, at: at() },
@@ -311,7 +302,7 @@ impl Client {
     }
 
     fn close_by(&self, deadline: impl FnOnce(&Handle) -> Instant) -> Result<()> {
-        if let Err(error @ Error::SessionExpired { .. }) = self.standing("close", "") {
+        if let Err(error @ Error::SessionExpired { .. }) = self.check_session("close", "") {
             return Err(error);
         }
         // Without a handle it is closed already.

@@ -8,8 +8,8 @@ use crate::client::transaction::ClientTransaction;
 use crate::client::watch::{Watch, Watcher};
 use crate::client::{Armed, Client};
 use crate::error::{Error, Result};
-use crate::io::io_thread::Command;
-use crate::io::watch_events::WatchEvents;
+use crate::io::command::Command;
+use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::acl::Acl;
 use crate::proto::stat::Stat;
 use crate::session::event::WatchedEvent;
@@ -297,11 +297,8 @@ impl Client {
             .map_err(|why| Error::invalid("remove_watches_local", path, why))?;
         let deadline = self.deadline(Instant::now());
         let server_path = self.scope().chroot.down(path).into_owned();
-        self.ask_io("remove_watches_local", path, deadline, |pin, ended| Command::EndWatches {
-            path: server_path,
-            watcher_type: kind,
-            pin,
-            ended,
+        self.query_io_thread("remove_watches_local", path, deadline, |pin, ended| {
+            Command::EndWatches { path: server_path, watcher_type: kind, pin, ended }
         })
     }
 

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use crate::client::Client;
-use crate::client::background::Background;
-use crate::client::calls::Limits;
+use crate::client::bulk::tree::is_over;
+use crate::client::call::Limits;
+use crate::client::call::background::Background;
 use crate::client::op::{self, Created, Operation, Version};
 use crate::client::refusal_pause::RefusalPause;
-use crate::client::tree::is_over;
 use crate::client::unique_create::{Ask, UniqueCreate};
 use crate::error::{At, Error, Result};
 use crate::io::random;

@@ -1,11 +1,11 @@
-//! The settings in which the handles of one client may differ, and the methods that return a handle with
-//! others.
+//! Per-handle settings, and the `with_…` methods that change them.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::client::Client;
 use crate::client::chroot::Chroot;
+use crate::client::identities::Identities;
 use crate::client::op::CreateMode;
 use crate::client::retry::RetryPolicy;
 use crate::error::{At, Error, Result};
@@ -19,6 +19,7 @@ use crate::session::state::SessionState;
 pub(crate) struct Scope {
     pub(crate) shared: Arc<Shared>,
     pub(crate) chroot: Chroot,
+    pub(crate) identities: Identities,
     pub(crate) timeout: Option<Duration>,
     /// The end of the call that this handle serves, if it was made for one.
     pub(crate) deadline: Option<Instant>,
@@ -36,8 +37,8 @@ pub(crate) struct Scope {
 
 impl Scope {
     /// Returns the session that a request made now belongs to.
-    pub(super) fn standing(&self, op: &'static str, path: &str) -> Result<u64> {
-        let (epoch, state) = self.shared.standing();
+    pub(super) fn check_session(&self, op: &'static str, path: &str) -> Result<u64> {
+        let (epoch, state) = self.shared.epoch_and_state();
         if self.pin.is_some_and(|pin| pin != epoch) {
             // Also if the client ended with its session: `ExpiryPolicy::Close`.
             return Err(Error::SessionExpired { sent: false, at: At::new(op, path) });
@@ -48,7 +49,7 @@ impl Scope {
     /// Returns why no more requests are accepted.
     pub(super) fn ended(&self, op: &'static str, path: &str) -> Error {
         let at = At::new(op, path);
-        match self.shared.standing().1 {
+        match self.shared.epoch_and_state().1 {
             SessionState::AuthFailed => Error::auth_failed(false, at),
             _ => Error::Closed { sent: false, at },
         }

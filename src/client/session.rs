@@ -10,9 +10,9 @@ use crossbeam_channel::Receiver;
 use crate::client::Client;
 use crate::client::handle::deadline_after;
 use crate::error::{At, Error, Result};
-use crate::io::io_thread::Command;
+use crate::io::command::Command;
 use crate::io::session_lease::{self, Loss, SessionLease};
-use crate::io::shared::Novelty;
+use crate::io::shared::ServerFeature;
 use crate::secret::Secret;
 use crate::session::Handover;
 use crate::session::state::SessionState;
@@ -29,7 +29,7 @@ impl Client {
     ///   between an expiry and the next one.
     /// * [`Error::Closed`] or [`Error::AuthFailed`] if the client has ended.
     pub fn session(&self) -> Result<Session> {
-        let epoch = self.standing("session", "")?;
+        let epoch = self.check_session("session", "")?;
         let state = self.state();
         let id = self.shared().session_id();
         if matches!(state, SessionState::Connecting | SessionState::Expired) {
@@ -39,7 +39,7 @@ impl Client {
         // The id and the epoch are read separately: if the epoch has changed, the id may be that of
         // the next session.
         let lease = self.shared().lease();
-        pinned.standing("session", "")?;
+        pinned.check_session("session", "")?;
         Ok(Session::new(pinned, id, lease))
     }
 
@@ -62,9 +62,10 @@ impl Client {
     #[doc(alias("zoo_client_id", "getSessionPasswd", "client_id"))]
     pub fn session_credentials(&self) -> Result<SessionCredentials> {
         let deadline = self.deadline(Instant::now());
-        let session = self.ask_io("session_credentials", "", deadline, |pin, answer| {
-            Command::Credentials { pin, answer }
-        })?;
+        let session =
+            self.query_io_thread("session_credentials", "", deadline, |pin, answer| {
+                Command::Credentials { pin, answer }
+            })?;
         Ok(SessionCredentials(session))
     }
 
@@ -88,8 +89,9 @@ impl Client {
         self.check_fork("detach", "")?;
         self.shared().wait_background(deadline_after(handle.close_timeout));
         let deadline = deadline_after(handle.close_timeout);
-        let session = self
-            .ask_io("detach", "", Some(deadline), |pin, answer| Command::Detach { pin, answer })?;
+        let session = self.query_io_thread("detach", "", Some(deadline), |pin, answer| {
+            Command::Detach { pin, answer }
+        })?;
         handle.wait_ended(deadline);
         Ok(SessionCredentials(session))
     }
@@ -135,7 +137,7 @@ impl Session {
     /// The session may nevertheless have expired. For a reliable answer, use
     /// [`is_sure`](Self::is_sure).
     pub fn is_alive(&self) -> bool {
-        let (epoch, state) = self.client.shared().standing();
+        let (epoch, state) = self.client.shared().epoch_and_state();
         Some(epoch) == self.client.scope().pin
             && !state.is_terminal()
             && state != SessionState::Expired
@@ -216,11 +218,11 @@ impl Session {
     }
 
     /// Whether this feature may be used: no server has answered in this session that it is unknown.
-    pub(crate) fn knows(&self, what: Novelty) -> bool {
+    pub(crate) fn knows(&self, what: ServerFeature) -> bool {
         !self.client.shared().is_without(what, self.epoch())
     }
 
-    pub(crate) fn note_without(&self, what: Novelty) {
+    pub(crate) fn note_without(&self, what: ServerFeature) {
         self.client.shared().note_without(what, self.epoch());
     }
 

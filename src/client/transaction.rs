@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use crate::client::chroot::Chroot;
-use crate::client::op::sealed::{Answer, Encode, Unread};
+use crate::client::op::sealed::{Answer, Encode, ReplyError};
 use crate::client::op::{Create, Created, Data, Delete, Encoded, Operation, SetData, Version};
 use crate::client::{Client, Pending};
 use crate::error::{Error, Result};
@@ -204,10 +204,10 @@ impl Member<'_> {
     }
 
     /// Appends the operation to a request.
-    fn encode(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<MemberMemo> {
+    fn encode(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<MemberState> {
         let wanted = self.write(chroot, writer)?;
         let is_hold = matches!(self, Self::CheckHold { .. });
-        Ok(MemberMemo { wanted, is_hold, op: self.name(), path: self.path().into() })
+        Ok(MemberState { wanted, is_hold, op: self.name(), path: self.path().into() })
     }
 
     fn write(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<Wanted> {
@@ -251,7 +251,7 @@ pub(crate) enum Wanted {
 
 /// The part of an operation that is needed to decode its result.
 #[derive(Debug)]
-pub struct MemberMemo {
+pub struct MemberState {
     wanted: Wanted,
     is_hold: bool,
     op: &'static str,
@@ -259,7 +259,7 @@ pub struct MemberMemo {
 }
 
 impl Encode for Transaction<'_> {
-    type Memo = Vec<MemberMemo>;
+    type DecodeState = Vec<MemberState>;
 
     const NAME: &'static str = "commit";
 
@@ -271,54 +271,63 @@ impl Encode for Transaction<'_> {
         self.members.iter().all(|member| member.name() == "check")
     }
 
-    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, Self::Memo)> {
+    fn encode(
+        &mut self,
+        chroot: &Chroot,
+        out: &mut Buffer,
+    ) -> Result<(Encoded, Self::DecodeState)> {
         out.make_room(64 * self.members.len());
         let start = frame::begin_frame(out);
         header::request_header(out, 0, OpCode::Multi);
         let mut writer = MultiWriter::new(out);
-        let mut memo = Vec::with_capacity(self.members.len());
+        let mut decode_state = Vec::with_capacity(self.members.len());
         for member in &self.members {
-            memo.push(member.encode(chroot, &mut writer)?);
+            decode_state.push(member.encode(chroot, &mut writer)?);
         }
         writer.finish();
         frame::end_frame(out, start);
         let mut encoded = Encoded::written(OpCode::Multi);
         encoded.is_empty = self.members.is_empty();
-        Ok((encoded, memo))
+        Ok((encoded, decode_state))
     }
 }
 
 impl Operation for Transaction<'_> {
     type Reply = Vec<OpResult>;
 
-    fn decode(answer: Answer<'_>, memo: Self::Memo) -> Result<Self::Reply, Unread> {
+    fn decode(
+        answer: Answer<'_>,
+        decode_state: Self::DecodeState,
+    ) -> Result<Self::Reply, ReplyError> {
         // If an operation failed, the reply header has no error, and the results contain the codes.
         // A header with an error refuses the whole request; older servers still send a body with
         // it.
         let header = answer.code;
         let results = match answer.body.read(multi::results) {
             Ok(results) => results,
-            Err(_) if header != Code::Ok => return Err(Unread::Code(header)),
+            Err(_) if header != Code::Ok => return Err(ReplyError::Code(header)),
             Err(error) => return Err(error.into()),
         };
         if let Some((index, code)) = multi::culprit(&results) {
-            let MemberMemo { op, path, is_hold, .. } = memo
+            let MemberState { op, path, is_hold, .. } = decode_state
                 .into_iter()
                 .nth(index)
-                .ok_or(Unread::Shape("a result for an operation that was not sent"))?;
+                .ok_or(ReplyError::Shape("a result for an operation that was not sent"))?;
             let is_lost = is_hold && matches!(code, Code::NoNode | Code::BadVersion);
-            return Err(Unread::Member { index, code, op, path, is_lost });
+            return Err(ReplyError::Member { index, code, op, path, is_lost });
         }
         if header != Code::Ok {
-            return Err(Unread::Code(header));
+            return Err(ReplyError::Code(header));
         }
-        if results.len() != memo.len() {
-            return Err(Unread::Shape("the number of results differs from that of the operations"));
+        if results.len() != decode_state.len() {
+            return Err(ReplyError::Shape(
+                "the number of results differs from that of the operations",
+            ));
         }
         let zxid = answer.zxid;
         results
             .into_iter()
-            .zip(memo)
+            .zip(decode_state)
             .map(|(result, member)| match (member.wanted, result) {
                 (Wanted::Check, MultiResult::Check) => Ok(OpResult::Checked),
                 (Wanted::Delete, MultiResult::Delete) => Ok(OpResult::Deleted),
@@ -328,7 +337,7 @@ impl Operation for Transaction<'_> {
                     let path = answer.chroot.up(path);
                     Ok(OpResult::Created(Created { path, stat, zxid }))
                 }
-                _ => Err(Unread::Shape("a result of the wrong kind")),
+                _ => Err(ReplyError::Shape("a result of the wrong kind")),
             })
             .collect()
     }
@@ -339,7 +348,7 @@ impl Operation for Transaction<'_> {
 pub(crate) struct EncodedTransaction {
     /// Without the end of the list.
     frame: Buffer,
-    memo: Vec<MemberMemo>,
+    decode_state: Vec<MemberState>,
 }
 
 impl EncodedTransaction {
@@ -347,7 +356,7 @@ impl EncodedTransaction {
         let mut frame = Buffer::default();
         frame::begin_frame(&mut frame);
         header::request_header(&mut frame, 0, OpCode::Multi);
-        Self { frame, memo: Vec::new() }
+        Self { frame, decode_state: Vec::new() }
     }
 
     /// Returns the size of the request in bytes, without the length of its frame.
@@ -358,26 +367,26 @@ impl EncodedTransaction {
     /// Returns a size in bytes that the reply does not exceed. The result of an operation contains its
     /// path and a [`Stat`] at most.
     pub(crate) fn longest_reply(&self) -> usize {
-        self.len() + self.memo.len() * Stat::LEN
+        self.len() + self.decode_state.len() * Stat::LEN
     }
 
     /// Adds an operation. After an error, the transaction is as it was.
     pub(crate) fn push(&mut self, op: &TransactionOp<'_>, chroot: &Chroot) -> Result<()> {
         let len = self.frame.len();
-        let memo = op.0.encode(chroot, &mut MultiWriter::new(&mut self.frame));
-        self.memo.push(memo.inspect_err(|_| self.frame.truncate(len))?);
+        let decode_state = op.0.encode(chroot, &mut MultiWriter::new(&mut self.frame));
+        self.decode_state.push(decode_state.inspect_err(|_| self.frame.truncate(len))?);
         Ok(())
     }
 
     /// Removes the last operation, before which the size was `len`.
     pub(crate) fn pop(&mut self, len: usize) {
         self.frame.truncate(len + 4 - multi::EMPTY.len());
-        self.memo.pop();
+        self.decode_state.pop();
     }
 }
 
 impl Encode for EncodedTransaction {
-    type Memo = Vec<MemberMemo>;
+    type DecodeState = Vec<MemberState>;
 
     const NAME: &'static str = "commit";
 
@@ -385,19 +394,22 @@ impl Encode for EncodedTransaction {
         ""
     }
 
-    fn encode(&mut self, _: &Chroot, out: &mut Buffer) -> Result<(Encoded, Self::Memo)> {
+    fn encode(&mut self, _: &Chroot, out: &mut Buffer) -> Result<(Encoded, Self::DecodeState)> {
         *out = std::mem::take(&mut self.frame);
         MultiWriter::new(out).finish();
         frame::end_frame(out, 0);
-        Ok((Encoded::written(OpCode::Multi), std::mem::take(&mut self.memo)))
+        Ok((Encoded::written(OpCode::Multi), std::mem::take(&mut self.decode_state)))
     }
 }
 
 impl Operation for EncodedTransaction {
     type Reply = Vec<OpResult>;
 
-    fn decode(answer: Answer<'_>, memo: Self::Memo) -> Result<Self::Reply, Unread> {
-        Transaction::decode(answer, memo)
+    fn decode(
+        answer: Answer<'_>,
+        decode_state: Self::DecodeState,
+    ) -> Result<Self::Reply, ReplyError> {
+        Transaction::decode(answer, decode_state)
     }
 }
 

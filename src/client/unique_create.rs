@@ -6,7 +6,7 @@
 //! server that answers now may not have seen the create yet.
 
 use crate::client::Client;
-use crate::client::background::Background;
+use crate::client::call::background::Background;
 use crate::client::op::{self, Operation};
 use crate::client::session::Session;
 use crate::error::{Applied, Error, Result};

@@ -14,65 +14,9 @@ use std::hash::{BuildHasherDefault, Hasher};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use crate::io::completion::Owed;
-use crate::io::event_queue::EventReceiver;
-use crate::session::Outcome;
-use crate::session::event::WatchedEvent;
-use crate::session::state::SessionState;
+use crate::io::handoff::event::{Event, ListenerId, StateCallback, WatchCallback};
+use crate::io::handoff::event_queue::EventReceiver;
 use crate::session::watches::WatchId;
-
-/// The callback of a watch.
-pub(crate) type WatchCallback = Box<dyn FnMut(WatchedEvent) + Send>;
-
-/// A state listener.
-pub(crate) type StateCallback = Box<dyn FnMut(SessionState) + Send>;
-
-/// The tasks of the event thread.
-pub(crate) enum Event {
-    /// Sent by callers, before the request that contains the id.
-    Watch(WatchId, WatchCallback),
-    Fire {
-        id: WatchId,
-        event: WatchedEvent,
-        last: bool,
-    },
-    Forget(WatchId),
-    Complete {
-        run: Box<dyn Owed>,
-        outcome: Outcome,
-    },
-    Listen(ListenerId, StateCallback),
-    Unlisten(ListenerId),
-    State(SessionState),
-    /// Call this every [`REPEAT_EVERY`], until it returns false.
-    Repeat(Box<dyn FnMut() -> bool + Send>),
-    /// A warning to log. The user's logger may block, so it is not called on the IO thread.
-    Warn(String),
-    /// No event follows this one.
-    Last,
-}
-
-/// The id of a state listener.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct ListenerId(pub(crate) u64);
-
-impl std::fmt::Debug for Event {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let name = match self {
-            Self::Watch(..) => "Watch",
-            Self::Fire { .. } => "Fire",
-            Self::Forget(..) => "Forget",
-            Self::Complete { .. } => "Complete",
-            Self::Listen(..) => "Listen",
-            Self::Unlisten(..) => "Unlisten",
-            Self::State(..) => "State",
-            Self::Repeat(..) => "Repeat",
-            Self::Warn(..) => "Warn",
-            Self::Last => "Last",
-        };
-        f.write_str(name)
-    }
-}
 
 /// A hasher for ids that the client assigns itself. Nobody else can choose them, so it needs no
 /// protection against deliberate collisions.

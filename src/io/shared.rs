@@ -1,8 +1,8 @@
 //! The data that the threads of one client share: queues, a few published values, and the number of
 //! requests.
 //!
-//! Each value is written only by the IO thread. A request takes no lock here, except for the limit
-//! when it is reached.
+//! The IO thread publishes the session's state. Callers update the counters. A request takes no lock
+//! here, except for the limit when it is reached.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -13,14 +13,14 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
 
-use crate::io::event_queue::EventSender;
-use crate::io::event_thread::Event;
-use crate::io::group_wait::GroupWait;
-use crate::io::in_flight_limit::InFlightLimit;
-use crate::io::io_thread::{Command, Submit};
+use crate::io::command::{Command, Question, Submit, Unanswered};
+use crate::io::handoff::event::Event;
+use crate::io::handoff::event_queue::EventSender;
+use crate::io::handoff::group_wait::GroupWait;
+use crate::io::handoff::in_flight_limit::InFlightLimit;
+use crate::io::handoff::wake_flag::WakeFlag;
 use crate::io::security::Security;
 use crate::io::session_lease::{Loss, SessionLease};
-use crate::io::wake_flag::WakeFlag;
 use crate::session::Request;
 use crate::session::state::SessionState;
 
@@ -51,8 +51,8 @@ pub(crate) struct Shared {
     pub(crate) security: Security,
     pub(crate) group: GroupWait,
     next_id: AtomicU64,
-    /// The epoch of the last session in which a server did not know the [`Novelty`].
-    without_lasting: AtomicU64,
+    /// The epoch of the last session in which a server did not know the [`ServerFeature`].
+    without_persistent: AtomicU64,
     without_stat: AtomicU64,
     pid: u32,
     /// Whether a server has confirmed the end of the session, or there was no session to end.
@@ -83,9 +83,9 @@ pub(crate) struct Packed(u64);
 /// Features that old servers do not know. Such a server answers with an error and closes the
 /// connection, so it is asked only once per session.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Novelty {
+pub(crate) enum ServerFeature {
     /// Persistent watches, since 3.6.
-    LastingWatches,
+    PersistentWatches,
     /// Creates that return a Stat, since 3.5.
     CreateWithStat,
 }
@@ -122,7 +122,7 @@ impl Shared {
             security,
             group: GroupWait::default(),
             next_id: AtomicU64::new(1),
-            without_lasting: AtomicU64::new(0),
+            without_persistent: AtomicU64::new(0),
             without_stat: AtomicU64::new(0),
             pid: std::process::id(),
             session_ended: AtomicBool::new(false),
@@ -150,6 +150,15 @@ impl Shared {
         Ok(())
     }
 
+    /// Sends a question to the IO thread, and waits for the answer until `deadline`.
+    pub(crate) fn query<T>(
+        &self,
+        deadline: Option<Instant>,
+        command: impl FnOnce(Question<T>) -> Command,
+    ) -> Result<T, Unanswered> {
+        Question::round_trip(deadline, |question| self.command(command(question)))
+    }
+
     /// Wakes the IO thread if it has announced that it sleeps.
     fn wake(&self) {
         self.wake_flag.wake(|| {
@@ -172,7 +181,7 @@ impl Shared {
     }
 
     /// Returns the number of the session and its state, read together.
-    pub(crate) fn standing(&self) -> (u64, SessionState) {
+    pub(crate) fn epoch_and_state(&self) -> (u64, SessionState) {
         let word = self.word.load(Ordering::SeqCst);
         (word >> 8, SessionState::from_u8((word & 0xff) as u8))
     }
@@ -256,18 +265,18 @@ impl Shared {
     }
 
     /// Records that a server of this session does not know the feature.
-    pub(crate) fn note_without(&self, what: Novelty, epoch: u64) {
+    pub(crate) fn note_without(&self, what: ServerFeature, epoch: u64) {
         self.without(what).store(epoch, Ordering::Relaxed);
     }
 
-    pub(crate) fn is_without(&self, what: Novelty, epoch: u64) -> bool {
+    pub(crate) fn is_without(&self, what: ServerFeature, epoch: u64) -> bool {
         self.without(what).load(Ordering::Relaxed) == epoch
     }
 
-    fn without(&self, what: Novelty) -> &AtomicU64 {
+    fn without(&self, what: ServerFeature) -> &AtomicU64 {
         match what {
-            Novelty::LastingWatches => &self.without_lasting,
-            Novelty::CreateWithStat => &self.without_stat,
+            ServerFeature::PersistentWatches => &self.without_persistent,
+            ServerFeature::CreateWithStat => &self.without_stat,
         }
     }
 

@@ -7,9 +7,10 @@ use std::thread::{self, JoinHandle};
 
 use crossbeam_channel::unbounded;
 
-use crate::io::event_queue::event_queue;
-use crate::io::event_thread::{self, Event, ListenerId};
-use crate::io::in_flight_limit::InFlightLimit;
+use crate::io::event_thread;
+use crate::io::handoff::event::{Event, ListenerId};
+use crate::io::handoff::event_queue::event_queue;
+use crate::io::handoff::in_flight_limit::InFlightLimit;
 use crate::io::io_thread::{FEW_BYTES, IoThread, Setup};
 use crate::io::shared::Shared;
 use crate::session::state::SessionState;
@@ -65,7 +66,7 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
             if run.is_err() {
                 // This is a bug in this crate, or in the program's logger. Close the client, so that
                 // it cannot remain in an undefined state.
-                let (epoch, _) = shared.standing();
+                let (epoch, _) = shared.epoch_and_state();
                 shared.publish(epoch, SessionState::Closed);
                 let _ = catch_unwind(AssertUnwindSafe(|| io_thread.abort()));
                 // Last, because the logger may panic again, as `println!` does without a reader.

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::sealed::{Answer, Encode, Unread};
+use super::sealed::{Answer, Encode, ReplyError};
 use super::{Encoded, Operation, server_path};
 use crate::client::chroot::Chroot;
 use crate::client::watch::Watcher;
@@ -61,7 +61,7 @@ macro_rules! path_operation {
         }
 
         impl Encode for $name<'_> {
-            type Memo = ();
+            type DecodeState = ();
 
             const NAME: &'static str = $method;
 
@@ -85,7 +85,7 @@ macro_rules! path_operation {
         impl Operation for $name<'_> {
             type Reply = $reply;
 
-            fn decode($answer: Answer<'_>, (): ()) -> Result<$reply, Unread> {
+            fn decode($answer: Answer<'_>, (): ()) -> Result<$reply, ReplyError> {
                 $decode
             }
         }
@@ -130,7 +130,7 @@ impl WhoAmI {
 }
 
 impl Encode for WhoAmI {
-    type Memo = ();
+    type DecodeState = ();
 
     const NAME: &'static str = "who_am_i";
 
@@ -150,7 +150,7 @@ impl Encode for WhoAmI {
 impl Operation for WhoAmI {
     type Reply = Vec<AuthInfo>;
 
-    fn decode(answer: Answer<'_>, (): ()) -> Result<Self::Reply, Unread> {
+    fn decode(answer: Answer<'_>, (): ()) -> Result<Self::Reply, ReplyError> {
         Ok(answer.ok()?.body.read(reply::client_infos)?)
     }
 }
@@ -189,7 +189,7 @@ impl GetConfig {
 }
 
 impl Encode for GetConfig {
-    type Memo = ();
+    type DecodeState = ();
 
     const NAME: &'static str = "get_config";
 
@@ -215,7 +215,7 @@ impl Encode for GetConfig {
 impl Operation for GetConfig {
     type Reply = (Vec<u8>, Stat);
 
-    fn decode(answer: Answer<'_>, (): ()) -> Result<Self::Reply, Unread> {
+    fn decode(answer: Answer<'_>, (): ()) -> Result<Self::Reply, ReplyError> {
         let (data, stat) = answer.data()?;
         Ok((data.unwrap_or_default(), stat))
     }
@@ -267,7 +267,7 @@ impl Reconfig {
 }
 
 impl Encode for Reconfig {
-    type Memo = ();
+    type DecodeState = ();
 
     const NAME: &'static str = "reconfig";
 
@@ -292,7 +292,7 @@ impl Encode for Reconfig {
 impl Operation for Reconfig {
     type Reply = (Vec<u8>, Stat);
 
-    fn decode(answer: Answer<'_>, (): ()) -> Result<Self::Reply, Unread> {
+    fn decode(answer: Answer<'_>, (): ()) -> Result<Self::Reply, ReplyError> {
         let (data, stat) = answer.data()?;
         Ok((data.unwrap_or_default(), stat))
     }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use super::sealed::{Answer, Encode, Unread};
+use super::sealed::{Answer, Encode, ReplyError};
 use super::{Data, Encoded, Operation};
 use crate::client::chroot::Chroot;
 use crate::error::{Error, Result};
@@ -202,7 +202,7 @@ impl CreateMode {
 }
 
 impl Encode for Create<'_> {
-    type Memo = ();
+    type DecodeState = ();
 
     const NAME: &'static str = "create";
 
@@ -222,7 +222,7 @@ impl Encode for Create<'_> {
 impl Operation for Create<'_> {
     type Reply = Created;
 
-    fn decode(answer: Answer<'_>, (): ()) -> Result<Created, Unread> {
+    fn decode(answer: Answer<'_>, (): ()) -> Result<Created, ReplyError> {
         let Answer { op, body, chroot, zxid, .. } = answer.ok()?;
         let (path, stat) = match op {
             OpCode::Create => (body.read(reply::path)?, None),

@@ -41,10 +41,11 @@ pub use crate::proto::watcher_type::WatcherType;
 pub use write::{Delete, SetAcl, SetData, Version};
 
 use crate::client::chroot::Chroot;
+use crate::client::identities::Identities;
 use crate::client::watch::Watcher;
 use crate::error::{At, Error, Result};
-use crate::io::event_thread::WatchCallback;
-use crate::io::io_thread::Sink;
+use crate::io::command::Sink;
+use crate::io::handoff::event::WatchCallback;
 use crate::path;
 use crate::proto::body::Body;
 use crate::proto::buffer::Buffer;
@@ -64,9 +65,12 @@ pub trait Operation: sealed::Encode {
     /// The result of the operation.
     type Reply: Send + 'static;
 
-    /// Decodes the reply. `memo` is what [`sealed::Encode::encode`] returned with the request.
+    /// Decodes the reply. `decode_state` is what [`sealed::Encode::encode`] returned with the request.
     #[doc(hidden)]
-    fn decode(answer: Answer<'_>, memo: Self::Memo) -> Result<Self::Reply, Unread>;
+    fn decode(
+        answer: Answer<'_>,
+        decode_state: Self::DecodeState,
+    ) -> Result<Self::Reply, ReplyError>;
 }
 
 pub(crate) mod sealed {
@@ -75,7 +79,7 @@ pub(crate) mod sealed {
     /// Encoding of the request.
     pub trait Encode: Send {
         /// What must be kept until the reply arrives.
-        type Memo: Send + 'static;
+        type DecodeState: Send + 'static;
 
         const NAME: &'static str;
 
@@ -91,7 +95,7 @@ pub(crate) mod sealed {
             &mut self,
             chroot: &Chroot,
             out: &mut Buffer,
-        ) -> Result<(Encoded, Self::Memo), Error>;
+        ) -> Result<(Encoded, Self::DecodeState), Error>;
     }
 
     /// The reply, as received.
@@ -107,7 +111,7 @@ pub(crate) mod sealed {
 
     /// Why a reply does not contain the expected result.
     #[derive(Debug)]
-    pub enum Unread {
+    pub enum ReplyError {
         /// The server returned an error code.
         Code(Code),
         /// One operation of a transaction was refused: its index, code, name and path, and whether
@@ -119,14 +123,14 @@ pub(crate) mod sealed {
         Shape(&'static str),
     }
 
-    impl From<DecodeError> for Unread {
+    impl From<DecodeError> for ReplyError {
         fn from(error: DecodeError) -> Self {
             Self::Bytes(error)
         }
     }
 }
 
-use sealed::{Answer, Unread};
+use sealed::{Answer, ReplyError};
 
 /// What the client must know about an encoded request. It is small because each one is moved a few
 /// times.
@@ -164,10 +168,10 @@ impl Encoded {
     fn watch(mut self, path: &str, kind: WatchKind, watcher: Option<Watcher>) -> Self {
         let sink = match watcher {
             None => return self,
-            Some(Watcher::Handle(post)) => Sink::Handle(post),
-            Some(Watcher::Callback { call, hears_states }) => {
+            Some(Watcher::Handle(sender)) => Sink::Handle(sender),
+            Some(Watcher::Callback { call, wants_states }) => {
                 self.callback = Some(call);
-                Sink::Callback { hears_states }
+                Sink::Callback { wants_states }
             }
         };
         let arming = Arming { path: path.into(), kind, id: WatchId(0), sink };
@@ -178,31 +182,31 @@ impl Encoded {
 
 impl Answer<'_> {
     /// Decodes the data and `Stat` of a node.
-    fn data(self) -> Result<(Option<Vec<u8>>, Stat), Unread> {
+    fn data(self) -> Result<(Option<Vec<u8>>, Stat), ReplyError> {
         Ok(self.ok()?.body.into_data()?)
     }
 
     /// Returns an error unless the code is OK.
-    fn ok(self) -> Result<Self, Unread> {
+    fn ok(self) -> Result<Self, ReplyError> {
         match self.code {
             Code::Ok => Ok(self),
-            code => Err(Unread::Code(code)),
+            code => Err(ReplyError::Code(code)),
         }
     }
 }
 
-impl Unread {
-    /// Converts this to the error of a call at `at`, made with `chroot`.
-    pub(crate) fn into_error(self, at: Box<At>, chroot: &Chroot) -> Error {
+impl ReplyError {
+    /// Converts this to the error of a call at `at`, which `who` made with `chroot`.
+    pub(crate) fn into_error(self, at: Box<At>, chroot: &Chroot, who: &Identities) -> Error {
         match self {
             Self::Code(Code::SessionExpired) => Error::SessionExpired { sent: true, at },
             Self::Member { code: Code::SessionExpired, op, path, .. } => {
                 Error::SessionExpired { sent: true, at: At::new(op, path) }
             }
             Self::Code(Code::AuthFailed) => Error::auth_failed(true, at),
-            Self::Code(code) => Error::Refused { code, at: explained(at, code, chroot) },
+            Self::Code(code) => Error::Refused { code, at: explained(at, code, chroot, who) },
             Self::Member { index, code, op, path, is_lost } => {
-                let at = explained(At::new(op, path), code, chroot).lost(is_lost);
+                let at = explained(At::new(op, path), code, chroot, who).lost(is_lost);
                 Error::Transaction { index, code, at }
             }
             Self::Bytes(error) => Error::Protocol { what: error.to_string().into(), at },
@@ -212,9 +216,9 @@ impl Unread {
 }
 
 /// Adds what the error has to name: the chroot, and who is not allowed to make the call.
-fn explained(at: Box<At>, code: Code, chroot: &Chroot) -> Box<At> {
+fn explained(at: Box<At>, code: Code, chroot: &Chroot, who: &Identities) -> Box<At> {
     let at = at.below(chroot.prefix());
-    if code == Code::NoAuth { at.by(chroot.identities.to_string()) } else { at }
+    if code == Code::NoAuth { at.by(who.to_string()) } else { at }
 }
 
 /// Validates `path` and converts it to the server's path.

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::sealed::{Answer, Encode, Unread};
+use super::sealed::{Answer, Encode, ReplyError};
 use super::{Encoded, Operation, server_path};
 use crate::client::chroot::Chroot;
 use crate::client::watch::Watcher;
@@ -69,7 +69,7 @@ macro_rules! watched_read {
         }
 
         impl Encode for $name<'_> {
-            type Memo = ();
+            type DecodeState = ();
 
             const NAME: &'static str = $method;
 
@@ -95,7 +95,7 @@ macro_rules! watched_read {
         impl Operation for $name<'_> {
             type Reply = $reply;
 
-            fn decode($answer: Answer<'_>, (): ()) -> Result<$reply, Unread> {
+            fn decode($answer: Answer<'_>, (): ()) -> Result<$reply, ReplyError> {
                 $decode
             }
         }
@@ -163,7 +163,7 @@ impl<'a> GetAcl<'a> {
 }
 
 impl Encode for GetAcl<'_> {
-    type Memo = ();
+    type DecodeState = ();
 
     const NAME: &'static str = "get_acl";
 
@@ -187,7 +187,7 @@ impl Encode for GetAcl<'_> {
 impl Operation for GetAcl<'_> {
     type Reply = (Vec<Acl>, Stat);
 
-    fn decode(answer: Answer<'_>, (): ()) -> Result<Self::Reply, Unread> {
+    fn decode(answer: Answer<'_>, (): ()) -> Result<Self::Reply, ReplyError> {
         Ok(answer.ok()?.body.read(reply::acl)?)
     }
 }
@@ -251,7 +251,7 @@ impl Extend<ReadItem> for MultiRead {
 }
 
 impl Encode for MultiRead {
-    type Memo = usize;
+    type DecodeState = usize;
 
     const NAME: &'static str = "multi_read";
 
@@ -288,10 +288,10 @@ impl Encode for MultiRead {
 impl Operation for MultiRead {
     type Reply = Vec<ReadOutcome>;
 
-    fn decode(answer: Answer<'_>, asked: usize) -> Result<Self::Reply, Unread> {
+    fn decode(answer: Answer<'_>, asked: usize) -> Result<Self::Reply, ReplyError> {
         let results = answer.ok()?.body.read(multi::results)?;
         if results.len() != asked {
-            return Err(Unread::Shape("the number of results differs from that of the reads"));
+            return Err(ReplyError::Shape("the number of results differs from that of the reads"));
         }
         results
             .into_iter()
@@ -299,7 +299,7 @@ impl Operation for MultiRead {
                 MultiResult::Children(names) => Ok(ReadOutcome::Children(names)),
                 MultiResult::Data(data, stat) => Ok(ReadOutcome::Data(data, stat)),
                 MultiResult::Error(code) => Ok(ReadOutcome::Refused(Code::from_raw(code))),
-                _ => Err(Unread::Shape("a result of the wrong kind")),
+                _ => Err(ReplyError::Shape("a result of the wrong kind")),
             })
             .collect()
     }

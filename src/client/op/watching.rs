@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::sealed::{Answer, Encode, Unread};
+use super::sealed::{Answer, Encode, ReplyError};
 use super::{Encoded, Operation, server_path};
 use crate::client::chroot::Chroot;
 use crate::client::watch::Watcher;
@@ -63,7 +63,7 @@ impl<'a> AddWatch<'a> {
 }
 
 impl Encode for AddWatch<'_> {
-    type Memo = ();
+    type DecodeState = ();
 
     const NAME: &'static str = "add_watch";
 
@@ -87,7 +87,7 @@ impl Encode for AddWatch<'_> {
 impl Operation for AddWatch<'_> {
     type Reply = ();
 
-    fn decode(answer: Answer<'_>, (): ()) -> Result<(), Unread> {
+    fn decode(answer: Answer<'_>, (): ()) -> Result<(), ReplyError> {
         answer.ok().map(drop)
     }
 }
@@ -111,7 +111,7 @@ impl<'a> RemoveWatches<'a> {
 }
 
 impl Encode for RemoveWatches<'_> {
-    type Memo = ();
+    type DecodeState = ();
 
     const NAME: &'static str = "remove_watches";
 
@@ -134,7 +134,7 @@ impl Encode for RemoveWatches<'_> {
 impl Operation for RemoveWatches<'_> {
     type Reply = ();
 
-    fn decode(answer: Answer<'_>, (): ()) -> Result<(), Unread> {
+    fn decode(answer: Answer<'_>, (): ()) -> Result<(), ReplyError> {
         answer.ok().map(drop)
     }
 }
@@ -156,7 +156,7 @@ impl<'a> CheckWatches<'a> {
 }
 
 impl Encode for CheckWatches<'_> {
-    type Memo = ();
+    type DecodeState = ();
 
     const NAME: &'static str = "check_watches";
 
@@ -181,7 +181,7 @@ impl Encode for CheckWatches<'_> {
 impl Operation for CheckWatches<'_> {
     type Reply = bool;
 
-    fn decode(answer: Answer<'_>, (): ()) -> Result<bool, Unread> {
+    fn decode(answer: Answer<'_>, (): ()) -> Result<bool, ReplyError> {
         match answer.code {
             Code::NoWatcher => Ok(false),
             _ => answer.ok().map(|_| true),

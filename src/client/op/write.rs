@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::sealed::{Answer, Encode, Unread};
+use super::sealed::{Answer, Encode, ReplyError};
 use super::{Data, Encoded, Operation, server_path};
 use crate::client::chroot::Chroot;
 use crate::error::{Error, Result};
@@ -84,7 +84,7 @@ impl<'a> SetData<'a> {
 }
 
 impl Encode for SetData<'_> {
-    type Memo = ();
+    type DecodeState = ();
 
     const NAME: &'static str = "set_data";
 
@@ -106,7 +106,7 @@ impl Encode for SetData<'_> {
 impl Operation for SetData<'_> {
     type Reply = Stat;
 
-    fn decode(answer: Answer<'_>, (): ()) -> Result<Stat, Unread> {
+    fn decode(answer: Answer<'_>, (): ()) -> Result<Stat, ReplyError> {
         Ok(answer.ok()?.body.read(reply::stat)?)
     }
 }
@@ -142,7 +142,7 @@ impl<'a> Delete<'a> {
 }
 
 impl Encode for Delete<'_> {
-    type Memo = ();
+    type DecodeState = ();
 
     const NAME: &'static str = "delete";
 
@@ -163,7 +163,7 @@ impl Encode for Delete<'_> {
 impl Operation for Delete<'_> {
     type Reply = ();
 
-    fn decode(answer: Answer<'_>, (): ()) -> Result<(), Unread> {
+    fn decode(answer: Answer<'_>, (): ()) -> Result<(), ReplyError> {
         answer.ok().map(drop)
     }
 }
@@ -192,7 +192,7 @@ impl<'a> SetAcl<'a> {
 }
 
 impl Encode for SetAcl<'_> {
-    type Memo = ();
+    type DecodeState = ();
 
     const NAME: &'static str = "set_acl";
 
@@ -218,7 +218,7 @@ impl Encode for SetAcl<'_> {
 impl Operation for SetAcl<'_> {
     type Reply = Stat;
 
-    fn decode(answer: Answer<'_>, (): ()) -> Result<Stat, Unread> {
+    fn decode(answer: Answer<'_>, (): ()) -> Result<Stat, ReplyError> {
         Ok(answer.ok()?.body.read(reply::stat)?)
     }
 }

@@ -3,6 +3,7 @@
 use super::BASE;
 use super::script::Script;
 use crate::client::chroot::Chroot;
+use crate::client::identities::Identities;
 use crate::client::op::sealed::Answer;
 use crate::client::op::{self, Operation};
 use crate::client::transaction::Transaction;
@@ -55,7 +56,7 @@ impl Given<'_> {
             chroot: &chroot,
         };
         if let Err(unread) = O::decode(answer, memo) {
-            let error = unread.into_error(At::new(name, path), &chroot);
+            let error = unread.into_error(At::new(name, path), &chroot, &Identities::default());
             assert!(!error.to_string().is_empty());
         }
     }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::{IoThread, MAX_OUT, Sink, Submit};
-use crate::io::completion::Completion;
+use crate::io::handoff::completion::Completion;
+use crate::io::handoff::slot::Wait;
 use crate::io::pipeline::Pipeline;
-use crate::io::slot::Wait;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::session::{Change, Effect, Failure, Outcome, Request};
 

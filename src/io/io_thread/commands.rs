@@ -1,122 +1,16 @@
-//! The commands of the callers, and how they are carried out.
+//! Carries out the commands of the callers.
 
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use crossbeam_channel::Sender;
-
-use super::{Closing, Connection, IoThread, MAX_COMMANDS, SWEEP_EVERY, Sink};
-use crate::error::{Error, FailedHost, Reason};
-use crate::io::completion::Completion;
-use crate::io::in_flight_limit::InFlightLimit;
-use crate::io::pipeline::Pipeline;
-use crate::io::question::Question;
-use crate::io::security::Prepared;
+use super::{Closing, Connection, IoThread, MAX_COMMANDS, SWEEP_EVERY};
+use crate::error::Error;
+use crate::io::command::Command;
+use crate::io::handoff::completion::Completion;
 use crate::io::when_disconnected::WhenDisconnected;
-use crate::proto::watcher_type::WatcherType;
-use crate::secret::Secret;
 use crate::session::hosts::Host;
 use crate::session::link::Owner;
-use crate::session::probing::Verdict;
 use crate::session::state::SessionState;
-use crate::session::watches::WatchId;
-use crate::session::{Effect, Failure, Handover, Outcome, Request};
-
-/// A command from a caller.
-#[derive(Debug)]
-pub(crate) enum Command {
-    Submit(Submit),
-    /// Send the request at this time.
-    Postpone(Instant, Submit),
-    AddAuth {
-        scheme: String,
-        credential: Secret,
-        token: Completion,
-    },
-    /// Deliver this reply to a request that no server has to answer.
-    Reply(Completion, Outcome),
-    /// A watch handle was dropped.
-    Unwatch {
-        path: Arc<str>,
-        id: WatchId,
-    },
-    /// Remove watches from a path without a request to the server. Returns how many there were.
-    EndWatches {
-        path: String,
-        watcher_type: WatcherType,
-        pin: Option<u64>,
-        ended: Question<usize>,
-    },
-    SetHosts(Vec<Host>),
-    /// The last sender is notified once the subscription has started.
-    Subscribe(SubscriberId, Sender<SessionState>, Sender<()>),
-    Unsubscribe(SubscriberId),
-    /// A caller abandoned a request that had not been sent.
-    GivenUp,
-    /// Return each host that has failed, with its last failure.
-    Tried(Sender<Vec<FailedHost>>),
-    Resolved(Host, Result<Vec<SocketAddr>, String>),
-    /// A connection attempt can continue.
-    Prepared {
-        id: usize,
-        address: SocketAddr,
-        prepared: Box<Result<Prepared, Reason>>,
-    },
-    Probed(Verdict),
-    /// Return the session's id and password. Without a session there is no reply.
-    Credentials {
-        pin: Option<u64>,
-        answer: Question<Handover>,
-    },
-    /// End the client but not the session, and return the session's id and password. Without a
-    /// session there is no reply, and the client continues.
-    Detach {
-        pin: Option<u64>,
-        answer: Question<Handover>,
-    },
-    /// End the client, but leave its session to the client that had it before.
-    Leave,
-    Close {
-        deadline: Instant,
-    },
-}
-
-/// The id of a queue of states.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SubscriberId(pub(crate) u64);
-
-/// A request and the session that it belongs to.
-#[derive(Debug)]
-pub(crate) struct Submit {
-    pub(crate) request: Request<Completion, Sink>,
-    pub(crate) epoch: u64,
-    /// Waits for a connection even if the client's calls do not.
-    pub(crate) patient: bool,
-    /// The pipeline that the request belongs to, if any.
-    pub(crate) pipeline: Option<Arc<Pipeline>>,
-}
-
-impl Submit {
-    /// Returns the command to send the request after `pause`. Until then it has no place among the
-    /// requests in flight; from then on it has one, regardless of the limit.
-    pub(crate) fn after(self, pause: Duration, in_flight_limit: &InFlightLimit) -> Command {
-        match Instant::now().checked_add(pause).filter(|_| !pause.is_zero()) {
-            Some(at) => Command::Postpone(at, self),
-            None => {
-                in_flight_limit.force(self.request.frame.len());
-                Command::Submit(self)
-            }
-        }
-    }
-
-    /// Ends the request's pipeline, because the request is never sent.
-    pub(super) fn breaks_pipeline(&self) {
-        if let Some(pipeline) = &self.pipeline {
-            pipeline.breaks();
-        }
-    }
-}
+use crate::session::{Effect, Failure, Outcome};
 
 impl IoThread {
     pub(super) fn take_commands(&mut self, now: Instant) {
@@ -347,7 +241,6 @@ impl IoThread {
         self.next_sweep = next.map(|at| at.max(now + SWEEP_EVERY));
     }
 }
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use super::{Arrived, Connection, IoThread};
 use crate::error::Reason;
-use crate::io::dial::Dialed;
-use crate::io::transport;
+use crate::io::net::dial::Dialed;
+use crate::io::net::transport;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::proto::frame::FrameBuffer;
 use crate::session::Disconnect;

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::thread::Thread;
 
 use super::Sink;
-use crate::io::completion::Completion;
-use crate::io::event_thread::Event;
+use crate::io::handoff::completion::Completion;
+use crate::io::handoff::event::Event;
+use crate::io::handoff::slot::{Abandoned, Wake};
+use crate::io::handoff::watch_events::WatchEventSender;
 use crate::io::shared::Shared;
-use crate::io::slot::{Abandoned, Wake};
-use crate::io::watch_events::WatchEventSender;
 use crate::session::Outcome;
 use crate::session::event::WatchedEvent;
 use crate::session::watches::WatchId;
@@ -81,9 +81,9 @@ impl Deliveries {
             Sink::Callback { .. } => {
                 let _ = self.shared.events.send(Event::Fire { id, event, last });
             }
-            Sink::Handle(post) => {
-                if post.put(event) {
-                    self.readers.push(post);
+            Sink::Handle(sender) => {
+                if sender.put(event) {
+                    self.readers.push(sender);
                 }
             }
         }
@@ -116,7 +116,7 @@ impl Deliveries {
         let limit = &self.shared.in_flight_limit;
         limit.leave(std::mem::take(&mut self.dropped), std::mem::take(&mut self.bytes));
         if std::mem::take(&mut self.line) {
-            limit.call_first();
+            limit.notify_first();
         }
         let callers = std::mem::take(&mut self.callers);
         if callers > 0 {
@@ -124,13 +124,13 @@ impl Deliveries {
         }
         self.woke_some |= callers > 0 || !self.readers.is_empty();
         if std::mem::take(&mut self.group) {
-            self.shared.group.call();
+            self.shared.group.notify();
         }
         for thread in self.threads.drain(..) {
             thread.unpark();
         }
-        for post in self.readers.drain(..) {
-            post.call();
+        for sender in self.readers.drain(..) {
+            sender.notify();
         }
     }
 

@@ -3,11 +3,11 @@
 use std::time::Instant;
 
 use super::{FirstFailure, IoThread, Sink};
-use crate::io::completion::Completion;
-use crate::io::event_thread::Event;
+use crate::io::handoff::completion::Completion;
+use crate::io::handoff::event::Event;
+use crate::io::handoff::slot::Abandoned;
 use crate::io::session_lease::Loss;
 use crate::io::shared::Server;
-use crate::io::slot::Abandoned;
 use crate::proto::event::EventKind;
 use crate::session::event::WatchedEvent;
 use crate::session::state::SessionState;
@@ -61,7 +61,7 @@ impl IoThread {
                 // The caller timed out before its watch was set, so remove the watch. Its event may
                 // be the next effect, so the callback is dropped before that.
                 if let (Err(Abandoned), Some((path, id))) = (stored, armed) {
-                    self.deliveries.store_end(id, &Sink::Callback { hears_states: false });
+                    self.deliveries.store_end(id, &Sink::Callback { wants_states: false });
                     self.machine.unwatch(&path, id, now, &mut self.effects);
                     self.progressed = true;
                 }
@@ -130,11 +130,11 @@ impl IoThread {
         }
         self.subscribers.retain(|_, subscriber| subscriber.send(state).is_ok());
         if state.is_connected() || state == SessionState::Disconnected {
-            self.tell_watches(state);
+            self.notify_watches(state);
         }
         match state {
             SessionState::Expired if self.first.is_some() && self.machine.is_attached() => {
-                self.tell_first(Err(match self.machine.was_locked_out() {
+                self.report_first(Err(match self.machine.was_locked_out() {
                     // The session is still valid.
                     true => FirstFailure::NoHope(self.dialer.search.tried()),
                     false => FirstFailure::SessionExpired,
@@ -152,7 +152,7 @@ impl IoThread {
             }
             SessionState::Expired => self.ended = true,
             SessionState::AuthFailed => {
-                self.tell_first(Err(FirstFailure::AuthFailed(Vec::new())));
+                self.report_first(Err(FirstFailure::AuthFailed(Vec::new())));
                 self.ended = true;
             }
             _ => {}
@@ -164,9 +164,9 @@ impl IoThread {
     ///
     /// The table is that of the moment at which the state changed: on a new connection, no request
     /// has been sent yet, and on a lost one, no more replies arrive.
-    fn tell_watches(&self, state: SessionState) {
+    fn notify_watches(&self, state: SessionState) {
         self.machine.each_watch(|path, id, sink| {
-            if let Sink::Callback { hears_states: true } = sink {
+            if let Sink::Callback { wants_states: true } = sink {
                 let event = WatchedEvent::own(EventKind::StateChanged, path, state);
                 let _ = self.shared.events.send(Event::Fire { id, event, last: false });
             }
@@ -181,7 +181,7 @@ impl IoThread {
                 old.remove(&connection.host);
             }
         }
-        self.tell_first(Ok(()));
+        self.report_first(Ok(()));
         // Requests that a server without a quorum refused need not wait any longer.
         self.resume_postponed(state == SessionState::Connected, now);
         self.send_backlog(now);
@@ -196,16 +196,16 @@ impl IoThread {
             for host in &tried {
                 log::warn!("authentication failed, the client is closed: {host}");
             }
-            self.tell_first(Err(FirstFailure::AuthFailed(tried)));
+            self.report_first(Err(FirstFailure::AuthFailed(tried)));
             self.machine.terminate(SessionState::AuthFailed, &mut self.effects);
             self.ended = true;
         } else if self.first.is_some() {
-            self.tell_first(Err(FirstFailure::NoHope(tried)));
+            self.report_first(Err(FirstFailure::NoHope(tried)));
             self.ended = true;
         }
     }
 
-    pub(super) fn tell_first(&mut self, result: Result<(), FirstFailure>) {
+    pub(super) fn report_first(&mut self, result: Result<(), FirstFailure>) {
         if let Some(first) = self.first.take() {
             let _ = first.send(result);
         }

@@ -21,7 +21,6 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub(crate) use commands::{Command, Submit, SubscriberId};
 use crossbeam_channel::{Receiver, Sender};
 use deliveries::Deliveries;
 pub(crate) use deliveries::FEW_BYTES;
@@ -30,15 +29,14 @@ use mio::{Events, Poll, Token};
 use yielding::Yielding;
 
 use crate::error::FailedHost;
-use crate::io::completion::Completion;
-use crate::io::dial::{Dialer, Due};
-use crate::io::event_thread::StateCallback;
-use crate::io::question::Question;
+use crate::io::command::{Command, Question, Sink, Submit, SubscriberId};
+use crate::io::handoff::completion::Completion;
+use crate::io::handoff::event::StateCallback;
+use crate::io::net::dial::{Dialer, Due};
+use crate::io::net::transport::Transport;
 use crate::io::security::Security;
 use crate::io::session_lease::{LeaseEnd, SessionLease};
 use crate::io::shared::Shared;
-use crate::io::transport::Transport;
-use crate::io::watch_events::WatchEventSender;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::proto::frame::FrameBuffer;
 use crate::secret::Secret;
@@ -47,18 +45,6 @@ use crate::session::merge::policy::OldServers;
 use crate::session::search::Cause;
 use crate::session::state::SessionState;
 use crate::session::{Effect, Handover, Machine, Options};
-
-/// Where the events of a watch go.
-#[derive(Clone, Debug)]
-pub(crate) enum Sink {
-    /// To the callback that the event thread has for the watch's id.
-    Callback {
-        /// Whether it also gets the states of the session.
-        hears_states: bool,
-    },
-    /// Directly into the queue of a handle, so that a slow callback cannot delay them.
-    Handle(WatchEventSender),
-}
 
 /// Why the first connection failed for good.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -235,7 +221,7 @@ impl IoThread {
             if self.ended {
                 break;
             }
-            match self.look_again() {
+            match self.read_before_sleep() {
                 Arrived::Bytes | Arrived::End => continue,
                 Arrived::Nothing => {}
             }
@@ -290,17 +276,17 @@ impl IoThread {
     }
 
     /// Yields the CPU before sleeping, and checks whether replies have arrived in the meantime.
-    fn look_again(&mut self) -> Arrived {
+    fn read_before_sleep(&mut self) -> Arrived {
         let Some(connection) = &mut self.connection else { return Arrived::Nothing };
         let expects = self.machine.has_in_flight() && self.queue.is_empty();
-        if connection.readable || !expects || !self.yielding.is_look_due() {
+        if connection.readable || !expects || !self.yielding.is_read_due() {
             return Arrived::Nothing;
         }
-        self.yielding.before_look(|| self.shared.in_flight_limit.inside());
+        self.yielding.before_read(|| self.shared.in_flight_limit.inside());
         // Assume that there is something to read.
         connection.readable = true;
         let arrived = self.receive(Instant::now());
-        self.yielding.looked(arrived == Arrived::Bytes);
+        self.yielding.after_read(arrived == Arrived::Bytes);
         arrived
     }
 

@@ -43,13 +43,13 @@ impl Yielding {
         }
     }
 
-    /// Yields before a check of the socket that [is due](Self::is_look_due).
-    pub(super) fn before_look(&mut self, in_flight: impl FnOnce() -> usize) {
+    /// Yields before a check of the socket that [is due](Self::is_read_due).
+    pub(super) fn before_read(&mut self, in_flight: impl FnOnce() -> usize) {
         self.give_way(timed_yield, in_flight);
     }
 
     /// Whether to yield and check the socket once more before the poll.
-    pub(super) fn is_look_due(&mut self) -> bool {
+    pub(super) fn is_read_due(&mut self) -> bool {
         if self.since_poll >= LOOKS_A_POLL {
             return false;
         }
@@ -64,7 +64,7 @@ impl Yielding {
     }
 
     /// Records whether there were bytes to read.
-    pub(super) fn looked(&mut self, paid: bool) {
+    pub(super) fn after_read(&mut self, paid: bool) {
         self.since_poll += 1;
         // A successful attempt permits several more.
         self.luck = if paid { (self.luck + 2).min(MOST_LUCK) } else { self.luck.saturating_sub(1) };

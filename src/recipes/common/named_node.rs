@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use crate::client::background::Background;
+use crate::client::call::background::Background;
 use crate::client::op::{self, CreateMode};
 use crate::client::session::Session;
 use crate::client::transaction::{OpResult, Transaction};

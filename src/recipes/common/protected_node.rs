@@ -6,14 +6,14 @@
 //! count (CURATOR-498).
 
 use crate::client::Client;
-use crate::client::background::Background;
+use crate::client::call::background::Background;
 use crate::client::op::{self, CreateMode, Created, Operation, Version};
 use crate::client::session::Session;
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::unique_create::{Ask, UniqueCreate};
 use crate::client::watch::Watch;
 use crate::error::{Applied, Error, RecipeError, Result};
-use crate::io::shared::Novelty;
+use crate::io::shared::ServerFeature;
 use crate::path;
 use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
@@ -79,7 +79,7 @@ impl ProtectedNode {
             UniqueCreate::begin(session, options.parent, &options.unique).owned_by(session);
         loop {
             call.check()?;
-            let knows_stat = session.knows(Novelty::CreateWithStat);
+            let knows_stat = session.knows(ServerFeature::CreateWithStat);
             let create = options.create();
             let create = if knows_stat { create.with_stat() } else { create };
             let created = call.submit(session, create)?;
@@ -103,7 +103,7 @@ impl ProtectedNode {
                     }
                 }
                 Err(error) if knows_stat && error.code() == Some(Code::Unimplemented) => {
-                    session.note_without(Novelty::CreateWithStat);
+                    session.note_without(ServerFeature::CreateWithStat);
                 }
                 Err(error) => {
                     let found = Self::recover(error, session, options, &mut attempts, call)?;

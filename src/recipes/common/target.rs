@@ -139,7 +139,7 @@ impl Target {
     /// reads that decide that nothing has to be done: what another client did just now must not be
     /// missed. Costs no further round trip.
     pub(crate) fn up_to_date<T>(&self, call: &Call<'_>, look: impl Fn() -> Result<T>) -> Result<T> {
-        let epoch = || self.client.shared().standing().0;
+        let epoch = || self.client.shared().epoch_and_state().0;
         loop {
             let before = epoch();
             // The server answers in order.

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::client::background::Background;
+use crate::client::call::background::Background;
 use crate::client::op::{self, Version};
 use crate::client::session::Session;
 use crate::client::transaction::Transaction;

@@ -48,18 +48,18 @@ pub(crate) enum Leftover {
     /// Deleted with its session at the latest.
     Ephemeral { session: Session, path: Arc<str> },
     /// Outlives the session that created it: if that ends first, the next one deletes the node.
-    Persistent { client: Client, node: LastingNode },
+    Persistent { client: Client, node: PersistentRecord },
 }
 
 /// A persistent node.
 #[derive(Clone)]
-pub(crate) struct LastingNode {
+pub(crate) struct PersistentRecord {
     path: Arc<str>,
     /// The transaction that created it. `None` if that is not known, because the answer is missing.
     czxid: Option<i64>,
 }
 
-impl LastingNode {
+impl PersistentRecord {
     /// Whether it is this node, and not one that another client has created in its place.
     fn is(&self, stat: &Stat) -> bool {
         stat.ephemeral_owner == NO_OWNER && self.czxid.is_none_or(|czxid| stat.czxid == czxid)
@@ -214,7 +214,7 @@ impl Kept {
                 Kind::Ephemeral => session.map(|session| Leftover::Ephemeral { session, path }),
                 Kind::Persistent if !may_be_own => None,
                 Kind::Persistent if outlives || session.is_some() => {
-                    let node = LastingNode { path, czxid };
+                    let node = PersistentRecord { path, czxid };
                     Some(Leftover::Persistent { client: client.clone(), node })
                 }
                 Kind::Persistent | Kind::Ttl(_) => None,

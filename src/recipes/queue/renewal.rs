@@ -6,7 +6,7 @@
 //! new node, the numbers start at 0.
 
 use crate::client::Client;
-use crate::client::background::Background;
+use crate::client::call::background::Background;
 use crate::client::op;
 use crate::client::transaction::Transaction;
 use crate::path;

@@ -132,7 +132,7 @@ impl<S: Snapshot> BlockingWatch<S> {
         memory.watch = None;
         let client = &self.target.client;
         loop {
-            let epoch = client.shared().standing().0;
+            let epoch = client.shared().epoch_and_state().0;
             // The server of a new session may lag behind the last one, and show an older state.
             if memory.epoch.is_some_and(|last| last != epoch) {
                 match call.catch_up(client, &self.target.path) {
@@ -144,7 +144,7 @@ impl<S: Snapshot> BlockingWatch<S> {
                 }
             }
             let (state, watch) = self.read_as_it_is(call)?;
-            if client.shared().standing().0 == epoch {
+            if client.shared().epoch_and_state().0 == epoch {
                 let mark = state.as_ref().map(S::mark);
                 memory.note_read(watch, &mark);
                 memory.epoch = Some(epoch);

@@ -24,7 +24,7 @@ use crate::client::op::{self, Operation};
 use crate::client::refusal_pause::pause_after;
 use crate::client::watch::{ArmedWatch, Watcher};
 use crate::error::{Error, Result};
-use crate::io::event_thread::Event;
+use crate::io::handoff::event::Event;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::call::CHECK_AFTER;
@@ -88,7 +88,7 @@ impl<S: Snapshot> CallbackWatch<S> {
                 pause: Duration::ZERO,
                 delivered: None,
                 checked: Instant::now(),
-                epoch: client.shared().standing().0,
+                epoch: client.shared().epoch_and_state().0,
                 callback: Some(callback),
             }),
         });
@@ -150,7 +150,7 @@ impl<S: Snapshot> CallbackWatch<S> {
         if self.is_stopped() {
             return;
         }
-        let epoch = self.client.shared().standing().0;
+        let epoch = self.client.shared().epoch_and_state().0;
         let last = std::mem::replace(&mut self.progress.lock().epoch, epoch);
         let submitted = if last == epoch { self.submit_read() } else { self.submit_sync(last) };
         if let Err(error) = submitted {

@@ -207,7 +207,7 @@ const SAME_HOST: Duration = Duration::from_micros(250);
 
 /// The most reads in one frame. A server is hardly faster with more than 128, but a large number of
 /// waiting threads is woken together only if most of them are answered together
-/// ([`GroupWait`](crate::io::group_wait::GroupWait)).
+/// ([`GroupWait`](crate::io::handoff::group_wait::GroupWait)).
 pub(crate) const MAX_READS: usize = 512;
 
 /// The weight of a read whose reply size is unknown, since a node may hold up to 1 MB. It is halved

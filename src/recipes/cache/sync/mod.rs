@@ -33,8 +33,8 @@ use crossbeam_channel::{Receiver, Sender, at, bounded, never, select};
 use crate::client::Client;
 use crate::client::session::Session;
 use crate::error::{Error, Result};
-use crate::io::shared::Novelty;
-use crate::io::watch_events::WatchEvents;
+use crate::io::handoff::watch_events::WatchEvents;
+use crate::io::shared::ServerFeature;
 use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
@@ -302,14 +302,14 @@ impl TreeSync {
         if self.pattern.is_some() || self.tree.lock().nodes.len() > 0 {
             call.catch_up(session, &self.root)?;
         }
-        if session.knows(Novelty::LastingWatches) {
+        if session.knows(ServerFeature::PersistentWatches) {
             match PersistentWatch::set(&self.root, session, call) {
                 Ok(watch) => {
                     watch.compare_all(self, session, call)?;
                     return Ok(Watches::Persistent(watch));
                 }
                 Err(error) if error.code() == Some(Code::Unimplemented) => {
-                    session.note_without(Novelty::LastingWatches);
+                    session.note_without(ServerFeature::PersistentWatches);
                 }
                 Err(error) => return Err(error),
             }

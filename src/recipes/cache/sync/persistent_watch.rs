@@ -18,7 +18,7 @@ use crate::client::op::{self, WatchMode};
 use crate::client::session::Session;
 use crate::client::watch::Watch;
 use crate::error::Result;
-use crate::io::watch_events::WatchEvents;
+use crate::io::handoff::watch_events::WatchEvents;
 use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;

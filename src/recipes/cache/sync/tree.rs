@@ -7,7 +7,7 @@ use crossbeam_channel::Sender;
 
 use crate::client::Client;
 use crate::error::{Error, Result};
-use crate::io::watch_events::WatchEvents;
+use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::child_names::ChildNames;
 use crate::proto::stat::Stat;
 use crate::recipes::cache::history::History;

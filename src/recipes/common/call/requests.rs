@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::client::calls::Limits;
+use crate::client::call::Limits;
 use crate::client::op::{self, Operation};
 use crate::client::watch::{Watch, Watcher};
 use crate::client::{Client, Pending, PendingAll};

@@ -1,0 +1,310 @@
+//! Reading a whole subtree, one node after the other, in bounded memory.
+//!
+//! The nodes are read ahead of the caller, in rounds of many reads that share requests. What has been
+//! found so far is in [`Upcoming`], in the order in which it is returned.
+
+mod upcoming;
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::fmt;
+use std::time::{Duration, Instant};
+
+use self::upcoming::{Answer, Found, Upcoming};
+use crate::client::bulk::batch::PendingAll;
+use crate::client::bulk::tree::is_over;
+use crate::client::refusal_pause::{jittered, pause_after};
+use crate::client::{Client, op};
+use crate::error::{Error, Result};
+use crate::path;
+use crate::proto::child_names::ChildNames;
+use crate::proto::stat::Stat;
+
+impl Client {
+    /// Reads a node and everything below it. Returns an iterator over the path, the data and the
+    /// [`Stat`] of each node, for subtrees of any size.
+    ///
+    /// ```no_run
+    /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+    /// for node in zk.walk("/app") {
+    ///     let (path, data, stat) = node?;
+    ///     println!("{path}: {} bytes, version {}", data.len(), stat.version);
+    /// }
+    ///
+    /// // The names of the nodes on the first two levels only.
+    /// for path in zk.walk("/app").max_depth(2).paths() {
+    ///     println!("{}", path?);
+    /// }
+    /// # Ok::<(), zookeeper_blocking::Error>(())
+    /// ```
+    ///
+    /// **Order**: a node comes before its children, and siblings are sorted by name. Everything
+    /// below a node comes before its next sibling. You can print a tree in this order, or create it
+    /// again. To delete it, use the reverse order.
+    ///
+    /// **Memory**: the walk reads up to 4,096 nodes ahead, and fewer if they are large, so that
+    /// they take about 16 MiB. It estimates their size from the nodes before, so if large nodes
+    /// follow many small ones, up to 400 of them may arrive at once. In the worst case, this
+    /// applies to each level of the subtree. The walk also holds the names of the siblings of the
+    /// current node and of each node above it.
+    ///
+    /// **Changes meanwhile**: this is not a snapshot, because the nodes are read one after the
+    /// other. Nodes that are deleted during the walk may be left out, and new ones may be missing.
+    ///
+    /// # Errors
+    /// If this client has no permission to read a node ([`Code::NoAuth`](crate::Code::NoAuth)), or does
+    /// not accept a reply of its size ([`Error::TooLarge`]), the walk returns the error in its place,
+    /// leaves out everything below it, and continues. [`Error::at`] returns the path.
+    ///
+    /// [`Code::NoNode`](crate::Code::NoNode) is returned only for `root`. All other errors, such as
+    /// [`Error::Timeout`], end the walk. If the connection is lost or the session expires, the walk
+    /// continues with the next one.
+    ///
+    /// # Blocking
+    /// Each step waits up to the call timeout. Most steps return at once.
+    #[doc(alias("scan", "traverse", "export", "dump", "listSubTreeBFS", "recursive"))]
+    pub fn walk(&self, root: impl Into<String>) -> Walk {
+        Walk { client: self.clone(), root: root.into(), max_depth: usize::MAX }
+    }
+
+    /// Returns the name, the data and the [`Stat`] of each child of a node, sorted by name.
+    ///
+    /// ```no_run
+    /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+    /// for (name, data, _) in zk.get_children_with_data("/app/servers")? {
+    ///     println!("{name}: {}", String::from_utf8_lossy(&data));
+    /// }
+    /// # Ok::<(), zookeeper_blocking::Error>(())
+    /// ```
+    ///
+    /// Costs two round trips for up to 200 children, and a few more for thousands. A child that is
+    /// deleted after its name was read is left out. If the children may not fit into memory, use
+    /// [`walk`](Self::walk) with a [depth](Walk::max_depth) of 1.
+    ///
+    /// # Errors
+    /// [`Code::NoNode`](crate::Code::NoNode) if the node does not exist, and
+    /// [`Code::NoAuth`](crate::Code::NoAuth) if this client has no permission to read it or one of
+    /// its children.
+    ///
+    /// # Blocking
+    /// Up to the call timeout.
+    #[doc(alias("get_children_data", "list_with_data"))]
+    pub fn get_children_with_data(&self, path: &str) -> Result<Vec<(String, Vec<u8>, Stat)>> {
+        let upcoming = Upcoming::children_of(path.to_owned());
+        let mut found = Walker::new(&self.for_one_call(), upcoming);
+        // The node itself.
+        found.next().transpose()?;
+        let child = |Found { path, data, stat }| (path::name(&path).to_owned(), data, stat);
+        found.map(|found| found.map(child)).collect()
+    }
+}
+
+/// A [walk](Client::walk) through a subtree that has not started yet. Set its options, then iterate
+/// over it.
+#[derive(Clone, Debug)]
+#[must_use = "a walk reads nothing until it is iterated over"]
+pub struct Walk {
+    client: Client,
+    root: String,
+    max_depth: usize,
+}
+
+impl Walk {
+    /// Sets how many levels below the root to return: with 0 only the root itself, with 1 also its
+    /// children. Defaults to no limit.
+    pub fn max_depth(mut self, depth: usize) -> Self {
+        self.max_depth = depth;
+        self
+    }
+
+    /// Returns only the paths. This is faster if the nodes have much data, because the data is not
+    /// read.
+    pub fn paths(self) -> WalkPaths {
+        let upcoming = Upcoming::new(self.root, self.max_depth, false);
+        WalkPaths(Walker::new(&self.client, upcoming))
+    }
+}
+
+impl IntoIterator for Walk {
+    type Item = Result<(String, Vec<u8>, Stat)>;
+    type IntoIter = WalkNodes;
+
+    fn into_iter(self) -> WalkNodes {
+        let upcoming = Upcoming::new(self.root, self.max_depth, true);
+        WalkNodes(Walker::new(&self.client, upcoming))
+    }
+}
+
+/// An iterator over the nodes of a subtree; see [`Client::walk`].
+pub struct WalkNodes(Walker);
+
+impl Iterator for WalkNodes {
+    type Item = Result<(String, Vec<u8>, Stat)>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let found = self.0.next()?;
+        Some(found.map(|Found { path, data, stat }| (path, data, stat)))
+    }
+}
+
+impl fmt::Debug for WalkNodes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WalkNodes").finish_non_exhaustive()
+    }
+}
+
+/// An iterator over the paths of a subtree; see [`Walk::paths`].
+pub struct WalkPaths(Walker);
+
+impl Iterator for WalkPaths {
+    type Item = Result<String>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let found = self.0.next()?;
+        Some(found.map(|found| found.path))
+    }
+}
+
+impl fmt::Debug for WalkPaths {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WalkPaths").finish_non_exhaustive()
+    }
+}
+
+/// Sends the reads, and returns the nodes in order.
+struct Walker {
+    client: Client,
+    upcoming: Upcoming,
+    /// The oldest first.
+    in_flight: VecDeque<Round>,
+    /// The last pause because of temporary refusals.
+    pause: Duration,
+}
+
+/// Reads that were sent together.
+struct Round {
+    number: u64,
+    data: PendingAll<(Vec<u8>, Stat)>,
+    children: PendingAll<ChildNames>,
+}
+
+impl Walker {
+    fn new(client: &Client, upcoming: Upcoming) -> Self {
+        let client = client.clone();
+        Self { client, upcoming, in_flight: VecDeque::new(), pause: Duration::ZERO }
+    }
+
+    /// Sends reads until the server has enough to do while the caller works.
+    fn send(&mut self) -> Result<()> {
+        // Further reads would only wait for these.
+        let limit = self.client.shared().in_flight_limit.limit();
+        let rounds = ROUNDS.min(limit);
+        while self.in_flight.len() < rounds {
+            let Some(number) = self.upcoming.choose(limit / rounds) else { break };
+            let data =
+                self.client.submit_all(self.upcoming.chosen_nodes().map(op::GetData::new))?;
+            let children = self.upcoming.chosen_lists().map(op::GetChildren::new);
+            let children = self.client.submit_all(children)?;
+            self.client.wait_when_full();
+            self.in_flight.push_back(Round { number, data, children });
+        }
+        Ok(())
+    }
+
+    /// Waits for the replies to a round.
+    fn settle(&mut self, round: Round, deadline: Option<Instant>) -> Result<()> {
+        let Round { number, data, children } = round;
+        let replies = Replies {
+            client: &self.client,
+            deadline,
+            pause: Cell::new(Duration::ZERO),
+            last_pause: self.pause,
+            end: Cell::new(None),
+        };
+        // The caller may have taken long to come back, so the deadline is not that of the sending.
+        let data = data.until(deadline).map(|read| replies.judge(read));
+        let children = children.until(deadline).map(|listed| replies.judge(listed));
+        self.upcoming.answered(number, data, children);
+        if let Some(error) = replies.end.take() {
+            return Err(error);
+        }
+        self.pause = replies.pause.get();
+        if !self.pause.is_zero() {
+            let left = deadline.map(|at| at.saturating_duration_since(Instant::now()));
+            self.client.shared().pause(jittered(self.pause).min(left.unwrap_or(Duration::MAX)));
+        }
+        Ok(())
+    }
+}
+
+impl Iterator for Walker {
+    type Item = Result<Found>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let mut waits_since = None;
+        loop {
+            if let Some(found) = self.upcoming.take() {
+                return Some(found);
+            }
+            let start = *waits_since.get_or_insert_with(Instant::now);
+            let read = self.send().and_then(|()| match self.in_flight.pop_front() {
+                Some(round) => self.settle(round, self.client.deadline(start)).map(|()| true),
+                None => Ok(!self.upcoming.is_empty()),
+            });
+            match read {
+                Ok(true) => {}
+                Ok(false) => return None,
+                Err(error) => {
+                    self.in_flight.clear();
+                    self.upcoming.clear();
+                    return Some(Err(error));
+                }
+            }
+        }
+    }
+}
+
+/// Decides what the replies to a round mean for the walk.
+struct Replies<'a> {
+    client: &'a Client,
+    deadline: Option<Instant>,
+    /// How long to wait before the next reads.
+    pause: Cell<Duration>,
+    last_pause: Duration,
+    /// The first error that ends the walk.
+    end: Cell<Option<Error>>,
+}
+
+impl Replies<'_> {
+    fn judge<T>(&self, reply: Result<T>) -> Answer<T> {
+        let error = match reply {
+            Ok(read) => return Answer::Read(read),
+            Err(error) => error,
+        };
+        // These say that the time is up, or that the client was built to fail instead of waiting.
+        let is_final = matches!(
+            error,
+            Error::Timeout { .. } | Error::Busy { .. } | Error::ConnectionLoss { sent: false, .. }
+        );
+        if !is_final && self.client.scope().goes_on(&error) && !is_over(self.deadline) {
+            let pause = pause_after::<()>(&Err(error), self.last_pause);
+            self.pause.set(self.pause.get().max(pause));
+            return Answer::Again;
+        }
+        match error {
+            Error::Refused { .. } | Error::TooLarge { .. } | Error::Protocol { .. }
+                if !error.is_transient() =>
+            {
+                Answer::Refused(error)
+            }
+            error => {
+                let first = self.end.take().unwrap_or(error);
+                self.end.set(Some(first));
+                Answer::Again
+            }
+        }
+    }
+}
+
+/// How many rounds are in flight, so that the server reads while the caller works.
+const ROUNDS: usize = 3;

@@ -1,0 +1,280 @@
+//! Writing many nodes with few requests.
+//!
+//! A server spends most of its time on the request, not on the node that it writes. So the
+//! operations share transactions. They do not share their fate: the refusal of a transaction names
+//! the operation that was refused, and the others are sent again without it.
+//!
+//! ```text
+//! operations ──► transaction ──► in flight ──► applied: a result for each operation
+//!     ▲                              │
+//!     └── the others, in order ◄─────┴── refused: the error of one operation
+//! ```
+//!
+//! Several transactions are in flight, and one behind a refused one may be applied. That must not
+//! change the result, so operations are in flight together only if their order does not matter; see
+//! [`NodesInFlight`].
+
+mod nodes_in_flight;
+mod pace;
+
+use std::collections::VecDeque;
+use std::iter::Enumerate;
+use std::time::Instant;
+
+use self::nodes_in_flight::{Node, NodesInFlight};
+use self::pace::Pace;
+use crate::client::bulk::tree::{is_over, may_have_applied};
+use crate::client::transaction::{EncodedTransaction, OpResult, TransactionOp};
+use crate::client::{Client, Pending};
+use crate::error::{Applied, At, Error, Result};
+use crate::proto::code::Code;
+
+impl Client {
+    /// Creates, changes and deletes many nodes. Returns one result per operation, in the order of
+    /// `ops`. Each operation succeeds or fails independently; for all or nothing, use a
+    /// [transaction](Self::transaction).
+    ///
+    /// This is several times as fast as single calls, because up to 500 operations share a request.
+    /// The results are those of the operations in the given order, so you can create a node and its
+    /// children in one call. But after a refusal, other clients may see later operations on unrelated
+    /// nodes before earlier ones. If they must not, call this on the handle that
+    /// [`pipeline`](Self::pipeline) returns: it sends each request after the reply to the one before.
+    ///
+    /// ```no_run
+    /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+    /// use zookeeper_blocking::{TransactionOp, op};
+    ///
+    /// let users = (0..100_000).map(|n| op::Create::new(format!("/users/{n}")).data("new"));
+    /// for error in zk.write_many(users).into_iter().filter_map(Result::err) {
+    ///     eprintln!("{error}"); // create /users/17: node exists
+    /// }
+    ///
+    /// // Operations of different kinds.
+    /// let ops: [TransactionOp<'_>; 3] = [
+    ///     op::Create::new("/config/new").into(),
+    ///     op::SetData::new("/config/current", "new").into(),
+    ///     op::Delete::new("/config/old").into(),
+    /// ];
+    /// let results = zk.write_many(ops);
+    /// # Ok::<(), zookeeper_blocking::Error>(())
+    /// ```
+    ///
+    /// The server performs the operations of one request in one transaction. So their nodes have
+    /// the same `czxid` or `mzxid`: **do not use these numbers as fencing tokens**, nor to find out
+    /// which node was written first.
+    ///
+    /// If the connection is lost, the operations in flight fail with [`Error::ConnectionLoss`], and
+    /// the client continues with the others on the next connection. No operation is repeated after
+    /// a lost reply, whatever the handle's [`RetryPolicy`](crate::RetryPolicy). If the session
+    /// expires, the call continues in the next session. To create ephemeral nodes that all belong
+    /// to one session, call this on the handle that [`session`](Self::session) returns.
+    ///
+    /// # Errors
+    /// Each result contains the error that a single call would return, with its operation and path.
+    /// [`Error::applied`] returns whether the operation may have been applied.
+    ///
+    /// # Blocking
+    /// Up to the call timeout, for all operations together. For a large number of operations, set a
+    /// longer timeout with [`with_timeout`](Self::with_timeout). Operations that were not sent by
+    /// the deadline fail with [`Error::Timeout`].
+    #[doc(alias("create_many", "delete_many", "set_many", "bulk"))]
+    #[must_use = "each operation may have failed"]
+    pub fn write_many<'a, O: Into<TransactionOp<'a>>>(
+        &self,
+        ops: impl IntoIterator<Item = O>,
+    ) -> Vec<Result<OpResult>> {
+        let mut results: Vec<Option<Result<OpResult>>> = Vec::new();
+        let deadline = self.deadline(Instant::now());
+        for (index, result) in BulkWrite::new(self, ops.into_iter().map(Into::into), deadline) {
+            if results.len() <= index {
+                results.resize_with(index + 1, || None);
+            }
+            if let Some(place) = results.get_mut(index) {
+                *place = Some(result);
+            }
+        }
+        // Each operation has a result by now.
+        results.into_iter().flatten().collect()
+    }
+}
+
+/// Performs operations; see the [module](self). Returns the index and the result of each, those
+/// that were completed first at the front.
+///
+/// Dropping it leaves what was sent to the server, and sends nothing more.
+pub(crate) struct BulkWrite<'a, I> {
+    client: Client,
+    /// The deadline for everything. Without it, each transaction has the handle's call timeout.
+    deadline: Option<Instant>,
+    ops: Enumerate<I>,
+    /// Operations that were taken from `ops` and must be sent first.
+    again: VecDeque<Item<'a>>,
+    in_flight: VecDeque<Sent<'a>>,
+    nodes: NodesInFlight,
+    pace: Pace,
+    done: VecDeque<(usize, Result<OpResult>)>,
+}
+
+/// An operation and its index.
+struct Item<'a> {
+    index: usize,
+    op: TransactionOp<'a>,
+    node: Node,
+}
+
+/// A transaction in flight.
+struct Sent<'a> {
+    items: Vec<Item<'a>>,
+    pending: Pending<Vec<OpResult>>,
+}
+
+impl<'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'a, I> {
+    pub(crate) fn new(client: &Client, ops: I, deadline: Option<Instant>) -> Self {
+        Self {
+            client: client.clone(),
+            deadline,
+            ops: ops.enumerate(),
+            again: VecDeque::new(),
+            in_flight: VecDeque::new(),
+            nodes: NodesInFlight::default(),
+            pace: Pace::default(),
+            done: VecDeque::new(),
+        }
+    }
+
+    /// Whether an operation whose result was not returned yet may have been applied.
+    pub(crate) fn may_have_applied(&self) -> bool {
+        !self.in_flight.is_empty() || self.done.iter().any(|(_, result)| may_have_applied(result))
+    }
+
+    /// Sends the next operations, at most `most`. Returns false if there are none, or if the next
+    /// one has to wait for one in flight.
+    fn send_next(&mut self, most: usize) -> bool {
+        if is_over(self.deadline) {
+            let Some(item) = self.next_item() else { return false };
+            self.fail(vec![item], Error::Timeout { sent: false, at: At::new("commit", "") });
+            return true;
+        }
+        let scope = self.client.scope().clone();
+        let room = scope.max_request.min(ENOUGH_BYTES);
+        let has_room = |transaction: &EncodedTransaction| {
+            transaction.len() <= room && transaction.longest_reply() <= scope.max_reply
+        };
+        let mut transaction = EncodedTransaction::new();
+        let mut items = Vec::new();
+        while items.len() < most {
+            let Some(item) = self.next_item() else { break };
+            if self.nodes.must_wait(item.node) {
+                self.again.push_front(item);
+                break;
+            }
+            let len = transaction.len();
+            match transaction.push(&item.op, &scope.chroot) {
+                Err(error) => self.done.push_back((item.index, Err(error))),
+                Ok(()) if !items.is_empty() && !has_room(&transaction) => {
+                    transaction.pop(len);
+                    self.again.push_front(item);
+                    break;
+                }
+                Ok(()) => items.push(item),
+            }
+        }
+        if items.is_empty() {
+            return false;
+        }
+        match self.submit(transaction) {
+            Ok(pending) => {
+                self.client.wait_when_full();
+                items.iter().for_each(|item| self.nodes.add(item.node));
+                self.in_flight.push_back(Sent { items, pending });
+            }
+            Err(error) => self.fail(items, error),
+        }
+        true
+    }
+
+    fn next_item(&mut self) -> Option<Item<'a>> {
+        self.again.pop_front().or_else(|| {
+            let (index, op) = self.ops.next()?;
+            let node = Node::of(&op);
+            Some(Item { index, op, node })
+        })
+    }
+
+    fn submit(&self, transaction: EncodedTransaction) -> Result<Pending<Vec<OpResult>>> {
+        let Some(deadline) = self.deadline else { return self.client.submit(transaction) };
+        let left = deadline.saturating_duration_since(Instant::now());
+        self.client.with_timeout(left).submit(transaction)
+    }
+
+    /// Waits for the reply to a transaction.
+    fn settle(&mut self, sent: Sent<'a>) {
+        let Sent { mut items, pending } = sent;
+        let result = pending.wait();
+        items.iter().for_each(|item| self.nodes.remove(item.node));
+        let refused = match result {
+            Ok(results) => {
+                self.pace.applied(items.len());
+                self.done
+                    .extend(items.iter().map(|item| item.index).zip(results.into_iter().map(Ok)));
+                return;
+            }
+            Err(Error::Transaction { index, code, at }) => {
+                let error = Error::Refused { code, at };
+                // Otherwise the server does not say which operation it refused, or that it applied
+                // none.
+                let is_blamed = code != Code::RuntimeInconsistency || items.len() == 1;
+                match error.applied() {
+                    Applied::No => is_blamed.then_some((index, error)),
+                    Applied::Unknown => return self.fail(items, error),
+                }
+            }
+            Err(error) => return self.fail(items, error),
+        };
+        self.pace.refused(items.len());
+        let mut before = 0;
+        if let Some((index, error)) = refused.filter(|(index, _)| *index < items.len()) {
+            before = index;
+            self.done.push_back((items.remove(index).index, Err(error)));
+        }
+        items.into_iter().rev().for_each(|item| self.again.push_front(item));
+        // The server found nothing wrong with them.
+        if before > 0 {
+            self.send_next(before);
+        }
+    }
+
+    /// Ends operations that were sent together, or not at all.
+    fn fail(&mut self, items: Vec<Item<'a>>, error: Error) {
+        let error =
+            |item: &Item<'_>| error.clone().moved_to(At::new(item.op.name(), item.op.path()));
+        self.done.extend(items.iter().map(|item| (item.index, Err(error(item)))));
+    }
+}
+
+impl<'a, I: Iterator<Item = TransactionOp<'a>>> Iterator for BulkWrite<'a, I> {
+    type Item = (usize, Result<OpResult>);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            if let Some(done) = self.done.pop_front() {
+                return Some(done);
+            }
+            let window = match self.client.scope().pipeline {
+                // Nothing may be applied before operations that have to be sent again.
+                Some(_) => 1,
+                None => self.pace.transactions(),
+            };
+            while self.in_flight.len() < window && self.send_next(self.pace.operations()) {}
+            match self.in_flight.pop_front() {
+                Some(sent) => self.settle(sent),
+                None if self.done.is_empty() => return None,
+                None => {}
+            }
+        }
+    }
+}
+
+/// The size in bytes after which no more operations are added to a transaction. A server that sends
+/// a large one to its followers keeps everybody waiting.
+const ENOUGH_BYTES: usize = 256 * 1024;

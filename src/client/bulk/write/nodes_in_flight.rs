@@ -1,0 +1,91 @@
+//! Which operations may be in flight together.
+
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use crate::client::transaction::TransactionOp;
+
+/// The nodes that operations in flight write.
+///
+/// The result of two operations depends on their order if
+///
+/// * they write the same node,
+/// * one writes the parent of the other's node, which may be created or deleted, or
+/// * they write nodes under the same parent, and one is created with a number, which counts the
+///   children created before.
+///
+/// Such operations must not be in different transactions in flight: if the first one is refused,
+/// its remaining operations are sent again, behind the second. Within a transaction their order is
+/// certain.
+#[derive(Debug, Default)]
+pub(super) struct NodesInFlight {
+    /// How many operations write each node, and each child of a node.
+    nodes: HashMap<u64, usize>,
+    parents: HashMap<u64, usize>,
+}
+
+/// The node that an operation writes, and its parent, as hashes of their paths. If two paths have
+/// the same hash, an operation waits although it need not.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Node {
+    /// All numbered nodes under one parent count as one node, since their names are not known yet.
+    node: u64,
+    parent: u64,
+}
+
+impl Node {
+    pub(super) fn of(op: &TransactionOp<'_>) -> Self {
+        Self::at(op.path(), op.is_sequential())
+    }
+
+    fn at(path: &str, is_sequential: bool) -> Self {
+        // The root is "" here, like the parent in "/a".
+        let parent = hash(path.rsplit_once('/').map_or("", |(parent, _)| parent));
+        let node = match is_sequential {
+            true => numbered(parent),
+            false => hash(path.strip_suffix('/').unwrap_or(path)),
+        };
+        Self { node, parent }
+    }
+}
+
+impl NodesInFlight {
+    /// Whether an operation has to wait for one in flight.
+    pub(super) fn must_wait(&self, Node { node, parent }: Node) -> bool {
+        self.nodes.contains_key(&node)
+            || self.nodes.contains_key(&parent)
+            || self.parents.contains_key(&node)
+            || self.nodes.contains_key(&numbered(parent))
+            || (node == numbered(parent) && self.parents.contains_key(&parent))
+    }
+
+    pub(super) fn add(&mut self, Node { node, parent }: Node) {
+        *self.nodes.entry(node).or_default() += 1;
+        *self.parents.entry(parent).or_default() += 1;
+    }
+
+    pub(super) fn remove(&mut self, Node { node, parent }: Node) {
+        take(&mut self.nodes, node);
+        take(&mut self.parents, parent);
+    }
+}
+
+fn take(counts: &mut HashMap<u64, usize>, key: u64) {
+    if let Some(count) = counts.get_mut(&key) {
+        *count -= 1;
+        if *count == 0 {
+            counts.remove(&key);
+        }
+    }
+}
+
+/// Stands for the numbered nodes under a parent.
+fn numbered(parent: u64) -> u64 {
+    !parent
+}
+
+fn hash(path: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    path.hash(&mut hasher);
+    hasher.finish()
+}

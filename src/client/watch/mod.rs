@@ -1,0 +1,252 @@
+//! The receivers of a watch's events: a callback or a handle.
+
+#[cfg(unix)]
+pub(crate) mod poll_queue;
+pub(crate) mod queue;
+pub(crate) mod states;
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::Sender;
+
+use crate::client::chroot::Chroot;
+use crate::io::command::Command;
+use crate::io::handoff::event::WatchCallback;
+use crate::io::handoff::watch_events::{Nothing, WatchEventSender, WatchEvents, watch_events};
+use crate::io::shared::Shared;
+use crate::proto::event::EventKind;
+use crate::session::event::WatchedEvent;
+use crate::session::watches::WatchId;
+
+/// The receiver of the events of a watch that is about to be set.
+pub(crate) enum Watcher {
+    Callback {
+        call: WatchCallback,
+        /// Whether it also gets the states of the session.
+        wants_states: bool,
+    },
+    Handle(WatchEventSender),
+}
+
+impl Watcher {
+    pub(crate) fn once(callback: impl FnOnce(WatchedEvent) + Send + 'static) -> Self {
+        let mut callback = Some(callback);
+        Self::each(move |event| {
+            if let Some(callback) = callback.take() {
+                callback(event);
+            }
+        })
+    }
+
+    pub(crate) fn each(callback: impl FnMut(WatchedEvent) + Send + 'static) -> Self {
+        Self::Callback { call: Box::new(callback), wants_states: false }
+    }
+
+    pub(crate) fn with_states(callback: impl FnMut(WatchedEvent) + Send + 'static) -> Self {
+        Self::Callback { call: Box::new(callback), wants_states: true }
+    }
+
+    pub(crate) fn handle() -> (Self, WatchEvents) {
+        let (sender, watch_events) = watch_events();
+        (Self::Handle(sender), watch_events)
+    }
+}
+
+impl fmt::Debug for Watcher {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Callback { .. } => "Watcher::Callback",
+            Self::Handle(_) => "Watcher::Handle",
+        })
+    }
+}
+
+/// A watch on a node. It is a queue of events.
+///
+/// Events do not pass through the event thread, so a callback that blocks does not delay them, and
+/// you can wait for them anywhere, even inside a callback. The queue is unbounded, and no event is
+/// dropped.
+///
+/// A one-shot watch returns one event, a persistent watch any number. If the session ends first,
+/// the last event is [`EventKind::Ended`]. After the last event, `recv` returns `None` at once.
+///
+/// In a forked child process, the watch has ended.
+///
+/// Dropping the handle removes the watch from the client, and also from the server if it was the
+/// last one of its kind on the path. The drop does not wait for the server. The handle does not
+/// keep the client alive.
+#[must_use = "dropping the handle removes the watch"]
+pub struct Watch {
+    events: WatchEvents,
+    path: Arc<str>,
+    id: WatchId,
+    shared: Arc<Shared>,
+    chroot: Chroot,
+}
+
+impl Watch {
+    pub(crate) fn new(
+        events: WatchEvents,
+        path: Arc<str>,
+        id: WatchId,
+        shared: Arc<Shared>,
+        chroot: Chroot,
+    ) -> Self {
+        Self { events, path, id, shared, chroot }
+    }
+
+    /// Returns the watched path.
+    pub fn path(&self) -> String {
+        self.chroot.up(self.path.to_string())
+    }
+
+    /// Waits for the next event without a time limit. Returns `None` after the last event.
+    pub fn recv(&self) -> Option<WatchedEvent> {
+        self.wait(None).ok()
+    }
+
+    /// Returns the next event if it has already arrived.
+    ///
+    /// # Errors
+    /// [`WatchWait::Empty`] if there is no event yet, [`WatchWait::Over`] if there will be no more.
+    pub fn try_recv(&self) -> Result<WatchedEvent, WatchWait> {
+        self.given(self.events.try_take())
+    }
+
+    /// Waits up to `timeout` for the next event.
+    ///
+    /// # Errors
+    /// See [`try_recv`](Self::try_recv).
+    pub fn recv_timeout(&self, timeout: Duration) -> Result<WatchedEvent, WatchWait> {
+        // A timeout too large for `Instant` means no deadline.
+        self.wait(Instant::now().checked_add(timeout))
+    }
+
+    /// Waits for the next event until `deadline`.
+    ///
+    /// # Errors
+    /// See [`try_recv`](Self::try_recv).
+    pub fn recv_deadline(&self, deadline: Instant) -> Result<WatchedEvent, WatchWait> {
+        self.wait(Some(deadline))
+    }
+
+    fn wait(&self, deadline: Option<Instant>) -> Result<WatchedEvent, WatchWait> {
+        match self.try_recv() {
+            // Check before sleeping: in a forked child nobody would wake this thread.
+            Err(WatchWait::Empty) if self.shared.is_forked() => Err(WatchWait::Over),
+            Err(WatchWait::Empty) => self.given(self.events.take(deadline)),
+            received => received,
+        }
+    }
+
+    /// Returns an iterator over the events that have already arrived. It does not block.
+    pub fn try_iter(&self) -> impl Iterator<Item = WatchedEvent> + '_ {
+        std::iter::from_fn(|| self.try_recv().ok())
+    }
+
+    /// The queue of the events, for another thread that has to know whether there are any.
+    pub(crate) fn queue(&self) -> WatchEvents {
+        self.events.clone()
+    }
+
+    /// Drops `bell` as soon as there is an event, or it is certain that there will be no more.
+    pub(crate) fn ring(&self, bell: Sender<()>) {
+        self.events.ring(bell);
+    }
+
+    /// Whether there is an event, or it is certain that there will be no more. The event stays in
+    /// the queue.
+    pub(crate) fn has_news(&self) -> bool {
+        self.events.has_news()
+    }
+
+    /// Waits until [`has_news`](Self::has_news) is true, leaving any event in the queue. Returns
+    /// `false` if it was not true by `deadline`.
+    pub(crate) fn wait_news(&self, deadline: Instant) -> bool {
+        self.events.wait(deadline)
+    }
+
+    fn given(&self, taken: Result<WatchedEvent, Nothing>) -> Result<WatchedEvent, WatchWait> {
+        match taken {
+            Ok(event) => Ok(self.up(event)),
+            Err(Nothing::Yet) => Err(WatchWait::Empty),
+            Err(Nothing::Ever) => Err(WatchWait::Over),
+        }
+    }
+
+    fn up(&self, mut event: WatchedEvent) -> WatchedEvent {
+        event.path = self.chroot.up(event.path);
+        event
+    }
+}
+
+/// Why no event was returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum WatchWait {
+    /// No event arrived in time. There may be one later.
+    #[error("no event yet")]
+    Empty,
+    /// The watch has ended; its last event has been received.
+    #[error("the watch has ended")]
+    Over,
+}
+
+impl Iterator for &Watch {
+    type Item = WatchedEvent;
+
+    /// Waits for the next event without a time limit.
+    fn next(&mut self) -> Option<WatchedEvent> {
+        self.recv()
+    }
+}
+
+impl fmt::Debug for Watch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watch").field("path", &self.path).finish_non_exhaustive()
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        // In a forked child the watch belongs to the parent. A watch that had its last event no
+        // longer exists, so there is nothing to remove.
+        if self.shared.is_forked() || self.events.is_over() {
+            return;
+        }
+        let command = Command::Unwatch { path: self.path.clone(), id: self.id };
+        let _ = self.shared.command(command);
+    }
+}
+
+/// A watch with a callback. Dropping it removes the watch, like dropping a [`Watch`].
+#[derive(Debug)]
+pub(crate) struct ArmedWatch {
+    path: Arc<str>,
+    id: WatchId,
+    shared: Arc<Shared>,
+}
+
+impl ArmedWatch {
+    pub(crate) fn new(path: Arc<str>, id: WatchId, shared: Arc<Shared>) -> Self {
+        Self { path, id, shared }
+    }
+}
+
+impl Drop for ArmedWatch {
+    fn drop(&mut self) {
+        if !self.shared.is_forked() {
+            let _ = self.shared.command(Command::Unwatch { path: self.path.clone(), id: self.id });
+        }
+    }
+}
+
+impl WatchedEvent {
+    /// Whether this event only reports the end of the watch, not a change: the session ended, or
+    /// the watch was removed.
+    pub fn is_end(&self) -> bool {
+        self.kind == EventKind::Ended
+    }
+}

@@ -1,0 +1,182 @@
+//! What other threads send to the IO thread.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+
+use crate::error::{FailedHost, Reason};
+use crate::io::handoff::completion::Completion;
+use crate::io::handoff::in_flight_limit::InFlightLimit;
+use crate::io::handoff::watch_events::WatchEventSender;
+use crate::io::pipeline::Pipeline;
+use crate::io::security::Prepared;
+use crate::proto::watcher_type::WatcherType;
+use crate::secret::Secret;
+use crate::session::hosts::Host;
+use crate::session::probing::Verdict;
+use crate::session::state::SessionState;
+use crate::session::watches::WatchId;
+use crate::session::{Handover, Outcome, Request};
+
+/// A command from a caller.
+#[derive(Debug)]
+pub(crate) enum Command {
+    Submit(Submit),
+    /// Send the request at this time.
+    Postpone(Instant, Submit),
+    AddAuth {
+        scheme: String,
+        credential: Secret,
+        token: Completion,
+    },
+    /// Deliver this reply to a request that no server has to answer.
+    Reply(Completion, Outcome),
+    /// A watch handle was dropped.
+    Unwatch {
+        path: Arc<str>,
+        id: WatchId,
+    },
+    /// Remove watches from a path without a request to the server. Returns how many there were.
+    EndWatches {
+        path: String,
+        watcher_type: WatcherType,
+        pin: Option<u64>,
+        ended: Question<usize>,
+    },
+    SetHosts(Vec<Host>),
+    /// The last sender is notified once the subscription has started.
+    Subscribe(SubscriberId, Sender<SessionState>, Sender<()>),
+    Unsubscribe(SubscriberId),
+    /// A caller abandoned a request that had not been sent.
+    GivenUp,
+    /// Return each host that has failed, with its last failure.
+    Tried(Sender<Vec<FailedHost>>),
+    Resolved(Host, Result<Vec<SocketAddr>, String>),
+    /// A connection attempt can continue.
+    Prepared {
+        id: usize,
+        address: SocketAddr,
+        prepared: Box<Result<Prepared, Reason>>,
+    },
+    Probed(Verdict),
+    /// Return the session's id and password. Without a session there is no reply.
+    Credentials {
+        pin: Option<u64>,
+        answer: Question<Handover>,
+    },
+    /// End the client but not the session, and return the session's id and password. Without a
+    /// session there is no reply, and the client continues.
+    Detach {
+        pin: Option<u64>,
+        answer: Question<Handover>,
+    },
+    /// End the client, but leave its session to the client that had it before.
+    Leave,
+    Close {
+        deadline: Instant,
+    },
+}
+
+/// The id of a queue of states.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SubscriberId(pub(crate) u64);
+
+/// A request and the session that it belongs to.
+#[derive(Debug)]
+pub(crate) struct Submit {
+    pub(crate) request: Request<Completion, Sink>,
+    pub(crate) epoch: u64,
+    /// Waits for a connection even if the client's calls do not.
+    pub(crate) patient: bool,
+    /// The pipeline that the request belongs to, if any.
+    pub(crate) pipeline: Option<Arc<Pipeline>>,
+}
+
+impl Submit {
+    /// Returns the command to send the request after `pause`. Until then it has no place among the
+    /// requests in flight; from then on it has one, regardless of the limit.
+    pub(crate) fn after(self, pause: Duration, in_flight_limit: &InFlightLimit) -> Command {
+        match Instant::now().checked_add(pause).filter(|_| !pause.is_zero()) {
+            Some(at) => Command::Postpone(at, self),
+            None => {
+                in_flight_limit.force(self.request.frame.len());
+                Command::Submit(self)
+            }
+        }
+    }
+
+    /// Ends the request's pipeline, because the request is never sent.
+    pub(crate) fn breaks_pipeline(&self) {
+        if let Some(pipeline) = &self.pipeline {
+            pipeline.breaks();
+        }
+    }
+}
+
+/// Where the events of a watch go.
+#[derive(Clone, Debug)]
+pub(crate) enum Sink {
+    /// To the callback that the event thread has for the watch's id.
+    Callback {
+        /// Whether it also gets the states of the session.
+        wants_states: bool,
+    },
+    /// Directly into the queue of a handle, so that a slow callback cannot delay them.
+    Handle(WatchEventSender),
+}
+
+/// The IO thread's end of a command that changes something and has an answer.
+///
+/// A caller that stops waiting must know whether the change was made. So either the IO thread takes
+/// the question first, and then its answer will arrive soon, or the caller withdraws it first, and
+/// then nothing is changed.
+#[derive(Debug)]
+pub(crate) struct Question<T> {
+    taken: Arc<AtomicBool>,
+    answer: Sender<T>,
+}
+
+/// Why there is no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unanswered {
+    /// The IO thread refused the question, or has ended.
+    Refused,
+    /// The caller withdrew the question at the deadline.
+    TakenBack,
+}
+
+impl<T> Question<T> {
+    /// Passes a question to `send`, and waits for the answer until `deadline`.
+    pub(crate) fn round_trip<E>(
+        deadline: Option<Instant>,
+        send: impl FnOnce(Self) -> Result<(), E>,
+    ) -> Result<T, Unanswered> {
+        let (answer, answered) = bounded(1);
+        let taken = Arc::new(AtomicBool::new(false));
+        send(Self { taken: taken.clone(), answer }).map_err(|_| Unanswered::Refused)?;
+        if let Some(deadline) = deadline {
+            match answered.recv_deadline(deadline) {
+                Err(RecvTimeoutError::Timeout) if !taken.swap(true, Ordering::AcqRel) => {
+                    return Err(Unanswered::TakenBack);
+                }
+                Err(RecvTimeoutError::Timeout) => {}
+                answer => return answer.map_err(|_| Unanswered::Refused),
+            }
+        }
+        answered.recv().map_err(|_| Unanswered::Refused)
+    }
+
+    /// Makes the change and sends the answer, unless the question was withdrawn. Returns whether
+    /// the change was made.
+    pub(crate) fn answer(self, does: impl FnOnce() -> T) -> bool {
+        let is_wanted = !self.taken.swap(true, Ordering::AcqRel);
+        if is_wanted {
+            // The caller waits until the answer arrives.
+            let _ = self.answer.send(does());
+        }
+        is_wanted
+    }
+}

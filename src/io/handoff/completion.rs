@@ -1,0 +1,147 @@
+//! The IO thread's end of a slot, and callbacks that wait in one.
+//!
+//! A [`Completion`] is sent with its request and returned with the outcome, which it delivers. If
+//! it is dropped on the way, because a queue was discarded or a thread died, its `Drop` delivers
+//! `Closed`. So no caller is left waiting.
+
+use crate::io::handoff::event::{Callback, Event};
+use crate::io::handoff::event_queue::EventSender;
+use crate::io::handoff::primitives::Instant;
+use crate::io::handoff::slot::{Abandoned, Slot, Wait, Wake};
+use crate::session::{Failure, Outcome};
+
+struct Closure<F> {
+    run: F,
+    deadline: Option<Instant>,
+    events: Option<EventSender<Event>>,
+}
+
+impl<F: FnOnce(Outcome) + Send> Callback for Closure<F> {
+    fn deadline(&self) -> Option<Instant> {
+        self.deadline
+    }
+
+    fn events(&self) -> Option<&EventSender<Event>> {
+        self.events.as_ref()
+    }
+
+    fn run(self: Box<Self>, outcome: Outcome) {
+        (self.run)(outcome);
+    }
+}
+
+/// A user's callback is called and dropped on the event thread. Only if that thread has ended is it
+/// dropped here without being called: then the client was closed, and the user has been notified.
+/// This crate's own callbacks ([`Completion::on_io_thread`]) are called here.
+pub(crate) fn deliver(run: Box<dyn Callback>, outcome: Outcome) {
+    match run.events().cloned() {
+        Some(events) => drop(events.send(Event::Complete { run, outcome })),
+        None => run.run(outcome),
+    }
+}
+
+/// The receiver of the outcome of one request.
+#[derive(Debug)]
+pub(crate) struct Completion(Option<Slot>);
+
+impl Completion {
+    /// Creates a completion for the thread that waits on `slot`.
+    pub(crate) fn slot(slot: &Slot) -> Self {
+        Self(Some(slot.clone()))
+    }
+
+    /// Creates a completion for a callback on the event thread, whose queue is `events`.
+    pub(crate) fn callback(
+        run: impl FnOnce(Outcome) + Send + 'static,
+        deadline: Option<Instant>,
+        events: EventSender<Event>,
+    ) -> Self {
+        let events = Some(events);
+        Self(Some(Slot::with_callback(Box::new(Closure { run, deadline, events }))))
+    }
+
+    /// Creates a completion for a callback that is called on the IO thread itself, so that no
+    /// user's callback can delay it. It must not block, and must not call or drop anything that
+    /// belongs to the user.
+    pub(crate) fn on_io_thread(run: impl FnOnce(Outcome) + Send + 'static) -> Self {
+        let callback = Closure { run, deadline: None, events: None };
+        Self(Some(Slot::with_callback(Box::new(callback))))
+    }
+
+    /// Delivers nothing, because the request was refused before it was queued.
+    pub(crate) fn defuse(&mut self) {
+        if let Some(slot) = self.0.take() {
+            slot.defuse();
+        }
+    }
+
+    /// Returns whether to send the request. It is not sent if its caller has abandoned it while it
+    /// was queued, or if its callback has timed out.
+    pub(crate) fn claim(&self) -> bool {
+        self.0.as_ref().is_some_and(Slot::claim)
+    }
+
+    /// Records whether the request waits for the next connection if this one is lost before it is
+    /// sent.
+    pub(crate) fn set_wait(&mut self, wait: Wait) {
+        if let Some(slot) = &mut self.0 {
+            slot.wait = wait;
+        }
+    }
+
+    /// Returns what was [set](Self::set_wait).
+    pub(crate) fn wait(&self) -> Wait {
+        self.0.as_ref().map_or(Wait::No, |slot| slot.wait)
+    }
+
+    /// Takes [`claim`](Self::claim) back. Returns false if nobody waits for the outcome any more.
+    pub(crate) fn unclaim(&self) -> bool {
+        self.0.as_ref().is_some_and(Slot::unclaim)
+    }
+
+    /// Whether the caller has abandoned the request, or its callback has timed out.
+    pub(crate) fn is_given_up(&self) -> bool {
+        self.0.as_ref().is_none_or(Slot::is_given_up)
+    }
+
+    /// Returns the deadline that the IO thread has to check, which only callbacks have.
+    pub(crate) fn watched_deadline(&self) -> Option<Instant> {
+        self.0.as_ref().filter(|slot| slot.has_callback())?.callback_deadline()
+    }
+
+    /// Delivers the outcome. Callbacks get it at once; for threads, returns which one to wake.
+    pub(crate) fn complete(mut self, outcome: Outcome) -> Result<Wake, Abandoned> {
+        // If the callback has timed out, it was already called.
+        let Some(slot) = self.0.take() else { return Err(Abandoned) };
+        match slot.complete(outcome)? {
+            Wake::Callback(callback, outcome) => {
+                deliver(callback, outcome);
+                Ok(Wake::Nobody)
+            }
+            wake => Ok(wake),
+        }
+    }
+
+    /// Times a callback out. If its reply arrives later, it is ignored.
+    pub(crate) fn expire(&mut self, now: Instant) -> bool {
+        let Some(slot) = self.0.as_ref().filter(|slot| slot.has_callback()) else { return false };
+        let Some(callback) = slot.expire(|deadline| now >= deadline) else { return false };
+        let failure = Failure::Timeout { sent: slot.is_sent() };
+        self.0 = None;
+        deliver(callback, Outcome::Failed(failure));
+        true
+    }
+}
+
+impl Drop for Completion {
+    fn drop(&mut self) {
+        let Some(slot) = self.0.take() else { return };
+        let failure = Failure::Closed { sent: slot.is_sent() };
+        match slot.complete(Outcome::Failed(failure)) {
+            Ok(Wake::Thread(waiter)) => waiter.unpark(),
+            Ok(Wake::Callback(callback, outcome)) => deliver(callback, outcome),
+            // A caller in the group checks its slot regularly by itself; see `GroupWait`.
+            Ok(Wake::GroupWait | Wake::Nobody) | Err(Abandoned) => {}
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! The queue of the event thread, which is the only receiver.
+//!
+//! The receiver sleeps as soon as the queue is empty. That of a channel first yields the CPU several
+//! times, in case something arrives at once. But a program that sends one request after the other
+//! gets its next event a round trip later, so each of these system calls is wasted.
+
+use std::collections::VecDeque;
+
+use crate::io::handoff::primitives::{Arc, Condvar, Instant, Mutex};
+
+pub(crate) fn event_queue<T>() -> (EventSender<T>, EventReceiver<T>) {
+    let arrived = Arrived { events: VecDeque::new(), is_awaited: false, is_over: false };
+    let queue = Arc::new(Queue { arrived: Mutex::new(arrived), wake: Condvar::new() });
+    (EventSender(queue.clone()), EventReceiver(queue))
+}
+
+#[derive(Debug)]
+struct Queue<T> {
+    arrived: Mutex<Arrived<T>>,
+    wake: Condvar,
+}
+
+#[derive(Debug)]
+struct Arrived<T> {
+    events: VecDeque<T>,
+    /// Whether the receiver sleeps and has not been woken yet.
+    is_awaited: bool,
+    /// The receiver was dropped.
+    is_over: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct EventSender<T>(Arc<Queue<T>>);
+
+impl<T> Clone for EventSender<T> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+}
+
+impl<T> EventSender<T> {
+    /// Never waits for the receiver. Returns the event if the receiver was dropped.
+    pub(crate) fn send(&self, event: T) -> Result<(), T> {
+        let mut arrived = self.0.arrived.lock();
+        if arrived.is_over {
+            return Err(event);
+        }
+        arrived.events.push_back(event);
+        let is_awaited = std::mem::take(&mut arrived.is_awaited);
+        drop(arrived);
+        if is_awaited {
+            self.0.wake.notify_all();
+        }
+        Ok(())
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct EventReceiver<T>(Arc<Queue<T>>);
+
+impl<T> EventReceiver<T> {
+    /// Waits for events, until `deadline` if there is one, and moves them into `to`, which must be
+    /// empty.
+    pub(crate) fn wait(&self, to: &mut VecDeque<T>, deadline: Option<Instant>) {
+        // Releases the memory of a burst.
+        to.shrink_to(KEPT);
+        let mut arrived = self.0.arrived.lock();
+        while arrived.events.is_empty() {
+            arrived.is_awaited = true;
+            match deadline {
+                None => self.0.wake.wait(&mut arrived),
+                Some(deadline) if Instant::now() < deadline => {
+                    self.0.wake.wait_until(&mut arrived, deadline);
+                }
+                Some(_) => return,
+            }
+        }
+        std::mem::swap(&mut arrived.events, to);
+    }
+
+    /// Returns the events that have arrived.
+    pub(crate) fn drain(&self) -> VecDeque<T> {
+        std::mem::take(&mut self.0.arrived.lock().events)
+    }
+}
+
+impl<T> Drop for EventReceiver<T> {
+    fn drop(&mut self) {
+        self.0.arrived.lock().is_over = true;
+        // Not under the lock: an event may own a value of the user's, whose drop sends another one.
+        drop(self.drain());
+    }
+}
+
+/// The number of events whose memory is kept.
+const KEPT: usize = 1024;

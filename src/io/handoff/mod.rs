@@ -1,0 +1,21 @@
+//! How replies and events get from the IO thread to the threads that wait for them.
+//!
+//! `tests/models` checks these files in every order of their steps.
+//!
+//! | question | file |
+//! |---|---|
+//! | how does a caller get its reply? | [`slot`], [`completion`]; many callers at once: [`group_wait`] |
+//! | how does the event thread get its tasks? | [`event`], [`event_queue`] |
+//! | how does a watch handle get its events? | [`watch_events`] |
+//! | who limits the requests in flight? | [`in_flight_limit`] |
+//! | how is the IO thread woken? | [`wake_flag`] |
+
+pub(crate) mod completion;
+pub(crate) mod event;
+pub(crate) mod event_queue;
+pub(crate) mod group_wait;
+pub(crate) mod in_flight_limit;
+pub(crate) mod primitives;
+pub(crate) mod slot;
+pub(crate) mod wake_flag;
+pub(crate) mod watch_events;

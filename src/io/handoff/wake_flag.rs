@@ -1,0 +1,49 @@
+//! Whether the IO thread is asleep and must be woken.
+//!
+//! Each wake-up costs a system call, and most are not necessary. So the IO thread announces when it
+//! is about to sleep, and is woken only then.
+//!
+//! No wake-up is lost. The caller *queues a command, then checks the flag*. The IO thread *sets the
+//! flag, then checks the queue*. The two fences order these four steps so that at least one of the
+//! two checks sees the other side's step: either the caller sees the flag and wakes the IO thread,
+//! or the IO thread sees the command and does not sleep.
+
+use crate::io::handoff::primitives::atomic::{AtomicBool, Ordering, fence};
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct WakeFlag {
+    asleep: AtomicBool,
+}
+
+impl WakeFlag {
+    pub(crate) fn new() -> Self {
+        Self { asleep: AtomicBool::new(false) }
+    }
+
+    /// Called after something was queued. Calls `ring` if the IO thread is asleep or about to
+    /// sleep.
+    pub(crate) fn wake(&self, ring: impl FnOnce()) {
+        fence(Ordering::SeqCst);
+        if self.asleep.load(Ordering::Relaxed) && self.asleep.swap(false, Ordering::SeqCst) {
+            ring();
+        }
+    }
+
+    /// Called by the IO thread before it sleeps. Returns false if there is something to do.
+    pub(crate) fn may_sleep(&self, is_idle: impl FnOnce() -> bool) -> bool {
+        self.asleep.swap(true, Ordering::SeqCst);
+        fence(Ordering::SeqCst);
+        if is_idle() {
+            return true;
+        }
+        self.awake();
+        false
+    }
+
+    pub(crate) fn awake(&self) {
+        // A swap costs the same as a store here. The model checker in tests/models knows that all
+        // swaps of one value are ordered.
+        self.asleep.swap(false, Ordering::SeqCst);
+    }
+}

@@ -1,0 +1,240 @@
+//! The sockets and threads that the [search](crate::session::search) for a server needs.
+
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use mio::{Registry, Token};
+
+use crate::error::{Error, Reason};
+use crate::io::command::Command;
+use crate::io::net::transport::{self, Progress, Transport};
+use crate::io::random;
+use crate::io::security::Prepared;
+use crate::io::shared::Shared;
+use crate::session::hosts::{Host, HostList};
+use crate::session::probing::Question;
+use crate::session::sasl::Mechanism;
+use crate::session::search::{DIAL_MAX, STILL_CONNECTING, Search, Step};
+
+/// A server that has accepted the connection.
+#[derive(Debug)]
+pub(crate) struct Dialed {
+    pub(crate) token: Token,
+    pub(crate) host: Host,
+    pub(crate) transport: Transport,
+    pub(crate) mechanism: Option<Box<dyn Mechanism>>,
+}
+
+/// What the IO thread has to do for the search.
+#[derive(Debug)]
+pub(crate) enum Due {
+    Ask(Question),
+    /// No host can be used, and waiting is in vain; see [`Step::Unrecoverable`].
+    NoHope {
+        refused: bool,
+    },
+    EachFailed,
+}
+
+/// The search, with its connection attempts.
+#[derive(Debug)]
+pub(crate) struct Dialer {
+    pub(crate) search: Search,
+    dials: Vec<Dial>,
+    /// The preparations that are still running. They cannot be stopped.
+    preparing: Vec<Preparation>,
+}
+
+#[derive(Debug)]
+struct Preparation {
+    id: usize,
+    address: SocketAddr,
+    since: Instant,
+}
+
+#[derive(Debug)]
+struct Dial {
+    token: Token,
+    transport: Transport,
+    mechanism: Option<Box<dyn Mechanism>>,
+    /// Whether the server has accepted the connection, and the TLS handshake is under way.
+    is_accepted: bool,
+}
+
+impl Dialer {
+    /// The tokens of the sockets start at `first_token`.
+    pub(crate) fn new(hosts: HostList, first_token: usize) -> Self {
+        let search = Search::new(hosts, first_token, random::generator(), Instant::now());
+        Self { search, dials: Vec::new(), preparing: Vec::new() }
+    }
+
+    /// Carries out the steps of the search that are due. Returns what is left for the IO thread to do.
+    pub(crate) fn tick(
+        &mut self,
+        now: Instant,
+        registry: &Registry,
+        shared: &Arc<Shared>,
+    ) -> Vec<Due> {
+        let mut due = Vec::new();
+        while let Some(step) = self.search.next(now) {
+            match step {
+                Step::Dial { id, host, address } => {
+                    if !shared.security.may_block() {
+                        let prepared = shared.security.prepare(&host);
+                        self.dial(id, address, prepared, now, registry);
+                    } else if is_being_prepared(&self.preparing, address, now) {
+                        self.search.refused(id, STILL_PREPARED, now);
+                    } else {
+                        match prepare(shared.clone(), id, host, address) {
+                            Ok(()) => {
+                                self.search.extend(id, now + PREPARE_MAX);
+                                self.search.describe(id, STILL_PREPARED);
+                                self.preparing.push(Preparation { id, address, since: now });
+                            }
+                            Err(error) => self.search.refused(id, error.to_string(), now),
+                        }
+                    }
+                }
+                Step::Resolve(host) => {
+                    if let Err(error) =
+                        resolve(shared.clone(), host.clone(), self.search.is_connected())
+                    {
+                        let why = format!("cannot resolve the host name: {error}");
+                        self.search.resolved(&host, Err(why), now);
+                    }
+                }
+                Step::Probe(what) => due.push(Due::Ask(what)),
+                Step::Unrecoverable { refused } => due.push(Due::NoHope { refused }),
+                Step::EachFailed => due.push(Due::EachFailed),
+                Step::Report(searching) => {
+                    let why = Error::Connect { tried: self.search.tried().into() };
+                    log::warn!("no connection for {} s: {why}", searching.as_secs());
+                }
+            }
+        }
+        // Closes the sockets of attempts that have ended.
+        self.dials.retain(|dial| self.search.is_dialing(dial.token.0));
+        due
+    }
+
+    /// Opens the connection that was prepared, unless its attempt has ended meanwhile.
+    pub(crate) fn prepared(
+        &mut self,
+        id: usize,
+        address: SocketAddr,
+        prepared: Result<Prepared, Reason>,
+        now: Instant,
+        registry: &Registry,
+    ) {
+        self.preparing.retain(|other| other.id != id);
+        if self.search.is_dialing(id) {
+            self.search.extend(id, now + DIAL_MAX);
+            self.search.describe(id, STILL_CONNECTING);
+            self.dial(id, address, prepared, now, registry);
+        }
+    }
+
+    fn dial(
+        &mut self,
+        id: usize,
+        address: SocketAddr,
+        prepared: Result<Prepared, Reason>,
+        now: Instant,
+        registry: &Registry,
+    ) {
+        log::debug!("connecting to {address}");
+        let token = Token(id);
+        let dialed = prepared.and_then(|mut prepared| {
+            let transport = Transport::dial(address, &mut prepared, registry, token)
+                .map_err(|error| Reason::from(error.to_string()))?;
+            Ok(Dial { token, transport, mechanism: prepared.mechanism, is_accepted: false })
+        });
+        match dialed {
+            Ok(dial) => self.dials.push(dial),
+            Err(why) => self.search.refused(id, why, now),
+        }
+    }
+
+    /// Handles an event on a socket. Returns the server if the connection has succeeded.
+    /// The sockets of attempts that end here are closed by the next [`tick`](Self::tick).
+    pub(crate) fn ready(&mut self, token: Token, now: Instant) -> Option<Dialed> {
+        let at = self.dials.iter().position(|dial| dial.token == token)?;
+        let dial = self.dials.get_mut(at)?;
+        match dial.transport.advance() {
+            Ok(Progress::Dialing) => None,
+            Ok(Progress::ShakingHands) => {
+                if !std::mem::replace(&mut dial.is_accepted, true) {
+                    self.search.extend(token.0, now + HANDSHAKE_MAX);
+                }
+                None
+            }
+            Ok(Progress::Ready) => {
+                let Dial { token, transport, mechanism, .. } = self.dials.swap_remove(at);
+                let host = self.search.connected(token.0, now)?;
+                Some(Dialed { token, host, transport, mechanism })
+            }
+            Err(error) => {
+                log::debug!("connection attempt failed: {error}");
+                self.search.refused(token.0, transport::reason(&error), now);
+                None
+            }
+        }
+    }
+}
+
+/// Whether the address has to wait for its last preparation. That one may never end, so another one follows after a
+/// pause, which doubles with each that is still running.
+fn is_being_prepared(running: &[Preparation], address: SocketAddr, now: Instant) -> bool {
+    let own = || running.iter().filter(|other| other.address == address);
+    let pause = own().skip(1).fold(PREPARE_AGAIN, |pause, _| pause.saturating_mul(2));
+    own().any(|other| now.saturating_duration_since(other.since) < pause)
+}
+
+/// Resolves a host name on a detached thread. The system's resolver may block for any time, and
+/// must not delay the pings of an existing connection (ZOOKEEPER-1998).
+///
+/// `is_ahead` says that the client is connected, and only prepares for a failover.
+fn resolve(shared: Arc<Shared>, host: Host, is_ahead: bool) -> io::Result<()> {
+    detached("zk-resolve", move || {
+        let answer = (host.name.as_str(), host.port)
+            .to_socket_addrs()
+            .map(Vec::from_iter)
+            .map_err(|error| format!("cannot resolve the host name: {error}"));
+        // If the client has been closed, the result is ignored.
+        let _ = shared.command(Command::Resolved(host.clone(), answer));
+        if is_ahead {
+            shared.security.resolve_ahead(&host);
+        }
+    })
+}
+
+/// Reads certificates and fetches a ticket on a detached thread.
+fn prepare(shared: Arc<Shared>, id: usize, host: Host, address: SocketAddr) -> io::Result<()> {
+    detached("zk-prepare", move || {
+        let prepared = shared.security.prepare(&host);
+        let _ = shared.command(Command::Prepared { id, address, prepared: Box::new(prepared) });
+    })
+}
+
+fn detached(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    thread::Builder::new().name(name.into()).stack_size(STACK).spawn(run).map(drop)
+}
+
+/// Enough for the Kerberos library.
+const STACK: usize = 1024 * 1024;
+
+const STILL_PREPARED: &str =
+    "the certificates or the Kerberos ticket for it are still being fetched";
+
+const PREPARE_AGAIN: Duration = Duration::from_secs(3);
+
+/// How long a preparation may take. Meanwhile, the other hosts are tried.
+const PREPARE_MAX: Duration = Duration::from_secs(120);
+
+/// How long a TLS handshake may take once the server has accepted the connection. A server that has
+/// just started needs seconds for its first ones. If its clients gave up and began again, it would
+/// spend its time on handshakes that nobody waits for, and none of them would come back. Meanwhile,
+/// the other hosts are tried.
+const HANDSHAKE_MAX: Duration = Duration::from_secs(20);

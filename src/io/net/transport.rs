@@ -1,0 +1,149 @@
+//! The byte stream of a connection: a TCP socket, or TLS over one.
+
+use std::io::{self, Read, Write};
+use std::net::SocketAddr;
+
+use mio::event::Source;
+use mio::net::TcpStream;
+use mio::{Interest, Registry, Token};
+
+use crate::error::Reason;
+use crate::io::security::Prepared;
+#[cfg(feature = "tls")]
+use crate::io::security::tls;
+
+/// A non-blocking byte stream. Its descriptor is closed on `exec`, as all descriptors of std and
+/// mio are.
+#[derive(Debug)]
+pub(crate) enum Transport {
+    Plain(TcpStream),
+    #[cfg(feature = "tls")]
+    Tls(Box<tls::stream::Stream>),
+}
+
+/// How far a connection attempt has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    /// The server's machine has not accepted the connection yet.
+    Dialing,
+    /// It has, and the TLS handshake is under way.
+    #[cfg_attr(not(feature = "tls"), expect(dead_code, reason = "only TLS has a handshake"))]
+    ShakingHands,
+    /// The stream can be read and written.
+    Ready,
+}
+
+impl Transport {
+    /// Starts to connect. Call [`advance`](Self::advance) with each event of the socket.
+    #[cfg_attr(not(feature = "tls"), allow(unused_variables, clippy::needless_pass_by_ref_mut))]
+    pub(crate) fn dial(
+        address: SocketAddr,
+        prepared: &mut Prepared,
+        registry: &Registry,
+        token: Token,
+    ) -> io::Result<Self> {
+        let mut socket = TcpStream::connect(address)?;
+        socket.register(registry, token, Interest::READABLE | Interest::WRITABLE)?;
+        #[cfg(feature = "tls")]
+        if let Some(session) = prepared.tls.take() {
+            return Ok(Self::Tls(Box::new(tls::stream::Stream::new(socket, session))));
+        }
+        Ok(Self::Plain(socket))
+    }
+
+    /// Continues to connect.
+    pub(crate) fn advance(&mut self) -> io::Result<Progress> {
+        match self {
+            Self::Plain(socket) if is_connected(socket)? => Ok(Progress::Ready),
+            #[cfg(feature = "tls")]
+            Self::Tls(stream) if is_connected(stream.socket())? => {
+                Ok(if stream.shake_hands()? { Progress::Ready } else { Progress::ShakingHands })
+            }
+            _ => Ok(Progress::Dialing),
+        }
+    }
+
+    /// Reads like a socket: a result that does not fill `into` means that nothing is left.
+    pub(crate) fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::Plain(socket) => socket.read(into),
+            #[cfg(feature = "tls")]
+            Self::Tls(stream) => stream.read(into),
+        }
+    }
+
+    /// Takes bytes to send, and adds their number to `taken`. After an error too, the server may have
+    /// received those. Takes fewer than all only if the socket is full.
+    pub(crate) fn write(&mut self, bytes: &[u8], taken: &mut usize) -> io::Result<()> {
+        match self {
+            Self::Plain(socket) => *taken += socket.write(bytes)?,
+            #[cfg(feature = "tls")]
+            Self::Tls(stream) => stream.write(bytes, taken)?,
+        }
+        Ok(())
+    }
+
+    /// Whether some of the bytes that [`write`](Self::write) has taken have not reached the socket. They go out
+    /// with the next write, which may be empty.
+    pub(crate) fn is_behind(&self) -> bool {
+        match self {
+            Self::Plain(_) => false,
+            #[cfg(feature = "tls")]
+            Self::Tls(stream) => stream.is_behind(),
+        }
+    }
+
+    /// Whether the connection must soon be replaced, because its keys are used up.
+    pub(crate) fn is_worn_out(&self) -> bool {
+        match self {
+            Self::Plain(_) => false,
+            #[cfg(feature = "tls")]
+            Self::Tls(stream) => stream.is_worn_out(),
+        }
+    }
+
+    /// Returns the server's address, unless the connection is lost.
+    pub(crate) fn peer(&self) -> Option<SocketAddr> {
+        match self {
+            Self::Plain(socket) => socket.peer_addr().ok(),
+            #[cfg(feature = "tls")]
+            Self::Tls(stream) => stream.socket().peer_addr().ok(),
+        }
+    }
+
+    pub(crate) fn is_tls(&self) -> bool {
+        !matches!(self, Self::Plain(_))
+    }
+}
+
+/// Returns whether the TCP connection is established.
+fn is_connected(socket: &TcpStream) -> io::Result<bool> {
+    if let Some(error) = socket.take_error()? {
+        return Err(error);
+    }
+    match socket.peer_addr() {
+        // The socket is connected to itself: an attempt to a free local port can use the same
+        // port as its source.
+        Ok(peer) if socket.local_addr().is_ok_and(|own| own == peer) => {
+            Err(io::ErrorKind::ConnectionRefused.into())
+        }
+        Ok(_) => {
+            // Small requests must not wait for the replies to earlier ones.
+            socket.set_nodelay(true)?;
+            Ok(true)
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotConnected => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns why a stream has failed.
+pub(crate) fn reason(error: &io::Error) -> Reason {
+    #[cfg(feature = "tls")]
+    if let Some(reason) = tls::failure::reason(error) {
+        return reason;
+    }
+    error.to_string().into()
+}
+
+#[cfg(unix)]

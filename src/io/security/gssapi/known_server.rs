@@ -1,0 +1,55 @@
+//! What a client remembers about one server between its Kerberos logins.
+
+use parking_lot::Mutex;
+
+use crate::io::security::gssapi::library::{GssError, Name};
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct KnownServer(Mutex<Known>);
+
+#[derive(Debug, Default)]
+struct Known {
+    /// Its principal, so that a reconnect needs no name server.
+    name: Option<Name>,
+    /// Whether it has rejected the last ticket.
+    has_rejected: bool,
+    /// The name of the cache that the last rejected ticket was from.
+    rejected_cache: Option<String>,
+}
+
+impl KnownServer {
+    /// Returns the principal that the server was last accepted or tried with, or else resolves `name`.
+    pub(super) fn principal(
+        &self,
+        name: impl FnOnce() -> Result<Name, GssError>,
+    ) -> Result<Name, GssError> {
+        if let Some(known) = &self.0.lock().name {
+            return known.resolve();
+        }
+        // Not under the lock, which the IO thread takes too.
+        let resolved = name()?.resolve()?;
+        self.0.lock().name.insert(resolved).resolve()
+    }
+
+    /// Has the next attempt resolve the name again.
+    pub(super) fn forget_principal(&self) {
+        self.0.lock().name = None;
+    }
+
+    pub(super) fn has_rejected(&self, cache: &str) -> bool {
+        self.0.lock().rejected_cache.as_deref() == Some(cache)
+    }
+
+    pub(super) fn accepted(&self) {
+        self.0.lock().has_rejected = false;
+    }
+
+    /// Notes a rejection. Returns whether it is final. The first one is not: the server may have a new key, or
+    /// the host name may stand for another server now.
+    pub(super) fn rejected(&self, cache: Option<&str>) -> bool {
+        let next =
+            Known { name: None, has_rejected: true, rejected_cache: cache.map(str::to_owned) };
+        std::mem::replace(&mut *self.0.lock(), next).has_rejected
+    }
+}

@@ -1,0 +1,539 @@
+//! The system's Kerberos library, loaded when it is first needed.
+//!
+//! Programs without Kerberos do not need it, and building this crate needs no C headers. Only a few of its
+//! functions are used; their types are those of `gssapi/gssapi.h`, `gssapi/gssapi_ext.h` and `krb5/krb5.h` of MIT
+//! Kerberos.
+//!
+//! This is the only module of the crate with `unsafe` code.
+#![allow(unsafe_code)]
+
+mod exit;
+
+use std::ffi::{CString, c_char, c_int, c_void};
+use std::ptr::{null, null_mut};
+use std::sync::OnceLock;
+
+use libloading::Library;
+
+use self::exit::call;
+pub(super) use self::exit::guard_exit;
+use crate::secret::Secret;
+
+/// The functions of the library.
+pub(super) struct Api {
+    import_name: ImportName,
+    canonicalize_name: CanonicalizeName,
+    acquire_cred_from: AcquireCredFrom,
+    inquire_cred: InquireCred,
+    init_sec_context: InitSecContext,
+    wrap: Wrap,
+    unwrap: Unwrap,
+    display_status: DisplayStatus,
+    release_buffer: ReleaseBuffer,
+    release_name: ReleaseHandle,
+    release_cred: ReleaseHandle,
+    delete_sec_context: DeleteSecContext,
+    init_context: InitContext,
+    free_context: FreeContext,
+    resolve_cache: ResolveCache,
+    destroy_cache: DestroyCache,
+    /// Keeps the functions in memory.
+    _library: Library,
+}
+
+type Status = u32;
+type Handle = *mut c_void;
+type ImportName = unsafe extern "C" fn(*mut Status, *mut Buffer, *const Oid, *mut Handle) -> Status;
+type CanonicalizeName =
+    unsafe extern "C" fn(*mut Status, Handle, *const Oid, *mut Handle) -> Status;
+type AcquireCredFrom = unsafe extern "C" fn(
+    *mut Status,
+    Handle,
+    u32,
+    *const OidSet,
+    c_int,
+    *const KeyValueSet,
+    *mut Handle,
+    *mut c_void,
+    *mut u32,
+) -> Status;
+type InquireCred = unsafe extern "C" fn(
+    *mut Status,
+    Handle,
+    *mut Handle,
+    *mut u32,
+    *mut c_int,
+    *mut c_void,
+) -> Status;
+type InitSecContext = unsafe extern "C" fn(
+    *mut Status,
+    Handle,
+    *mut Handle,
+    Handle,
+    *const Oid,
+    u32,
+    u32,
+    *const c_void,
+    *mut Buffer,
+    *mut *const Oid,
+    *mut Buffer,
+    *mut u32,
+    *mut u32,
+) -> Status;
+type Wrap = unsafe extern "C" fn(
+    *mut Status,
+    Handle,
+    c_int,
+    u32,
+    *mut Buffer,
+    *mut c_int,
+    *mut Buffer,
+) -> Status;
+type Unwrap = unsafe extern "C" fn(
+    *mut Status,
+    Handle,
+    *mut Buffer,
+    *mut Buffer,
+    *mut c_int,
+    *mut u32,
+) -> Status;
+type DisplayStatus =
+    unsafe extern "C" fn(*mut Status, u32, c_int, *const Oid, *mut u32, *mut Buffer) -> Status;
+type ReleaseBuffer = unsafe extern "C" fn(*mut Status, *mut Buffer) -> Status;
+type ReleaseHandle = unsafe extern "C" fn(*mut Status, *mut Handle) -> Status;
+type DeleteSecContext = unsafe extern "C" fn(*mut Status, *mut Handle, *mut Buffer) -> Status;
+type InitContext = unsafe extern "C" fn(*mut Handle) -> Status;
+type FreeContext = unsafe extern "C" fn(Handle);
+type ResolveCache = unsafe extern "C" fn(Handle, *const c_char, *mut Handle) -> Status;
+type DestroyCache = unsafe extern "C" fn(Handle, Handle) -> Status;
+
+/// `gss_buffer_desc`.
+#[repr(C)]
+struct Buffer {
+    length: usize,
+    value: *mut c_void,
+}
+
+/// `gss_OID_desc`.
+#[repr(C)]
+#[cfg_attr(all(target_os = "macos", target_arch = "x86_64"), repr(packed(2)))]
+struct Oid {
+    length: u32,
+    elements: *const c_void,
+}
+
+/// `gss_OID_set_desc`.
+#[repr(C)]
+struct OidSet {
+    count: usize,
+    elements: *const Oid,
+}
+
+/// `gss_key_value_element_desc`.
+#[repr(C)]
+struct KeyValue {
+    key: *const c_char,
+    value: *const c_char,
+}
+
+/// `gss_key_value_set_desc`.
+#[repr(C)]
+struct KeyValueSet {
+    count: u32,
+    elements: *const KeyValue,
+}
+
+/// An error of the library: its two codes, and what it says about them.
+#[derive(Debug)]
+pub(super) struct GssError {
+    pub(super) minor: u32,
+    pub(super) text: String,
+}
+
+/// The kind of a name.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum NameKind {
+    /// `service@host`.
+    Service,
+    /// `name@REALM` or `service/host@REALM`.
+    Principal,
+}
+
+/// A Kerberos name, credentials, or a context. Each is released when it is dropped.
+struct Owned {
+    api: &'static Api,
+    handle: Handle,
+    release: fn(&Api, *mut Handle),
+}
+
+// SAFETY: the library allows any thread to use an object, as long as only one does at a time. That holds
+// because this type is not `Sync`.
+unsafe impl Send for Owned {}
+
+impl Drop for Owned {
+    fn drop(&mut self) {
+        (self.release)(self.api, &mut self.handle);
+    }
+}
+
+/// A name of a client or a server.
+pub(super) struct Name(Owned);
+
+/// The ticket, or the means to get one.
+pub(super) struct Credentials(Owned);
+
+/// One exchange with a server.
+pub(super) struct Context {
+    context: Owned,
+    credentials: Credentials,
+    server: Name,
+    pub(super) is_complete: bool,
+}
+
+impl Api {
+    /// Returns the library, or why it cannot be loaded.
+    pub(super) fn get() -> Result<&'static Self, String> {
+        static API: OnceLock<Result<Api, String>> = OnceLock::new();
+        API.get_or_init(Self::load).as_ref().map_err(Clone::clone)
+    }
+
+    fn load() -> Result<Self, String> {
+        let mut last = String::new();
+        for name in LIBRARIES {
+            // SAFETY: the library has no initialization that could conflict with this process.
+            match unsafe { Library::new(name) } {
+                Ok(library) => {
+                    exit::guard_openssl(&library);
+                    // SAFETY: the types above are those of the library's headers.
+                    return unsafe { Self::from(library) }.map_err(|e| format!("{name}: {e}"));
+                }
+                Err(error) => last = error.to_string(),
+            }
+        }
+        Err(format!(
+            "install the Kerberos library (Debian: libgssapi-krb5-2, Fedora: krb5-libs): {last}"
+        ))
+    }
+
+    unsafe fn from(library: Library) -> Result<Self, libloading::Error> {
+        // SAFETY: see the caller.
+        unsafe {
+            Ok(Self {
+                import_name: *library.get(b"gss_import_name\0")?,
+                canonicalize_name: *library.get(b"gss_canonicalize_name\0")?,
+                acquire_cred_from: *library.get(b"gss_acquire_cred_from\0")?,
+                inquire_cred: *library.get(b"gss_inquire_cred\0")?,
+                init_sec_context: *library.get(b"gss_init_sec_context\0")?,
+                wrap: *library.get(b"gss_wrap\0")?,
+                unwrap: *library.get(b"gss_unwrap\0")?,
+                display_status: *library.get(b"gss_display_status\0")?,
+                release_buffer: *library.get(b"gss_release_buffer\0")?,
+                release_name: *library.get(b"gss_release_name\0")?,
+                release_cred: *library.get(b"gss_release_cred\0")?,
+                delete_sec_context: *library.get(b"gss_delete_sec_context\0")?,
+                // These are in `libkrb5`, which the library depends on.
+                init_context: *library.get(b"krb5_init_context\0")?,
+                free_context: *library.get(b"krb5_free_context\0")?,
+                resolve_cache: *library.get(b"krb5_cc_resolve\0")?,
+                destroy_cache: *library.get(b"krb5_cc_destroy\0")?,
+                _library: library,
+            })
+        }
+    }
+
+    pub(super) fn name(&'static self, text: &str, kind: NameKind) -> Result<Name, GssError> {
+        let oid = match kind {
+            NameKind::Service => oid(HOSTBASED_SERVICE),
+            NameKind::Principal => oid(PRINCIPAL_NAME),
+        };
+        let (mut minor, mut handle) = (0, null_mut());
+        let mut text = borrowed(text.as_bytes());
+        // SAFETY: the library copies the text.
+        let major =
+            call(|| unsafe { (self.import_name)(&mut minor, &mut text, &oid, &mut handle) });
+        let name = Name(Owned { api: self, handle, release: release_name });
+        self.check(major, minor).map(|()| name)
+    }
+
+    /// Returns the credentials of `client`, or of the default principal. `store` says where they are: `ccache`
+    /// and `client_keytab`.
+    ///
+    /// This may ask the KDC, and wait for it for a minute.
+    pub(super) fn credentials(
+        &'static self,
+        client: Option<&Name>,
+        store: &[(&str, String)],
+    ) -> Result<Credentials, GssError> {
+        let texts: Option<Vec<(CString, CString)>> = store
+            .iter()
+            .map(|(key, value)| Some((CString::new(*key).ok()?, CString::new(&**value).ok()?)))
+            .collect();
+        let texts = texts.ok_or_else(|| GssError {
+            minor: 0,
+            text: "a file name contains a zero byte".into(),
+        })?;
+        let elements: Vec<KeyValue> = texts
+            .iter()
+            .map(|(key, value)| KeyValue { key: key.as_ptr(), value: value.as_ptr() })
+            .collect();
+        let count = u32::try_from(elements.len()).unwrap_or(0);
+        let set = KeyValueSet { count, elements: elements.as_ptr() };
+        let store = if elements.is_empty() { null() } else { &raw const set };
+        // Without this set, the library asks the KDC once for each mechanism that it has.
+        let kerberos = oid(KERBEROS);
+        let mechanisms = OidSet { count: 1, elements: &kerberos };
+        let client = client.map_or(null_mut(), |name| name.0.handle);
+        let (mut minor, mut handle) = (0, null_mut());
+        // SAFETY: all texts live until the end of this function; the library copies them.
+        let major = call(|| unsafe {
+            (self.acquire_cred_from)(
+                &mut minor,
+                client,
+                0,
+                &mechanisms,
+                INITIATE,
+                store,
+                &mut handle,
+                null_mut(),
+                null_mut(),
+            )
+        });
+        let credentials = Credentials(Owned { api: self, handle, release: release_cred });
+        self.check(major, minor).map(|()| credentials)
+    }
+
+    /// Overwrites and frees the tickets in a cache.
+    pub(super) fn destroy_cache(&self, name: &str) {
+        let Ok(name) = CString::new(name) else { return };
+        let (mut context, mut cache) = (null_mut(), null_mut());
+        // SAFETY: each handle is used only if the library has returned it, and is released once.
+        call(|| unsafe {
+            if (self.init_context)(&mut context) == 0 {
+                if (self.resolve_cache)(context, name.as_ptr(), &mut cache) == 0 {
+                    (self.destroy_cache)(context, cache);
+                }
+                (self.free_context)(context);
+            }
+            0
+        });
+    }
+
+    fn check(&self, major: Status, minor: Status) -> Result<(), GssError> {
+        if major & ERRORS == 0 {
+            return Ok(());
+        }
+        // The mechanism's own text says more, if there is one. The library may replace its code 0 by another
+        // number.
+        let text = self.text(minor, MECHANISM_CODE);
+        let text = text.filter(|text| minor != 0 && !matches!(text.as_str(), "" | "Success"));
+        let text = text.or_else(|| self.text(major, GSS_CODE)).unwrap_or_default();
+        Err(GssError { minor, text })
+    }
+
+    fn text(&self, code: Status, kind: c_int) -> Option<String> {
+        let (mut minor, mut more) = (0, 0);
+        let mut text = empty();
+        let mechanism = oid(KERBEROS);
+        // SAFETY: the library allocates the text, and `take` releases it.
+        let major = call(|| unsafe {
+            (self.display_status)(&mut minor, code, kind, &mechanism, &mut more, &mut text)
+        });
+        let text = self.take(text);
+        (major & ERRORS == 0).then(|| String::from_utf8_lossy(text.expose()).into_owned())
+    }
+
+    /// Copies a buffer of the library, and releases it.
+    fn take(&self, mut buffer: Buffer) -> Secret {
+        if buffer.value.is_null() {
+            return Secret::default();
+        }
+        // SAFETY: the library has written `length` bytes there.
+        let bytes = unsafe { std::slice::from_raw_parts(buffer.value.cast::<u8>(), buffer.length) };
+        let copy = Secret::from(bytes);
+        let mut minor = 0;
+        // SAFETY: the buffer comes from the library, and nobody uses it any more.
+        call(|| unsafe { (self.release_buffer)(&mut minor, &mut buffer) });
+        copy
+    }
+}
+
+impl Name {
+    /// Returns the Kerberos principal of this name. For a service, this may ask the name server, which each use
+    /// of the name would otherwise do. A result of this function is only copied.
+    pub(super) fn resolve(&self) -> Result<Self, GssError> {
+        let (api, mechanism) = (self.0.api, oid(KERBEROS));
+        let (mut minor, mut handle) = (0, null_mut());
+        // SAFETY: the handle belongs to `self`, and the library returns a new one.
+        let major = call(|| unsafe {
+            (api.canonicalize_name)(&mut minor, self.0.handle, &mechanism, &mut handle)
+        });
+        let name = Self(Owned { api, handle, release: release_name });
+        api.check(major, minor).map(|()| name)
+    }
+}
+
+impl std::fmt::Debug for Name {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Name").finish_non_exhaustive()
+    }
+}
+
+impl Credentials {
+    /// Returns the principal that they belong to.
+    pub(super) fn owner(&self) -> Result<Name, GssError> {
+        let api = self.0.api;
+        let (mut minor, mut handle) = (0, null_mut());
+        // SAFETY: the handle belongs to `self`. The results that are not wanted may be null.
+        let major = call(|| unsafe {
+            (api.inquire_cred)(
+                &mut minor,
+                self.0.handle,
+                &mut handle,
+                null_mut(),
+                null_mut(),
+                null_mut(),
+            )
+        });
+        let name = Name(Owned { api, handle, release: release_name });
+        api.check(major, minor).map(|()| name)
+    }
+}
+
+impl Context {
+    /// Prepares an exchange with `server`. Nothing is sent yet.
+    pub(super) fn new(api: &'static Api, credentials: Credentials, server: Name) -> Self {
+        let context = Owned { api, handle: null_mut(), release: delete_context };
+        Self { context, credentials, server, is_complete: false }
+    }
+
+    /// Returns the next token, after that of the server. The first call may ask the KDC.
+    pub(super) fn step(&mut self, from_server: Option<&[u8]>) -> Result<Secret, GssError> {
+        let api = self.context.api;
+        let mut input = from_server.map_or_else(empty, borrowed);
+        let mut output = empty();
+        let (mut minor, mut flags) = (0, 0);
+        let mechanism = oid(KERBEROS);
+        // SAFETY: all handles belong to `self`, and the input lives long enough.
+        let major = call(|| unsafe {
+            (api.init_sec_context)(
+                &mut minor,
+                self.credentials.0.handle,
+                &mut self.context.handle,
+                self.server.0.handle,
+                &mechanism,
+                MUTUAL | INTEGRITY,
+                0,
+                null(),
+                &mut input,
+                null_mut(),
+                &mut output,
+                &mut flags,
+                null_mut(),
+            )
+        });
+        let output = api.take(output);
+        api.check(major, minor)?;
+        self.is_complete = major & CONTINUE == 0;
+        if self.is_complete && flags & MUTUAL == 0 {
+            let text = "the server did not prove who it is".into();
+            return Err(GssError { minor: 0, text });
+        }
+        Ok(output)
+    }
+
+    /// Opens a message of the server.
+    pub(super) fn unwrap(&mut self, message: &[u8]) -> Result<Secret, GssError> {
+        let api = self.context.api;
+        let (mut minor, mut private, mut quality) = (0, 0, 0);
+        let (mut input, mut output) = (borrowed(message), empty());
+        // SAFETY: as in `step`.
+        let major = call(|| unsafe {
+            (api.unwrap)(
+                &mut minor,
+                self.context.handle,
+                &mut input,
+                &mut output,
+                &mut private,
+                &mut quality,
+            )
+        });
+        let output = api.take(output);
+        api.check(major, minor).map(|()| output)
+    }
+
+    /// Signs a message to the server.
+    pub(super) fn wrap(&mut self, message: &[u8]) -> Result<Secret, GssError> {
+        let api = self.context.api;
+        let (mut minor, mut private) = (0, 0);
+        let (mut input, mut output) = (borrowed(message), empty());
+        // SAFETY: as in `step`.
+        let major = call(|| unsafe {
+            (api.wrap)(&mut minor, self.context.handle, 0, 0, &mut input, &mut private, &mut output)
+        });
+        let output = api.take(output);
+        api.check(major, minor).map(|()| output)
+    }
+}
+
+fn release_name(api: &Api, name: *mut Handle) {
+    let mut minor = 0;
+    // SAFETY: called once, by `Owned::drop`. The library accepts a null handle.
+    call(|| unsafe { (api.release_name)(&mut minor, name) });
+}
+
+fn release_cred(api: &Api, credentials: *mut Handle) {
+    let mut minor = 0;
+    // SAFETY: as above.
+    call(|| unsafe { (api.release_cred)(&mut minor, credentials) });
+}
+
+fn delete_context(api: &Api, context: *mut Handle) {
+    let mut minor = 0;
+    // SAFETY: as above.
+    call(|| unsafe { (api.delete_sec_context)(&mut minor, context, null_mut()) });
+}
+
+/// A buffer that the library only reads.
+fn borrowed(bytes: &[u8]) -> Buffer {
+    Buffer { length: bytes.len(), value: bytes.as_ptr().cast_mut().cast() }
+}
+
+fn empty() -> Buffer {
+    Buffer { length: 0, value: null_mut() }
+}
+
+fn oid(elements: &'static [u8]) -> Oid {
+    Oid { length: u32::try_from(elements.len()).unwrap_or(0), elements: elements.as_ptr().cast() }
+}
+
+/// The names of the library, on Linux and the BSDs, and on macOS with Homebrew's `krb5`.
+const LIBRARIES: &[&str] = &[
+    "libgssapi_krb5.so.2",
+    "libgssapi_krb5.so",
+    "/opt/homebrew/opt/krb5/lib/libgssapi_krb5.dylib",
+    "/usr/local/opt/krb5/lib/libgssapi_krb5.dylib",
+];
+
+/// `gss_mech_krb5`, `GSS_C_NT_HOSTBASED_SERVICE` and `GSS_KRB5_NT_PRINCIPAL_NAME`.
+const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
+const HOSTBASED_SERVICE: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x01\x04";
+const PRINCIPAL_NAME: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01";
+
+/// `GSS_C_INITIATE`, `GSS_C_MUTUAL_FLAG` and `GSS_C_INTEG_FLAG`.
+const INITIATE: c_int = 1;
+const MUTUAL: u32 = 2;
+const INTEGRITY: u32 = 32;
+
+/// `GSS_S_CONTINUE_NEEDED`, `GSS_S_FAILURE`, and the bits of a status that mean an error.
+const CONTINUE: Status = 1;
+const FAILURE: Status = 13 << 16;
+const ERRORS: Status = 0xffff_0000;
+
+/// `GSS_C_GSS_CODE` and `GSS_C_MECH_CODE`.
+const GSS_CODE: c_int = 1;
+const MECHANISM_CODE: c_int = 2;
+
+#[cfg(unix)]
+#[cfg(test)]
+#[path = "library/tests/scripted.rs"]
+pub(super) mod scripted;

@@ -1,0 +1,287 @@
+//! Fetches the tickets of one client.
+
+use std::collections::HashMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use parking_lot::Mutex;
+
+use crate::error::{ConnectFailure, Reason};
+use crate::io::random;
+use crate::io::security::gssapi::known_server::KnownServer;
+use crate::io::security::gssapi::library::{self, Api, Context, GssError, Name, NameKind};
+use crate::io::security::gssapi::{GssApi, Kerberos, Stage};
+use crate::session::hosts::Host;
+
+/// A client's options, and what it remembers between its connections. Each connection attempt uses this on a
+/// thread of its own.
+#[derive(Debug)]
+pub(crate) struct Tickets {
+    pub(crate) options: Kerberos,
+    servers: Mutex<HashMap<Host, Arc<KnownServer>>>,
+    /// The owner of the first ticket from the user's cache. Later, that may hold the ticket of another user.
+    owner: Mutex<Option<Name>>,
+    /// The last cache that was filled.
+    cache: Mutex<Option<Arc<Cache>>>,
+    /// Locked while the key is shown to the KDC, so that the attempts for several hosts show it once.
+    turn: Mutex<()>,
+    wrong_key: Mutex<Option<WrongKey>>,
+}
+
+/// The tickets that were fetched with a keytab. They are in the memory of the library, and are destroyed when
+/// this is dropped.
+pub(super) struct Cache {
+    api: &'static Api,
+    pub(super) name: String,
+    process: u32,
+}
+
+/// The KDC has rejected the key of the keytab.
+#[derive(Debug)]
+struct WrongKey {
+    reason: Reason,
+    /// When the keytab was last written.
+    modified: Option<SystemTime>,
+    at: Instant,
+    pause: Duration,
+}
+
+impl Tickets {
+    pub(crate) fn new(options: Kerberos) -> Self {
+        library::guard_exit();
+        Self {
+            options,
+            servers: Mutex::default(),
+            cache: Mutex::new(None),
+            owner: Mutex::new(None),
+            turn: Mutex::new(()),
+            wrong_key: Mutex::new(None),
+        }
+    }
+
+    /// Fetches a ticket for a server, and prepares the exchange. This may ask the KDC.
+    pub(crate) fn start(&self, host: &Host) -> Result<GssApi, Reason> {
+        let api = Api::get().map_err(|why| Reason::new(ConnectFailure::Ticket, why))?;
+        let Some((_, keytab)) = &self.options.keytab else {
+            let store: Vec<_> =
+                self.options.cache.iter().map(|name| ("ccache", name.clone())).collect();
+            return self.fetch(api, host, &store).map_err(|error| self.without_ticket(&error));
+        };
+        if let Some(known) = self.fetch_without_key(host) {
+            return known;
+        }
+        // This may wait for the name server, which must not hold up the other hosts.
+        self.principal(api, host).map_err(|error| self.without_ticket(&error))?;
+        // A request that the KDC never answers must not hold up the next one.
+        let _turn = self.turn.try_lock_for(TURN);
+        // Another attempt may have filled a cache meanwhile.
+        if let Some(known) = self.fetch_without_key(host) {
+            return known;
+        }
+        let modified = modified(keytab);
+        let known =
+            self.wrong_key.lock().as_ref().and_then(|it| it.reason(modified, Instant::now()));
+        if let Some(reason) = known {
+            return Err(reason);
+        }
+        let cache = Arc::new(Cache::new(api));
+        match self.fetch_into(&cache, host, format!("FILE:{}", keytab.display())) {
+            Ok(exchange) => {
+                // Only now: the old one still serves the other hosts if the KDC is away.
+                *self.cache.lock() = Some(cache);
+                *self.wrong_key.lock() = None;
+                Ok(exchange)
+            }
+            Err(error) => {
+                let reason = self.without_ticket(&error);
+                if matches!(error.minor, PREAUTH_FAILED | CLIENT_REVOKED) {
+                    let (mut wrong_key, now) = (self.wrong_key.lock(), Instant::now());
+                    *wrong_key =
+                        Some(WrongKey::after(wrong_key.take(), reason.clone(), modified, now));
+                }
+                Err(reason)
+            }
+        }
+    }
+
+    /// Uses the tickets that the client has. Returns `None` if it needs new ones.
+    ///
+    /// With the keytab, the library would ask the KDC once half of a ticket's life is over, and wait for a silent
+    /// one longer than a session lasts.
+    fn fetch_without_key(&self, host: &Host) -> Option<Result<GssApi, Reason>> {
+        let cache = self.cache.lock().clone();
+        let cache = cache.filter(|cache| !self.server(host).has_rejected(&cache.name))?;
+        match self.fetch_into(&cache, host, NO_KEYTAB.into()) {
+            Err(error)
+                if !matches!(
+                    error.minor,
+                    KDC_UNREACHABLE | REALM_CANT_RESOLVE | SERVER_UNKNOWN
+                ) =>
+            {
+                None
+            }
+            fetched => Some(fetched.map_err(|error| self.without_ticket(&error))),
+        }
+    }
+
+    fn fetch_into(
+        &self,
+        cache: &Arc<Cache>,
+        host: &Host,
+        keytab: String,
+    ) -> Result<GssApi, GssError> {
+        let store = [("client_keytab", keytab), ("ccache", cache.name.clone())];
+        let exchange = self.fetch(cache.api, host, &store)?;
+        Ok(GssApi { cache: Some(cache.clone()), ..exchange })
+    }
+
+    fn fetch(
+        &self,
+        api: &'static Api,
+        host: &Host,
+        store: &[(&str, String)],
+    ) -> Result<GssApi, GssError> {
+        let (options, known) = (&self.options, self.server(host));
+        let (server, server_name) = self.principal(api, host)?;
+        let client = match options.user() {
+            Some(name) => Some(api.name(name, NameKind::Principal)?),
+            None => self.owner.lock().as_ref().map(Name::resolve).transpose()?,
+        };
+        let credentials = api.credentials(client.as_ref(), store)?;
+        let owner = client.is_none().then(|| credentials.owner()).transpose()?;
+        let mut context = Context::new(api, credentials, server_name);
+        let ticket = context.step(None).inspect_err(|error| {
+            if error.minor == SERVER_UNKNOWN {
+                known.forget_principal();
+            }
+        })?;
+        if let Some(owner) = owner {
+            self.owner.lock().get_or_insert(owner);
+        }
+        Ok(GssApi { context, server, stage: Stage::Ticket(ticket), known, cache: None })
+    }
+
+    /// Resolves the principal of a server that the client has not needed so far. If that fails, the attempt to
+    /// connect reports it.
+    pub(crate) fn resolve_ahead(&self, host: &Host) {
+        if let Ok(api) = Api::get() {
+            let _ = self.principal(api, host);
+        }
+    }
+
+    /// Returns a server's name as the options have it, and its principal.
+    fn principal(&self, api: &'static Api, host: &Host) -> Result<(String, Name), GssError> {
+        let (options, known) = (&self.options, self.server(host));
+        let (service, host) = (&options.service, options.host.as_ref().unwrap_or(&host.name));
+        let (server, kind) = match &options.principal {
+            Some(principal) => (principal.clone(), NameKind::Principal),
+            // With an empty realm, `krb5.conf` or the KDC says which one the host is in.
+            None if options.is_host_exact => {
+                (format!("{service}/{}@", host.to_lowercase()), NameKind::Principal)
+            }
+            None => (format!("{service}@{host}"), NameKind::Service),
+        };
+        let resolved = known.principal(|| api.name(&server, kind))?;
+        Ok((server, resolved))
+    }
+
+    fn server(&self, host: &Host) -> Arc<KnownServer> {
+        self.servers.lock().entry(host.clone()).or_default().clone()
+    }
+
+    fn without_ticket(&self, error: &GssError) -> Reason {
+        let GssError { minor, text } = error;
+        // A KDC that does not answer now may do so later.
+        let failure = match *minor {
+            KDC_UNREACHABLE | REALM_CANT_RESOLVE => ConnectFailure::Unreachable,
+            _ => ConnectFailure::Ticket,
+        };
+        let hint = match &self.options.keytab {
+            _ if failure != ConnectFailure::Ticket => String::new(),
+            _ if *minor == SERVER_UNKNOWN => {
+                ": connect by the host name that the server has in Kerberos, or see `Kerberos::host`".into()
+            }
+            Some((_, file)) if matches!(*minor, PREAUTH_FAILED | BAD_INTEGRITY) => format!(
+                ": the key in {} may be out of date (compare `klist -k` with `kvno`)",
+                file.display()
+            ),
+            Some((client, file)) => format!(
+                ": is there a key of {client} in {} (`klist -k` lists them), and its realm in krb5.conf \
+                 (`KRB5_CONFIG`)?",
+                file.display()
+            ),
+            None => ": run `kinit`, or see `Kerberos::keytab`".into(),
+        };
+        Reason::new(failure, format!("no Kerberos ticket: {text}{hint}"))
+    }
+}
+
+impl Cache {
+    fn new(api: &'static Api) -> Self {
+        Self {
+            api,
+            name: format!("MEMORY:zookeeper-{:016x}", random::bits()),
+            process: std::process::id(),
+        }
+    }
+}
+
+impl Drop for Cache {
+    fn drop(&mut self) {
+        // In a forked child, a thread of the parent may hold the library's locks for ever.
+        if self.process == std::process::id() {
+            self.api.destroy_cache(&self.name);
+        }
+    }
+}
+
+impl std::fmt::Debug for Cache {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Cache").finish_non_exhaustive()
+    }
+}
+
+impl WrongKey {
+    fn after(
+        last: Option<Self>,
+        reason: Reason,
+        modified: Option<SystemTime>,
+        at: Instant,
+    ) -> Self {
+        let last = last.filter(|last| last.modified == modified);
+        let pause = last.map_or(FIRST_PAUSE, |last| (last.pause * 2).min(LAST_PAUSE));
+        Self { reason, modified, at, pause }
+    }
+
+    /// Returns the rejection, unless the KDC may be asked again.
+    fn reason(&self, modified: Option<SystemTime>, now: Instant) -> Option<Reason> {
+        (self.modified == modified && now < self.at + self.pause).then(|| self.reason.clone())
+    }
+}
+
+fn modified(file: &Path) -> Option<SystemTime> {
+    file.metadata().and_then(|metadata| metadata.modified()).ok()
+}
+
+/// An empty keytab. Without one, the library would use the user's default keytab.
+const NO_KEYTAB: &str = "MEMORY:zookeeper-none";
+
+/// How long an attempt waits for the KDC's answer to another one.
+const TURN: Duration = Duration::from_secs(3);
+
+/// A KDC may lock an account after a few wrong keys, for all of its users.
+const FIRST_PAUSE: Duration = Duration::from_secs(30);
+const LAST_PAUSE: Duration = Duration::from_secs(600);
+
+/// `KRB5_KDC_UNREACH` and `KRB5_REALM_CANT_RESOLVE`.
+const KDC_UNREACHABLE: u32 = -1_765_328_228_i32 as u32;
+const REALM_CANT_RESOLVE: u32 = -1_765_328_164_i32 as u32;
+
+/// `KRB5KDC_ERR_S_PRINCIPAL_UNKNOWN`, `KRB5KDC_ERR_CLIENT_REVOKED` and `KRB5KDC_ERR_PREAUTH_FAILED`.
+const SERVER_UNKNOWN: u32 = -1_765_328_377_i32 as u32;
+const CLIENT_REVOKED: u32 = -1_765_328_366_i32 as u32;
+const PREAUTH_FAILED: u32 = -1_765_328_360_i32 as u32;
+
+/// `KRB5KRB_AP_ERR_BAD_INTEGRITY`: the KDC's reply is for another key.
+const BAD_INTEGRITY: u32 = -1_765_328_353_i32 as u32;

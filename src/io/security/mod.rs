@@ -1,0 +1,179 @@
+//! What a connection needs besides an address: a TLS session, and a SASL exchange.
+//!
+//! Both are new for each connection. To make them may take long: certificates are read from files, and a
+//! Kerberos ticket comes from another server, which may not answer for a minute. So that is done on a thread
+//! of its own before the connection is opened.
+
+#[cfg(feature = "gssapi")]
+pub(crate) mod gssapi;
+#[cfg(any(feature = "sasl", feature = "gssapi"))]
+pub(crate) mod sasl;
+#[cfg(feature = "tls")]
+pub(crate) mod tls;
+
+use std::cell::Cell;
+use std::fmt;
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
+#[cfg(feature = "tls")]
+use std::sync::Arc;
+use std::time::Instant;
+
+#[cfg(feature = "tls")]
+use rustls::client::{ClientConnection, UnbufferedClientConnection};
+
+use crate::error::Reason;
+#[cfg(any(feature = "sasl", feature = "gssapi"))]
+use crate::io::security::sasl::Sasl;
+#[cfg(feature = "tls")]
+use crate::io::security::tls::source::Source;
+use crate::session::hosts::Host;
+use crate::session::sasl::Mechanism;
+
+/// The client's settings. Without the features there are none.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Security {
+    #[cfg(feature = "tls")]
+    pub(crate) tls: Option<Arc<Source>>,
+    #[cfg(any(feature = "sasl", feature = "gssapi"))]
+    pub(crate) sasl: Option<Sasl>,
+}
+
+/// What one connection needs.
+#[derive(Default)]
+pub(crate) struct Prepared {
+    #[cfg(feature = "tls")]
+    pub(crate) tls: Option<UnbufferedClientConnection>,
+    pub(crate) mechanism: Option<Box<dyn Mechanism>>,
+}
+
+impl Security {
+    /// Returns the settings that the scheme of a connect string stands for: `zks://` is TLS with all defaults.
+    pub(crate) fn of_scheme(is_secure: bool) -> Result<Self, String> {
+        #[cfg_attr(not(feature = "tls"), allow(unused_mut))]
+        let mut security = Self::default();
+        if is_secure {
+            #[cfg(feature = "tls")]
+            {
+                security.tls = Some(Arc::new(Source::new(tls::settings::Tls::new())?));
+            }
+            #[cfg(not(feature = "tls"))]
+            return Err("zks:// needs the feature `tls`".into());
+        }
+        Ok(security)
+    }
+
+    #[cfg(any(feature = "sasl", feature = "gssapi"))]
+    pub(crate) fn with_sasl(mut self, sasl: Option<Sasl>) -> Self {
+        self.sasl = sasl;
+        self
+    }
+
+    /// Whether the connections are encrypted.
+    pub(crate) fn is_tls(&self) -> bool {
+        #[cfg(feature = "tls")]
+        if self.tls.is_some() {
+            return true;
+        }
+        false
+    }
+
+    /// Whether [`prepare`](Self::prepare) may take long.
+    pub(crate) fn may_block(&self) -> bool {
+        #[cfg(feature = "tls")]
+        if self.tls.as_ref().is_some_and(|tls| tls.has_files()) {
+            return true;
+        }
+        #[cfg(any(feature = "sasl", feature = "gssapi"))]
+        if self.sasl.as_ref().is_some_and(Sasl::may_block) {
+            return true;
+        }
+        false
+    }
+
+    /// Asks the name server now for what [`prepare`](Self::prepare) will need, which may take long.
+    #[cfg_attr(not(any(feature = "sasl", feature = "gssapi")), allow(unused_variables))]
+    pub(crate) fn resolve_ahead(&self, host: &Host) {
+        #[cfg(any(feature = "sasl", feature = "gssapi"))]
+        if let Some(sasl) = &self.sasl {
+            sasl.resolve_ahead(host);
+        }
+    }
+
+    #[cfg_attr(
+        not(any(feature = "tls", feature = "sasl", feature = "gssapi")),
+        allow(unused_variables)
+    )]
+    pub(crate) fn prepare(&self, host: &Host) -> Result<Prepared, Reason> {
+        Ok(Prepared {
+            #[cfg(feature = "tls")]
+            tls: match &self.tls {
+                Some(tls) => Some(tls.session(host, UnbufferedClientConnection::new)?),
+                None => None,
+            },
+            #[cfg(any(feature = "sasl", feature = "gssapi"))]
+            mechanism: self.sasl.as_ref().map(|sasl| sasl.start(host)).transpose()?,
+            #[cfg(not(any(feature = "sasl", feature = "gssapi")))]
+            mechanism: None,
+        })
+    }
+}
+
+impl Security {
+    /// Returns the byte stream of a blocking socket, for requests outside the session.
+    #[cfg_attr(not(feature = "tls"), allow(unused_variables))]
+    pub(crate) fn stream<'a>(
+        &self,
+        host: &Host,
+        socket: Timed<'a>,
+    ) -> io::Result<Box<dyn ReadWrite + 'a>> {
+        #[cfg(feature = "tls")]
+        if let Some(tls) = &self.tls {
+            let session = tls.session(host, ClientConnection::new);
+            let session = session.map_err(|reason| io::Error::other(reason.why))?;
+            return Ok(Box::new(rustls::StreamOwned::new(session, socket)));
+        }
+        Ok(Box::new(socket))
+    }
+}
+
+/// A blocking socket whose reads end at a time that the caller may move. One read of TLS can need many of the socket.
+pub(crate) struct Timed<'a> {
+    pub(crate) socket: &'a TcpStream,
+    pub(crate) until: &'a Cell<Instant>,
+}
+
+impl Read for Timed<'_> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let left = self.until.get().saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        self.socket.set_read_timeout(Some(left))?;
+        self.socket.read(into).map_err(|error| match error.kind() {
+            // That is how a socket says that its timeout has passed.
+            io::ErrorKind::WouldBlock => io::ErrorKind::TimedOut.into(),
+            _ => error,
+        })
+    }
+}
+
+impl Write for Timed<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.socket.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+pub(crate) trait ReadWrite: Read + Write {}
+
+impl<S: Read + Write> ReadWrite for S {}
+
+impl fmt::Debug for Prepared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Prepared").field("mechanism", &self.mechanism).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,133 @@
+//! The SASL credentials of a client.
+
+#[cfg(feature = "gssapi")]
+use std::sync::Arc;
+
+use crate::error::Reason;
+#[cfg(feature = "sasl")]
+use crate::io::random;
+#[cfg(feature = "gssapi")]
+use crate::io::security::gssapi::{Kerberos, Tickets};
+#[cfg(feature = "sasl")]
+use crate::secret::Secret;
+#[cfg(feature = "sasl")]
+use crate::session::digest_md5::{self, DigestMd5};
+use crate::session::hosts::Host;
+use crate::session::sasl::Mechanism;
+
+/// Credentials for SASL: a user name and a password, or Kerberos.
+///
+/// Unlike the credentials of [`ClientBuilder::auth`](crate::ClientBuilder::auth), they prove who
+/// the client is without revealing the password, and the server has to prove that it knows the
+/// client. In ACLs, the client is `sasl:<user>`; see [`Acl::sasl`](crate::Acl::sasl).
+///
+/// The client reports itself as connected only after the server has accepted the credentials. There
+/// is no fallback: the client does not use a server that rejects them or has no SASL.
+#[derive(Clone, Debug)]
+pub struct Sasl(Kind);
+
+#[derive(Clone, Debug)]
+enum Kind {
+    #[cfg(feature = "sasl")]
+    Digest { user: String, password: Secret },
+    #[cfg(feature = "gssapi")]
+    Kerberos(Arc<Tickets>),
+}
+
+impl Sasl {
+    /// Returns the credentials of a user with a password, for the mechanism DIGEST-MD5. Requires the feature
+    /// `sasl`.
+    ///
+    /// This mechanism is old: somebody who records the exchange can try passwords offline. So use
+    /// it [over TLS](crate::ClientBuilder::tls). Servers since 3.9.6 accept it only with
+    /// `zookeeper.fips-mode=false`.
+    ///
+    /// Servers before 3.8.5 and 3.9.3 may give a user the name of the one who logged in last
+    /// ([ZOOKEEPER-4839](https://issues.apache.org/jira/browse/ZOOKEEPER-4839));
+    /// [`Client::who_am_i`](crate::Client::who_am_i) shows the name.
+    #[cfg(feature = "sasl")]
+    pub fn digest(user: impl Into<String>, password: impl Into<Secret>) -> Self {
+        Self(Kind::Digest { user: user.into(), password: password.into() })
+    }
+
+    /// Returns the credentials of the user's Kerberos ticket, as `kinit` fetches it. Requires the feature
+    /// `gssapi`. [`Kerberos`] has the options.
+    #[cfg(feature = "gssapi")]
+    pub fn kerberos() -> Kerberos {
+        Kerberos::new()
+    }
+
+    /// Returns a copy that shares no tickets with other clients.
+    pub(crate) fn for_client(&self) -> Self {
+        match &self.0 {
+            #[cfg(feature = "sasl")]
+            Kind::Digest { .. } => self.clone(),
+            #[cfg(feature = "gssapi")]
+            Kind::Kerberos(tickets) => tickets.options.clone().into(),
+        }
+    }
+
+    /// Returns the name of the user, as far as it is known.
+    pub(crate) fn user(&self) -> &str {
+        match &self.0 {
+            #[cfg(feature = "sasl")]
+            Kind::Digest { user, .. } => user,
+            #[cfg(feature = "gssapi")]
+            Kind::Kerberos(tickets) => {
+                tickets.options.user().unwrap_or("the user of the Kerberos ticket")
+            }
+        }
+    }
+
+    /// Returns why the credentials cannot be used, as far as that is known without a server.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        match &self.0 {
+            #[cfg(feature = "sasl")]
+            Kind::Digest { user, .. } => digest_md5::check_user(user).map_err(Into::into),
+            #[cfg(feature = "gssapi")]
+            Kind::Kerberos(tickets) => tickets.options.check(),
+        }
+    }
+
+    /// Whether [`start`](Self::start) may take long.
+    pub(crate) fn may_block(&self) -> bool {
+        match &self.0 {
+            #[cfg(feature = "sasl")]
+            Kind::Digest { .. } => false,
+            #[cfg(feature = "gssapi")]
+            Kind::Kerberos(_) => true,
+        }
+    }
+
+    /// Asks the name server now for what an exchange with this server will need.
+    #[cfg_attr(not(feature = "gssapi"), allow(unused_variables))]
+    pub(crate) fn resolve_ahead(&self, host: &Host) {
+        match &self.0 {
+            #[cfg(feature = "sasl")]
+            Kind::Digest { .. } => {}
+            #[cfg(feature = "gssapi")]
+            Kind::Kerberos(tickets) => tickets.resolve_ahead(host),
+        }
+    }
+
+    /// Starts an exchange with a server.
+    #[cfg_attr(not(feature = "gssapi"), allow(unused_variables))]
+    pub(crate) fn start(&self, host: &Host) -> Result<Box<dyn Mechanism>, Reason> {
+        match &self.0 {
+            #[cfg(feature = "sasl")]
+            Kind::Digest { user, password } => {
+                let nonce = format!("{:016x}{:016x}", random::bits(), random::bits());
+                Ok(Box::new(DigestMd5::new(user.clone(), password.clone(), nonce)))
+            }
+            #[cfg(feature = "gssapi")]
+            Kind::Kerberos(tickets) => Ok(Box::new(tickets.start(host)?)),
+        }
+    }
+}
+
+#[cfg(feature = "gssapi")]
+impl From<Kerberos> for Sasl {
+    fn from(kerberos: Kerberos) -> Self {
+        Self(Kind::Kerberos(Arc::new(Tickets::new(kerberos))))
+    }
+}

@@ -1,0 +1,95 @@
+//! What the errors of a TLS connection mean, and what can be done about them.
+
+use std::io;
+
+use rustls::{AlertDescription, CertificateError, Error};
+
+use crate::error::{ConnectFailure, Reason};
+use crate::io::security::tls::custom_verifiers::NOT_PINNED;
+
+/// Returns the reason if `error` comes from TLS.
+pub(crate) fn reason(error: &io::Error) -> Option<Reason> {
+    let error = error.get_ref()?.downcast_ref::<Error>()?;
+    let (failure, why) = match error {
+        Error::InvalidCertificate(problem) => {
+            (ConnectFailure::ServerCertificate, certificate(problem))
+        }
+        Error::General(why) if why.starts_with(NOT_PINNED) => {
+            (ConnectFailure::ServerCertificate, why.clone())
+        }
+        Error::AlertReceived(alert) => return Some(alert_reason(*alert)),
+        Error::PeerIncompatible(why) => (
+            ConnectFailure::Tls,
+            format!("no TLS version or cipher in common with the server: {why:?}"),
+        ),
+        // What a server without TLS answers is not a TLS message.
+        Error::InvalidMessage(_) => {
+            let why =
+                "the server's answer to the TLS handshake is not TLS: this may not be a TLS port";
+            (ConnectFailure::Unreachable, why.to_owned())
+        }
+        other => (ConnectFailure::Unreachable, format!("TLS: {other}")),
+    };
+    Some(Reason::new(failure, why))
+}
+
+fn certificate(problem: &CertificateError) -> String {
+    match problem {
+        CertificateError::UnknownIssuer => {
+            "the server's certificate is not signed by a trusted CA: see `Tls::ca_file`".into()
+        }
+        CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
+            format!(
+                "{problem}: Java accepts such a certificate by its common name. Issue it again with a \
+                 subjectAltName, or see `Verify::CaOnly`"
+            )
+        }
+        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+            format!("{problem}: add the name to the certificate, or see `Verify::CaOnly`")
+        }
+        CertificateError::Revoked => "the server's certificate is revoked".into(),
+        CertificateError::UnknownRevocationStatus => {
+            "the revocation list does not cover the CA of the server's certificate: see `Tls::crl_file`".into()
+        }
+        // webpki has no variant of its own for it.
+        other if format!("{other:?}").contains("CaUsedAsEndEntity") => {
+            "the server's certificate is that of a CA, as `openssl req -x509` makes it: see `Verify::Pinned`"
+                .into()
+        }
+        CertificateError::BadSignature => {
+            "the server's certificate has a wrong signature: its CA has the name of a trusted one, but another key"
+                .into()
+        }
+        other => format!("the server's certificate is not valid: {other}"),
+    }
+}
+
+fn alert_reason(alert: AlertDescription) -> Reason {
+    use AlertDescription as Alert;
+    match alert {
+        Alert::BadCertificate | Alert::CertificateRequired | Alert::NoCertificate => Reason::new(
+            ConnectFailure::ClientCertificate,
+            "the server requires a client certificate: see `Tls::identity_files`",
+        ),
+        Alert::CertificateUnknown
+        | Alert::UnknownCA
+        | Alert::CertificateExpired
+        | Alert::CertificateRevoked
+        | Alert::UnsupportedCertificate
+        | Alert::AccessDenied => Reason::new(
+            ConnectFailure::ClientCertificate,
+            "the server does not accept the client's certificate: it may have expired, be signed by a CA that \
+             the server does not trust, or not be meant for clients",
+        ),
+        Alert::ProtocolVersion | Alert::HandshakeFailure | Alert::InsufficientSecurity => {
+            Reason::new(
+                ConnectFailure::Tls,
+                format!("no TLS version or cipher in common with the server ({alert:?})"),
+            )
+        }
+        other => Reason::new(
+            ConnectFailure::Unreachable,
+            format!("TLS: the server sent the alert {other:?}"),
+        ),
+    }
+}

@@ -1,0 +1,223 @@
+//! The TLS settings of a client.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rustls::ClientConfig;
+
+use crate::io::security::tls::fingerprint::Fingerprint;
+use crate::secret::Secret;
+
+/// TLS settings for a client. Requires the feature `tls`.
+///
+/// By default, the server must have a certificate for the name in the connect string, signed by a
+/// CA that the system trusts. The client sends no certificate. Both TLS 1.2 and 1.3 are enabled,
+/// because each version of ZooKeeper uses only one of them by default: 1.2 up to 3.9.1, and 1.3
+/// since 3.9.2.
+///
+/// ```no_run
+/// use zookeeper_blocking::{Client, Tls};
+///
+/// let tls = Tls::new().ca_file("ca.pem").identity_files("client.pem", "client.key");
+/// let zk = Client::builder("zk1.example:2281,zk2.example:2281").tls(tls).connect()?;
+/// # Ok::<(), zookeeper_blocking::Error>(())
+/// ```
+///
+/// # Files
+/// All files must be in PEM format. To convert others:
+///
+/// | from | run |
+/// |---|---|
+/// | JKS | `keytool -importkeystore -srckeystore x.jks -destkeystore x.p12 -deststoretype PKCS12`, then as below |
+/// | PKCS #12 | `openssl pkcs12 -in x.p12 -out x.pem -nodes` |
+/// | an encrypted key in PEM format | `openssl pkey -in encrypted.pem -out key.pem` |
+///
+/// The client reads the files when it starts, and reads them again before a new connection if one
+/// of them has changed. So you can replace certificates without a restart. If the new files are
+/// incomplete, or a certificate does not match its key, the client logs a warning and continues to
+/// use the old ones.
+///
+/// # Cryptography
+/// The client uses *ring*. To use another provider, such as aws-lc-rs, install it for all of rustls
+/// with `CryptoProvider::install_default`.
+#[derive(Clone, Debug)]
+#[must_use = "settings do nothing until they are passed to `ClientBuilder::tls`"]
+pub struct Tls {
+    pub(super) trust: Trust,
+    pub(super) identity: Option<Identity>,
+    pub(super) verify: Verify,
+    pub(super) crl_file: Option<PathBuf>,
+    pub(super) versions: Vec<TlsVersion>,
+    /// The names of the cipher suites to allow; all if it is empty.
+    pub(crate) ciphers: Vec<String>,
+    pub(super) config: Option<Config>,
+}
+
+/// The CAs that may sign the servers' certificates.
+#[derive(Clone, Debug)]
+pub(super) enum Trust {
+    System,
+    File(PathBuf),
+    /// It may be a bundle that contains a private key too.
+    Pem(Secret),
+}
+
+/// The client's certificate and its key.
+#[derive(Clone, Debug)]
+pub(super) enum Identity {
+    Files { certificate: PathBuf, key: PathBuf },
+    Pem(Secret),
+}
+
+/// A configuration of the program's own.
+#[derive(Clone)]
+pub(super) struct Config(pub(super) Arc<ClientConfig>);
+
+impl fmt::Debug for Config {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ClientConfig")
+    }
+}
+
+/// How the client checks a server's certificate. The check cannot be turned off.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Verify {
+    /// A trusted CA must have signed the certificate, and it must be valid for the name in the
+    /// connect string.
+    #[default]
+    Full,
+    /// A trusted CA must have signed the certificate, but it can be for any name. Use this only
+    /// with a CA that signs nothing but the certificates of your ZooKeeper servers, because
+    /// everybody with a certificate of this CA can pose as your server.
+    CaOnly,
+    /// The certificate must be one of these, no matter who has signed it. Use this for self-signed
+    /// certificates, and for those without a name. The list must contain the certificate of each
+    /// server.
+    Pinned(Vec<Fingerprint>),
+}
+
+/// A version of TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TlsVersion {
+    /// TLS 1.2.
+    V1_2,
+    /// TLS 1.3.
+    V1_3,
+}
+
+impl Default for Tls {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Tls {
+    /// Returns the default settings; see the [type](Self).
+    pub fn new() -> Self {
+        Self {
+            trust: Trust::System,
+            identity: None,
+            verify: Verify::Full,
+            crl_file: None,
+            versions: vec![TlsVersion::V1_2, TlsVersion::V1_3],
+            ciphers: Vec::new(),
+            config: None,
+        }
+    }
+
+    /// Uses a rustls configuration. This is for everything that `Tls` has no setting for: a FIPS
+    /// provider, keys in hardware, a verifier of your own. The client does not reload any files
+    /// then.
+    ///
+    /// The client calls a verifier on its IO thread. While the verifier blocks, the client does
+    /// nothing else, but calls still end at their deadlines.
+    pub fn from_rustls(config: impl Into<Arc<ClientConfig>>) -> Self {
+        Self { config: Some(Config(config.into())), ..Self::new() }
+    }
+
+    /// Trusts only the CAs in this file, and not those of the system.
+    #[doc(alias("truststore", "trustStore", "ca", "verify_certs"))]
+    pub fn ca_file(mut self, pem: impl AsRef<Path>) -> Self {
+        self.trust = Trust::File(pem.as_ref().to_owned());
+        self
+    }
+
+    /// Trusts only the CAs in this PEM text.
+    pub fn ca_pem(mut self, pem: impl Into<Vec<u8>>) -> Self {
+        self.trust = Trust::Pem(Secret::from(pem.into()));
+        self
+    }
+
+    /// Sets the client's certificate and its private key. Servers require one by default
+    /// (`ssl.clientAuth=need`). Both can be in one file. The certificates of intermediate CAs, if
+    /// any, follow that of the client.
+    #[doc(alias("keystore", "keyStore", "certfile", "keyfile"))]
+    pub fn identity_files(mut self, certificate: impl AsRef<Path>, key: impl AsRef<Path>) -> Self {
+        let (certificate, key) = (certificate.as_ref().to_owned(), key.as_ref().to_owned());
+        self.identity = Some(Identity::Files { certificate, key });
+        self
+    }
+
+    /// Sets the client's certificate and its private key, both in this PEM text.
+    pub fn identity_pem(mut self, pem: impl Into<Secret>) -> Self {
+        self.identity = Some(Identity::Pem(pem.into()));
+        self
+    }
+
+    /// Sets how to check the servers' certificates. Defaults to [`Verify::Full`].
+    pub fn verify(mut self, verify: Verify) -> Self {
+        self.verify = verify;
+        self
+    }
+
+    /// Rejects servers whose certificate has been revoked, according to the revocation lists in
+    /// this file. The file must contain a list of every CA that has signed a server's certificate;
+    /// otherwise that certificate is rejected too. Has no effect on [pinned](Verify::Pinned)
+    /// certificates.
+    ///
+    /// The client also uses lists that have expired. OCSP is not supported.
+    pub fn crl_file(mut self, pem: impl AsRef<Path>) -> Self {
+        self.crl_file = Some(pem.as_ref().to_owned());
+        self
+    }
+
+    /// Allows only these versions. By default, the client uses the newest one that the server
+    /// supports.
+    pub fn versions(mut self, versions: &[TlsVersion]) -> Self {
+        self.versions = versions.to_vec();
+        self
+    }
+
+    /// Whether the client has a certificate, as far as that is known.
+    pub(crate) fn has_identity(&self) -> bool {
+        self.identity.is_some()
+    }
+
+    /// Whether there are settings that a configuration of the program's own would leave without effect.
+    pub(super) fn has_others(&self) -> bool {
+        let Self { trust, identity, verify, crl_file, versions, ciphers, config: _ } = self;
+        !matches!(trust, Trust::System)
+            || identity.is_some()
+            || *verify != Verify::Full
+            || crl_file.is_some()
+            || versions.len() != 2
+            || !ciphers.is_empty()
+    }
+
+    /// Returns the files that the settings name.
+    pub(super) fn files(&self) -> impl Iterator<Item = &Path> {
+        let trust = match &self.trust {
+            Trust::File(file) => Some(file),
+            Trust::System | Trust::Pem(_) => None,
+        };
+        let identity = match &self.identity {
+            Some(Identity::Files { certificate, key }) => [Some(certificate), Some(key)],
+            Some(Identity::Pem(_)) | None => [None, None],
+        };
+        let files = [trust, self.crl_file.as_ref()].into_iter().chain(identity);
+        files.flatten().map(PathBuf::as_path)
+    }
+}

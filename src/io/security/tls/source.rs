@@ -1,0 +1,305 @@
+//! The configuration of rustls, made from the settings and their files. It includes how a server's
+//! certificate is verified, and which name the certificate must have.
+
+use std::fmt;
+use std::fs::{self, Metadata};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use parking_lot::Mutex;
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, ServerName};
+use rustls::version::{TLS12, TLS13};
+use rustls::{ClientConfig, Error, InconsistentKeys, NamedGroup, RootCertStore};
+
+use crate::error::{ConnectFailure, Reason};
+use crate::io::security::tls::custom_verifiers::{AnyName, Pinned};
+use crate::io::security::tls::settings::{Identity, Tls, TlsVersion, Trust, Verify};
+use crate::session::hosts::Host;
+
+/// The TLS settings of a client, with the configuration that was last made from them.
+pub(crate) struct Source {
+    settings: Tls,
+    current: Mutex<Current>,
+}
+
+struct Current {
+    /// The state of the files from which `config` was made, or which could not be used.
+    seen: Vec<Option<Stamp>>,
+    config: Arc<ClientConfig>,
+}
+
+/// What changes when a file is written or replaced.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Stamp {
+    len: u64,
+    modified: Option<SystemTime>,
+    #[cfg(unix)]
+    inode: u64,
+}
+
+impl Source {
+    /// Reads the files. The error names the file and the reason.
+    pub(crate) fn new(settings: Tls) -> Result<Self, String> {
+        let seen = stamps(&settings);
+        let config = Arc::new(configure(&settings)?);
+        Ok(Self { settings, current: Mutex::new(Current { seen, config }) })
+    }
+
+    /// Whether [`session`](Self::session) looks at files, which may block.
+    pub(crate) fn has_files(&self) -> bool {
+        self.settings.files().next().is_some()
+    }
+
+    /// Starts a session with `host`, with the files as they are now. `new` is the constructor of one of
+    /// rustls' types for a session.
+    pub(crate) fn session<S>(
+        &self,
+        host: &Host,
+        new: impl FnOnce(Arc<ClientConfig>, ServerName<'static>) -> Result<S, Error>,
+    ) -> Result<S, Reason> {
+        let mut config = self.config();
+        let name = server_name(host).map_err(|why| Reason::new(ConnectFailure::Tls, why))?;
+        // Java's servers refuse a name with an underscore, although certificates may have one.
+        if host.name.contains('_') && config.enable_sni {
+            let mut without_name = ClientConfig::clone(&config);
+            without_name.enable_sni = false;
+            config = Arc::new(without_name);
+        }
+        new(config, name).map_err(|error| Reason::new(ConnectFailure::Tls, error.to_string()))
+    }
+
+    /// Returns the configuration, made anew if a file has changed. As long as nothing changes it is the same
+    /// one, so that sessions are resumed.
+    fn config(&self) -> Arc<ClientConfig> {
+        // The files are looked at without the lock, which the IO thread may wait for.
+        let seen = stamps(&self.settings);
+        if self.current.lock().seen == seen {
+            return self.current.lock().config.clone();
+        }
+        let made = configure(&self.settings);
+        let mut current = self.current.lock();
+        match made {
+            Ok(config) => {
+                current.seen = seen;
+                log::info!("TLS: the certificate files have changed and were read again");
+                current.config = Arc::new(config);
+            }
+            Err(why) => log::warn!("TLS: the old certificates are still used: {why}"),
+        }
+        current.config.clone()
+    }
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.settings.fmt(f)
+    }
+}
+
+fn stamps(settings: &Tls) -> Vec<Option<Stamp>> {
+    // Follows symbolic links, by which Kubernetes replaces all files at once.
+    settings.files().map(|file| fs::metadata(file).ok().as_ref().map(Stamp::of)).collect()
+}
+
+impl Stamp {
+    fn of(file: &Metadata) -> Self {
+        Self {
+            len: file.len(),
+            modified: file.modified().ok(),
+            #[cfg(unix)]
+            inode: std::os::unix::fs::MetadataExt::ino(file),
+        }
+    }
+}
+
+/// Returns the name that the server's certificate must have.
+fn server_name(host: &Host) -> Result<ServerName<'static>, String> {
+    // The zone of an IPv6 address has a meaning only on this machine.
+    let (name, _zone) = host.name.split_once('%').unwrap_or((&host.name, ""));
+    ServerName::try_from(name.to_owned())
+        .map_err(|_| format!("`{name}` cannot be the name of a server in a certificate"))
+}
+
+fn configure(settings: &Tls) -> Result<ClientConfig, String> {
+    if let Some(config) = &settings.config {
+        if settings.has_others() {
+            return Err("`Tls::from_rustls` cannot be combined with other settings".into());
+        }
+        return Ok(ClientConfig::clone(&config.0));
+    }
+    let provider = Arc::new(provider(settings)?);
+    let chosen = |version| settings.versions.contains(&version);
+    let versions: Vec<_> = [(TlsVersion::V1_3, &TLS13), (TlsVersion::V1_2, &TLS12)]
+        .into_iter()
+        .filter_map(|(version, supported)| chosen(version).then_some(supported))
+        .collect();
+    let verifier = verifier(settings, &provider)?;
+    let builder = ClientConfig::builder_with_provider(provider)
+        .with_protocol_versions(&versions)
+        .map_err(|error| format!("no TLS version and cipher are left: {error}"))?
+        .dangerous()
+        .with_custom_certificate_verifier(verifier);
+    let Some(identity) = &settings.identity else {
+        return Ok(builder.with_no_client_auth());
+    };
+    let (chain, key, whose) = read_identity(identity)?;
+    let unusable = |error| match error {
+        Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
+            format!("{whose}: the private key is not that of the certificate")
+        }
+        error => format!("{whose}: the certificate and the key cannot be used: {error}"),
+    };
+    builder.with_client_auth_cert(chain, key).map_err(unusable)
+}
+
+/// Returns the cryptography, restricted to the ciphers of the settings.
+fn provider(settings: &Tls) -> Result<CryptoProvider, String> {
+    let mut provider = default_provider();
+    // The server takes the first group that it knows too. P-384 costs twice as much as the others.
+    provider.kx_groups.sort_by_key(|group| match group.name() {
+        NamedGroup::X25519 => 0,
+        NamedGroup::secp256r1 => 1,
+        _ => 2,
+    });
+    if !settings.ciphers.is_empty() {
+        provider.cipher_suites.retain(|suite| {
+            let name = format!("{:?}", suite.suite()).replace("TLS13_", "TLS_");
+            settings.ciphers.contains(&name)
+        });
+        if provider.cipher_suites.is_empty() {
+            return Err(format!(
+                "none of the ciphers is supported: {}",
+                settings.ciphers.join(", ")
+            ));
+        }
+    }
+    Ok(provider)
+}
+
+/// Returns the provider that the program has installed for all of rustls, or ring.
+// It is deprecated because it has no post-quantum key exchange. ZooKeeper's servers have none either.
+#[allow(deprecated)]
+fn default_provider() -> CryptoProvider {
+    match CryptoProvider::get_default() {
+        Some(installed) => CryptoProvider::clone(installed),
+        None => rustls::crypto::ring::default_provider(),
+    }
+}
+
+fn verifier(
+    settings: &Tls,
+    provider: &Arc<CryptoProvider>,
+) -> Result<Arc<dyn ServerCertVerifier>, String> {
+    if let Verify::Pinned(fingerprints) = &settings.verify {
+        let fingerprints = fingerprints.clone();
+        return Ok(Arc::new(Pinned { fingerprints, provider: provider.clone() }));
+    }
+    let roots = Arc::new(trusted(&settings.trust)?);
+    let mut builder = WebPkiServerVerifier::builder_with_provider(roots, provider.clone());
+    if let Some(file) = &settings.crl_file {
+        let lists: Vec<CertificateRevocationListDer<'static>> = read_pem(file, "revocation list")?;
+        builder = builder.with_crls(lists);
+    }
+    let verifier = builder.build().map_err(|error| match &settings.crl_file {
+        Some(file) => format!("{}: {error}", file.display()),
+        None => error.to_string(),
+    })?;
+    Ok(match settings.verify {
+        Verify::CaOnly => Arc::new(AnyName(verifier)),
+        Verify::Full | Verify::Pinned(_) => verifier,
+    })
+}
+
+fn trusted(trust: &Trust) -> Result<RootCertStore, String> {
+    let (certificates, whose) = match trust {
+        Trust::File(file) => (read_pem(file, CERTIFICATE)?, file.display().to_string()),
+        Trust::Pem(pem) => {
+            let whose = "the PEM text of the CAs";
+            (
+                all(CertificateDer::pem_slice_iter(pem.expose()), whose, CERTIFICATE)?,
+                whose.to_owned(),
+            )
+        }
+        Trust::System => {
+            let found = rustls_native_certs::load_native_certs();
+            let whose = match found.errors.first() {
+                Some(error) => format!("the certificates of the system ({error})"),
+                None => "the certificates of the system".to_owned(),
+            };
+            (found.certs, whose)
+        }
+    };
+    let mut roots = RootCertStore::empty();
+    let (added, ignored) = roots.add_parsable_certificates(certificates);
+    // The system's list may contain certificates that rustls cannot use. Those of the user must be usable.
+    if added == 0 || ignored > 0 && !matches!(trust, Trust::System) {
+        return Err(format!("{whose}: {ignored} of {} CAs cannot be used", added + ignored));
+    }
+    Ok(roots)
+}
+
+type Chain = Vec<CertificateDer<'static>>;
+
+const CERTIFICATE: &str = "certificate";
+const PRIVATE_KEY: &str = "private key";
+
+fn read_identity(identity: &Identity) -> Result<(Chain, PrivateKeyDer<'static>, String), String> {
+    match identity {
+        Identity::Files { certificate, key } => {
+            let chain = read_pem(certificate, CERTIFICATE)?;
+            let key = PrivateKeyDer::from_pem_file(key)
+                .map_err(|error| unread(key, &error, PRIVATE_KEY))?;
+            Ok((chain, key, certificate.display().to_string()))
+        }
+        Identity::Pem(pem) => {
+            const WHOSE: &str = "the PEM text of the identity";
+            let chain = all(CertificateDer::pem_slice_iter(pem.expose()), WHOSE, CERTIFICATE)?;
+            let key = PrivateKeyDer::from_pem_slice(pem.expose())
+                .map_err(|error| format!("{WHOSE}: {}", pem_words(&error, PRIVATE_KEY)))?;
+            Ok((chain, key, WHOSE.to_owned()))
+        }
+    }
+}
+
+/// Reads all items of one kind from a file, at least one. `kind` is the kind in words.
+fn read_pem<T: PemObject>(file: &PathBuf, kind: &str) -> Result<Vec<T>, String> {
+    let items = T::pem_file_iter(file).map_err(|error| unread(file, &error, kind))?;
+    all(items, &file.display().to_string(), kind)
+}
+
+fn all<T>(
+    items: impl Iterator<Item = Result<T, pem::Error>>,
+    whose: &str,
+    kind: &str,
+) -> Result<Vec<T>, String> {
+    let items: Result<Vec<T>, _> = items.collect();
+    let items = items.map_err(|error| format!("{whose}: {}", pem_words(&error, kind)))?;
+    if items.is_empty() {
+        return Err(format!("{whose}: {}", pem_words(&pem::Error::NoItemsFound, kind)));
+    }
+    Ok(items)
+}
+
+fn unread(file: &Path, error: &pem::Error, kind: &str) -> String {
+    format!("{}: {}", file.display(), pem_words(error, kind))
+}
+
+pub(crate) const CONVERT_STORE: &str = "To convert a keystore: openssl pkcs12 -in x.p12 -out x.pem -nodes; \
+    from JKS first: keytool -importkeystore -srckeystore x.jks -destkeystore x.p12 -deststoretype PKCS12";
+
+fn pem_words(error: &pem::Error, kind: &str) -> String {
+    match error {
+        pem::Error::Io(error) => error.to_string(),
+        pem::Error::NoItemsFound => format!(
+            "the file contains no {kind} in PEM format. {CONVERT_STORE}. To decrypt a key: \
+             openssl pkey -in encrypted.pem -out key.pem"
+        ),
+        // The other errors may quote the text, which may be a key.
+        _ => "not a valid PEM file".into(),
+    }
+}
