@@ -133,12 +133,14 @@ const REPEAT_EVERY: Duration = Duration::from_secs(5);
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::session::event::WatchedEvent;
+    use crate::session::state::SessionState;
     use std::collections::HashSet;
     use std::hash::BuildHasher;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
-    use crate::io::event_queue::{EventSender, event_queue};
+    use crate::io::handoff::event_queue::{EventSender, event_queue};
     use crate::proto::event::EventKind;
 
     /// Counts its drops, and panics like a user's value might.

@@ -396,3 +396,93 @@ const MOST_REQUESTS: usize = 256;
 
 /// The size in bytes of the requests after which a batch is closed.
 const ENOUGH_BYTES: usize = 64 * 1024;
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::WhenFull;
+
+    /// Returns a client with two places for requests, and its server, which never answers.
+    fn unanswered() -> (Client, TcpListener) {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = server.local_addr().unwrap().to_string();
+        let builder = Client::builder(address.as_str()).max_in_flight(2).when_full(WhenFull::Fail);
+        (builder.start().unwrap(), server)
+    }
+
+    fn reads(count: usize) -> impl Iterator<Item = op::GetData<'static>> {
+        (0..count).map(|_| op::GetData::new("/a"))
+    }
+
+    fn is_full(client: &Client) -> bool {
+        !client.shared().in_flight_limit.try_enter(1, 0)
+    }
+
+    #[test]
+    fn reads_are_queued_while_the_rest_is_encoded_and_writes_are_not() {
+        fn is_queued_early<O: Operation>(ops: impl Iterator<Item = O>) -> bool {
+            let (client, _server) = unanswered();
+            let mut is_queued = false;
+            let look = std::iter::from_fn(|| {
+                is_queued = is_full(&client);
+                None
+            });
+            drop(client.submit_all(ops.chain(look)));
+            is_queued
+        }
+        assert!(is_queued_early(reads(3)));
+        assert!(!is_queued_early((0..3).map(|_| op::Delete::new("/a"))));
+    }
+
+    #[test]
+    fn long_call_waits_only_for_the_places_that_it_has_taken_itself() {
+        let (client, _server) = unanswered();
+        let limits = Limits::of_long_call(Some(Instant::now()));
+        let first = client.submit_all_within(reads(3), limits).unwrap();
+        let second = client.submit_all_within(reads(3), limits);
+        assert!(matches!(second, Err(Error::Busy { .. })), "{second:?}");
+        let last = first.last();
+        assert!(matches!(last, Some(Err(Error::Timeout { sent: false, .. }))), "{last:?}");
+    }
+
+    #[test]
+    fn batch_that_is_never_sent_ends_the_pipeline_unless_it_is_of_a_recipe() {
+        let ends_pipeline = |count, limits: Limits<'_>| {
+            let (client, _server) = unanswered();
+            let pipeline = client.pipeline();
+            let _pending = pipeline.submit_all_within(reads(count), limits).unwrap();
+            let _ = client.close();
+            !pipeline.scope.pipeline.as_ref().unwrap().may_use(Some(1))
+        };
+        assert!(ends_pipeline(2, Limits::of_call(None)));
+        // Two are queued, and the third finds no place.
+        assert!(!ends_pipeline(3, Limits::of_recipe(Some(Instant::now()), &|| false)));
+    }
+
+    #[test]
+    fn next_reply_is_here_only_when_its_batch_has_ended() {
+        let (client, _server) = unanswered();
+        let mut pending = client.submit_all(reads(2)).unwrap();
+        assert!(!pending.is_next_here(Instant::now()));
+        let _ = client.close();
+        assert!(pending.is_next_here(Instant::now() + Duration::from_secs(60)));
+        assert_eq!(pending.count(), 2);
+    }
+
+    #[test]
+    fn deadline_of_pending_replies_can_be_replaced() {
+        let (client, _server) = unanswered();
+        let deadline = Some(Instant::now());
+        assert_eq!(client.submit_all(reads(2)).unwrap().until(deadline).deadline, deadline);
+    }
+
+    #[test]
+    fn batch_is_marked_as_one_that_a_forked_child_may_wait_for() {
+        let (client, _server) = unanswered();
+        let pending = client.submit_all(reads(2)).unwrap();
+        assert!(pending.parts[0].slot.as_ref().unwrap().is_pending);
+    }
+}

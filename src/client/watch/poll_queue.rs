@@ -145,3 +145,74 @@ impl<T> fmt::Debug for PollReceiver<T> {
         f.debug_struct("PollReceiver").field("fd", &self.as_raw_fd()).finish_non_exhaustive()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+    use std::time::Duration;
+
+    use mio::net::UnixStream as Polled;
+    use mio::{Events, Interest, Poll, Token};
+
+    use super::*;
+
+    /// Whether the descriptor becomes readable within `timeout`. Like `poll`, this is
+    /// level-triggered: the descriptor is registered again each time.
+    fn is_readable<T>(receiver: &PollReceiver<T>, timeout: Duration) -> bool {
+        let mut poll = Poll::new().unwrap();
+        let mut polled = Polled::from_std(receiver.as_fd().try_clone_to_owned().unwrap().into());
+        poll.registry().register(&mut polled, Token(0), Interest::READABLE).unwrap();
+        let mut events = Events::with_capacity(1);
+        poll.poll(&mut events, Some(timeout)).unwrap();
+        !events.is_empty()
+    }
+
+    #[test]
+    fn descriptor_is_readable_exactly_while_items_wait() {
+        let (sender, receiver) = poll_queue().unwrap();
+        let is_ready = || is_readable(&receiver, Duration::ZERO);
+        assert!(!is_ready() && receiver.try_recv().is_none());
+        for _ in 0..3 {
+            // More than a socket can hold, if each item wrote a byte.
+            (0..300_000).for_each(|number| sender.send(number));
+            assert!(is_ready());
+            assert_eq!(receiver.try_recv(), Some(0));
+            assert!(is_ready(), "others are behind it");
+            assert!((1..300_000).all(|number| receiver.try_recv() == Some(number)));
+            assert_eq!(receiver.try_recv(), None);
+            assert!(!is_ready());
+        }
+        drop(receiver);
+        sender.send(0);
+    }
+
+    #[test]
+    fn descriptor_of_an_empty_queue_is_silent_whenever_the_last_item_came() {
+        let (sender, receiver) = poll_queue().unwrap();
+        sender.send(7);
+        // An item that comes while the receiver finds the queue empty is signalled a second time.
+        (&receiver.signal.write).write_all(&[1]).unwrap();
+        assert_eq!((receiver.try_recv(), receiver.try_recv()), (Some(7), None));
+        assert!(!is_readable(&receiver, Duration::ZERO));
+    }
+
+    /// A loop that sleeps whenever the queue reports that it is empty still receives everything.
+    #[test]
+    fn no_item_waits_while_the_descriptor_is_silent() {
+        const SENDERS: usize = 3;
+        const EACH: usize = 20_000;
+        let (sender, receiver) = poll_queue().unwrap();
+        for _ in 0..SENDERS {
+            let sender = sender.clone();
+            thread::spawn(move || (0..EACH).for_each(|number| sender.send(number)));
+        }
+        let mut received = 0;
+        while received < SENDERS * EACH {
+            while receiver.try_recv().is_some() {
+                received += 1;
+            }
+            let is_done = received == SENDERS * EACH;
+            assert!(is_done || is_readable(&receiver, Duration::from_secs(60)), "after {received}");
+        }
+    }
+}

@@ -94,3 +94,56 @@ impl<T> Drop for EventReceiver<T> {
 
 /// The number of events whose memory is kept.
 const KEPT: usize = 1024;
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn events_come_in_order_whether_the_receiver_sleeps_or_not() {
+        let (sender, receiver) = event_queue();
+        let sending = thread::spawn(move || {
+            for number in 0..3_000 {
+                if number % 1_000 == 0 {
+                    // Usually long enough for the receiver to fall asleep.
+                    thread::sleep(Duration::from_millis(20));
+                }
+                sender.send(number).unwrap();
+            }
+        });
+        let mut events = VecDeque::new();
+        for number in 0..3_000 {
+            if events.is_empty() {
+                receiver.wait(&mut events, None);
+            }
+            assert_eq!(events.pop_front(), Some(number));
+        }
+        sending.join().unwrap();
+        assert!(receiver.drain().is_empty());
+    }
+
+    #[test]
+    fn receiver_waits_until_its_deadline() {
+        let (sender, receiver) = event_queue();
+        let mut events = VecDeque::new();
+        let deadline = Instant::now() + Duration::from_millis(20);
+        receiver.wait(&mut events, Some(deadline));
+        assert!(events.is_empty() && Instant::now() >= deadline);
+        sender.send(1).unwrap();
+        receiver.wait(&mut events, Some(deadline));
+        assert_eq!(events, [1], "it has arrived, however late it is");
+    }
+
+    #[test]
+    fn events_after_the_end_are_returned_and_earlier_ones_dropped() {
+        let (sender, receiver) = event_queue();
+        let event = Arc::new(());
+        sender.send(event.clone()).unwrap();
+        drop(receiver);
+        assert_eq!(Arc::strong_count(&event), 1);
+        assert!(sender.send(event).is_err());
+    }
+}

@@ -110,3 +110,116 @@ impl GroupWait {
 
 /// The number of consecutive reads that must answer most of the waiting callers to open the group.
 const SURE: u8 = 2;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Arc;
+    use std::sync::atomic::AtomicUsize;
+    use std::thread;
+    use std::time::Instant;
+
+    #[test]
+    fn it_opens_while_answers_come_together_and_closes_when_they_trickle() {
+        let group = GroupWait::default();
+        group.answered(60, 64);
+        assert!(!group.is_open(), "once may be chance");
+        group.answered(50, 64);
+        assert!(group.is_open());
+        for _ in 0..10 {
+            group.answered(64, 64);
+        }
+        for _ in 0..3 {
+            assert!(group.is_open());
+            group.answered(3, 64);
+        }
+        assert!(!group.is_open());
+        for _ in 0..10 {
+            group.answered(1, 1);
+        }
+        assert!(!group.is_open(), "one caller is no crowd");
+    }
+
+    #[test]
+    fn d5_nobody_in_the_crowd_misses_a_call() {
+        let group = Arc::new(GroupWait::default());
+        let turn = Arc::new(AtomicUsize::new(0));
+        let callers: Vec<_> = (0..8)
+            .map(|_| {
+                let (group, turn) = (group.clone(), turn.clone());
+                thread::spawn(move || {
+                    for wanted in 1..=200 {
+                        let from = Instant::now();
+                        while turn.load(Ordering::Acquire) < wanted {
+                            let done = || turn.load(Ordering::Acquire) >= wanted;
+                            group.wait(Duration::from_secs(30), false, done);
+                        }
+                        assert!(from.elapsed() < Duration::from_secs(20), "a call was missed");
+                    }
+                })
+            })
+            .collect();
+        for _ in 0..200 {
+            turn.fetch_add(1, Ordering::AcqRel);
+            group.notify();
+            thread::yield_now();
+        }
+        for caller in callers {
+            caller.join().unwrap();
+        }
+    }
+
+    #[test]
+    fn who_keeps_watch_wakes_the_others_when_the_time_is_over() {
+        let group = Arc::new(GroupWait::default());
+        let from = Instant::now();
+        let callers: Vec<_> = (0..5)
+            .map(|_| {
+                let group = group.clone();
+                thread::spawn(move || {
+                    while from.elapsed() < Duration::from_millis(60) {
+                        group.wait(Duration::from_millis(20), false, || false);
+                    }
+                })
+            })
+            .collect();
+        for caller in callers {
+            caller.join().unwrap();
+        }
+        assert!(from.elapsed() < Duration::from_secs(10));
+        assert_eq!(group.lock().trusting, 0);
+        assert!(!group.lock().watched);
+    }
+
+    #[test]
+    fn the_strict_wait_no_longer_than_they_said() {
+        let group = Arc::new(GroupWait::default());
+        let watch = group.clone();
+        thread::spawn(move || watch.wait(Duration::from_secs(20), false, || false));
+        while !group.lock().watched {
+            thread::yield_now();
+        }
+        let from = Instant::now();
+        let mut waits = 0;
+        while from.elapsed() < Duration::from_millis(20) {
+            group.wait(Duration::from_millis(20), true, || false);
+            waits += 1;
+        }
+        assert!(from.elapsed() < Duration::from_secs(10));
+        assert!(waits < 10, "woken {waits} times for nothing");
+        group.notify();
+    }
+
+    #[test]
+    fn first_caller_after_a_wake_up_has_the_time_limit() {
+        let group = GroupWait::default();
+        thread::scope(|scope| {
+            scope.spawn(|| group.wait(Duration::from_secs(20), false, || false));
+            while !group.lock().watched {
+                thread::yield_now();
+            }
+            group.notify();
+        });
+        assert!(!group.lock().watched, "the next caller would rely on one that has left");
+    }
+}

@@ -172,3 +172,206 @@ const MOST_BYTES: u64 = 1 << 37;
 
 /// How often a waiting caller checks whether to give up.
 const LOOK_AFTER: Duration = Duration::from_millis(50);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, AtomicUsize};
+    use std::thread;
+
+    #[test]
+    fn d12_the_limit_never_lets_more_in() {
+        let in_flight_limit = Arc::new(InFlightLimit::new(5, 1));
+        let most = Arc::new(AtomicUsize::new(0));
+        let inside = Arc::new(AtomicUsize::new(0));
+        let threads: Vec<_> = (0..8)
+            .map(|thread| {
+                let (in_flight_limit, most, inside) =
+                    (in_flight_limit.clone(), most.clone(), inside.clone());
+                let n = 1 + thread % 5;
+                thread::spawn(move || {
+                    for _ in 0..300 {
+                        assert!(in_flight_limit.enter(n, 0, None, || false));
+                        most.fetch_max(inside.fetch_add(n, Ordering::SeqCst) + n, Ordering::SeqCst);
+                        thread::yield_now();
+                        inside.fetch_sub(n, Ordering::SeqCst);
+                        in_flight_limit.leave(n, 0);
+                    }
+                })
+            })
+            .collect();
+        for thread in threads {
+            thread.join().unwrap();
+        }
+        assert!(most.load(Ordering::SeqCst) <= 5);
+        assert_eq!(in_flight_limit.word.load(Ordering::SeqCst), 0);
+    }
+
+    #[test]
+    fn a_full_limit_refuses_at_the_deadline() {
+        let in_flight_limit = InFlightLimit::new(1, 1);
+        assert!(in_flight_limit.try_enter(1, 0));
+        assert!(!in_flight_limit.try_enter(1, 0));
+        assert!(!in_flight_limit.enter(
+            1,
+            0,
+            Some(Instant::now() + Duration::from_millis(20)),
+            || false
+        ));
+        in_flight_limit.leave(1, 0);
+        assert!(in_flight_limit.enter(1, 0, Some(Instant::now()), || false));
+        assert_eq!(in_flight_limit.inside(), 1);
+    }
+
+    #[test]
+    fn bytes_have_room_below_their_limit_however_many_come() {
+        let in_flight_limit = InFlightLimit::new(10, 1_000);
+        assert!(in_flight_limit.try_enter(1, 999));
+        assert!(in_flight_limit.try_enter(1, 5_000_000_000));
+        assert!(!in_flight_limit.try_enter(1, 0), "full of bytes");
+        in_flight_limit.force(7);
+        assert_eq!(in_flight_limit.inside(), 3);
+        // Sent, but not answered yet.
+        in_flight_limit.leave(0, 5_000_000_000 + 7);
+        assert_eq!(in_flight_limit.inside(), 3);
+        assert!(in_flight_limit.try_enter(7, 1));
+        assert!(!in_flight_limit.try_enter(1, 0), "full of requests");
+        in_flight_limit.leave(10, 1_000);
+        assert_eq!(in_flight_limit.word.load(Ordering::SeqCst), 0);
+    }
+
+    #[test]
+    fn who_needs_much_room_is_not_passed_by_for_ever() {
+        let in_flight_limit = Arc::new(InFlightLimit::new(4, 1));
+        let over = Arc::new(AtomicBool::new(false));
+        // Sometimes the one is in flight, sometimes the other, but always at least one.
+        let busy: Vec<_> = (0..2)
+            .map(|_| {
+                let (in_flight_limit, over) = (in_flight_limit.clone(), over.clone());
+                thread::spawn(move || {
+                    assert!(in_flight_limit.enter(1, 0, None, || false));
+                    while !over.load(Ordering::Relaxed) {
+                        if in_flight_limit.try_enter(1, 0) {
+                            thread::yield_now();
+                            in_flight_limit.leave(1, 0);
+                        } else {
+                            in_flight_limit.leave(1, 0);
+                            assert!(in_flight_limit.enter(1, 0, None, || false));
+                        }
+                    }
+                    in_flight_limit.leave(1, 0);
+                })
+            })
+            .collect();
+        while in_flight_limit.inside() < 2 {
+            thread::yield_now();
+        }
+        let entered =
+            in_flight_limit.enter(4, 0, Some(Instant::now() + Duration::from_secs(60)), || false);
+        over.store(true, Ordering::Relaxed);
+        in_flight_limit.leave(if entered { 4 } else { 0 }, 0);
+        for thread in busy {
+            thread.join().unwrap();
+        }
+        assert!(entered);
+        assert_eq!(in_flight_limit.inside(), 0);
+    }
+
+    #[test]
+    fn who_gives_up_lets_the_next_in() {
+        let in_flight_limit = Arc::new(InFlightLimit::new(4, 1));
+        assert!(in_flight_limit.try_enter(3, 0));
+        // Waits until the next caller does. It has no time limit, or it might come and go
+        // unnoticed.
+        let enough = Arc::new(AtomicBool::new(false));
+        let large = {
+            let (in_flight_limit, enough) = (in_flight_limit.clone(), enough.clone());
+            thread::spawn(move || {
+                in_flight_limit.enter(2, 0, None, || enough.load(Ordering::SeqCst))
+            })
+        };
+        while in_flight_limit.word.load(Ordering::SeqCst) & LINE == 0 {
+            thread::yield_now();
+        }
+        assert!(!in_flight_limit.try_enter(1, 0), "nobody passes the line");
+        let next_in_line = || {
+            enough.store(true, Ordering::SeqCst);
+            false
+        };
+        assert!(in_flight_limit.enter(1, 0, None, next_in_line));
+        assert!(!large.join().unwrap());
+        assert!(!in_flight_limit.try_enter(1, 0), "full");
+        in_flight_limit.leave(1, 0);
+        assert!(in_flight_limit.try_enter(1, 0), "there is no line any more");
+    }
+
+    #[test]
+    fn reply_wakes_only_the_first_in_line() {
+        let in_flight_limit = InFlightLimit::new(1, 1);
+        in_flight_limit.force(0);
+        let over = AtomicBool::new(false);
+        let stand_in_line = |looks: &AtomicUsize| {
+            let look = || {
+                looks.fetch_add(1, Ordering::SeqCst);
+                over.load(Ordering::SeqCst)
+            };
+            assert!(!in_flight_limit.enter(1, 0, None, look));
+        };
+        let [first, second] = [AtomicUsize::new(0), AtomicUsize::new(0)];
+        thread::scope(|scope| {
+            for caller in [&first, &second] {
+                scope.spawn(|| stand_in_line(caller));
+                while caller.load(Ordering::SeqCst) == 0 {
+                    thread::yield_now();
+                }
+            }
+            let (start, before) = (Instant::now(), second.load(Ordering::SeqCst));
+            for _ in 0..100 {
+                // A request beyond the limit is answered, so there is still no place.
+                in_flight_limit.force(0);
+                in_flight_limit.leave(1, 0);
+                thread::sleep(Duration::from_millis(1));
+            }
+            let looks = second.load(Ordering::SeqCst) - before;
+            // One more may have begun before the start.
+            let on_its_own = start.elapsed().as_millis() / LOOK_AFTER.as_millis() + 2;
+            over.store(true, Ordering::SeqCst);
+            assert!(looks as u128 <= on_its_own, "{looks} looks instead of {on_its_own}");
+        });
+    }
+
+    #[test]
+    fn the_bound_that_keeps_requests_out_is_named() {
+        let in_flight_limit = InFlightLimit::new(3, 1_000);
+        assert!(in_flight_limit.try_enter(2, 1_000));
+        assert_eq!(in_flight_limit.bound(1), (1_000, true), "there is room for one more");
+        assert_eq!(in_flight_limit.bound(2), (3, false));
+        in_flight_limit.leave(0, 1_000);
+        assert_eq!(in_flight_limit.bound(1), (3, false), "a place became free meanwhile");
+        assert_eq!(in_flight_limit.limit(), 3);
+    }
+
+    #[test]
+    fn whoever_should_give_up_does_though_no_room_and_no_deadline_comes() {
+        let in_flight_limit = InFlightLimit::new(1, 1);
+        in_flight_limit.force(0);
+        assert!(!in_flight_limit.enter(1, 0, None, || true));
+        in_flight_limit.leave(1, 0);
+        assert!(in_flight_limit.try_enter(1, 0), "nobody stands in line");
+    }
+
+    #[test]
+    fn free_place_wakes_the_first_in_line() {
+        let (limit, turn) = (InFlightLimit::new(1, 1), Arc::new(Condvar::new()));
+        assert!(limit.try_enter(1, 0));
+        // As `enter` waits, but without its regular checks, which would hide a lost wake-up.
+        thread::scope(|scope| {
+            let mut line = limit.line.lock();
+            line.push_back(turn.clone());
+            limit.word.fetch_or(LINE, Ordering::AcqRel);
+            scope.spawn(|| limit.leave(1, 0));
+            assert!(!turn.wait_for(&mut line, Duration::from_secs(20)).timed_out());
+        });
+    }
+}

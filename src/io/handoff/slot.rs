@@ -351,3 +351,141 @@ thread_local! {
     /// The thread's slab, and the number of entries that were used.
     static KEPT: Cell<Option<(Arc<Slab>, u8)>> = const { Cell::new(None) };
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::handoff::completion::Completion;
+    use crate::proto::body::Body;
+    use crate::proto::opcode::OpCode;
+    use crate::session::{Failure, Reply};
+
+    fn reply(code: i32) -> Outcome {
+        Outcome::Reply(Reply { op: OpCode::GetData, code, zxid: 0, body: Body::borrowed(&[]) })
+    }
+
+    fn code(outcome: Option<Outcome>) -> i32 {
+        match outcome {
+            Some(Outcome::Reply(reply)) => reply.code,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn d14_a_late_reply_never_reaches_the_next_call_of_the_thread() {
+        let group = GroupWait::default();
+        let slot = Slot::take();
+        let late = Completion::slot(&slot);
+        assert!(late.claim());
+        assert!(slot.wait_until(Some(Instant::now()), Instant::now(), &group, || true).is_none());
+        assert!(slot.abandon().unwrap(), "it was sent");
+        drop(slot);
+
+        let next = Slot::take();
+        let answer = Completion::slot(&next);
+        assert!(answer.claim());
+        assert_eq!(late.complete(reply(1)).unwrap_err(), Abandoned);
+        assert!(answer.complete(reply(2)).is_ok());
+        assert_eq!(code(next.wait_until(None, Instant::now(), &group, || true)), 2);
+    }
+
+    #[test]
+    fn a_call_that_gave_up_while_queued_is_never_sent() {
+        let slot = Slot::take();
+        let queued = Completion::slot(&slot);
+        assert!(!slot.abandon().unwrap(), "it was not sent");
+        assert!(!queued.claim());
+    }
+
+    #[test]
+    fn only_a_call_that_was_not_sent_is_taken_back() {
+        let (unsent, sent) = (Slot::take(), Slot::take());
+        let (queued, claimed) = (Completion::slot(&unsent), Completion::slot(&sent));
+        assert!(claimed.claim());
+        assert!(unsent.abandon_unsent() && !sent.abandon_unsent());
+        assert!(!queued.claim());
+        assert!(claimed.complete(reply(1)).is_ok(), "its effect lasts");
+    }
+
+    #[test]
+    fn a_reply_that_is_first_wins_over_the_deadline() {
+        let slot = Slot::take();
+        assert!(Completion::slot(&slot).complete(reply(7)).is_ok());
+        assert_eq!(code(Some(slot.abandon().unwrap_err())), 7);
+    }
+
+    #[test]
+    fn d15_a_completion_that_is_dropped_answers() {
+        let group = GroupWait::default();
+        let slot = Slot::take();
+        let completion = Completion::slot(&slot);
+        assert!(completion.claim());
+        let dropper = thread::spawn(move || drop(completion));
+        let outcome = slot.wait_until(
+            Some(Instant::now() + Duration::from_secs(10)),
+            Instant::now(),
+            &group,
+            || true,
+        );
+        assert!(
+            matches!(outcome, Some(Outcome::Failed(Failure::Closed { sent: true }))),
+            "{outcome:?}"
+        );
+        dropper.join().unwrap();
+    }
+
+    #[test]
+    fn reply_and_deadline_race_to_exactly_one_outcome() {
+        let group = GroupWait::default();
+        for round in 0..2_000 {
+            let slot = Slot::take();
+            let completion = Completion::slot(&slot);
+            assert!(completion.claim());
+            let replier = thread::spawn(move || completion.complete(reply(1)).is_ok());
+            if round % 2 == 0 {
+                thread::yield_now();
+            }
+            let came = match slot.wait_until(Some(Instant::now()), Instant::now(), &group, || true)
+            {
+                Some(_) => true,
+                None => slot.abandon().is_err(),
+            };
+            assert_eq!(came, replier.join().unwrap());
+            drop(slot);
+        }
+    }
+
+    #[test]
+    fn each_of_many_calls_of_a_thread_has_its_own_answer() {
+        let slots: Vec<Slot> = (0..100).map(|_| Slot::take()).collect();
+        for (slot, code) in slots.iter().zip(0..) {
+            assert!(Completion::slot(slot).complete(reply(code)).is_ok());
+        }
+        for (slot, expected) in slots.iter().zip(0..) {
+            assert_eq!(code(slot.try_take()), expected);
+        }
+    }
+
+    #[test]
+    fn what_is_in_flight_is_small() {
+        use crate::session::link::Sent;
+        assert_eq!(size_of::<Option<Sent<Completion>>>(), 24);
+        assert_eq!(size_of::<Entry>(), 56);
+    }
+
+    #[test]
+    fn who_waits_last_is_woken() {
+        let slot = Slot::take();
+        assert!(slot.register(false).is_none());
+        let second = slot.clone();
+        let second = thread::spawn(move || {
+            assert!(second.register(false).is_none());
+            thread::current().id()
+        });
+        let second = second.join().unwrap();
+        match slot.complete(reply(0)) {
+            Ok(Wake::Thread(woken)) => assert_eq!(woken.id(), second),
+            other => panic!("{other:?}"),
+        }
+    }
+}

@@ -47,3 +47,18 @@ impl WakeFlag {
         self.asleep.swap(false, Ordering::SeqCst);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_thread_that_sleeps_is_woken_and_only_once() {
+        for is_idle in [false, true] {
+            let (flag, mut rings) = (WakeFlag::new(), 0);
+            assert_eq!(flag.may_sleep(|| is_idle), is_idle);
+            (0..2).for_each(|_| flag.wake(|| rings += 1));
+            assert_eq!(rings, u8::from(is_idle));
+        }
+    }
+}

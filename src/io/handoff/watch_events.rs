@@ -164,3 +164,149 @@ impl Inside {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::event::EventKind;
+    use crate::session::state::SessionState;
+    use std::thread;
+    use std::time::Duration;
+
+    fn event(n: i64) -> WatchedEvent {
+        let state = SessionState::Connected;
+        WatchedEvent { kind: EventKind::Created, path: "/a".into(), state, zxid: Some(n), id: 1 }
+    }
+
+    fn put(sender: &WatchEventSender, n: i64) {
+        if sender.put(event(n)) {
+            sender.notify();
+        }
+    }
+
+    fn soon() -> Option<Instant> {
+        Some(Instant::now() + Duration::from_millis(20))
+    }
+
+    fn in_time() -> Option<Instant> {
+        Some(Instant::now() + Duration::from_secs(20))
+    }
+
+    #[test]
+    fn it_gives_events_in_order_then_nothing_ever() {
+        let (sender, watch_events) = watch_events();
+        assert_eq!(watch_events.try_take(), Err(Nothing::Yet));
+        assert_eq!(watch_events.take(soon()), Err(Nothing::Yet));
+        let second = sender.clone();
+        put(&sender, 1);
+        drop(sender);
+        put(&second, 2);
+        assert!(!watch_events.is_over());
+        drop(second);
+        assert!(watch_events.is_over());
+        assert_eq!(watch_events.take(None), Ok(event(1)));
+        assert_eq!(watch_events.try_take(), Ok(event(2)));
+        assert_eq!(watch_events.take(None), Err(Nothing::Ever));
+    }
+
+    /// Returns once a thread is waiting.
+    fn until_waited_for(watch_events: &WatchEvents) {
+        let limit = in_time();
+        while !watch_events.0.inside.lock().waited_for {
+            assert!(Some(Instant::now()) < limit, "nobody waits");
+            thread::yield_now();
+        }
+    }
+
+    #[test]
+    fn whoever_waits_is_woken_by_an_event_and_by_the_end() {
+        let (sender, watch_events) = watch_events();
+        let deadline = in_time();
+        thread::scope(|scope| {
+            let readers: Vec<_> =
+                (0..3).map(|_| scope.spawn(|| watch_events.take(deadline))).collect();
+            until_waited_for(&watch_events);
+            put(&sender, 1);
+            // Wait until one of the remaining readers is waiting.
+            until_waited_for(&watch_events);
+            drop(sender);
+            let mut took: Vec<_> = readers.into_iter().map(|r| r.join().unwrap().is_ok()).collect();
+            took.sort_unstable();
+            assert_eq!(took, [false, false, true]);
+        });
+        assert!(Some(Instant::now()) < deadline, "they were not woken");
+    }
+
+    #[test]
+    fn a_wait_ends_with_an_event_with_the_end_or_at_its_deadline_and_takes_nothing() {
+        let (_post, idle) = watch_events();
+        assert!(!idle.has_news() && !idle.wait(Instant::now()));
+        let (sender, watch_events) = watch_events();
+        let deadline = in_time().unwrap();
+        let wait_for = |news: &dyn Fn()| {
+            thread::scope(|scope| {
+                let waits = scope.spawn(|| watch_events.wait(deadline));
+                until_waited_for(&watch_events);
+                news();
+                assert!(waits.join().unwrap() && watch_events.has_news());
+            });
+            assert!(Instant::now() < deadline, "it was not woken");
+        };
+        wait_for(&|| put(&sender, 1));
+        assert!(watch_events.wait(Instant::now()), "it is still there");
+        assert_eq!(watch_events.try_take(), Ok(event(1)));
+        assert!(!watch_events.has_news());
+        let last = std::cell::Cell::new(Some(sender));
+        wait_for(&|| drop(last.take()));
+        assert_eq!(watch_events.try_take(), Err(Nothing::Ever));
+    }
+
+    #[test]
+    fn no_event_of_many_is_lost_between_two_threads() {
+        let (sender, watch_events) = watch_events();
+        let putter = thread::spawn(move || (0..20_000).for_each(|n| put(&sender, n)));
+        for n in 0..20_000 {
+            assert_eq!(watch_events.take(in_time()), Ok(event(n)));
+        }
+        assert_eq!(watch_events.take(in_time()), Err(Nothing::Ever));
+        putter.join().unwrap();
+    }
+
+    #[test]
+    fn one_call_is_asked_for_many_events() {
+        let (sender, watch_events) = watch_events();
+        assert!(!sender.put(event(0)), "nobody waits");
+        watch_events.try_take().unwrap();
+        thread::scope(|scope| {
+            let reader =
+                scope.spawn(|| [watch_events.take(in_time()), watch_events.take(in_time())]);
+            until_waited_for(&watch_events);
+            assert!(sender.put(event(1)));
+            assert!(!sender.put(event(2)), "it was asked for");
+            sender.notify();
+            assert_eq!(reader.join().unwrap(), [Ok(event(1)), Ok(event(2))]);
+        });
+    }
+
+    #[test]
+    fn the_bell_rings_for_what_is_there_what_comes_and_the_end() {
+        use crossbeam_channel::TryRecvError::{Disconnected, Empty};
+        let (sender, watch_events) = watch_events();
+        let ring = || {
+            let (bell, rung) = crossbeam_channel::bounded(0);
+            watch_events.ring(bell);
+            rung
+        };
+        let first = ring();
+        assert_eq!(first.try_recv(), Err(Empty));
+        put(&sender, 1);
+        assert_eq!(first.try_recv(), Err(Disconnected));
+        assert_eq!(ring().try_recv(), Err(Disconnected), "it is still there");
+        watch_events.try_take().unwrap();
+        let last = ring();
+        assert_eq!(last.try_recv(), Err(Empty));
+        drop(sender);
+        assert_eq!(last.try_recv(), Err(Disconnected));
+        assert_eq!(ring().try_recv(), Err(Disconnected));
+    }
+}

@@ -241,30 +241,3 @@ impl IoThread {
         self.next_sweep = next.map(|at| at.max(now + SWEEP_EVERY));
     }
 }
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::io::slot::Slot;
-    use crate::proto::buffer::Buffer;
-    use crate::proto::opcode::OpCode;
-
-    #[test]
-    fn request_is_postponed_by_its_pause_and_sent_now_without_one() {
-        let submit = || {
-            let (frame, token) = (Buffer::default(), Completion::slot(&Slot::take()));
-            let request = Request { frame, count: 1, op: OpCode::Delete, change: None, token };
-            Submit { request, epoch: 1, patient: true, pipeline: None }
-        };
-        let pause = Duration::from_secs(5);
-        let from = Instant::now();
-        let in_flight_limit = InFlightLimit::new(10, 1_000);
-        match submit().after(pause, &in_flight_limit) {
-            Command::Postpone(at, _) => assert!(at >= from + pause && at <= Instant::now() + pause),
-            other => panic!("{other:?}"),
-        }
-        assert_eq!(in_flight_limit.inside(), 0, "it may wait for long");
-        let now = submit().after(Duration::ZERO, &in_flight_limit);
-        assert!(matches!(now, Command::Submit(_)));
-        assert_eq!(in_flight_limit.inside(), 1);
-    }
-}

@@ -152,11 +152,11 @@ mod tests {
     use crossbeam_channel::{never, unbounded};
 
     use super::*;
-    use crate::io::event_queue::event_queue;
-    use crate::io::in_flight_limit::InFlightLimit;
+    use crate::io::handoff::event_queue::event_queue;
+    use crate::io::handoff::in_flight_limit::InFlightLimit;
+    use crate::io::handoff::slot::Slot;
+    use crate::io::handoff::watch_events::watch_events;
     use crate::io::security::Security;
-    use crate::io::slot::Slot;
-    use crate::io::watch_events::watch_events;
     use crate::proto::event::EventKind;
     use crate::session::Failure;
     use crate::session::state::SessionState;

@@ -4,14 +4,14 @@
 use crossbeam_channel::{never, unbounded};
 
 use super::*;
-use crate::io::event_queue::{EventReceiver, event_queue};
-use crate::io::event_thread::Event;
-use crate::io::in_flight_limit::InFlightLimit;
+use crate::io::handoff::event::Event;
+use crate::io::handoff::event_queue::{EventReceiver, event_queue};
+use crate::io::handoff::in_flight_limit::InFlightLimit;
+use crate::io::handoff::slot::Slot;
+use crate::io::handoff::watch_events::watch_events;
 use crate::io::security::Security;
 use crate::io::session_lease::Loss;
-use crate::io::shared::Novelty;
-use crate::io::slot::Slot;
-use crate::io::watch_events::watch_events;
+use crate::io::shared::ServerFeature;
 use crate::proto::buffer::Buffer;
 use crate::proto::connect::ConnectResponse;
 use crate::proto::event::EventKind;
@@ -34,7 +34,7 @@ struct Bench {
 }
 
 const T: Duration = Duration::from_secs(8);
-const CALLBACK: Sink = Sink::Callback { hears_states: false };
+const CALLBACK: Sink = Sink::Callback { wants_states: false };
 const UNSENT: Failure = Failure::ConnectionLoss { sent: false };
 
 fn ms(n: u64) -> Duration {
@@ -232,10 +232,10 @@ fn failure(slot: &Slot) -> Option<Failure> {
 #[test]
 fn missing_feature_is_known_for_one_session() {
     let bench = Bench::new();
-    bench.shared.note_without(Novelty::CreateWithStat, 3);
-    assert!(bench.shared.is_without(Novelty::CreateWithStat, 3));
-    assert!(!bench.shared.is_without(Novelty::CreateWithStat, 4));
-    assert!(!bench.shared.is_without(Novelty::LastingWatches, 3));
+    bench.shared.note_without(ServerFeature::CreateWithStat, 3);
+    assert!(bench.shared.is_without(ServerFeature::CreateWithStat, 3));
+    assert!(!bench.shared.is_without(ServerFeature::CreateWithStat, 4));
+    assert!(!bench.shared.is_without(ServerFeature::PersistentWatches, 3));
 }
 
 #[test]
@@ -326,7 +326,7 @@ fn watch_whose_caller_gave_up_is_removed_when_its_answer_comes() {
 #[test]
 fn watch_hears_of_the_connection_and_then_of_its_end_alone() {
     let mut bench = Bench::connected();
-    let _slot = bench.watch_by(1, Sink::Callback { hears_states: true });
+    let _slot = bench.watch_by(1, Sink::Callback { wants_states: true });
     bench.turn();
     bench.reply(1, 0, &[]);
     bench.lose();

@@ -136,9 +136,9 @@ mod tests {
     fn looks(yielding: &mut Yielding, turns: usize, pays: bool) -> usize {
         let mut taken = 0;
         for _ in 0..turns {
-            if yielding.is_look_due() {
+            if yielding.is_read_due() {
                 taken += 1;
-                yielding.looked(pays);
+                yielding.after_read(pays);
                 if pays {
                     continue;
                 }
@@ -174,8 +174,8 @@ mod tests {
         // After the next attempt, every turn except those of the poll includes a check.
         assert!(looks(&mut yielding, 1_700, true) >= 1_500);
         let mut in_a_row = 0;
-        while yielding.is_look_due() {
-            yielding.looked(true);
+        while yielding.is_read_due() {
+            yielding.after_read(true);
             in_a_row += 1;
         }
         assert!(in_a_row <= usize::from(LOOKS_A_POLL));

@@ -238,3 +238,21 @@ const PREPARE_MAX: Duration = Duration::from_secs(120);
 /// spend its time on handshakes that nobody waits for, and none of them would come back. Meanwhile,
 /// the other hosts are tried.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(20);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn preparations_that_never_end_are_followed_by_others_ever_more_rarely() {
+        let (start, at) = (Instant::now(), |port| SocketAddr::new([127, 0, 0, 1].into(), port));
+        let mut running = vec![Preparation { id: 0, address: at(2), since: start }];
+        for second in 0..60 {
+            let since = start + Duration::from_secs(second as u64);
+            if !is_being_prepared(&running, at(1), since) {
+                running.push(Preparation { id: second, address: at(1), since });
+            }
+        }
+        assert_eq!(running.iter().skip(1).map(|it| it.id).collect::<Vec<_>>(), [0, 3, 9, 21, 45]);
+    }
+}

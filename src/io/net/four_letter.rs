@@ -112,3 +112,89 @@ fn left(deadline: Instant) -> io::Result<Duration> {
 /// The replies to `dump` and `wchp` from a large ensemble have megabytes. This value only protects
 /// against endless ones.
 const MAX_ANSWER: usize = 256 * 1024 * 1024;
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+    use std::sync::LazyLock;
+    use std::thread;
+
+    use super::*;
+
+    /// A server for one connection, and its behaviour.
+    fn server(serve: impl FnOnce(&mut TcpStream) + Send + 'static) -> SocketAddr {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        thread::spawn(move || serve(&mut listener.accept().unwrap().0));
+        address
+    }
+
+    fn plain() -> &'static Server<'static> {
+        static HOST: LazyLock<Host> = LazyLock::new(Host::default);
+        static SECURITY: LazyLock<Security> = LazyLock::new(Security::default);
+        static SERVER: LazyLock<Server<'static>> =
+            LazyLock::new(|| Server { host: &HOST, security: &SECURITY });
+        &SERVER
+    }
+
+    fn in_time() -> Instant {
+        Instant::now() + Duration::from_secs(20)
+    }
+
+    #[test]
+    fn answer_is_whole_though_the_server_resets_the_connection_behind_it() {
+        // The server has not read the whole word, so the system resets the connection.
+        let reads_half = |answer: &'static [u8]| {
+            server(move |stream| {
+                stream.read_exact(&mut [0; 2]).unwrap();
+                stream.write_all(answer).unwrap();
+            })
+        };
+        assert_eq!(ask_any(&[reads_half(b"rw")], "isro", in_time(), plain()).unwrap(), "rw");
+        let error = ask_any(&[reads_half(b"")], "isro", in_time(), plain()).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionReset, "no answer at all");
+    }
+
+    #[test]
+    fn answer_that_has_begun_may_take_until_the_deadline() {
+        let begin_by = Instant::now() + Duration::from_secs(1);
+        let slow = server(move |stream| {
+            stream.write_all(b"r").unwrap();
+            thread::sleep(begin_by.saturating_duration_since(Instant::now()));
+            stream.write_all(b"w").unwrap();
+            // Waits until the client has read everything.
+            stream.shutdown(std::net::Shutdown::Write).unwrap();
+            stream.read_to_end(&mut Vec::new()).unwrap();
+        });
+        assert_eq!(ask_address(&slow, "isro", begin_by, in_time(), plain()).unwrap(), "rw");
+    }
+
+    #[test]
+    fn answer_without_an_end_is_none_at_the_deadline() {
+        let holds = server(|stream| {
+            stream.write_all(b"r").unwrap();
+            let _ = stream.read_to_end(&mut Vec::new());
+        });
+        let deadline = Instant::now() + Duration::from_millis(200);
+        let error = ask_any(&[holds], "isro", deadline, plain()).unwrap_err();
+        assert_eq!(error.to_string(), "timed out");
+        let error = ask_any(&[holds], "isro", Instant::now(), plain()).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+    }
+
+    #[test]
+    fn address_that_says_nothing_leaves_time_for_the_next() {
+        let listen = || TcpListener::bind("127.0.0.1:0").unwrap();
+        let (silent, good) = (listen(), listen());
+        let addresses = [silent.local_addr().unwrap(), good.local_addr().unwrap()];
+        let server = thread::spawn(move || {
+            let (mut stream, _) = good.accept().unwrap();
+            let mut word = [0; 4];
+            stream.read_exact(&mut word).unwrap();
+            stream.write_all(b"rw").unwrap();
+        });
+        let answer = ask_any(&addresses, "isro", Instant::now() + Duration::from_secs(2), plain());
+        assert_eq!(answer.unwrap(), "rw");
+        server.join().unwrap();
+    }
+}

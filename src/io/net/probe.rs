@@ -89,3 +89,89 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// A TLS handshake needs more than the question itself.
 const STACK: usize = if cfg!(feature = "tls") { 1024 * 1024 } else { 128 * 1024 };
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read as _, Write as _};
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn the_zxid_of_srvr_is_read_in_hex() {
+        let text = "Zookeeper version: 3.8.0\nZxid: 0x1000000f2\nMode: standalone\n";
+        assert_eq!(served_zxid(text), Some(0x1_0000_00f2));
+        assert_eq!(served_zxid("Zxid: none"), None);
+    }
+
+    /// A server that answers one four-letter word.
+    fn server(answer: &'static str) -> Host {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = listener.local_addr().unwrap().port();
+        thread::spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            stream.read_exact(&mut [0; 4]).unwrap();
+            stream.write_all(answer.as_bytes()).unwrap();
+        });
+        Host { name: "127.0.0.1".into(), port }
+    }
+
+    #[test]
+    fn servers_are_behind_only_if_all_serve_and_none_has_seen_the_transaction() {
+        const BEHIND: &str = "Zxid: 0x9\nMode: follower\n";
+        const LEVEL: &str = "Zxid: 0xa\nMode: leader\n";
+        // As a server that has no quorum.
+        const NOT_SERVING: &str = "Zxid: 0x9\nThis server is not serving requests\n";
+        let all_behind = |answers: &[&'static str]| {
+            let hosts: Vec<Host> = answers.iter().map(|answer| server(answer)).collect();
+            matches!(who_is_behind(&hosts, 10, &Security::default()), Verdict::AllBehind)
+        };
+        assert!(all_behind(&[BEHIND, BEHIND]));
+        assert!(!all_behind(&[BEHIND, LEVEL]));
+        assert!(!all_behind(&[BEHIND, NOT_SERVING]));
+        assert!(!all_behind(&["Zxid: 0x9\nMode: read-only\n"]), "it is cut off from the others");
+        assert!(!all_behind(&["Mode: follower\n"]));
+        assert!(!all_behind(&[]), "nobody was asked");
+    }
+
+    #[test]
+    fn servers_of_one_name_are_behind_only_if_each_of_them_is() {
+        let all_behind = |answers: &[&'static str]| {
+            let address = |host: Host| four_letter::addresses_of(&host).unwrap()[0];
+            let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+            let servers = answers.iter().map(|answer| address(server(answer)));
+            let addresses: Vec<_> = [free].into_iter().chain(servers).collect();
+            let name = Host { name: "zk".into(), port: 2181 };
+            are_behind(&name, &addresses, 10, &Security::default())
+        };
+        assert!(all_behind(&["Zxid: 0x9\nMode: follower\n"; 2]));
+        assert!(!all_behind(&["Zxid: 0x9\nMode: follower\n", "Zxid: 0xa\nMode: leader\n"]));
+        assert!(!all_behind(&[]), "nobody answered");
+    }
+
+    #[test]
+    fn server_that_fails_to_answer_may_have_seen_the_transaction() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let fails = listener.local_addr().unwrap();
+        // Closes the connection with the question unread, which resets it.
+        thread::spawn(move || listener.accept().unwrap().0.peek(&mut [0]).unwrap());
+        let behind = server("Zxid: 0x9\nMode: follower\n");
+        let addresses = [four_letter::addresses_of(&behind).unwrap()[0], fails];
+        assert!(!are_behind(&behind, &addresses, 10, &Security::default()));
+    }
+
+    #[test]
+    fn first_server_that_takes_writes_is_found() {
+        let hosts = [server("ro"), server("rw"), server("rw")];
+        match who_takes_writes(&hosts, &Security::default()) {
+            Verdict::ReadWrite(host, address) => {
+                assert_eq!((host.to_string(), &host), (address.to_string(), &hosts[1]));
+            }
+            other => panic!("{other:?}"),
+        }
+        assert!(matches!(
+            who_takes_writes(&[server("ro")], &Security::default()),
+            Verdict::Nothing
+        ));
+    }
+}

@@ -147,3 +147,25 @@ pub(crate) fn reason(error: &io::Error) -> Reason {
 }
 
 #[cfg(unix)]
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+    use std::os::fd::OwnedFd;
+
+    use super::*;
+
+    /// A poll may report a socket that is still connecting.
+    #[test]
+    fn socket_without_a_peer_is_still_dialing() {
+        let socket = || {
+            let no_peer = OwnedFd::from(TcpListener::bind("127.0.0.1:0").unwrap());
+            TcpStream::from_std(no_peer.into())
+        };
+        assert_eq!(Transport::Plain(socket()).advance().unwrap(), Progress::Dialing);
+        #[cfg(feature = "tls")]
+        {
+            let stream = tls::stream::tests::client(socket());
+            assert_eq!(Transport::Tls(Box::new(stream)).advance().unwrap(), Progress::Dialing);
+        }
+    }
+}

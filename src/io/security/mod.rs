@@ -177,3 +177,29 @@ impl fmt::Debug for Prepared {
         f.debug_struct("Prepared").field("mechanism", &self.mechanism).finish_non_exhaustive()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn read_after_the_deadline_times_out() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let socket = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let read = Timed { socket: &socket, until: &Cell::new(Instant::now()) }.read(&mut [0]);
+        assert_eq!(read.unwrap_err().kind(), io::ErrorKind::TimedOut);
+    }
+
+    #[test]
+    #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
+    fn files_and_tickets_are_kept_from_the_io_thread() {
+        use crate::io::security::tls::settings::{Tls, Verify};
+        let may_block = |tls: Tls, sasl| {
+            let source = Source::new(tls.verify(Verify::Pinned(Vec::new()))).unwrap();
+            Security { tls: Some(Arc::new(source)), sasl }.may_block()
+        };
+        assert!(!may_block(Tls::new(), Some(Sasl::digest("a", "b"))));
+        assert!(may_block(Tls::new(), Some(Sasl::kerberos().into())));
+        assert!(may_block(Tls::new().ca_file("ca.pem"), None));
+    }
+}

@@ -131,3 +131,15 @@ impl From<Kerberos> for Sasl {
         Self(Kind::Kerberos(Arc::new(Tickets::new(kerberos))))
     }
 }
+
+#[cfg(test)]
+#[cfg(feature = "sasl")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn user_is_named_and_checked() {
+        assert_eq!(Sasl::digest("alice", "secret").user(), "alice");
+        assert!(Sasl::digest("", "secret").check().is_err());
+    }
+}

@@ -1,11 +1,11 @@
-//! The model of `io::event_queue`: no event is left in the queue of a sleeping event thread.
+//! The model of `io::handoff::event_queue`: no event is left in the queue of a sleeping event thread.
 
 use std::collections::VecDeque;
 
 use loom::thread;
 
 use crate::Model;
-use crate::io::event_queue::event_queue;
+use crate::io::handoff::event_queue::event_queue;
 
 pub(crate) const MODELS: &[Model] = &[
     ("no event is left in the queue of a sleeping event thread, one sender", 4, || all_arrive(1)),

@@ -1,4 +1,4 @@
-//! The model of `io::group_wait`: callers that are woken together.
+//! The model of `io::handoff::group_wait`: callers that are woken together.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use loom::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use loom::thread;
 
 use crate::Model;
-use crate::io::completion::Completion;
-use crate::io::group_wait::GroupWait;
-use crate::io::primitives::clock;
-use crate::io::slot::Slot;
+use crate::io::handoff::completion::Completion;
+use crate::io::handoff::group_wait::GroupWait;
+use crate::io::handoff::primitives::clock;
+use crate::io::handoff::slot::Slot;
 use crate::slots::{answer_in_group, wait_for};
 
 pub(crate) const MODELS: &[Model] = &[
@@ -42,7 +42,7 @@ fn nobody_misses_his_call() {
         .unzip();
     let answered = completions.into_iter().map(|(c, with)| answer_in_group(c, with));
     if answered.collect::<Vec<_>>().contains(&true) {
-        group.call();
+        group.notify();
     }
     callers.into_iter().for_each(|caller| caller.join().unwrap());
 }
@@ -64,7 +64,7 @@ fn opens_and_closes(open_first: bool) {
         .unzip();
     for (completion, with) in completions {
         if answer_in_group(completion, with) {
-            group.call();
+            group.notify();
         }
         if open_first {
             group.answered(0, 2);
@@ -94,7 +94,7 @@ fn comes_back() {
     let callers = [thread::spawn(waits(2)), thread::spawn(waits(1))];
     for _ in 0..2 {
         given.fetch_add(1, Ordering::AcqRel);
-        group.call();
+        group.notify();
     }
     callers.into_iter().for_each(|caller| caller.join().unwrap());
 }
@@ -113,7 +113,7 @@ fn somebody_keeps_watch() {
         }
     };
     let callers = [thread::spawn(waits()), thread::spawn(waits())];
-    group.call();
+    group.notify();
     over.store(true, Ordering::Release);
     clock::run();
     callers.into_iter().for_each(|caller| caller.join().unwrap());

@@ -1,4 +1,4 @@
-//! The model of `io::in_flight_limit`: the limit on requests in flight.
+//! The model of `io::handoff::in_flight_limit`: the limit on requests in flight.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use loom::sync::atomic::{AtomicUsize, Ordering};
 use loom::thread;
 
 use crate::Model;
-use crate::io::in_flight_limit::InFlightLimit;
-use crate::io::primitives::clock::{self, Instant};
+use crate::io::handoff::in_flight_limit::InFlightLimit;
+use crate::io::handoff::primitives::clock::{self, Instant};
 
 pub(crate) const MODELS: &[Model] = &[
     ("the gate lets no more in than its limit, and everybody in the end", 3, everybody_enters),

@@ -1,10 +1,10 @@
 //! The hand-off between threads, tried in every order of its steps.
 //!
 //! The files of `src/io` that callers and the IO thread meet in are compiled here a second time,
-//! as they are, against the checker's primitives ([`io::primitives`]). Each model is a few threads that
+//! as they are, against the checker's primitives ([`io::handoff::primitives`]). Each model is a few threads that
 //! use them as the client does; the checker runs it again and again, with every order of the steps
 //! and every value that a read may see. A model fails by a panic, or by a deadlock: that is how a
-//! lost wake-up shows, since here no time passes but by [`io::primitives::clock`].
+//! lost wake-up shows, since here no time passes but by [`io::handoff::primitives::clock`].
 //!
 //! The checker is exhaustive up to a number of preemptions, given beside each model: more find
 //! more, and take longer.
@@ -16,33 +16,7 @@ mod slots;
 mod wake_flag;
 
 mod io {
-    //! The library's files, and in place of their surroundings as much as they ask for.
-    #![allow(dead_code, reason = "the models use a part of them")]
-
-    #[path = "../../../../src/io/completion.rs"]
-    pub(crate) mod completion;
-    #[path = "../../../../src/io/event_queue.rs"]
-    pub(crate) mod event_queue;
-    #[path = "../../../../src/io/group_wait.rs"]
-    pub(crate) mod group_wait;
-    #[path = "../../../../src/io/in_flight_limit.rs"]
-    pub(crate) mod in_flight_limit;
-    pub(crate) mod primitives;
-    #[path = "../../../../src/io/slot.rs"]
-    pub(crate) mod slot;
-    #[path = "../../../../src/io/wake_flag.rs"]
-    pub(crate) mod wake_flag;
-
-    pub(crate) mod event_thread {
-        use super::completion::Owed;
-        use crate::session::Outcome;
-
-        /// What the event thread is told.
-        #[derive(Debug)]
-        pub(crate) enum Event {
-            Complete { run: Box<dyn Owed>, outcome: Outcome },
-        }
-    }
+    pub(crate) mod handoff;
 }
 
 mod session {
@@ -58,6 +32,18 @@ mod session {
     pub(crate) enum Failure {
         Timeout { sent: bool },
         Closed { sent: bool },
+    }
+
+    pub(crate) mod event {
+        pub(crate) type WatchedEvent = ();
+    }
+
+    pub(crate) mod state {
+        pub(crate) type SessionState = ();
+    }
+
+    pub(crate) mod watches {
+        pub(crate) type WatchId = ();
     }
 }
 
@@ -90,7 +76,7 @@ fn main() {
         checker.preemption_bound = Some(preemptions);
         checker.max_branches = 10_000;
         checker.check(move || {
-            io::primitives::clock::reset();
+            io::handoff::primitives::clock::reset();
             model();
         });
         println!("    holds, up to {preemptions} preemptions; {:.1?}", start.elapsed());

@@ -1,4 +1,4 @@
-//! The model of `io::slot`: the reply, the caller's deadline and the sending of its request.
+//! The model of `io::handoff::slot`: the reply, the caller's deadline and the sending of its request.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use loom::sync::Arc;
 use loom::thread;
 
 use crate::Model;
-use crate::io::completion::Completion;
-use crate::io::group_wait::GroupWait;
-use crate::io::primitives::clock::{self, Instant};
-use crate::io::slot::{Slot, Wake};
+use crate::io::handoff::completion::Completion;
+use crate::io::handoff::group_wait::GroupWait;
+use crate::io::handoff::primitives::clock::{self, Instant};
+use crate::io::handoff::slot::{Slot, Wake};
 use crate::session::{Failure, Outcome};
 
 pub(crate) const MODELS: &[Model] = &[

@@ -1,11 +1,11 @@
-//! The model of `io::wake_flag`: no wake-up of the IO thread is lost.
+//! The model of `io::handoff::wake_flag`: no wake-up of the IO thread is lost.
 
 use loom::sync::Arc;
 use loom::sync::atomic::{AtomicUsize, Ordering};
 use loom::thread;
 
 use crate::Model;
-use crate::io::wake_flag::WakeFlag;
+use crate::io::handoff::wake_flag::WakeFlag;
 
 pub(crate) const MODELS: &[Model] = &[
     ("no request is left in the queue of a sleeping IO thread, one caller", 4, || all_are_taken(1)),

@@ -313,3 +313,136 @@ const FIRST_REPLY: usize = 16 * 1024;
 
 /// The size in bytes of a [`Stat`], with a short path.
 const REPLY_OVERHEAD: usize = 100;
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// The names of the children of each node, and the size of its data.
+    type Tree = BTreeMap<String, (Vec<String>, usize)>;
+
+    /// Each node is added below one of the last few, so trees are wide, deep, or both.
+    fn tree(nodes: &[(u8, u16)]) -> Tree {
+        let mut tree = Tree::from([("/".to_owned(), (Vec::new(), 0))]);
+        let mut paths = vec!["/".to_owned()];
+        for (n, (back, len)) in nodes.iter().enumerate() {
+            let parent = paths[paths.len().saturating_sub(1 + usize::from(*back))].clone();
+            let name = format!("{n:x}");
+            let path = path::join(&parent, &name);
+            tree.get_mut(&parent).unwrap().0.push(name);
+            tree.insert(path.clone(), (Vec::new(), usize::from(*len)));
+            paths.push(path);
+        }
+        tree
+    }
+
+    /// The paths in the order that a walk promises.
+    fn in_order(tree: &Tree, path: &str, depth: usize, found: &mut Vec<String>) {
+        found.push(path.to_owned());
+        let mut names = tree[path].0.clone();
+        names.sort();
+        for name in names.iter().filter(|_| depth > 0) {
+            in_order(tree, &path::join(path, name), depth - 1, found);
+        }
+    }
+
+    /// Walks with three rounds in flight. Each `again`th read has to be repeated. Returns the paths,
+    /// the most reads that were in flight and the most bytes that were held.
+    fn walk(
+        tree: &Tree,
+        mut upcoming: Upcoming,
+        again: usize,
+        most: usize,
+    ) -> (Vec<String>, usize, usize) {
+        let (mut found, mut rounds) = (Vec::new(), VecDeque::new());
+        let (mut most_reads, mut most_bytes) = (0, 0);
+        let reads = Cell::new(0);
+        let is_lost = || {
+            reads.set(reads.get() + 1);
+            reads.get() % again == 0
+        };
+        while !upcoming.is_empty() {
+            while let Some(next) = upcoming.take() {
+                found.push(next.expect("no error").path);
+            }
+            while rounds.len() < 3 {
+                let Some(number) = upcoming.choose(most) else { break };
+                let nodes: Vec<_> = upcoming.chosen_nodes().map(str::to_owned).collect();
+                let lists: Vec<_> = upcoming.chosen_lists().map(str::to_owned).collect();
+                rounds.push_back((number, nodes, lists));
+            }
+            let in_flight = rounds.iter().map(|(_, nodes, lists)| nodes.len() + lists.len()).sum();
+            most_reads = most_reads.max(in_flight);
+            let Some((number, nodes, lists)) = rounds.pop_front() else { continue };
+            let read = |path: &String| {
+                let (names, len) = &tree[path];
+                let num_children = names.len() as i32;
+                (vec![0; *len], Stat { num_children, ..Stat::default() })
+            };
+            let list = |path: &String| tree[path].0.iter().collect();
+            let data = nodes.iter().map(|path| match is_lost() {
+                true => Answer::Again,
+                false => Answer::Read(read(path)),
+            });
+            let children = lists.iter().map(|path| match is_lost() {
+                true => Answer::Again,
+                false => Answer::Read(list(path)),
+            });
+            upcoming.answered(number, data, children);
+            let held = upcoming.entries.iter().map(|entry| match entry {
+                Entry::Found(Ok(found)) => found.data.len(),
+                _ => 0,
+            });
+            most_bytes = most_bytes.max(held.sum());
+        }
+        (found, most_reads, most_bytes)
+    }
+
+    proptest! {
+        #[test]
+        fn order_does_not_depend_on_what_is_read_when(
+            nodes in prop::collection::vec((0_u8..20, 0_u16..9), 0..300),
+            max_depth in prop_oneof![Just(usize::MAX), 0_usize..5],
+            with_data: bool,
+            again in 2_usize..50,
+            most in 1_usize..50,
+        ) {
+            let tree = tree(&nodes);
+            let mut expected = Vec::new();
+            in_order(&tree, "/", max_depth, &mut expected);
+            let upcoming = Upcoming::new("/".to_owned(), max_depth, with_data);
+            prop_assert_eq!(walk(&tree, upcoming, again, most).0, expected);
+        }
+    }
+
+    #[test]
+    fn large_nodes_that_follow_small_ones_do_not_arrive_in_thousands() {
+        let names: Vec<_> = (0..5_000).map(|n| n.to_string()).collect();
+        let mut tree: Tree =
+            names.iter().map(|name| (format!("/{name}"), Default::default())).collect();
+        tree.insert("/".to_owned(), (names, 0));
+        let upcoming = Upcoming::new("/".to_owned(), usize::MAX, true);
+        let (found, reads, _) = walk(&tree, upcoming, usize::MAX, usize::MAX);
+        assert_eq!(found.len(), 5_001);
+        assert!(reads <= 400, "{reads} in flight");
+    }
+
+    #[test]
+    fn much_data_is_read_in_small_numbers() {
+        // All others are children of the first.
+        let mut tree = tree(&(0..251_u8).map(|n| (n.saturating_sub(1), 0)).collect::<Vec<_>>());
+        assert_eq!(tree["/0"].0.len(), 250);
+        tree.values_mut().for_each(|(_, len)| *len = 1_000_000);
+        let mut upcoming = Upcoming::new("/".to_owned(), usize::MAX, true);
+        upcoming.replied(1_000_000);
+        let (found, reads, bytes) = walk(&tree, upcoming, usize::MAX, usize::MAX);
+        assert_eq!(found.len(), 252);
+        assert!(reads <= 3 * ROUND_BYTES / 1_000_000, "{reads} in flight");
+        assert!(bytes <= AHEAD_BYTES + ROUND_BYTES, "{bytes} bytes held");
+    }
+}

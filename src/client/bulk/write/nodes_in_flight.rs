@@ -89,3 +89,45 @@ fn hash(path: &str) -> u64 {
     path.hash(&mut hasher);
     hasher.finish()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether the second operation has to wait for the first.
+    fn waits(first: (&str, bool), second: (&str, bool)) -> bool {
+        let mut nodes = NodesInFlight::default();
+        let at = |(path, is_sequential)| Node::at(path, is_sequential);
+        nodes.add(at(("/elsewhere/x", false)));
+        nodes.add(at(first));
+        nodes.add(at(first));
+        nodes.remove(at(first));
+        let waits = nodes.must_wait(at(second));
+        nodes.remove(at(first));
+        assert!(!nodes.must_wait(at(second)), "nothing related is in flight any more");
+        waits
+    }
+
+    #[test]
+    fn only_operations_whose_order_matters_wait_for_each_other() {
+        let (plain, numbered) = (false, true);
+        for (first, second, expected) in [
+            (("/a", plain), ("/a", plain), true),
+            (("/a", plain), ("/a/b", plain), true),
+            (("/", plain), ("/a", plain), true),
+            (("/a/n-", numbered), ("/a/m-", numbered), true),
+            (("/a/", numbered), ("/a/m-", numbered), true),
+            (("/a", plain), ("/a/n-", numbered), true),
+            (("/a", plain), ("/a/", numbered), true),
+            (("/a/b", plain), ("/a/c", plain), false),
+            (("/a", plain), ("/a/b/c", plain), false),
+            (("/a/n-", numbered), ("/a/b", plain), true),
+            (("/a/n-", numbered), ("/a/b/c", plain), false),
+            (("/a/n-", numbered), ("/b/n-", numbered), false),
+            (("/a", plain), ("/ab", plain), false),
+        ] {
+            assert_eq!(waits(first, second), expected, "{first:?} {second:?}");
+            assert_eq!(waits(second, first), expected, "{second:?} {first:?}");
+        }
+    }
+}

@@ -1,7 +1,6 @@
 //! How a client ends, and what becomes of its calls and its session.
 
 use super::*;
-use crate::io::question;
 
 #[test]
 fn whatever_waits_when_the_client_ends_is_told_why() {
@@ -47,7 +46,7 @@ fn nothing_behind_a_detach_reaches_the_session() {
     let detach = |_| {
         let shared = bench.shared.clone();
         let command = |answer| Command::Detach { pin: None, answer };
-        std::thread::spawn(move || question::ask(&shared, None, command).ok())
+        std::thread::spawn(move || shared.query(None, command).ok())
     };
     let detaches: Vec<_> = (0..2).map(detach).collect();
     while bench.io.queue.len() < 2 {

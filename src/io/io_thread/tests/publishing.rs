@@ -1,7 +1,7 @@
 //! What the IO thread and the callers learn of each other without a request.
 
 use super::*;
-use crate::io::question::{self, Question, Unanswered};
+use crate::io::command::{Question, Unanswered};
 
 #[test]
 fn thread_sleeps_unless_a_command_is_queued() {
@@ -45,7 +45,7 @@ fn question_is_either_withdrawn_or_answered_even_after_its_deadline() {
     let bench = Bench::new();
     let (sender, questions) = unbounded::<Question<i32>>();
     let ask = || {
-        question::ask(&bench.shared, Some(Instant::now() + ms(10)), |question| {
+        bench.shared.query(Some(Instant::now() + ms(10)), |question| {
             sender.send(question).unwrap();
             Command::GivenUp
         })

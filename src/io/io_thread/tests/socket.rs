@@ -4,8 +4,8 @@ use std::io::Write as _;
 use std::net::{Shutdown, TcpListener, TcpStream};
 
 use super::*;
+use crate::io::net::transport::Progress;
 use crate::io::security::Prepared;
-use crate::io::transport::Progress;
 
 /// A client whose session is established, and the server's end of its connection.
 fn connected() -> (Bench, TcpStream) {
@@ -119,8 +119,8 @@ fn server_is_left_at_once_or_after_a_second_without_the_replies() {
 /// A client whose first attempt has been prepared. The test holds the result back, as a disk that hangs would.
 #[cfg(feature = "tls")]
 fn preparing(listener: &TcpListener) -> (Bench, Command) {
-    use crate::io::tls::settings::{Tls, Verify};
-    use crate::io::tls::source::Source;
+    use crate::io::security::tls::settings::{Tls, Verify};
+    use crate::io::security::tls::source::Source;
 
     let host = Host { name: "127.0.0.1".into(), port: listener.local_addr().unwrap().port() };
     let tls = Tls::new().ca_file("ca.pem").verify(Verify::Pinned(Vec::new()));
@@ -176,7 +176,7 @@ fn slow_preparation_is_waited_for_until_its_time_limit() {
 #[cfg(feature = "tls")]
 fn request_that_tls_took_before_an_error_is_not_sent_again() {
     let (mut bench, _) = connected();
-    let (stream, _server) = crate::io::tls::stream::tests::connected();
+    let (stream, _server) = crate::io::security::tls::stream::tests::connected();
     stream.socket().shutdown(Shutdown::Write).unwrap();
     bench.io.connection.as_mut().unwrap().transport = Transport::Tls(Box::new(stream));
     let slot = bench.submit(5);

@@ -285,3 +285,30 @@ const PREAUTH_FAILED: u32 = -1_765_328_360_i32 as u32;
 
 /// `KRB5KRB_AP_ERR_BAD_INTEGRITY`: the KDC's reply is for another key.
 const BAD_INTEGRITY: u32 = -1_765_328_353_i32 as u32;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[cfg(unix)]
+    fn each_cache_has_its_own_name_and_is_destroyed_when_it_is_dropped() {
+        use library::scripted::{UNRELEASED, api};
+        assert_ne!(Cache::new(api()).name, Cache::new(api()).name);
+        assert_eq!(UNRELEASED.get(), -2);
+    }
+
+    #[test]
+    fn wrong_key_is_tried_again_after_a_growing_pause_or_with_another_file() {
+        let (old, new, now) = (None, Some(SystemTime::UNIX_EPOCH), Instant::now());
+        let mut last = None;
+        for seconds in [30, 60, 120, 240, 480, 600, 600] {
+            let wrong = WrongKey::after(last, "rejected".into(), old, now);
+            let end = now + Duration::from_secs(seconds);
+            assert!(wrong.reason(old, end - Duration::from_millis(1)).is_some(), "{seconds} s");
+            assert!(wrong.reason(old, end).is_none() && wrong.reason(new, now).is_none());
+            last = Some(wrong);
+        }
+        assert_eq!(WrongKey::after(last, "rejected".into(), new, now).pause, FIRST_PAUSE);
+    }
+}

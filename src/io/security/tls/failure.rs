@@ -93,3 +93,25 @@ fn alert_reason(alert: AlertDescription) -> Reason {
         ),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_that_stay_are_told_from_those_that_may_pass() {
+        use ConnectFailure::{ClientCertificate, Tls, Unreachable};
+        let alert = Error::AlertReceived;
+        for (error, failure, words) in [
+            (alert(AlertDescription::CertificateRequired), ClientCertificate, "requires a client"),
+            (alert(AlertDescription::UnknownCA), ClientCertificate, "does not accept"),
+            (alert(AlertDescription::ProtocolVersion), Tls, "in common"),
+            (rustls::PeerIncompatible::Tls12NotOffered.into(), Tls, "in common"),
+            (alert(AlertDescription::InternalError), Unreachable, "InternalError"),
+            (Error::General("no memory".into()), Unreachable, "no memory"),
+        ] {
+            let found = reason(&io::Error::other(error)).unwrap();
+            assert!(found.failure == failure && found.why.contains(words), "{found:?}");
+        }
+    }
+}

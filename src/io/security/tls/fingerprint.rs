@@ -58,3 +58,23 @@ impl fmt::Debug for Fingerprint {
         fmt::Display::fmt(self, f)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fingerprint_is_read_as_openssl_prints_it() {
+        let plain = "0f".repeat(32);
+        let fingerprint: Fingerprint = plain.parse().unwrap();
+        assert_eq!(fingerprint, Fingerprint::new([15; 32]));
+        assert_eq!(format!("sha256 Fingerprint={fingerprint}\n").parse(), Ok(fingerprint));
+    }
+
+    #[test]
+    fn other_texts_are_refused() {
+        for text in ["", "0f", "zz", &"0f".repeat(33), &"0g".repeat(32), &"0".repeat(63), "ä"] {
+            assert!(text.parse::<Fingerprint>().is_err(), "{text}");
+        }
+    }
+}

@@ -221,3 +221,14 @@ impl Tls {
         files.flatten().map(PathBuf::as_path)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pem_text_of_the_cas_is_not_printed() {
+        let printed = |pem| format!("{:?}", Tls::new().ca_pem(pem));
+        assert_eq!(printed("a bundle with a private key"), printed(""));
+    }
+}

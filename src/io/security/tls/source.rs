@@ -303,3 +303,74 @@ fn pem_words(error: &pem::Error, kind: &str) -> String {
         _ => "not a valid PEM file".into(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn name(host: &str) -> Result<String, String> {
+        let host = Host { name: host.into(), port: 1 };
+        server_name(&host).map(|name| name.to_str().into_owned())
+    }
+
+    #[test]
+    fn file_that_was_unusable_is_read_again_though_it_looks_the_same() {
+        let file = std::env::temp_dir().join(format!("zk-ca-{:x}.pem", crate::io::random::bits()));
+        // The same length and time, as after a change of its permissions.
+        let write = |bytes: &[u8]| {
+            fs::write(&file, bytes).unwrap();
+            fs::File::options()
+                .write(true)
+                .open(&file)
+                .unwrap()
+                .set_modified(SystemTime::UNIX_EPOCH)
+                .unwrap();
+        };
+        write(CA.as_bytes());
+        let source = Source::new(Tls::new().ca_file(&file)).unwrap();
+        let first = source.config();
+        write(&vec![b'x'; CA.len() + 1]);
+        assert!(Arc::ptr_eq(&first, &source.config()), "the old one is still used");
+        write(format!("{CA}\n").as_bytes());
+        assert!(!Arc::ptr_eq(&first, &source.config()));
+        assert!(Arc::ptr_eq(&source.config(), &source.config()), "and only once");
+        fs::remove_file(&file).unwrap();
+    }
+
+    const CA: &str = "-----BEGIN CERTIFICATE-----\n\
+        MIIBdTCCARugAwIBAgIUJ9hGSyw1h45OmSgReq/du53cTIwwCgYIKoZIzj0EAwIw\n\
+        DzENMAsGA1UEAwwEdGVzdDAgFw0yNjEyMTcxOTI2NTBaGA8yMTI2MTEyMzE5MjY1\n\
+        MFowDzENMAsGA1UEAwwEdGVzdDBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABFCR\n\
+        P7KlliSI+3BlxfXnSEF6eMEdwfJLzVgaS9AR+FtPy+T5H2Ux4Vqu3DFwdWBoEVsR\n\
+        gmgAJ/sxx1mEfXzVsPmjUzBRMB0GA1UdDgQWBBQBRvwzpGy5M7+kbsPkJj7wR88g\n\
+        vTAfBgNVHSMEGDAWgBQBRvwzpGy5M7+kbsPkJj7wR88gvTAPBgNVHRMBAf8EBTAD\n\
+        AQH/MAoGCCqGSM49BAMCA0gAMEUCIHxdSfbhigpSpeEGJee7eRL+lCv0o8LkRViI\n\
+        cLv6IeeOAiEAq7RPI0EwQ0jEXtjMLJOeiJ7pqe1nAxl71NkNhtM0HTo=\n\
+        -----END CERTIFICATE-----";
+
+    #[test]
+    fn s13_names_are_those_of_certificates() {
+        assert_eq!(name("fe80::1%eth0").as_deref(), Ok("fe80::1"));
+        assert_eq!(name("::1").as_deref(), Ok("::1"));
+        assert_eq!(name("10.0.0.1").as_deref(), Ok("10.0.0.1"));
+        assert!(name("localhost.").is_ok());
+        assert!(name("zk_1").is_ok());
+        assert!(name("-").unwrap_err().contains("`-`"));
+    }
+
+    #[test]
+    fn name_with_an_underscore_is_not_sent() {
+        let source = Source::new(Tls::new().ca_pem(CA)).unwrap();
+        for (name, is_sent) in [("zk1", true), ("zk_1", false)] {
+            let host = Host { name: name.into(), port: 1 };
+            assert_eq!(source.session(&host, |config, _| Ok(config.enable_sni)).unwrap(), is_sent);
+        }
+    }
+
+    #[test]
+    fn only_the_listed_ciphers_are_offered() {
+        let only = |name: &str| provider(&Tls { ciphers: vec![name.into()], ..Tls::new() });
+        assert_eq!(only("TLS_AES_128_GCM_SHA256").unwrap().cipher_suites.len(), 1);
+        assert!(only("ROT13").unwrap_err().contains("ROT13"));
+    }
+}

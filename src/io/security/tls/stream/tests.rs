@@ -7,9 +7,9 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use super::*;
-use crate::io::tls::settings::{Tls, Verify};
-use crate::io::tls::source::Source;
-use crate::io::transport::Transport;
+use crate::io::net::transport::Transport;
+use crate::io::security::tls::settings::{Tls, Verify};
+use crate::io::security::tls::source::Source;
 use crate::session::hosts::Host;
 
 type Server = StreamOwned<ServerConnection, Blocking>;

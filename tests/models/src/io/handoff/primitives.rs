@@ -1,4 +1,4 @@
-//! The checker's primitives, under the names of those in the library's `io::primitives`.
+//! The checker's primitives, under the names of those in the library's `io::handoff::primitives`.
 
 use std::ops::{Deref, DerefMut};
 
