@@ -67,8 +67,8 @@ impl At {
         self
     }
 
-    /// Names who is not allowed to make the call, or the missing node if it is not the one at `path`: the
-    /// parent or the chroot. Says what makes an ACL invalid.
+    /// Names who is not allowed to make the call, or the missing node if it is not the one at
+    /// `path`: the parent or the chroot. Says what makes an ACL invalid.
     fn detail(&self, code: Code) -> String {
         let parent = self.path.rsplit_once('/').map(|(parent, _)| parent);
         let creates = self.op == "create";
@@ -428,8 +428,8 @@ impl Error {
     /// ([`RecipeError::NotHeld`]), or its session has expired. Another client may already hold it,
     /// so stop the work that it protects.
     ///
-    /// Also returns true if the [transaction](crate::recipes::lock::Hold::transaction) of a guard was
-    /// refused for that reason.
+    /// Also returns true if the [transaction](crate::recipes::lock::Hold::transaction) of a guard
+    /// was refused for that reason.
     pub fn is_lost(&self) -> bool {
         match self {
             Self::SessionExpired { .. } => true,
@@ -479,15 +479,20 @@ impl Error {
 
     /// Marks the call as one that may have taken effect despite this error: in an earlier attempt,
     /// in part, or later in the background.
-    pub(crate) fn unsure(mut self) -> Self {
+    pub(crate) fn unsure(self) -> Self {
+        self.with_unsure(true)
+    }
+
+    /// Sets or clears the mark of [`unsure`](Self::unsure).
+    pub(crate) fn with_unsure(mut self, is_unsure: bool) -> Self {
         if let Some(at) = self.at_mut() {
-            at.unsure = true;
+            at.unsure = is_unsure;
         }
         self
     }
 
-    /// Marks a call that ends something, and continues in the background after this error. What is
-    /// lost, or ends with the client, has ended without it.
+    /// Marks a release that continues in the background, unless the lock or the client is already
+    /// gone.
     pub(crate) fn continued(self) -> Self {
         if self.is_lost() || self.is_terminal() { self } else { self.unsure() }
     }

@@ -194,6 +194,7 @@
 // | `io` | what the threads do: sockets, TLS, callbacks, the limit on requests in flight |
 // | `session` | when to ping, which server is next, which request a reply answers, which reads are merged, how watches are restored |
 // | `proto` | how requests and replies are encoded |
+// | `backoff.rs`, `deadline.rs` | how pauses grow, and when a wait ends |
 // | `error.rs` | whether a failed call may have been applied |
 // | `path.rs` | which paths are valid, and how the numbers of sequential nodes are sorted |
 // | `secret.rs` | how passwords are kept in memory |
@@ -202,11 +203,13 @@
 //
 // `tests/README.md` does the same for the tests.
 
+mod backoff;
 mod client;
 #[cfg(feature = "_gates")]
 #[doc(hidden)]
 #[path = "internal/counted.rs"]
 pub mod counted;
+mod deadline;
 mod deprecated;
 mod error;
 #[cfg(any(test, feature = "_fuzz"))]
@@ -221,10 +224,11 @@ pub mod recipes;
 mod secret;
 mod session;
 
-pub use client::builder::{ClientBuilder, ExpiryPolicy, WhenFull};
+pub use client::builder::{ClientBuilder, ExpiryPolicy};
 pub use client::bulk::walk::{Walk, WalkNodes, WalkPaths};
 pub use client::op::{self, CreateMode, Created, Version, WatchMode, WatcherType};
 pub use client::retry::RetryPolicy;
+pub use client::scope::WhenFull;
 pub use client::server::{ServerVersion, four_letter_word};
 pub use client::session::{Session, SessionCredentials};
 pub use client::transaction::{ClientTransaction, OpResult, Transaction, TransactionOp};

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use crate::client::Client;
 use crate::client::call::pending::{self, Waited, wait};
-use crate::client::call::{self, Limits};
+use crate::client::call::submit::check_len;
 use crate::error::{At, Error, Result};
 use crate::io::command::Command;
 use crate::io::handoff::completion::Completion;
@@ -19,7 +19,8 @@ impl Client {
     ///
     /// # Errors
     /// * [`Error::AuthFailed`] if the server rejected them. The client can then no longer be used.
-    /// * [`Error::Invalid`] if they exceed the [largest request](crate::ClientBuilder::max_request).
+    /// * [`Error::Invalid`] if they exceed the
+    ///   [largest request](crate::ClientBuilder::max_request).
     ///
     /// # Blocking
     /// Up to the call timeout.
@@ -67,9 +68,11 @@ impl Client {
         // The server would close this connection, and every later one, because the credentials are
         // sent again.
         let request = AuthRequest { scheme: &scheme, credential: credential.expose() };
-        call::check_len(request.len(), self.scope.max_request, ADD_AUTH, "")?;
-        let deadline = self.deadline(Instant::now());
-        self.enter(1, 0, Limits::of_call(deadline), ADD_AUTH, "")?;
+        check_len(request.len(), self.scope.max_request, ADD_AUTH, "")?;
+        let deadline = self.new_call(ADD_AUTH, "").run(|call| {
+            call.admit(self, 1, 0, ADD_AUTH, "")?;
+            Ok(call.deadline().0)
+        })?;
         self.scope.identities.add_auth(&scheme, &credential);
         let command = Command::AddAuth { scheme, credential, token: completion(deadline) };
         self.shared().command(command).map_err(|_| self.ended(ADD_AUTH, ""))?;

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 
-use crate::client::call::check_len;
+use crate::client::call::submit::check_len;
 use crate::client::chroot::Chroot;
 use crate::client::handle::Handle;
 use crate::client::identities::Identities;
 use crate::client::op::CreateMode;
 use crate::client::retry::RetryPolicy;
+use crate::client::scope::WhenFull;
 use crate::client::session::SessionCredentials;
 use crate::client::{Client, Scope};
 use crate::error::{At, Error, Result, tried_words};
@@ -42,19 +43,6 @@ pub enum ExpiryPolicy {
     Renew,
     /// Reports the expiry and closes the client.
     Close,
-}
-
-/// What a call does while too many requests are in flight.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum WhenFull {
-    /// Waits for other requests to complete, up to the call's deadline.
-    #[default]
-    Wait,
-    /// Fails at once with [`Error::Busy`]. [`Client::get_many`], [`Client::walk`],
-    /// [`Client::write_many`] and [`Client::delete_recursive`] do so only at their start. Later,
-    /// their own requests may have reached the limit, so they wait.
-    Fail,
 }
 
 /// Options for a new [`Client`], from [`Client::builder`]. All have defaults.
@@ -283,8 +271,8 @@ impl ClientBuilder {
     /// on each new connection, before anything else, and reports itself as connected only after the
     /// server has acknowledged them. Without TLS, they are sent in clear text.
     ///
-    /// If one server rejects them, the client ends as [`SessionState::AuthFailed`].
-    /// If the servers leave them unanswered on three connections in a row, and for a session timeout, the client
+    /// If one server rejects them, the client ends as [`SessionState::AuthFailed`]. If the servers
+    /// leave them unanswered on three connections in a row, and for a session timeout, the client
     /// gives up its session, so that other clients can take its locks.
     #[doc(alias("auth_data", "authorization"))]
     pub fn auth(mut self, scheme: impl Into<String>, credential: impl Into<Secret>) -> Self {
@@ -304,9 +292,9 @@ impl ClientBuilder {
     /// Authenticates the client by SASL. Requires the feature `sasl` or `gssapi`.
     ///
     /// The client logs in on each new connection. If every server rejects it, it ends as
-    /// [`SessionState::AuthFailed`]. If some servers reject the login and the rest are down, the client keeps
-    /// trying. If that lasts for a session timeout, it gives up its session and reports
-    /// [`SessionState::Expired`], so that other clients can take its locks.
+    /// [`SessionState::AuthFailed`]. If some servers reject the login and the rest are down, the
+    /// client keeps trying. If that lasts for a session timeout, it gives up its session and
+    /// reports [`SessionState::Expired`], so that other clients can take its locks.
     #[cfg(any(feature = "sasl", feature = "gssapi"))]
     #[doc(alias("sasl_options", "zookeeper.sasl.client"))]
     pub fn sasl(mut self, credentials: impl Into<Sasl>) -> Self {
@@ -320,8 +308,8 @@ impl ClientBuilder {
     ///
     /// The [session timeout](Self::session_timeout) is at most the one that the session was
     /// [created with](SessionCredentials::timeout). **If the credentials do not contain it, do not
-    /// request a longer one.** The servers grant it, but return to the first one after a restart. They
-    /// can then give the session's locks to others while
+    /// request a longer one.** The servers grant it, but return to the first one after a restart.
+    /// They can then give the session's locks to others while
     /// [`Session::is_sure`](crate::Session::is_sure) returns true.
     pub fn attach(mut self, session: SessionCredentials) -> Self {
         self.attach = Some(session);
@@ -360,9 +348,9 @@ impl ClientBuilder {
     /// * [`Error::SessionExpired`] if the session to [attach](Self::attach) has expired.
     /// * [`Error::Start`] if the system has no threads or file descriptors left.
     ///
-    /// After an error, the client's threads end. Only a lookup of a name or of a Kerberos ticket cannot be
-    /// stopped, and runs until its library gives up. A session that you wanted to [attach](Self::attach) remains
-    /// valid until its timeout.
+    /// After an error, the client's threads end. Only a lookup of a name or of a Kerberos ticket
+    /// cannot be stopped, and runs until its library gives up. A session that you wanted to
+    /// [attach](Self::attach) remains valid until its timeout.
     ///
     /// # Blocking
     /// Up to the connect timeout.
@@ -486,8 +474,7 @@ impl ClientBuilder {
             chroot,
             identities,
             timeout: self.call_timeout,
-            deadline: None,
-            wait_full: self.when_full == WhenFull::Wait,
+            when_full: self.when_full,
             max_request: self.max_request,
             max_reply: self.max_reply,
             pin: None,

@@ -19,7 +19,8 @@ impl Identities {
         }
     }
 
-    /// Adds the identity of credentials for `auth`: the scheme, and the user name if it is known to be one.
+    /// Adds the identity of credentials for `auth`: the scheme, and the user name if it is known to
+    /// be one.
     pub(crate) fn add_auth(&self, scheme: &str, credential: &Secret) {
         let credential = credential.expose();
         let user = credential.iter().position(|b| *b == b':').and_then(|end| credential.get(..end));

@@ -3,15 +3,12 @@
 //! | question | file |
 //! |---|---|
 //! | which operations are there, and how is one added? | [`op`]; several in one: [`transaction`] |
-//! | how does a request reach the IO thread, and its reply the caller? | [`calls`]; many at once: [`batch`] |
-//! | when does a call time out? | [`pending`]; the calls of recipes: `recipes/common/call.rs` |
-//! | which failed calls are repeated, and when? | [`retry`]; after a temporary refusal: [`refusal_pause`] |
-//! | what if the reply to a create or delete is lost? | [`unique_create`], [`protected_writes`], [`background`] |
-//! | how are many writes divided into transactions? | `send_next` in [`bulk_write`] |
-//! | how are whole subtrees read, and missing parents created? | [`walk`]; [`tree`] |
-//! | how do events reach the program? | [`watch`], [`watch_queue`], [`state_events`], [`poll_queue`] |
+//! | how does a request reach the IO thread, when is it repeated, and when does it time out? | [`call`]; the program's rules: [`retry`] |
+//! | what if the reply to a create or delete is lost? | [`protected`] |
+//! | how are many nodes read or written, and missing parents created? | [`bulk`] |
+//! | how do events reach the program? | [`watch`] |
 //! | what do the handles of a client share, and what ends it? | [`handle`]; what may differ: [`scope`], [`chroot`] |
-//! | how does a program log in, and which handle serves one session only? | [`identities`]; [`session`] |
+//! | how does a program log in, and which handle serves one session only? | [`auth`], [`identities`]; [`session`] |
 //! | which options are there? | [`builder`], [`java_config`] |
 //! | what is asked outside the session? | [`server`]: four-letter words and versions |
 //!
@@ -30,15 +27,13 @@ pub(crate) mod identities;
 #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
 mod java_config;
 pub mod op;
-pub(crate) mod protected_writes;
-pub(crate) mod refusal_pause;
+pub(crate) mod protected;
 pub(crate) mod retry;
-mod scope;
+pub(crate) mod scope;
 pub(crate) mod server;
 pub(crate) mod session;
 mod short_path;
 pub(crate) mod transaction;
-pub(crate) mod unique_create;
 pub(crate) mod watch;
 
 use std::fmt;
@@ -47,6 +42,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use crate::client::handle::{Handle, deadline_after};
+use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::io::command::{Command, Question, Unanswered};
 use crate::io::shared::Shared;
@@ -155,10 +151,9 @@ impl Client {
         Ok(())
     }
 
-    pub(crate) fn deadline(&self, now: Instant) -> Option<Instant> {
-        // A timeout too large for `Instant` means no deadline.
-        let own = self.scope.timeout.and_then(|timeout| now.checked_add(timeout));
-        own.into_iter().chain(self.scope.deadline).min()
+    /// Returns the deadline of a call that begins now.
+    pub(crate) fn call_deadline(&self) -> Deadline {
+        self.scope.deadline(Instant::now())
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {
@@ -175,11 +170,12 @@ impl Client {
         WeakClient { handle: self.handle.downgrade(), scope: self.scope.clone() }
     }
 
-    /// Returns a handle that does not keep the client alive, for the threads and callbacks of recipes. Its
-    /// calls fail with [`Error::Closed`] once all other handles have been dropped.
+    /// Returns a handle that does not keep the client alive, for the threads and callbacks of
+    /// recipes. Its calls fail with [`Error::Closed`] once all other handles have been dropped.
     ///
-    /// If a recipe's thread owned the client, dropping the program's last handle would not close the
-    /// session. The program would exit, and its ephemeral nodes would remain until the session times out.
+    /// If a recipe's thread owned the client, dropping the program's last handle would not close
+    /// the session. The program would exit, and its ephemeral nodes would remain until the session
+    /// times out.
     pub(crate) fn non_owning(&self) -> Self {
         Self { handle: Ownership::NonOwning(self.handle.downgrade()), scope: self.scope.clone() }
     }
@@ -256,12 +252,12 @@ impl Client {
         &self,
         op: &'static str,
         path: &str,
-        deadline: Option<Instant>,
+        deadline: Deadline,
         command: impl FnOnce(Option<u64>, Question<T>) -> Command,
     ) -> Result<T> {
         self.check_fork(op, path)?;
         let pin = self.scope.pin;
-        self.shared().query(deadline, |question| command(pin, question)).map_err(|why| {
+        self.shared().query(deadline.0, |question| command(pin, question)).map_err(|why| {
             let at = || At::new(op, path);
             match (why, self.check_session(op, path)) {
                 (Unanswered::TakenBack, _) => Error::Timeout { sent: false, at: at() },

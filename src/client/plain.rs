@@ -1,7 +1,5 @@
 //! The plain calls, each a short form of an operation value.
 
-use std::time::Instant;
-
 use crate::client::chroot::Chroot;
 use crate::client::op::{self, AuthInfo, CreateMode, Version, WatchMode, WatcherType};
 use crate::client::transaction::ClientTransaction;
@@ -47,7 +45,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Code::NoAuth`](crate::Code::NoAuth) from newer servers, such as 3.9.3, which require the
-    /// READ permission for this call (ZOOKEEPER-2590).
+    /// READ permission for this call.
     #[doc(alias("zoo_exists", "zoo_aexists", "checkExists"))]
     pub fn exists(&self, path: &str) -> Result<Option<Stat>> {
         self.call(op::Exists::new(path))
@@ -203,7 +201,7 @@ impl Client {
     pub fn watch_data(&self, path: &str) -> Result<(Vec<u8>, Stat, Watch)> {
         let (watcher, events) = Watcher::handle();
         let ((data, stat), armed) = self.call_armed(op::GetData::new(path).watcher(watcher))?;
-        Ok((data, stat, self.handle_of("get_data", path, events, armed)?))
+        Ok((data, stat, self.watch_of("get_data", path, events, armed)?))
     }
 
     /// Does the same as [`exists`](Self::exists), and also sets a one-shot watch that reports the
@@ -215,7 +213,7 @@ impl Client {
     pub fn watch_exists(&self, path: &str) -> Result<(Option<Stat>, Watch)> {
         let (watcher, events) = Watcher::handle();
         let (stat, armed) = self.call_armed(op::Exists::new(path).watcher(watcher))?;
-        Ok((stat, self.handle_of("exists", path, events, armed)?))
+        Ok((stat, self.watch_of("exists", path, events, armed)?))
     }
 
     /// Does the same as [`get_children`](Self::get_children), and also sets a one-shot watch that
@@ -227,7 +225,7 @@ impl Client {
     pub fn watch_children(&self, path: &str) -> Result<(Vec<String>, Watch)> {
         let (watcher, events) = Watcher::handle();
         let (names, armed) = self.call_armed(op::GetChildren::new(path).watcher(watcher))?;
-        Ok((names.into(), self.handle_of("get_children", path, events, armed)?))
+        Ok((names.into(), self.watch_of("get_children", path, events, armed)?))
     }
 
     /// Does the same as [`get_config`](Self::get_config), and also sets a one-shot watch that
@@ -255,7 +253,7 @@ impl Client {
     pub fn add_watch(&self, path: &str, mode: WatchMode) -> Result<Watch> {
         let (watcher, events) = Watcher::handle();
         let ((), armed) = self.call_armed(op::AddWatch::with(path, mode, watcher))?;
-        self.handle_of("add_watch", path, events, armed)
+        self.watch_of("add_watch", path, events, armed)
     }
 
     /// Sets a persistent watch like [`add_watch`](Self::add_watch), and calls `callback` on the
@@ -295,14 +293,14 @@ impl Client {
     pub fn remove_watches_local(&self, path: &str, kind: WatcherType) -> Result<usize> {
         crate::path::validate(path)
             .map_err(|why| Error::invalid("remove_watches_local", path, why))?;
-        let deadline = self.deadline(Instant::now());
+        let deadline = self.call_deadline();
         let server_path = self.scope().chroot.down(path).into_owned();
         self.query_io_thread("remove_watches_local", path, deadline, |pin, ended| {
             Command::EndWatches { path: server_path, watcher_type: kind, pin, ended }
         })
     }
 
-    fn handle_of(
+    pub(super) fn watch_of(
         &self,
         op: &'static str,
         path: &str,

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 
+use crate::backoff::Backoff;
 use crate::error::{Applied, Error};
 use crate::proto::code::Code;
 
@@ -165,9 +166,8 @@ impl RetryPolicy {
     }
 
     fn delay(&self, tries_so_far: u32, rng: &mut Rng) -> Duration {
-        let doublings = tries_so_far.saturating_sub(1);
-        let full = self.base_delay.saturating_mul(2_u32.saturating_pow(doublings));
-        let full = full.min(self.max_delay);
+        let full =
+            Backoff::new(self.base_delay, self.max_delay).nth(tries_so_far.saturating_sub(1));
         let part = 1.0 - self.jitter * rng.f64();
         // `mul_f64` would panic where the product rounds up past the longest `Duration`.
         Duration::try_from_secs_f64(full.as_secs_f64() * part).map_or(full, |some| some.min(full))

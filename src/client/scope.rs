@@ -8,6 +8,7 @@ use crate::client::chroot::Chroot;
 use crate::client::identities::Identities;
 use crate::client::op::CreateMode;
 use crate::client::retry::RetryPolicy;
+use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::io::pipeline::Pipeline;
 use crate::io::shared::Shared;
@@ -21,9 +22,7 @@ pub(crate) struct Scope {
     pub(crate) chroot: Chroot,
     pub(crate) identities: Identities,
     pub(crate) timeout: Option<Duration>,
-    /// The end of the call that this handle serves, if it was made for one.
-    pub(crate) deadline: Option<Instant>,
-    pub(crate) wait_full: bool,
+    pub(crate) when_full: WhenFull,
     pub(crate) max_request: usize,
     pub(crate) max_reply: usize,
     /// The session that the handle is bound to, if any.
@@ -33,6 +32,19 @@ pub(crate) struct Scope {
     pub(crate) retry: RetryPolicy,
     /// The mode of parents that are created implicitly.
     pub(crate) parents: CreateMode,
+}
+
+/// What a call does while too many requests are in flight.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WhenFull {
+    /// Waits for other requests to complete, up to the call's deadline.
+    #[default]
+    Wait,
+    /// Fails at once with [`Error::Busy`]. [`Client::get_many`], [`Client::walk`],
+    /// [`Client::write_many`] and [`Client::delete_recursive`] do so only at their start. Later,
+    /// their own requests may have reached the limit, so they wait.
+    Fail,
 }
 
 impl Scope {
@@ -55,8 +67,8 @@ impl Scope {
         }
     }
 
-    /// Whether the same call can succeed after `error`. A handle for one session has no next session,
-    /// and a pipeline no next connection.
+    /// Whether the same call can succeed after `error`. A handle for one session has no next
+    /// session, and a pipeline no next connection.
     pub(super) fn may_recover(&self, error: &Error) -> bool {
         match error {
             Error::SessionExpired { .. } => self.pin.is_none(),
@@ -65,28 +77,23 @@ impl Scope {
         }
     }
 
-    /// Whether a background task should go on after `error`. It also goes on in the next session,
-    /// unless the handle is bound to one session.
+    /// Whether a patient call or a background task continues after `error`.
     pub(crate) fn goes_on(&self, error: &Error) -> bool {
-        let renewed = matches!(error, Error::SessionExpired { .. }) && self.pin.is_none();
-        error.is_transient() || renewed
+        error.is_transient() || self.is_renewed_after(error)
+    }
+
+    /// Whether `error` is the end of a session, and this handle continues in the next one.
+    pub(crate) fn is_renewed_after(&self, error: &Error) -> bool {
+        matches!(error, Error::SessionExpired { .. }) && self.pin.is_none()
+    }
+
+    /// Returns the deadline of a call that begins at `now`.
+    pub(super) fn deadline(&self, now: Instant) -> Deadline {
+        Deadline(self.timeout.and_then(|timeout| now.checked_add(timeout)))
     }
 }
 
 impl Client {
-    /// Returns a handle for the requests of one call that begins now. They all end at its deadline.
-    pub(crate) fn for_one_call(&self) -> Self {
-        self.scoped(|scope| scope.deadline = self.deadline(Instant::now()))
-    }
-
-    /// Lets a call that has begun wait for a place among the requests in flight, whatever
-    /// [`WhenFull`](crate::WhenFull) says: its own requests may have taken them all.
-    pub(super) fn wait_when_full(&mut self) {
-        if !self.scope.wait_full {
-            *self = self.scoped(|scope| scope.wait_full = true);
-        }
-    }
-
     /// Returns another handle, with the scope that `change` has changed.
     pub(super) fn scoped(&self, change: impl FnOnce(&mut Scope)) -> Self {
         let mut other = self.clone();
@@ -175,13 +182,13 @@ impl Client {
     /// is lost, the unsent ones fail with [`Error::ConnectionLoss`] too.
     ///
     /// They also fail after a request that was never sent, because its deadline passed or its
-    /// [`Pending`](crate::Pending) was dropped while it waited for a connection. To continue, call `pipeline`
-    /// again. A request that [`submit`](Self::submit) refuses because too many are [in
-    /// flight](crate::ClientBuilder::max_in_flight) does not stop the pipeline. Nor does an
+    /// [`Pending`](crate::Pending) was dropped while it waited for a connection. To continue, call
+    /// `pipeline` again. A request that [`submit`](Self::submit) refuses because too many are
+    /// [in flight](crate::ClientBuilder::max_in_flight) does not stop the pipeline. Nor does an
     /// operation that the *server* refuses: if those after it must not be applied either, use a
     /// [`transaction`](Self::transaction). [Recipes](crate::recipes) created with this handle
-    /// reconnect as usual, and so do [`create_protected`](Self::create_protected) and the background
-    /// of [`delete_guaranteed`](Self::delete_guaranteed).
+    /// reconnect as usual, and so do [`create_protected`](Self::create_protected) and the
+    /// background of [`delete_guaranteed`](Self::delete_guaranteed).
     ///
     /// ```no_run
     /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;

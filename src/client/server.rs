@@ -64,7 +64,7 @@ pub fn four_letter_word(server: &str, word: &str, timeout: Duration) -> Result<S
 }
 
 /// Asks the server, at `address` if its name stands for several.
-fn ask(
+fn query(
     server: &str,
     address: Option<SocketAddr>,
     word: &str,
@@ -80,8 +80,8 @@ fn ask(
     };
     let deadline = deadline_after(timeout);
     let answer = match address {
-        Some(address) => four_letter::ask_at(address, host, word, deadline, security),
-        None => four_letter::ask(host, word, deadline, security),
+        Some(address) => four_letter::query_at(address, host, word, deadline, security),
+        None => four_letter::query(host, word, deadline, security),
     };
     answer.map_err(|error| {
         let Reason { failure, why } = transport::reason(&error);
@@ -105,7 +105,7 @@ impl ClientBuilder {
     pub fn four_letter_word(&self, word: &str) -> Result<String> {
         let parsed = ConnectString::parse(&self.connect_string).map_err(invalid)?;
         let security = self.security(parsed.is_secure).map_err(invalid)?;
-        ask(&self.connect_string, None, word, self.connect_timeout, &security)
+        query(&self.connect_string, None, word, self.connect_timeout, &security)
     }
 }
 
@@ -126,7 +126,7 @@ impl Client {
             return Err(Error::ConnectionLoss { sent: false, at });
         };
         let timeout = self.scope().timeout.unwrap_or(FOR_EVER);
-        ask(&host, address, word, timeout, &self.shared().security)
+        query(&host, address, word, timeout, &self.shared().security)
     }
 
     /// Returns the version of the server that the client is connected to, as reported by `srvr`.

@@ -5,16 +5,16 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::Receiver;
-
 use crate::client::Client;
 use crate::client::handle::deadline_after;
+use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::io::command::Command;
+use crate::io::handoff::waiters::Waiters;
 use crate::io::session_lease::{self, Loss, SessionLease};
-use crate::io::shared::ServerFeature;
 use crate::secret::Secret;
 use crate::session::Handover;
+use crate::session::features::ServerFeature;
 use crate::session::state::SessionState;
 
 impl Client {
@@ -61,7 +61,7 @@ impl Client {
     /// Asks the client's IO thread, not a server.
     #[doc(alias("zoo_client_id", "getSessionPasswd", "client_id"))]
     pub fn session_credentials(&self) -> Result<SessionCredentials> {
-        let deadline = self.deadline(Instant::now());
+        let deadline = self.call_deadline();
         let session =
             self.query_io_thread("session_credentials", "", deadline, |pin, answer| {
                 Command::Credentials { pin, answer }
@@ -87,11 +87,12 @@ impl Client {
     pub fn detach(&self) -> Result<SessionCredentials> {
         let handle = self.handle.get().ok_or_else(|| self.ended("detach", ""))?;
         self.check_fork("detach", "")?;
-        self.shared().wait_background(deadline_after(handle.close_timeout));
+        self.shared().clean_ups.wait(deadline_after(handle.close_timeout));
         let deadline = deadline_after(handle.close_timeout);
-        let session = self.query_io_thread("detach", "", Some(deadline), |pin, answer| {
-            Command::Detach { pin, answer }
-        })?;
+        let session =
+            self.query_io_thread("detach", "", Deadline(Some(deadline)), |pin, answer| {
+                Command::Detach { pin, answer }
+            })?;
         handle.wait_ended(deadline);
         Ok(SessionCredentials(session))
     }
@@ -199,12 +200,13 @@ impl Session {
         if let Some(loss) = self.loss_so_far() {
             return Some(loss);
         }
-        self.lease.wait(deadline_after(timeout)).or_else(|| self.loss())
+        let waited = (!timeout.is_zero()).then(|| self.lease.wait(deadline_after(timeout)));
+        waited.flatten().or_else(|| self.loss())
     }
 
-    /// Returns a channel that is disconnected when the session is lost.
-    pub(crate) fn lost_signal(&self) -> &Receiver<()> {
-        &self.lease.ended
+    /// Returns the list that is woken when the session is lost.
+    pub(crate) fn loss_waiters(&self) -> &Waiters {
+        &self.lease.waiters
     }
 
     fn loss_so_far(&self) -> Option<Loss> {
@@ -212,18 +214,9 @@ impl Session {
         self.lease.loss().or_else(|| self.client.shared().is_forked().then_some(Loss::Forked))
     }
 
-    /// Returns the deadline of a call that starts now.
-    pub(crate) fn call_deadline(&self) -> Option<Instant> {
-        self.client.deadline(Instant::now())
-    }
-
     /// Whether this feature may be used: no server has answered in this session that it is unknown.
     pub(crate) fn knows(&self, what: ServerFeature) -> bool {
         !self.client.shared().is_without(what, self.epoch())
-    }
-
-    pub(crate) fn note_without(&self, what: ServerFeature) {
-        self.client.shared().note_without(what, self.epoch());
     }
 
     /// The number of this session, counted over the life of the client.

@@ -332,7 +332,7 @@ impl Operation for Transaction<'_> {
                 (Wanted::Check, MultiResult::Check) => Ok(OpResult::Checked),
                 (Wanted::Delete, MultiResult::Delete) => Ok(OpResult::Deleted),
                 (Wanted::SetData, MultiResult::SetData(stat)) => Ok(OpResult::DataSet(stat)),
-                // Some servers reply to a create2 as to a create (ZOOKEEPER-4026).
+                // Some servers reply to a create2 as to a create.
                 (Wanted::Create, MultiResult::Create { path, stat }) => {
                     let path = answer.chroot.up(path);
                     Ok(OpResult::Created(Created { path, stat, zxid }))
@@ -364,8 +364,8 @@ impl EncodedTransaction {
         self.frame.len() - 4 + multi::EMPTY.len()
     }
 
-    /// Returns a size in bytes that the reply does not exceed. The result of an operation contains its
-    /// path and a [`Stat`] at most.
+    /// Returns a size in bytes that the reply does not exceed. The result of an operation contains
+    /// its path and a [`Stat`] at most.
     pub(crate) fn longest_reply(&self) -> usize {
         self.len() + self.decode_state.len() * Stat::LEN
     }

@@ -24,13 +24,14 @@ mod queues;
 mod sharder;
 mod traits;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use crate::deadline::Deadline;
 use crate::{Error, RecipeError};
 
 /// Returns the deadline of a call that begins now.
-fn deadline(timeout: Duration) -> Option<Instant> {
-    Instant::now().checked_add(timeout)
+fn deadline(timeout: Duration) -> Deadline {
+    Deadline::after(timeout)
 }
 
 /// The first release returned `Error::Timeout` also if other clients kept the call waiting.

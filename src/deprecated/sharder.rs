@@ -234,7 +234,7 @@ impl<Q> Running<Q> {
         stopped: &Receiver<()>,
     ) {
         let interval = self.sharder.interval;
-        let mut next_count = deadline(interval);
+        let mut next_count = deadline(interval).0;
         let mut wake_at = next_count;
         loop {
             select! {
@@ -246,9 +246,9 @@ impl<Q> Running<Q> {
             let mut round = self.open_new(&mut make);
             if round.is_ok() && next_count.is_some_and(|at| at <= Instant::now()) {
                 round = self.count_and_add();
-                next_count = deadline(interval);
+                next_count = deadline(interval).0;
             }
-            wake_at = if round.is_ok() { next_count } else { deadline(interval.min(MAX_PAUSE)) };
+            wake_at = if round.is_ok() { next_count } else { deadline(interval.min(MAX_PAUSE)).0 };
             // An outage is no failure: the sharder waits until it is over.
             let failure = round.err().filter(|error| !error.is_transient());
             if let Some(error) = &failure {

@@ -50,7 +50,8 @@ pub enum ConnectFailure {
 }
 
 impl ConnectFailure {
-    /// Whether the same attempt may succeed later without a change of the client's or the server's settings.
+    /// Whether the same attempt may succeed later without a change of the client's or the server's
+    /// settings.
     pub(crate) fn may_pass(self) -> bool {
         self == Self::Unreachable
     }

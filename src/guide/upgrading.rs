@@ -18,7 +18,7 @@
 //! | `queue.put(&data)` with a `&Vec<u8>`, a `&String`, an `Arc<[u8]>` or another `AsRef<[u8]>`; also `put_timeout` and `try_put` | `queue.put(&data[..])`, or pass a `Vec<u8>` or a `String` by value |
 //! | `&lock` for `DelayedLock::new` and the methods of `MultiLock`; `&cache` for the constructors of `Picker` | `lock.clone()`, `cache.clone()` |
 //! | another crate's byte type for `auth`, `add_auth` or `SessionCredentials::new` | `Vec::from(bytes)` |
-//! | `configuration.on_change(f)` where a `()` is expected | add a semicolon |
+//! | `configuration.on_change(f)` where a `()` is expected | `let _ = configuration.on_change(f);` after a deprecated constructor. After `open`, keep the result |
 //! | `GlobChange::Deleted { path, before }` | `Deleted { path, stat }`. Keep the data yourself if you need it |
 //! | `(host, why)` in `tried` of [`Error::Connect`] | the fields `host` and `why` of [`FailedHost`] |
 //! | the pattern `RecipeError::LimitMismatch` | `RecipeError::LimitMismatch { .. }` |
@@ -70,6 +70,7 @@
 //! | first release | now | what to do |
 //! |---|---|---|
 //! | a retry could continue in the next session | it ends with its session | set [`RetryPolicy::through_expiry`] |
+//! | `NoAuth` was the last call of the callback of a `DataWatch` or `ChildrenWatch` | it is called again when the node may be read | drop the subscription to end it |
 //! | `add_auth` after `connect` worked on servers that enforce authentication | `connect` fails there | pass the credentials to [`ClientBuilder::auth`] |
 //! | an empty transaction or `MultiRead` was `Error::Invalid` | it succeeds | check for emptiness yourself |
 //! | `h1:2181/app,h2:2181/app` connected, with a wrong chroot | `Error::Invalid` | write the chroot once, at the end |

@@ -89,9 +89,7 @@ pub(crate) struct SubscriberId(pub(crate) u64);
 pub(crate) struct Submit {
     pub(crate) request: Request<Completion, Sink>,
     pub(crate) epoch: u64,
-    /// Waits for a connection even if the client's calls do not.
-    pub(crate) patient: bool,
-    /// The pipeline that the request belongs to, if any.
+    /// The pipeline that the request belongs to, until the request is passed to the session.
     pub(crate) pipeline: Option<Arc<Pipeline>>,
 }
 

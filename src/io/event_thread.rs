@@ -6,53 +6,27 @@
 //! session alive.
 //!
 //! The queue is unbounded, so the IO thread never waits for user code and never drops an event. The
-//! last event is [`Event::Last`]. The end of the last sender could not mark the end, because clients
-//! have senders too.
+//! last event is [`Event::Last`]. The end of the last sender could not mark the end, because
+//! clients have senders too.
 
-use std::collections::{HashMap, VecDeque};
-use std::hash::{BuildHasherDefault, Hasher};
+use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use crate::io::handoff::event::{Event, ListenerId, StateCallback, WatchCallback};
-use crate::io::handoff::event_queue::EventReceiver;
 use crate::session::watches::WatchId;
-
-/// A hasher for ids that the client assigns itself. Nobody else can choose them, so it needs no
-/// protection against deliberate collisions.
-#[derive(Clone, Copy, Debug, Default)]
-struct CountHasher(u64);
-
-impl Hasher for CountHasher {
-    fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.write_u64(u64::from(*byte));
-        }
-    }
-
-    /// Only the upper half of the product is well mixed, and the hash table uses bits from both
-    /// ends.
-    fn write_u64(&mut self, count: u64) {
-        self.0 = (self.0 ^ count).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(32);
-    }
-
-    fn finish(&self) -> u64 {
-        self.0
-    }
-}
+use crossbeam_channel::{Receiver, RecvTimeoutError};
 
 /// Runs until [`Event::Last`].
-pub(crate) fn run(events: &EventReceiver<Event>) {
+pub(crate) fn run(events: &Receiver<Event>) {
     run_repeating(events, REPEAT_EVERY);
 }
 
-fn run_repeating(events: &EventReceiver<Event>, every: Duration) {
-    let mut watches: HashMap<WatchId, WatchCallback, BuildHasherDefault<CountHasher>> =
-        HashMap::default();
+fn run_repeating(events: &Receiver<Event>, every: Duration) {
+    let mut watches: HashMap<WatchId, WatchCallback> = HashMap::new();
     let mut listeners: Vec<(ListenerId, StateCallback)> = Vec::new();
     let mut repeated: Vec<Box<dyn FnMut() -> bool + Send>> = Vec::new();
     let mut repeat_at = Instant::now();
-    let mut arrived = VecDeque::new();
     loop {
         if !repeated.is_empty() && Instant::now() >= repeat_at {
             repeated.retain_mut(|run| {
@@ -62,10 +36,14 @@ fn run_repeating(events: &EventReceiver<Event>, every: Duration) {
             });
             repeat_at = Instant::now() + every;
         }
-        let deadline = (!repeated.is_empty()).then_some(repeat_at);
-        let Some(event) = arrived.pop_front() else {
-            events.wait(&mut arrived, deadline);
-            continue;
+        let next = match repeated.is_empty() {
+            true => events.recv().map_err(RecvTimeoutError::from),
+            false => events.recv_deadline(repeat_at),
+        };
+        let event = match next {
+            Ok(event) => event,
+            Err(RecvTimeoutError::Timeout) => continue,
+            Err(RecvTimeoutError::Disconnected) => break,
         };
         match event {
             Event::Watch(id, callback) => {
@@ -111,8 +89,7 @@ fn run_repeating(events: &EventReceiver<Event>, every: Duration) {
     guarded("drop of callbacks", move || drop((watches, listeners, repeated)));
     // Events after the end are dropped here too, rather than with the last sender on a user's
     // thread.
-    arrived.extend(events.drain());
-    for late in arrived {
+    for late in events.try_iter() {
         guarded("drop of a late event", move || drop(late));
     }
 }

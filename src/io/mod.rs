@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The IO thread never waits for other threads: slots and queues accept its data without blocking.
-//! The queues are unbounded. The number of requests is limited by [`handoff::in_flight_limit`] before they
-//! are queued, the number of events by what the server sends.
+//! The queues are unbounded. The number of requests is limited by [`handoff::in_flight_limit`]
+//! before they are queued, the number of events by what the server sends.
 //!
 //! | question | file |
 //! |---|---|
@@ -19,6 +19,7 @@
 //! | how does a caller get its reply, and who limits the requests in flight? | [`handoff`] |
 //! | how is a connection opened? | [`net`]; TLS and SASL: [`security`] |
 //! | how is a server's certificate verified? | `verifier` in `security/tls/source.rs` |
+//! | what does `detach` wait for? | [`clean_ups`] |
 //! | what if the process forks? | `is_forked` in [`shared`] |
 //! | when is a ping sent, which server is next, which request does a reply answer? | the [session](crate::session) decides |
 //!
@@ -28,6 +29,7 @@
 //! processes its queue up to that event and ends. No thread joins itself: a close on the event
 //! thread does not wait for that thread.
 
+pub(crate) mod clean_ups;
 pub(crate) mod command;
 pub(crate) mod event_thread;
 pub(crate) mod handoff;

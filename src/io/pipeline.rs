@@ -30,11 +30,6 @@ impl Pipeline {
         self.connection.store(connection, Ordering::Relaxed);
     }
 
-    /// Returns a pipeline whose connection was lost.
-    pub(crate) fn cut_off() -> Self {
-        Self { connection: AtomicU64::new(BROKEN) }
-    }
-
     /// Records that one of its requests is never sent.
     pub(crate) fn breaks(&self) {
         self.connection.store(BROKEN, Ordering::Relaxed);

@@ -14,10 +14,10 @@
 //! An ended lease never becomes valid again. If the session turns out to have survived, it gets a
 //! new lease, and everything that depended on the old one remains lost.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, Sender, bounded};
+use crate::io::handoff::waiters::{Waiters, sleep};
 
 /// Why a session can no longer be relied on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
@@ -39,28 +39,29 @@ pub enum Loss {
 }
 
 /// A period during which the session is certainly valid.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct SessionLease {
     loss: OnceLock<Loss>,
-    /// Disconnected when the lease ends.
-    pub(crate) ended: Receiver<()>,
+    /// Woken when the IO thread ends the lease.
+    pub(crate) waiters: Waiters,
 }
 
 /// The IO thread's end of the lease. Dropping it ends the lease.
-#[derive(Debug)]
-pub(crate) struct LeaseEnd(#[allow(dead_code, reason = "its drop is the signal")] Sender<()>);
+#[derive(Debug, Default)]
+pub(crate) struct LeaseEnd(pub(crate) Arc<SessionLease>);
+
+impl Drop for LeaseEnd {
+    fn drop(&mut self) {
+        // If no loss is recorded, the IO thread has died.
+        self.0.lose(Loss::Closed);
+        self.0.waiters.wake_all();
+    }
+}
 
 impl SessionLease {
-    pub(crate) fn begin() -> (Self, LeaseEnd) {
-        let (line, ended) = bounded(0);
-        (Self { loss: OnceLock::new(), ended }, LeaseEnd(line))
-    }
-
     /// Creates a lease that has already ended.
     pub(crate) fn over(loss: Loss) -> Self {
-        let (lease, _) = Self::begin();
-        lease.lose(loss);
-        lease
+        Self { loss: loss.into(), waiters: Waiters::default() }
     }
 
     pub(crate) fn loss(&self) -> Option<Loss> {
@@ -75,15 +76,7 @@ impl SessionLease {
 
     /// Waits for the end of the lease until `deadline`.
     pub(crate) fn wait(&self, deadline: Instant) -> Option<Loss> {
-        if let Some(loss) = self.loss() {
-            return Some(loss);
-        }
-        match self.ended.recv_deadline(deadline) {
-            Err(crossbeam_channel::RecvTimeoutError::Timeout) => self.loss(),
-            // The loss is recorded before the channel is dropped. If there is none, the IO thread
-            // has died.
-            _ => Some(self.loss().unwrap_or(Loss::Closed)),
-        }
+        sleep([&self.waiters], Some(deadline), || self.loss())
     }
 }
 
@@ -93,12 +86,12 @@ impl SessionLease {
 /// server that the client is connected to, which is at most half a tick later. A session timeout is
 /// at least two ticks, unless the servers are configured otherwise (`minSessionTimeout`). If that
 /// server dies before it has reported the requests, the leader therefore starts counting up to a
-/// quarter of the timeout earlier than the client does. Measured: with a margin of a twentieth, one
-/// killed follower of four led to sessions that expired 10 to 46 ms before the client's deadline.
+/// quarter of the timeout earlier than the client does.
+/// A smaller margin lets the leader expire the session first when a follower dies.
 ///
-/// If the client pauses for longer than half a tick, a report may not mention it. Then the leader is
-/// behind by the pause and by half a tick, which together are less than twice the pause. So the client
-/// sends a [ping](crate::session::heartbeat) after half of the margin.
+/// If the client pauses for longer than half a tick, a report may not mention it. Then the leader
+/// is behind by the pause and by half a tick, which together are less than twice the pause. So the
+/// client sends a [ping](crate::session::heartbeat) after half of the margin.
 ///
 /// Source: `Leader.java` (pings every half tick), `LearnerHandler.java` (the reply contains the
 /// session table).

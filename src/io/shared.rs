@@ -1,8 +1,8 @@
 //! The data that the threads of one client share: queues, a few published values, and the number of
 //! requests.
 //!
-//! The IO thread publishes the session's state. Callers update the counters. A request takes no lock
-//! here, except for the limit when it is reached.
+//! The IO thread publishes the session's state. Callers update the counters. A request takes no
+//! lock here, except for the limit when it is reached.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -13,22 +13,24 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
 
+use crate::io::clean_ups::CleanUps;
 use crate::io::command::{Command, Question, Submit, Unanswered};
 use crate::io::handoff::event::Event;
-use crate::io::handoff::event_queue::EventSender;
 use crate::io::handoff::group_wait::GroupWait;
 use crate::io::handoff::in_flight_limit::InFlightLimit;
+use crate::io::handoff::waiters::Waiters;
 use crate::io::handoff::wake_flag::WakeFlag;
 use crate::io::security::Security;
 use crate::io::session_lease::{Loss, SessionLease};
 use crate::session::Request;
+use crate::session::features::ServerFeature;
 use crate::session::state::SessionState;
 
 /// Shared by handles, watches, guards and the two threads.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) requests: Sender<Command>,
-    pub(crate) events: EventSender<Event>,
+    pub(crate) events: Sender<Event>,
     waker: mio::Waker,
     wake_flag: WakeFlag,
     /// The epoch, shifted by 8 bits, and the state, so that both are read at once.
@@ -43,17 +45,16 @@ pub(crate) struct Shared {
     /// The number of requests of recipes that were abandoned after they were sent, and that the
     /// server may not have processed yet.
     pub(crate) left_behind: AtomicUsize,
-    /// A clone is held by each background request until it has ended, and by each thread that gives back
-    /// what it has, after a cancel or a drop.
-    pub(crate) background: Arc<()>,
+    /// Woken when the state or the epoch changes, and when `left_behind` falls.
+    pub(crate) waiters: Waiters,
+    pub(crate) clean_ups: Arc<CleanUps>,
     origin: Instant,
     pub(crate) in_flight_limit: InFlightLimit,
     pub(crate) security: Security,
     pub(crate) group: GroupWait,
     next_id: AtomicU64,
-    /// The epoch of the last session in which a server did not know the [`ServerFeature`].
-    without_persistent: AtomicU64,
-    without_stat: AtomicU64,
+    /// An epoch, shifted by 8 bits, and the features that the servers of that session lack.
+    missing: AtomicU64,
     pid: u32,
     /// Whether a server has confirmed the end of the session, or there was no session to end.
     session_ended: AtomicBool,
@@ -76,20 +77,6 @@ pub(crate) struct Server {
     pub(crate) address: Option<SocketAddr>,
 }
 
-/// A point in time, as nanoseconds since the client was created.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Packed(u64);
-
-/// Features that old servers do not know. Such a server answers with an error and closes the
-/// connection, so it is asked only once per session.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum ServerFeature {
-    /// Persistent watches, since 3.6.
-    PersistentWatches,
-    /// Creates that return a Stat, since 3.5.
-    CreateWithStat,
-}
-
 /// The request could not be queued because the IO thread has ended.
 #[derive(Debug)]
 pub(crate) struct Ended;
@@ -97,7 +84,7 @@ pub(crate) struct Ended;
 impl Shared {
     pub(crate) fn new(
         requests: Sender<Command>,
-        events: EventSender<Event>,
+        events: Sender<Event>,
         waker: mio::Waker,
         in_flight_limit: InFlightLimit,
         security: Security,
@@ -116,14 +103,14 @@ impl Shared {
             lease_until: AtomicU64::new(0),
             watches: AtomicUsize::new(0),
             left_behind: AtomicUsize::new(0),
-            background: Arc::new(()),
+            waiters: Waiters::default(),
+            clean_ups: Arc::default(),
             origin: Instant::now(),
             in_flight_limit,
             security,
             group: GroupWait::default(),
             next_id: AtomicU64::new(1),
-            without_persistent: AtomicU64::new(0),
-            without_stat: AtomicU64::new(0),
+            missing: AtomicU64::new(0),
             pid: std::process::id(),
             session_ended: AtomicBool::new(false),
             connection: AtomicU64::new(0),
@@ -178,6 +165,7 @@ impl Shared {
 
     pub(crate) fn publish(&self, epoch: u64, state: SessionState) {
         self.word.store(epoch << 8 | u64::from(state.as_u8()), Ordering::SeqCst);
+        self.waiters.wake_all();
     }
 
     /// Returns the number of the session and its state, read together.
@@ -264,32 +252,14 @@ impl Shared {
         self.next_id.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Records that a server of this session does not know the feature.
-    pub(crate) fn note_without(&self, what: ServerFeature, epoch: u64) {
-        self.without(what).store(epoch, Ordering::Relaxed);
+    /// Called before the refusal is delivered, so its caller finds it here.
+    pub(crate) fn publish_missing(&self, epoch: u64, features: u8) {
+        self.missing.store(epoch << 8 | u64::from(features), Ordering::Release);
     }
 
-    pub(crate) fn is_without(&self, what: ServerFeature, epoch: u64) -> bool {
-        self.without(what).load(Ordering::Relaxed) == epoch
-    }
-
-    fn without(&self, what: ServerFeature) -> &AtomicU64 {
-        match what {
-            ServerFeature::PersistentWatches => &self.without_persistent,
-            ServerFeature::CreateWithStat => &self.without_stat,
-        }
-    }
-
-    /// Stores a point in time in eight bytes; `None` means never.
-    pub(crate) fn pack(&self, at: Option<Instant>) -> Packed {
-        Packed(at.map_or(u64::MAX, |at| {
-            let since = at.saturating_duration_since(self.origin);
-            u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
-        }))
-    }
-
-    pub(crate) fn unpack(&self, at: Packed) -> Option<Instant> {
-        (at.0 != u64::MAX).then(|| self.origin + Duration::from_nanos(at.0))
+    pub(crate) fn is_without(&self, feature: ServerFeature, epoch: u64) -> bool {
+        let word = self.missing.load(Ordering::Acquire);
+        word >> 8 == epoch && word & feature as u64 != 0
     }
 
     /// Whether this process was forked from the one that created the client, so that it has no IO
@@ -323,18 +293,6 @@ impl Shared {
 
     fn address(&self) -> usize {
         std::ptr::from_ref(self).addr()
-    }
-
-    /// Sleeps for `time`, or until the IO thread has ended.
-    pub(crate) fn pause(&self, time: Duration) {
-        let _ = self.io_done.recv_timeout(time);
-    }
-
-    /// Waits until nobody holds a clone of `background`, or until `deadline`.
-    pub(crate) fn wait_background(&self, deadline: Instant) {
-        while Arc::strong_count(&self.background) > 1 && Instant::now() < deadline {
-            self.pause(Duration::from_millis(1));
-        }
     }
 
     /// Waits until the threads have ended. Returns false if they have not by `deadline`.

@@ -9,7 +9,6 @@ use crossbeam_channel::unbounded;
 
 use crate::io::event_thread;
 use crate::io::handoff::event::{Event, ListenerId};
-use crate::io::handoff::event_queue::event_queue;
 use crate::io::handoff::in_flight_limit::InFlightLimit;
 use crate::io::io_thread::{FEW_BYTES, IoThread, Setup};
 use crate::io::shared::Shared;
@@ -27,7 +26,7 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
     let poll = mio::Poll::new()?;
     let waker = mio::Waker::new(poll.registry(), IoThread::WAKER)?;
     let (requests, queue) = unbounded();
-    let (events, event_queue) = event_queue();
+    let (events, event_queue) = unbounded();
     // Nothing is ever sent on these channels. Each is disconnected when the thread that holds its
     // sender ends.
     let (io_alive, io_done) = crossbeam_channel::bounded::<()>(0);
@@ -64,8 +63,8 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
             let mut io_thread = io_thread;
             let run = catch_unwind(AssertUnwindSafe(|| io_thread.run()));
             if run.is_err() {
-                // This is a bug in this crate, or in the program's logger. Close the client, so that
-                // it cannot remain in an undefined state.
+                // This is a bug in this crate, or in the program's logger. Close the client, so
+                // that it cannot remain in an undefined state.
                 let (epoch, _) = shared.epoch_and_state();
                 shared.publish(epoch, SessionState::Closed);
                 let _ = catch_unwind(AssertUnwindSafe(|| io_thread.abort()));

@@ -94,6 +94,11 @@
 //! * If a server refuses a request temporarily, because it is overloaded or has lost its quorum,
 //!   the recipe waits and tries again, as after a lost connection. See
 //!   [`Error::is_transient`](crate::Error::is_transient).
+//! * A waiting recipe reads its nodes again every 20 s, because servers do not report every change.
+//! * A recipe that finds no node confirms that with a `sync`. This takes one round trip more than
+//!   the pages of the recipes say.
+//! * A release that is refused for lack of permission is repeated in the background, with pauses of
+//!   up to 10 s, until it succeeds or the session ends.
 //! * Every wait ends: at its deadline, by `cancel`, or when the client is closed.
 //! * You can use recipes inside callbacks.
 //!
@@ -116,11 +121,11 @@
 // |---|---|
 // | who holds a lock, or leads? | `decide` in `lock/who_holds.rs` |
 // | in which order do sequential nodes count, also after an overflow? | `creation_order` in `path.rs` |
-// | does a semaphore have a free lease? | `look` in `lock/semaphore/mod.rs` |
+// | does a semaphore have a free lease? | `read_leases` in `lock/semaphore/mod.rs` |
 // | why can a paused holder do no harm? | `fence` and `transaction` in `lock/guard.rs`; `lock/sequencer.rs` for other processes |
 // | what is the fence of a holder? | `common/protected_node.rs`: the czxid of its node |
-// | after a lost reply, is the node that is found this session's? | `common/protected_node.rs`; the search is `client/unique_create.rs` |
-// | what ends a call of a recipe: deadline, cancel, close? | `common/call.rs` |
+// | after a lost reply, is the node that is found this session's? | `common/protected_node.rs`; the search is `client/protected.rs` |
+// | what ends a call of a recipe: deadline, cancel, close? | `client/call/wait.rs` |
 // | what does a cache read again after a reconnect? | `compare_all` in `cache/sync/persistent_watch.rs` |
 
 pub mod barrier;

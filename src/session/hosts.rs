@@ -2,7 +2,7 @@
 //! [search](crate::session::search) decides when the next one is tried.
 //!
 //! [`ConnectString`] is the parsed connect string, [`HostList`] goes through the hosts in random
-//! order, and [`Backoff`] spaces the attempts. None of them resolves a name or opens a socket.
+//! order, and [`ReconnectDelay`] spaces the attempts. None of them resolves a name or opens a socket.
 //! Names remain text, so that each attempt resolves them anew.
 //!
 //! [`HostList::replace`] moves clients when the list of servers changes. Each client decides on its
@@ -21,6 +21,8 @@ use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use fastrand::Rng;
+
+use crate::backoff::{Backoff, jittered};
 
 use crate::path;
 
@@ -268,11 +270,11 @@ impl Moving {
 /// The delay limits only the rate of attempts. Deadlines and the expiry of the session have their
 /// own timers and do not wait for it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Backoff {
+pub(crate) struct ReconnectDelay {
     attempts: u32,
 }
 
-impl Backoff {
+impl ReconnectDelay {
     pub(crate) fn new() -> Self {
         Self::default()
     }
@@ -286,8 +288,7 @@ impl Backoff {
         };
         let most = DELAY_PER_HOST.saturating_mul(u32::try_from(hosts).unwrap_or(u32::MAX));
         let most = most.clamp(MAX_DELAY, 2 * MAX_DELAY);
-        let full = BASE_DELAY.saturating_mul(2_u32.saturating_pow(doublings)).min(most);
-        full.mul_f64(1.0 - rng.f64() / 2.0)
+        jittered(Backoff::new(BASE_DELAY, most).nth(doublings), rng.f64())
     }
 
     /// Resets the delay. Call this only for an established session: a server that accepts

@@ -18,6 +18,7 @@
 //! | which request does a reply answer? | `answer` in [`link`] |
 //! | where are reads merged into one request? | [`merge`] |
 //! | what happens to watches when the connection is lost? | [`watches`] |
+//! | what do the servers lack? | [`features`] |
 //! | what does a frame from the server change? | `machine/receive.rs` |
 //! | what is sent before the first request? | `machine/authenticate.rs` |
 //! | when does a session count as lost? | `io/io_thread/lease.rs` |
@@ -31,6 +32,7 @@ pub(crate) mod batch;
 #[cfg(feature = "sasl")]
 pub(crate) mod digest_md5;
 pub(crate) mod event;
+pub(crate) mod features;
 pub(crate) mod heartbeat;
 pub(crate) mod hosts;
 pub(crate) mod link;

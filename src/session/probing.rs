@@ -6,6 +6,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use crate::backoff::Backoff;
 use crate::session::hosts::Host;
 
 /// A question to the other servers.
@@ -97,7 +98,7 @@ impl Probing {
             return None;
         }
         self.next = now + self.pause;
-        self.pause = (self.pause * 2).min(LAST_PAUSE);
+        self.pause = Backoff::new(FIRST_PAUSE, LAST_PAUSE).after(self.pause);
         self.question
     }
 }

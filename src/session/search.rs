@@ -31,8 +31,9 @@ use std::time::{Duration, Instant};
 use fastrand::Rng;
 
 pub(crate) use self::round::{DIAL_MAX, STILL_CONNECTING};
+use crate::backoff::Backoff;
 use crate::error::{FailedHost, Reason};
-use crate::session::hosts::{Backoff, Host, HostList};
+use crate::session::hosts::{Host, HostList, ReconnectDelay};
 use crate::session::probing::{Probing, Question, Verdict};
 use crate::session::search::failures::Failures;
 use crate::session::search::round::STILL_RESOLVING;
@@ -87,7 +88,7 @@ pub(crate) enum Decision {
 pub(crate) struct Search {
     hosts: HostList,
     rng: Rng,
-    backoff: Backoff,
+    backoff: ReconnectDelay,
     stage: Stage,
     round: Round,
     dials: Vec<Dial>,
@@ -190,7 +191,7 @@ impl Search {
             failures: Failures::new(hosts.hosts()),
             hosts,
             rng,
-            backoff: Backoff::new(),
+            backoff: ReconnectDelay::new(),
             stage: Stage::Idle,
             round: Round::new(0, now),
             dials: Vec::new(),
@@ -290,7 +291,7 @@ impl Search {
                     RESOLVE_AHEAD
                 }
                 // The name may never resolve.
-                _ => (self.resolve_pause * 2).min(MAX_RESOLVE_PAUSE),
+                _ => Backoff::new(RESOLVE_AHEAD, MAX_RESOLVE_PAUSE).after(self.resolve_pause),
             };
             return self.plan_ahead(now);
         }
@@ -403,8 +404,8 @@ impl Search {
     fn compute_handshake_timeout(&self, left: Option<Duration>, timeout: Duration) -> Duration {
         let usual = (timeout / 3).clamp(HANDSHAKE_MIN, HANDSHAKE_MAX);
         if !self.round.is_first {
-            let longer = usual.saturating_mul(2_u32.saturating_pow(self.slow_rounds));
-            return longer.min(timeout * 2 / 3).clamp(usual, HANDSHAKE_LONGEST);
+            let longer = Backoff::new(usual, timeout * 2 / 3).nth(self.slow_rounds);
+            return longer.clamp(usual, HANDSHAKE_LONGEST);
         }
         let Round { addresses, left: hosts, overtaken, .. } = &self.round;
         let others = addresses.len() + hosts + overtaken.len();

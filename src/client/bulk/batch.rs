@@ -11,22 +11,23 @@ use std::sync::Arc;
 use std::time::Instant;
 use std::vec;
 
-use crate::client::call::Limits;
-use crate::client::call::pending::{Waited, failed, give_up, wait, wait_until};
+use crate::client::call::pending::{Waited, failed, give_up, wait};
+use crate::client::call::read::Read;
+use crate::client::call::submit::{Entry, check_len};
+use crate::client::call::{Call, Progress};
 use crate::client::op::sealed::{Answer, Encode};
-use crate::client::op::{self, Operation};
+use crate::client::op::{self, Encoded, Operation};
 use crate::client::short_path::ShortPath;
 use crate::client::{Client, Scope};
 use crate::error::{At, Error, Result};
-use crate::io::command::{Command, Submit};
 use crate::io::handoff::completion::Completion;
-use crate::io::handoff::slot::Slot;
+use crate::io::handoff::slot::{Slot, Waits};
 use crate::proto::buffer::Buffer;
 use crate::proto::code::Code;
 use crate::proto::opcode::OpCode;
 use crate::proto::stat::Stat;
 use crate::session::batch::Ended;
-use crate::session::{Failure, Outcome, Reply, Request};
+use crate::session::{Failure, Outcome, Reply};
 
 impl Client {
     /// Sends many operations of one kind at once, and returns their [pending](PendingAll) replies
@@ -61,22 +62,21 @@ impl Client {
         &self,
         ops: impl IntoIterator<Item = O>,
     ) -> Result<PendingAll<O::Reply>> {
-        let deadline = self.deadline(Instant::now());
-        self.submit_all_within(ops, Limits::of_call(deadline))
+        let progress = Progress::default();
+        self.submit_batches(&self.new_call(O::NAME, "").resume(&progress), ops)
     }
 
-    /// Sends many operations, for a recipe as [`submit_until`](Self::submit_until) sends one.
-    pub(crate) fn submit_all_within<O: Operation>(
+    fn submit_batches<O: Operation>(
         &self,
+        call: &Call<'_>,
         ops: impl IntoIterator<Item = O>,
-        limits: Limits<'_>,
     ) -> Result<PendingAll<O::Reply>> {
         let most = MOST_REQUESTS.min(self.shared().in_flight_limit.limit());
         let mut pending = PendingAll {
             left: 0,
             parts: VecDeque::new(),
             ready: Vec::new().into_iter(),
-            deadline: limits.deadline,
+            deadline: call.deadline().0,
             scope: self.scope.clone(),
         };
         let mut unsent = VecDeque::new();
@@ -84,20 +84,20 @@ impl Client {
         let mut only_reads = true;
         let mut refusal = None;
         for mut op in ops {
-            if part.asked.len() >= most || part.frames.len() >= ENOUGH_BYTES {
+            if part.submitted.len() >= most || part.frames.len() >= ENOUGH_BYTES {
                 // Most batches are as large as the one before.
-                let next = Unsent::like(part.frames.len(), part.asked.len());
+                let next = Unsent::like(part.frames.len(), part.submitted.len());
                 unsent.push_back(mem::replace(&mut part, next));
                 // The server reads while the rest is being encoded.
                 if only_reads {
-                    self.enqueue_parts::<O>(unsent.drain(..), limits, &mut pending, &mut refusal)?;
+                    self.enqueue_parts::<O>(unsent.drain(..), call, &mut pending, &mut refusal)?;
                 }
             }
             only_reads &= op.is_read();
             self.encode_into(&mut part, &mut op)?;
         }
         unsent.push_back(part);
-        self.enqueue_parts::<O>(unsent.drain(..), limits, &mut pending, &mut refusal)?;
+        self.enqueue_parts::<O>(unsent.drain(..), call, &mut pending, &mut refusal)?;
         Ok(pending)
     }
 
@@ -127,8 +127,9 @@ impl Client {
         paths: impl IntoIterator<Item = P>,
     ) -> Result<Vec<Result<(Vec<u8>, Stat)>>> {
         let reads = paths.into_iter().map(|path| op::GetData::new(path.as_ref().to_owned()));
-        let limits = Limits::of_long_call(self.deadline(Instant::now()));
-        self.submit_all_within(reads, limits).map(PendingAll::wait)
+        let progress = Progress::default();
+        let call = self.new_call("get_many", "").bulk().resume(&progress);
+        self.submit_batches(&call, reads).map(PendingAll::wait)
     }
 
     fn encode_into<O: Operation>(
@@ -138,12 +139,13 @@ impl Client {
     ) -> Result<()> {
         let start = part.frames.len();
         let (encoded, decode_state) = op.encode(&self.scope.chroot, &mut part.frames)?;
-        self.check_len(part.frames.len() - start, O::NAME, op.path())?;
+        let len = (part.frames.len() - start).saturating_sub(4);
+        check_len(len, self.scope.max_request, O::NAME, op.path())?;
         if encoded.change.is_some() {
             let why = "operations on watches cannot be submitted in a batch";
             return Err(Error::invalid(O::NAME, op.path(), why));
         }
-        part.asked.push(Asked { op: encoded.op, decode_state, path: op.path().into() });
+        part.submitted.push(Submitted { op: encoded.op, decode_state, path: op.path().into() });
         Ok(())
     }
 
@@ -152,29 +154,28 @@ impl Client {
     fn enqueue_parts<O: Operation>(
         &self,
         parts: impl Iterator<Item = Unsent<O::DecodeState>>,
-        limits: Limits<'_>,
+        call: &Call<'_>,
         pending: &mut PendingAll<O::Reply>,
         refusal: &mut Option<Error>,
     ) -> Result<()> {
-        for part in parts.filter(|part| !part.asked.is_empty()) {
-            let len = part.asked.len();
-            let limits = if pending.parts.is_empty() { limits.of_first() } else { limits };
+        for part in parts.filter(|part| !part.submitted.is_empty()) {
+            let len = part.submitted.len();
             let queued = match refusal {
-                Some(why) => Err((why.clone(), part.asked)),
-                None => self.enqueue_part::<O>(part, limits),
+                Some(why) => Err((why.clone(), part.submitted)),
+                None => self.enqueue_part::<O>(part, call),
             };
             let part = match queued {
                 Ok(part) => part,
                 Err((why, _)) if pending.parts.is_empty() => return Err(why),
                 // Some batches have already been sent, and their replies must be returned. So this
                 // error becomes the result of the remaining operations.
-                Err((why, asked)) => {
-                    if refusal.is_none() && !limits.is_patient() {
+                Err((why, submitted)) => {
+                    if refusal.is_none() && call.waits() != Waits::Always {
                         // The caller may submit more before it reads the results.
                         self.end_pipeline();
                     }
                     *refusal = Some(why.clone());
-                    Part::refused::<O>(why, asked)
+                    Part::refused::<O>(why, submitted)
                 }
             };
             pending.parts.push_back(part);
@@ -186,59 +187,95 @@ impl Client {
     fn enqueue_part<O: Operation>(
         &self,
         part: Unsent<O::DecodeState>,
-        limits: Limits<'_>,
+        call: &Call<'_>,
     ) -> Result<Part<O::Reply>, Refused<O::DecodeState>> {
-        let Unsent { frames, asked } = part;
+        let Unsent { frames, submitted } = part;
         // The error names the first operation. If all operations fail, each result gets its own
         // path.
-        let path = asked.first().map(|first| first.path.to_string()).unwrap_or_default();
-        let epoch = match self.enter(asked.len(), frames.len(), limits, O::NAME, &path) {
+        let path = submitted.first().map(|first| first.path.to_string()).unwrap_or_default();
+        let epoch = match call.admit(self, submitted.len(), frames.len(), O::NAME, &path) {
             Ok(epoch) => epoch,
-            Err(why) => return Err((why, asked)),
+            Err(why) => return Err((why, submitted)),
         };
         let mut slot = Slot::take();
         slot.is_pending = true;
-        let request = Request {
-            frame: frames,
-            count: u32::try_from(asked.len()).unwrap_or(u32::MAX),
-            op: asked.first().map_or(OpCode::Ping, |first| first.op),
-            change: None,
-            token: Completion::slot(&slot),
-        };
-        let pipeline = self.scope.pipeline.clone().filter(|_| !limits.is_patient());
-        let submit = Submit { request, epoch, patient: limits.is_patient(), pipeline };
-        if self.shared().command(Command::Submit(submit)).is_err() {
-            return Err((self.ended(O::NAME, &path), asked));
+        let count = u32::try_from(submitted.len()).unwrap_or(u32::MAX);
+        let encoded = Encoded::written(submitted.first().map_or(OpCode::Ping, |first| first.op));
+        let (token, entry) = (Completion::slot(&slot), Entry::Admitted(call.waits()));
+        if self.scope.queue(frames, count, encoded, token, epoch, entry).is_err() {
+            return Err((self.ended(O::NAME, &path), submitted));
         }
-        let read = move |waited, scope: &Scope| read_all::<O>(waited, asked, scope);
+        let read = move |waited, scope: &Scope| read_all::<O>(waited, submitted, scope);
         Ok(Part { slot: Some(slot), read: Box::new(read) })
+    }
+
+    /// Ends this handle's pipeline behind the requests that were submitted so far. It does so with
+    /// a request that is abandoned before it is queued, and is therefore never sent.
+    fn end_pipeline(&self) {
+        if self.scope.pipeline.is_none() {
+            return;
+        }
+        let slot = Slot::take();
+        let (token, encoded) = (Completion::slot(&slot), Encoded::written(OpCode::Ping));
+        let _ = slot.abandon();
+        self.shared().in_flight_limit.force(0);
+        let (epoch, _) = self.shared().epoch_and_state();
+        let entry = Entry::Admitted(Waits::AsConfigured);
+        // If the IO thread has ended, nothing more is sent anyway.
+        let _ = self.scope.queue(Buffer::default(), 1, encoded, token, epoch, entry);
+    }
+}
+
+impl Call<'_> {
+    /// Sends many reads together, without waiting for their replies.
+    pub(crate) fn submit_all<O: Read>(
+        &self,
+        client: &Client,
+        ops: impl IntoIterator<Item = O>,
+    ) -> Result<PendingAll<O::Reply>> {
+        client.submit_batches(self, ops)
+    }
+
+    /// Waits for all replies, until the deadline of this call.
+    pub(crate) fn wait_all<T>(&self, mut pending: PendingAll<T>) -> Result<Vec<Result<T>>> {
+        let (sent, mut results) = (Instant::now(), Vec::new());
+        while let Some(Part { slot, read }) = pending.parts.pop_front() {
+            let wait = |slot| self.wait_for_reply(&pending.scope, &slot, sent, false);
+            let replies = read(slot.map_or(Ok(NOT_QUEUED), wait)?, &pending.scope);
+            if results.is_empty() { results = replies } else { results.extend(replies) }
+        }
+        let refused = results.iter().find(|result| result.as_ref().is_err_and(Error::is_transient));
+        if let Some(result) = refused.or_else(|| results.first()) {
+            self.note_reply(result, sent);
+        }
+        Ok(results)
     }
 }
 
 /// A batch that has not been queued yet.
 struct Unsent<M> {
     frames: Buffer,
-    asked: Vec<Asked<M>>,
+    submitted: Vec<Submitted<M>>,
 }
 
 impl<M> Unsent<M> {
     /// Returns an empty batch with these capacities.
     fn like(bytes: usize, operations: usize) -> Self {
-        Self { frames: Buffer::with_room(bytes), asked: Vec::with_capacity(operations) }
+        Self { frames: Buffer::with_room(bytes), submitted: Vec::with_capacity(operations) }
     }
 }
 
 /// Why a batch was not queued, and its operations.
-type Refused<M> = (Error, Vec<Asked<M>>);
+type Refused<M> = (Error, Vec<Submitted<M>>);
 
 /// The part of an operation that is needed to decode its reply.
-struct Asked<M> {
+struct Submitted<M> {
     op: OpCode,
     decode_state: M,
     path: ShortPath,
 }
 
-impl<M> Asked<M> {
+impl<M> Submitted<M> {
     fn decode<O>(self, ended: Ended<'_>, scope: &Scope) -> Result<O::Reply>
     where
         O: Operation + Encode<DecodeState = M>,
@@ -260,46 +297,50 @@ impl<M> Asked<M> {
 /// Decodes the replies of a batch.
 fn read_all<O: Operation>(
     waited: Waited,
-    asked: Vec<Asked<O::DecodeState>>,
+    submitted: Vec<Submitted<O::DecodeState>>,
     scope: &Scope,
 ) -> Vec<Result<O::Reply>> {
-    let all = asked.into_iter();
+    let all = submitted.into_iter();
     let fail = |failure| Ended::Failed(failure);
     match waited {
-        Waited::Outcome(Outcome::Batch(answers)) => {
-            all.zip(answers.each()).map(|(asked, ended)| asked.decode::<O>(ended, scope)).collect()
-        }
+        Waited::Outcome(Outcome::Batch(answers)) => all
+            .zip(answers.each())
+            .map(|(submitted, ended)| submitted.decode::<O>(ended, scope))
+            .collect(),
         // A batch with one operation is sent as an ordinary request.
         Waited::Outcome(Outcome::Reply(Reply { code, zxid, body, .. })) => all
             .zip(std::iter::once(Ended::Reply { code, zxid, body }))
-            .map(|(asked, ended)| asked.decode::<O>(ended, scope))
+            .map(|(submitted, ended)| submitted.decode::<O>(ended, scope))
             .collect(),
         Waited::Outcome(Outcome::Failed(failure)) => {
-            all.map(|asked| asked.decode::<O>(fail(failure), scope)).collect()
+            all.map(|submitted| submitted.decode::<O>(fail(failure), scope)).collect()
         }
         Waited::Forked => {
             let forked = |at| Error::Forked { at }.unsure();
-            all.map(|asked| Err(forked(At::new(O::NAME, asked.path)))).collect()
+            all.map(|submitted| Err(forked(At::new(O::NAME, submitted.path)))).collect()
         }
     }
 }
 
-type Read<T> = Box<dyn FnOnce(Waited, &Scope) -> Vec<Result<T>> + Send>;
+type Decode<T> = Box<dyn FnOnce(Waited, &Scope) -> Vec<Result<T>> + Send>;
 
 /// Operations that are answered together.
 struct Part<T> {
     /// `None` if the batch was never queued. Then the decoder knows the reason.
     slot: Option<Slot>,
-    read: Read<T>,
+    read: Decode<T>,
 }
 
 impl<T> Part<T> {
-    fn refused<O: Operation<Reply = T>>(why: Error, asked: Vec<Asked<O::DecodeState>>) -> Self {
+    fn refused<O: Operation<Reply = T>>(
+        why: Error,
+        submitted: Vec<Submitted<O::DecodeState>>,
+    ) -> Self {
         let read = move |_, _: &Scope| {
-            let error = |asked: Asked<O::DecodeState>| {
-                Err(why.clone().moved_to(At::new(O::NAME, asked.path)))
+            let error = |submitted: Submitted<O::DecodeState>| {
+                Err(why.clone().moved_to(At::new(O::NAME, submitted.path)))
             };
-            asked.into_iter().map(error).collect()
+            submitted.into_iter().map(error).collect()
         };
         Self { slot: None, read: Box::new(read) }
     }
@@ -327,28 +368,6 @@ impl<T> PendingAll<T> {
     pub fn wait(self) -> Vec<Result<T>> {
         self.collect()
     }
-
-    /// Waits until another deadline than the one that the operations were submitted with.
-    pub(crate) fn until(self, deadline: Option<Instant>) -> Self {
-        let mut later = self;
-        later.deadline = deadline;
-        later
-    }
-
-    /// Waits for the next reply, up to `until`. Returns whether it has arrived, or will not arrive.
-    pub(crate) fn is_next_here(&mut self, until: Instant) -> bool {
-        while self.ready.as_slice().is_empty() {
-            let Some(Part { slot: Some(slot), .. }) = self.parts.front() else { break };
-            let now = Instant::now();
-            let Some(waited) = wait_until(slot, Some(until), now, &self.scope.shared) else {
-                return false;
-            };
-            if let Some(part) = self.parts.pop_front() {
-                self.ready = (part.read)(waited, &self.scope).into_iter();
-            }
-        }
-        true
-    }
 }
 
 impl<T> Iterator for PendingAll<T> {
@@ -363,7 +382,7 @@ impl<T> Iterator for PendingAll<T> {
             let Part { slot, read } = self.parts.pop_front()?;
             let waited = match &slot {
                 Some(slot) => wait(slot, self.deadline, Instant::now(), &self.scope.shared),
-                None => Waited::Outcome(Outcome::Failed(Failure::Closed { sent: false })),
+                None => NOT_QUEUED,
             };
             self.ready = read(waited, &self.scope).into_iter();
         }
@@ -389,6 +408,9 @@ impl<T> fmt::Debug for PendingAll<T> {
         f.debug_struct("PendingAll").field("left", &self.left).finish_non_exhaustive()
     }
 }
+
+/// Stands for the outcome of a batch that was never queued.
+const NOT_QUEUED: Waited = Waited::Outcome(Outcome::Failed(Failure::Closed { sent: false }));
 
 /// The most operations in one batch. Its replies become available only when the last one has
 /// arrived.

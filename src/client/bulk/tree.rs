@@ -1,17 +1,21 @@
 //! Operations on whole paths and subtrees, and read-modify-write updates.
 
 use std::cmp::Reverse;
-use std::time::Instant;
 
 use crate::client::Client;
 use crate::client::bulk::write::BulkWrite;
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
 use crate::client::chroot::Chroot;
 use crate::client::op::{self, CreateMode};
-use crate::error::{Applied, Error, Result};
+use crate::deadline::Deadline;
+use crate::error::{Error, Result};
+use crate::io::handoff::slot::Waits;
 use crate::path;
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
+use crate::session::features::ServerFeature;
 
 impl Client {
     /// Creates `path` and its parents where they are missing. The new nodes are empty, have an open
@@ -22,22 +26,7 @@ impl Client {
     /// [`Code::NoAuth`], [`Code::NoChildrenForEphemerals`].
     #[doc(alias("makepath", "mkdirs", "creatingParentsIfNeeded"))]
     pub fn ensure_path(&self, path: &str) -> Result<()> {
-        let client = self.for_one_call();
-        client.make_parent(|mode| client.ensure_path_with(path, mode, &[Acl::open()]))
-    }
-
-    /// Calls `make` with this handle's mode for parents, and again with a persistent node if the
-    /// server does not support containers.
-    pub(crate) fn make_parent<T>(&self, make: impl Fn(CreateMode) -> Result<T>) -> Result<T> {
-        match make(self.scope().parents) {
-            Err(error)
-                if error.code() == Some(Code::Unimplemented)
-                    && self.scope().parents == CreateMode::Container =>
-            {
-                make(CreateMode::Persistent)
-            }
-            made => made,
-        }
+        self.ensure_path_with_mode(path, None, &[Acl::open()])
     }
 
     /// Creates missing nodes like [`ensure_path`](Self::ensure_path), with the given ACL and mode
@@ -49,59 +38,17 @@ impl Client {
     /// # Errors
     /// See [`ensure_path`](Self::ensure_path).
     pub fn ensure_path_with(&self, path: &str, mode: CreateMode, acl: &[Acl]) -> Result<()> {
-        let client = self.for_one_call();
-        client.ensure_by(path, client.scope().deadline, &|client, path| {
-            let create = op::Create::new(path).mode(mode).acl(acl.iter().cloned());
-            match client.call(create) {
-                // The server checks the parent's ACL before it checks whether the node exists.
-                Err(error)
-                    if error.code() == Some(Code::NoAuth) && client.exists(path)?.is_some() =>
-                {
-                    Ok(())
-                }
-                created => created.map(drop),
-            }
-        })
+        self.ensure_path_with_mode(path, Some(mode), acl)
     }
 
-    /// Implements [`ensure_path`](Self::ensure_path); `create` creates a single node. The handle that
-    /// it gets has no chroot where the chroot itself is missing.
-    pub(crate) fn ensure_by(
+    fn ensure_path_with_mode(
         &self,
         path: &str,
-        deadline: Option<Instant>,
-        create: &dyn Fn(&Self, &str) -> Result<()>,
+        mode: Option<CreateMode>,
+        acl: &[Acl],
     ) -> Result<()> {
-        // Walks towards the root until a node exists, then back down. The deadline ends the loop if
-        // another client keeps deleting the new nodes.
-        let mut missing = vec![path];
-        let mut made = false;
-        while let Some(&next) = missing.last() {
-            let created = create(self, next);
-            made |= may_have_applied(&created);
-            match created {
-                Ok(()) => missing.truncate(missing.len().saturating_sub(1)),
-                Err(error) => match (error.code(), path::parent(next)) {
-                    (Some(Code::NodeExists), _) => {
-                        missing.truncate(missing.len().saturating_sub(1));
-                    }
-                    _ if is_over(deadline) => return Err(partly(error, made)),
-                    (Some(Code::NoNode), Some(parent)) if parent != "/" => missing.push(parent),
-                    // Below "/" only the chroot can be missing.
-                    (Some(Code::NoNode), _) if next == "/" => {
-                        if self.chroot() != "/" {
-                            let chroot = self.unrooted().ensure_by(self.chroot(), deadline, create);
-                            chroot.map_err(|error| partly(error, made))?;
-                            made = true;
-                        }
-                        missing.truncate(missing.len().saturating_sub(1));
-                    }
-                    (Some(Code::NoNode), Some(parent)) => missing.push(parent),
-                    _ => return Err(partly(error, made)),
-                },
-            }
-        }
-        Ok(())
+        let nodes = Missing { mode, parents: mode, data: &[], acl };
+        self.new_call("ensure_path", path).run(|call| nodes.create(call, self, path))
     }
 
     /// Creates the nodes of this handle's chroot where they are missing.
@@ -115,44 +62,39 @@ impl Client {
         }
     }
 
-    /// Creates a node, and its parents if they are missing. These have an open ACL, even if the node
-    /// has another one, so everybody may delete the node. To prevent that, create the parents with
-    /// [`ensure_path_with`](Self::ensure_path_with) first.
+    /// Creates a node, and its parents if they are missing. These have an open ACL, even if the
+    /// node has another one, so everybody may delete the node. To prevent that, create the parents
+    /// with [`ensure_path_with`](Self::ensure_path_with) first.
     ///
     /// # Errors
     /// Those of [`op::Create`] and [`ensure_path`](Self::ensure_path).
     #[doc(alias("makepath", "creatingParentsIfNeeded"))]
     pub fn create_with_parents(&self, create: op::Create<'_>) -> Result<op::Created> {
-        let client = self.for_one_call();
-        let mut made = false;
-        loop {
-            let created = client.call(create.clone());
-            made |= may_have_applied(&created);
-            match created {
-                Err(error)
-                    if error.code() == Some(Code::NoNode) && !is_over(client.scope().deadline) =>
-                {
-                    client.make_parents_of(&create).map_err(|error| partly(error, made))?;
-                    made = true;
+        self.new_call("create", create.path_ref()).run(|call| {
+            loop {
+                match call.write(self, create.clone(), Repeat::IfNotApplied) {
+                    Err(error) if error.is_no_node() && !call.deadline().is_over() => {
+                        self.create_parents_of(&create, call)?;
+                    }
+                    created => return created,
                 }
-                result => return result.map_err(|error| partly(error, made)),
             }
-        }
+        })
     }
 
     /// Creates the missing nodes above the one that is to be created.
-    fn make_parents_of(&self, create: &op::Create<'_>) -> Result<()> {
-        let path = create.path_ref();
-        // If the path ends in a slash, as in `/queue/` plus a number, the parent is the path without
-        // the slash.
-        match path.strip_suffix('/').or_else(|| path::parent(path)) {
-            Some(parent) if !parent.is_empty() => self.ensure_path(parent),
+    fn create_parents_of(&self, create: &op::Create<'_>, call: &Call<'_>) -> Result<()> {
+        let (path, acl) = (create.path_ref(), [Acl::open()]);
+        let parents = Missing::parents(&acl);
+        // If the path ends in a slash, as in `/queue/` plus a number, the parent is the path
+        // without the slash.
+        let outside = match path.strip_suffix('/').or_else(|| path::parent(path)) {
+            Some(parent) if !parent.is_empty() => return parents.create(call, self, parent),
             // The chroot itself is to be created, so only the nodes above it may be created here.
-            _ if !create.is_sequential() && path == "/" => {
-                self.unrooted().ensure_path(path::parent(self.chroot()).unwrap_or("/"))
-            }
-            _ => self.make_parent(|mode| self.ensure_chroot(mode, &[Acl::open()])),
-        }
+            _ if !create.is_sequential() && path == "/" => path::parent(self.chroot()),
+            _ => Some(self.chroot()),
+        };
+        parents.create(call, &self.unrooted(), outside.unwrap_or("/"))
     }
 
     /// Deletes a node and everything below it, and returns the number of deleted nodes. It is not
@@ -169,34 +111,26 @@ impl Client {
     /// [`Applied::Unknown`](crate::Applied::Unknown).
     #[doc(alias("deletingChildrenIfNeeded", "deleteRecursive", "deleteall"))]
     pub fn delete_recursive(&self, path: &str) -> Result<usize> {
-        let mut deleted = 0;
-        match self.delete_subtree(path, &mut deleted) {
-            Ok(()) => Ok(deleted),
-            Err(error) if deleted > 0 => Err(error.unsure()),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Deletes like [`delete_recursive`](Self::delete_recursive), and counts the deleted nodes.
-    fn delete_subtree(&self, path: &str, deleted: &mut usize) -> Result<()> {
-        let mut result = Ok(());
-        for _ in 0..SWEEPS {
-            let nodes = self.subtree(path)?;
-            if nodes.is_empty() {
-                return Ok(());
+        self.new_call("delete", path).bulk().until(Deadline::NEVER).run(|call| {
+            let (mut deleted, mut result) = (0, Ok(()));
+            for _ in 0..SWEEPS {
+                let nodes = self.subtree(path)?;
+                if nodes.is_empty() {
+                    return Ok(deleted);
+                }
+                result = self.delete_nodes(&nodes, &mut deleted, call)?;
+                if !result.as_ref().is_err_and(|error| error.code() == Some(Code::NotEmpty)) {
+                    break;
+                }
             }
-            result = self.delete_nodes(&nodes, deleted)?;
-            match &result {
-                Err(error) if error.code() == Some(Code::NotEmpty) => {}
-                _ => break,
-            }
-        }
-        result
+            result.map(|()| deleted)
+        })
     }
 
     /// Returns the paths of a node and everything below it, in the order of a [walk](Self::walk).
-    /// The list is empty if the node does not exist. For a subtree that may be too large for memory,
-    /// or has nodes that this client is not allowed to read, use [`Walk::paths`](crate::Walk::paths).
+    /// The list is empty if the node does not exist. For a subtree that may be too large for
+    /// memory, or has nodes that this client is not allowed to read, use
+    /// [`Walk::paths`](crate::Walk::paths).
     ///
     /// # Errors
     /// [`Code::NoAuth`].
@@ -213,18 +147,23 @@ impl Client {
 
     /// Deletes `nodes`, the first of which is above the others, and adds their number to `deleted`.
     /// Returns the first refusal other than "no node".
-    fn delete_nodes(&self, nodes: &[String], deleted: &mut usize) -> Result<Result<()>> {
+    fn delete_nodes(
+        &self,
+        nodes: &[String],
+        deleted: &mut usize,
+        call: &Call<'_>,
+    ) -> Result<Result<()>> {
         // The servers' own nodes remain if the whole tree is deleted, but not if one of them is.
         let is_whole_tree = self.chroot() == "/" && nodes.first().is_some_and(|root| root == "/");
         let is_system = |path: &str| path == "/zookeeper" || path.starts_with("/zookeeper/");
         let doomed = |path: &&String| *path != "/" && !(is_whole_tree && is_system(path));
         let mut nodes: Vec<_> = nodes.iter().filter(doomed).collect();
-        // The deepest first. Nodes of one level can be deleted in any order, so many transactions are
-        // in flight together.
+        // The deepest first. Nodes of one level can be deleted in any order, so many transactions
+        // are in flight together.
         nodes.sort_by_cached_key(|path| Reverse(path.matches('/').count()));
         let deletes = nodes.into_iter().map(|path| op::Delete::new(path.as_str()).into());
         let mut refused = Ok(());
-        let mut writes = BulkWrite::new(self, deletes, None);
+        let mut writes = BulkWrite::new(self, call, deletes);
         while let Some((_, result)) = writes.next() {
             match result {
                 Ok(_) => *deleted += 1,
@@ -232,7 +171,12 @@ impl Client {
                 Err(error @ Error::Refused { .. }) if !error.is_transient() => {
                     refused = refused.and(Err(error));
                 }
-                Err(error) => return Err(partly(error, writes.may_have_applied())),
+                Err(error) => {
+                    if writes.has_in_flight() {
+                        call.note_applied();
+                    }
+                    return Err(error);
+                }
             }
         }
         Ok(refused)
@@ -242,8 +186,8 @@ impl Client {
     /// client has written in the meantime. Otherwise it starts over. If `change` returns `None`,
     /// the node is left as it is. Returns the node's latest [`Stat`].
     ///
-    /// Only the version is compared. If another client deletes the node in the meantime, and creates
-    /// it again, the new node may have the same version. Then its data is overwritten.
+    /// Only the version is compared. If another client deletes the node in the meantime, and
+    /// creates it again, the new node may have the same version. Then its data is overwritten.
     ///
     /// # Errors
     /// * [`Code::NoNode`], [`Code::NoAuth`].
@@ -256,31 +200,25 @@ impl Client {
         path: &str,
         mut change: impl FnMut(&[u8]) -> Option<Vec<u8>>,
     ) -> Result<Stat> {
-        let client = self.for_one_call();
-        let mut overtaken = None;
-        let mut written = false;
-        let result = loop {
-            let (data, stat) = match (client.get_data(path), overtaken.take()) {
-                // The servers do answer. It is the other clients that have used up the time.
-                (Err(Error::Timeout { .. }), Some(overtaken)) => break Err(overtaken),
-                (Err(error), _) => break Err(error),
-                (Ok(read), before) => {
-                    overtaken = before;
-                    read
+        self.new_call("update", path).run(|call| {
+            let mut overtaken = None;
+            loop {
+                let (data, stat) = match call.read(self, op::GetData::new(path)) {
+                    // The servers do reply. It is the other clients that have used up the time.
+                    Err(error @ Error::Timeout { .. }) => return Err(overtaken.unwrap_or(error)),
+                    read => read?,
+                };
+                let Some(new) = change(&data) else { return Ok(stat) };
+                let set = op::SetData::new(path, new).version(stat.version);
+                match call.write(self, set, Repeat::IfNotApplied) {
+                    Err(error @ Error::Timeout { sent: false, .. }) => {
+                        return Err(overtaken.unwrap_or(error));
+                    }
+                    Err(error) if error.code() == Some(Code::BadVersion) => overtaken = Some(error),
+                    set => return set,
                 }
-            };
-            let Some(new) = change(&data) else { break Ok(stat) };
-            let set = client.set_data(path, new, stat.version);
-            written |= may_have_applied(&set);
-            match (set, overtaken) {
-                (Err(Error::Timeout { sent: false, .. }), Some(overtaken)) => break Err(overtaken),
-                (Err(error), _) if error.code() == Some(Code::BadVersion) => {
-                    overtaken = Some(error);
-                }
-                (result, _) => break result,
             }
-        };
-        result.map_err(|error| partly(error, written))
+        })
     }
 
     /// Returns a handle without a chroot.
@@ -289,19 +227,71 @@ impl Client {
     }
 }
 
-/// Returns the error of a call of which a part may be `done`.
-fn partly(error: Error, done: bool) -> Error {
-    if done { error.unsure() } else { error }
+/// How to create a node and those above it, where they are missing.
+#[derive(Clone, Copy)]
+pub(crate) struct Missing<'a> {
+    /// The mode of the node itself. `None` is the handle's mode for parents.
+    pub(crate) mode: Option<CreateMode>,
+    /// The same for the nodes above it.
+    pub(crate) parents: Option<CreateMode>,
+    /// The data of the node itself. The others are empty.
+    pub(crate) data: &'a [u8],
+    pub(crate) acl: &'a [Acl],
 }
 
-/// Whether a request with this result may have been applied. A refusal says nothing about an earlier
-/// attempt whose reply was lost.
-pub(super) fn may_have_applied<T>(result: &Result<T>) -> bool {
-    !matches!(result, Err(error) if error.applied() == Applied::No)
-}
+impl<'a> Missing<'a> {
+    /// All nodes are empty parents.
+    pub(crate) fn parents(acl: &'a [Acl]) -> Self {
+        Self { mode: None, parents: None, data: &[], acl }
+    }
 
-pub(crate) fn is_over(deadline: Option<Instant>) -> bool {
-    deadline.is_some_and(|at| Instant::now() >= at)
+    /// Creates the nodes, those of the chroot too.
+    pub(crate) fn create(self, call: &Call<'_>, client: &Client, path: &str) -> Result<()> {
+        let above = Self { mode: self.parents, data: &[], ..self };
+        // Walks towards the root until a node exists, then back down. The deadline ends the loop if
+        // another client keeps deleting the new nodes.
+        let mut missing = vec![path];
+        while let Some(&next) = missing.last() {
+            let node = if missing.len() == 1 { self } else { above };
+            match (node.create_one(call, client, next), path::parent(next)) {
+                (Err(error), _) if !error.is_no_node() => return Err(error),
+                (Err(error), _) if call.deadline().is_over() && call.waits() != Waits::Always => {
+                    return Err(error);
+                }
+                (Err(_), Some(parent)) => missing.push(parent),
+                // Above "/" only the chroot can be missing.
+                (Err(_), None) if client.chroot() != "/" => {
+                    above.create(call, &client.unrooted(), client.chroot())?;
+                    missing.pop();
+                }
+                _ => drop(missing.pop()),
+            }
+        }
+        Ok(())
+    }
+
+    fn create_one(self, call: &Call<'_>, client: &Client, path: &str) -> Result<()> {
+        let (epoch, _) = client.shared().epoch_and_state();
+        let mut mode = self.mode.unwrap_or(client.scope().parents);
+        let may_fall_back = self.mode.is_none() && mode == CreateMode::Container;
+        if may_fall_back && client.shared().is_without(ServerFeature::Containers, epoch) {
+            mode = CreateMode::Persistent;
+        }
+        let create = op::Create::new(path).data(self.data).mode(mode).acl(self.acl.iter().cloned());
+        // A call of the client leaves the decision to its retry policy.
+        let is_patient = call.waits() == Waits::Always;
+        let repeat = if is_patient { Repeat::Idempotent } else { Repeat::IfNotApplied };
+        let Err(error) = call.write(client, create, repeat) else { return Ok(()) };
+        match error.code() {
+            Some(Code::NodeExists) => Ok(()),
+            Some(Code::Unimplemented) if may_fall_back && mode == CreateMode::Container => {
+                Self { mode: Some(CreateMode::Persistent), ..self }.create_one(call, client, path)
+            }
+            // The server checks the parent's ACL before it checks whether the node exists.
+            Some(Code::NoAuth) if call.read(client, op::Exists::new(path))?.is_some() => Ok(()),
+            _ => Err(error),
+        }
+    }
 }
 
 /// How many times the subtree is listed again because other clients added nodes.

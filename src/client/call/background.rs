@@ -8,121 +8,220 @@
 //! Background requests do not keep the client alive. When the last handle is dropped, the session
 //! is closed, which deletes its ephemeral nodes. A request from a handle that is bound to a session
 //! ends with that session; the others continue in the next one.
+//!
+//! A clean-up also continues after [`Code::NoAuth`], with growing pauses. An operator may put an
+//! ACL right again, and until the node is deleted it may hold a lock.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use crate::backoff::{Backoff, jittered};
 use crate::client::call::pending::decode;
-use crate::client::op::{self, Encoded, Operation, Version};
-use crate::client::refusal_pause::{jittered, pause_after};
+use crate::client::call::read::Read;
+use crate::client::call::repeat::{Repeat, pause_after};
+use crate::client::call::submit::{Entry, decoding};
+use crate::client::op::{self, Operation, Version};
+use crate::client::transaction::{OpResult, Transaction};
+use crate::client::watch::ArmedWatch;
 use crate::client::{Client, Scope};
 use crate::error::{Applied, At, Error, Result};
-use crate::io::command::Submit;
 use crate::io::handoff::completion::Completion;
 use crate::io::handoff::event::Event;
 use crate::path;
 use crate::proto::buffer::Buffer;
+use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
-use crate::session::{Outcome, Request};
+use crate::proto::stat::Stat;
 
 /// The parts of a client that background requests need.
 #[derive(Clone, Debug)]
 pub(crate) struct Background {
     scope: Arc<Scope>,
+    /// The pause before this attempt of a clean-up; zero for the first one.
+    pause: Duration,
 }
+
+/// Decides from the data and the stat of a node whether it is the one to delete.
+pub(crate) type IsOwn = Box<dyn Fn(&[u8], &Stat) -> bool + Send>;
 
 impl Background {
     pub(crate) fn of(client: &Client) -> Self {
-        Self { scope: client.scope().clone() }
+        Self::of_scope(client.scope().clone())
     }
 
-    pub(crate) fn of_scope(scope: Arc<Scope>) -> Self {
-        Self { scope }
+    pub(super) fn of_scope(scope: Arc<Scope>) -> Self {
+        Self { scope, pause: Duration::ZERO }
+    }
+
+    /// Deletes `node`, whose name nobody uses again.
+    pub(crate) fn delete(&self, node: String) {
+        let delete = op::Delete::new(node.clone());
+        self.send(delete, Repeat::Idempotent, self.pause, |background, deleted| {
+            background.continue_after(deleted, |again| again.delete(node));
+        });
+    }
+
+    /// Deletes the nodes under `parent` whose names start with `unique`, the prefix of an abandoned
+    /// create.
+    pub(crate) fn delete_named(&self, parent: String, unique: String) {
+        self.read(op::GetChildren::new(parent.clone()), move |background, listed| {
+            let delete_all = |names: ChildNames| {
+                for name in names.iter().filter(|name| name.starts_with(&unique)) {
+                    Self::of_scope(background.scope.clone()).delete(path::join(&parent, name));
+                }
+            };
+            let listed = listed.map(delete_all);
+            background.continue_after(listed, |again| again.delete_named(parent, unique));
+        });
+    }
+
+    /// Deletes a node whose name others may use too, if `is_own` accepts it.
+    pub(crate) fn delete_if_own(&self, path: Arc<str>, is_own: IsOwn) {
+        self.read(op::GetData::new(path.to_string()), move |background, found| match found {
+            Ok((data, stat)) if is_own(&data, &stat) => {
+                // If somebody writes to the node before a later attempt, they have taken it over.
+                background.delete_own(
+                    path,
+                    Box::new(move |_, now| now.mzxid == stat.mzxid && now.czxid == stat.czxid),
+                );
+            }
+            found => background.continue_after(found, |again| again.delete_if_own(path, is_own)),
+        });
+    }
+
+    /// Like [`delete_if_own`](Self::delete_if_own), for a node that is certainly there. `is_own`
+    /// decides only about further attempts: by then another client may have the name.
+    pub(crate) fn delete_own(&self, path: Arc<str>, is_own: IsOwn) {
+        let delete = op::Delete::new(path.to_string());
+        self.send(delete, Repeat::IfNotApplied, Duration::ZERO, move |background, deleted| {
+            let again = |again: &Self| again.delete_if_own(path, is_own);
+            match deleted {
+                Err(error) if error.applied() == Applied::Unknown => again(background),
+                deleted => background.continue_after(deleted, again),
+            }
+        });
+    }
+
+    /// Deletes a node for the program. Unlike a clean-up, this ends at a refusal: the node of that
+    /// name may be another one later.
+    pub(in crate::client) fn delete_guaranteed(&self, node: String, version: Version) {
+        let delete = op::Delete::new(node).version(version);
+        self.send(delete, Repeat::Idempotent, Duration::ZERO, Self::warn_of_refusal);
+    }
+
+    /// Reads behind a `sync`, so that the reply shows every earlier request of this client: one
+    /// that is still queued here or in the server, and one that was sent to another server.
+    ///
+    /// The read is sent only after the reply to the `sync`. From then on, this client cannot
+    /// connect to a server that is behind it.
+    pub(crate) fn read<O: Read + 'static>(
+        &self,
+        op: O,
+        then: impl FnOnce(&Self, Result<O::Reply>) + Send + 'static,
+    ) {
+        self.send(
+            op::Sync::new("/"),
+            Repeat::Read,
+            self.pause,
+            |background, synced| match synced {
+                Ok(_) => background.send(op, Repeat::Read, Duration::ZERO, then),
+                Err(error) => then(background, Err(error)),
+            },
+        );
+    }
+
+    /// Commits a transaction that does no harm if it is sent twice.
+    pub(crate) fn commit(
+        &self,
+        transaction: Transaction<'static>,
+        then: impl FnOnce(&Self, Result<Vec<OpResult>>) + Send + 'static,
+    ) {
+        self.send(transaction, Repeat::Idempotent, Duration::ZERO, then);
+    }
+
+    /// Sends a read once, after `pause`, and calls `done` on the event thread. The read has no
+    /// deadline. Dropping the returned value removes its watch, which has no use if the read fails.
+    pub(crate) fn submit_with<O: Operation>(
+        client: &Client,
+        pause: Duration,
+        mut op: O,
+        done: impl FnOnce(Result<O::Reply>) + Send + 'static,
+    ) -> Result<Option<ArmedWatch>> {
+        client.check_fork(O::NAME, op.path())?;
+        let (scope, mut frame) = (client.scope(), Buffer::default());
+        let (encoded, decode_state) = op.encode(&scope.chroot, &mut frame)?;
+        let epoch = scope.check_session(O::NAME, op.path())?;
+        let run = decoding::<O>(scope.clone(), op.path(), decode_state, done);
+        let token = Completion::callback(run, None, scope.shared.events.clone());
+        let armed = scope.queue(frame, 1, encoded, token, epoch, Entry::Background(pause));
+        let armed = armed.map_err(|_| scope.ended(O::NAME, op.path()))?;
+        Ok(armed.map(|(path, id)| ArmedWatch::new(path, id, scope.shared.clone())))
     }
 
     /// Counts a request that was abandoned after it was sent. Requests are answered in order, so
     /// the server has caught up with it once it answers this read.
-    pub(crate) fn count_left_behind(&self) {
+    pub(super) fn count_left_behind(&self) {
         self.scope.shared.left_behind.fetch_add(1, Ordering::Relaxed);
-        self.ask(op::Exists::new("/"), |background, _| {
+        self.send(op::Exists::new("/"), Repeat::Read, Duration::ZERO, |background, _| {
             background.scope.shared.left_behind.fetch_sub(1, Ordering::Relaxed);
+            background.scope.shared.waiters.wake_all();
         });
     }
 
-    /// Repeats a request until a server has given a final reply. `then` gets that reply, or an
-    /// error if there will be none: the client was closed, or the session that the handle is bound
-    /// to has expired. `then` must not block.
-    ///
-    /// A write may be applied twice, if its first reply was lost.
-    pub(crate) fn ask<O: Operation + 'static>(
+    /// Sends a request after `pause`, and repeats it as a patient call does. `then` gets the final
+    /// reply, or an error if there will be none: the client was closed, or the session that the
+    /// handle is bound to has expired. `then` must not block.
+    fn send<O: Operation + 'static>(
         &self,
-        op: O,
-        then: impl FnOnce(&Self, Result<O::Reply>) + Send + 'static,
-    ) {
-        self.ask_after(Duration::ZERO, false, op, then);
-    }
-
-    /// Makes a write that must not be applied twice. Like [`ask`](Self::ask), but if its reply was
-    /// lost, `then` gets that error.
-    pub(crate) fn ask_once<O: Operation + 'static>(
-        &self,
-        op: O,
-        then: impl FnOnce(&Self, Result<O::Reply>) + Send + 'static,
-    ) {
-        self.ask_after(Duration::ZERO, true, op, then);
-    }
-
-    /// Makes the request after a pause.
-    fn ask_after<O: Operation + 'static>(
-        &self,
-        pause: Duration,
-        is_once: bool,
         mut op: O,
+        repeat: Repeat,
+        pause: Duration,
         then: impl FnOnce(&Self, Result<O::Reply>) + Send + 'static,
     ) {
-        let mut frame = Buffer::default();
-        let encoded = op.encode(&self.scope.chroot, &mut frame);
-        let standing = self.scope.check_session(O::NAME, op.path());
-        let (Encoded { op: opcode, change, .. }, decode_state, epoch) = match (encoded, standing) {
-            (Ok((encoded, decode_state)), Ok(epoch)) => (encoded, decode_state, epoch),
-            (Err(error), _) | (_, Err(error)) => return then(self, Err(error)),
-        };
-        let (background, under_way) = (self.clone(), self.scope.shared.background.clone());
-        let run = move |outcome: Outcome| {
+        let (scope, mut frame) = (&self.scope, Buffer::default());
+        let encoded = op.encode(&scope.chroot, &mut frame);
+        let ((encoded, decode_state), epoch) =
+            match (encoded, scope.check_session(O::NAME, op.path())) {
+                (Ok(encoded), Ok(epoch)) => (encoded, epoch),
+                (Err(error), _) | (_, Err(error)) => return then(self, Err(error)),
+            };
+        // A detach does not wait for a clean-up that was refused.
+        let clean_up = self.pause.is_zero().then(|| scope.shared.clean_ups.begin());
+        let background = self.clone();
+        let token = Completion::on_io_thread(move |outcome| {
             let at = || At::new(O::NAME, op.path());
-            let answer = decode::<O>(outcome, decode_state, &background.scope, at);
-            let next = pause_after(&answer, pause);
-            match answer {
-                Err(error)
-                    if background.scope.goes_on(&error)
-                        && !(is_once && error.applied() == Applied::Unknown) =>
-                {
-                    background.ask_after(next, is_once, op, then);
-                }
-                answer => then(&background, answer),
+            let reply = decode::<O>(outcome, decode_state, &background.scope, at);
+            if reply.as_ref().is_err_and(|error| repeat.permits(&background.scope, error)) {
+                background.send(op, repeat, pause_after(&reply, pause), then);
+            } else {
+                then(&background, reply);
             }
             // Only now, when the next request of the same task is under way.
-            drop(under_way);
-        };
-        let token = Completion::on_io_thread(run);
-        let request = Request { frame, count: 1, op: opcode, change, token };
-        let submit = Submit { request, epoch, patient: true, pipeline: None };
+            drop(clean_up);
+        });
         // If the IO thread has ended, there is nothing left to do.
-        let shared = &self.scope.shared;
-        let _ = shared.command(submit.after(jittered(pause), &shared.in_flight_limit));
+        let entry = Entry::Background(jittered(pause, fastrand::f64()));
+        let _ = scope.queue(frame, 1, encoded, token, epoch, entry);
     }
 
-    /// Deletes `node`, whose name nobody uses again.
-    pub(crate) fn delete(&self, node: String, version: Version) {
-        let delete = op::Delete::new(node).version(version);
-        self.ask(delete, |background, deleted| background.note_deleted(&deleted));
+    /// Starts a clean-up `again`, after a pause, if its `result` is a refusal that may pass.
+    pub(crate) fn continue_after<T>(&self, result: Result<T>, again: impl FnOnce(&Self)) {
+        match result {
+            Err(error) if error.code() == Some(Code::NoAuth) => {
+                if self.pause.is_zero() {
+                    self.warn(format!("will be tried again: {error}"));
+                }
+                again(&Self { scope: self.scope.clone(), pause: FORBIDDEN.after(self.pause) });
+            }
+            result => self.warn_of_refusal(result),
+        }
     }
 
-    /// Logs a warning if a node stays because a server refused to delete it.
-    pub(crate) fn note_deleted(&self, deleted: &Result<()>) {
-        match deleted {
-            Err(error @ Error::Refused { .. }) if error.code() != Some(Code::NoNode) => {
+    /// Logs a warning if a node stays because a server refused a request.
+    fn warn_of_refusal<T>(&self, result: Result<T>) {
+        match result {
+            Err(error @ Error::Refused { .. }) if !error.is_no_node() => {
                 self.warn(format!("no further attempt: {error}"));
             }
             // The node was deleted, or it is deleted with its session.
@@ -130,35 +229,11 @@ impl Background {
         }
     }
 
-    /// Deletes the nodes under `parent` whose names start with `unique`, the prefix of an abandoned
-    /// create.
-    ///
-    /// The create may still be queued in this client or in the server. Requests made now are
-    /// processed after it; on another server, the `sync` waits for it. The children are listed only
-    /// after the reply to the sync, because from then on this client can no longer connect to a
-    /// server that is behind it.
-    pub(crate) fn delete_named(&self, parent: String, unique: String) {
-        self.ask(op::Sync::new(parent.clone()), move |background, synced| {
-            if synced.is_err() {
-                return;
-            }
-            let list = op::GetChildren::new(parent.clone());
-            background.ask(list, move |background, listed| match listed {
-                Ok(names) => {
-                    for name in names.iter().filter(|name| name.starts_with(&unique)) {
-                        background.delete(path::join(&parent, name), Version::Any);
-                    }
-                }
-                Err(error @ Error::Refused { .. }) if error.code() != Some(Code::NoNode) => {
-                    background.warn(format!("cannot look for {unique}: {error}"));
-                }
-                Err(_) => {}
-            });
-        });
-    }
-
     /// Logs a warning on the event thread.
     fn warn(&self, line: String) {
         let _ = self.scope.shared.events.send(Event::Warn(line));
     }
 }
+
+/// The pauses between the attempts of a clean-up that has no permission.
+const FORBIDDEN: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));

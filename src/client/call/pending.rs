@@ -1,21 +1,21 @@
 //! Waiting for a reply, up to the call's deadline.
 //!
-//! The waiting thread checks the deadline itself, in [`wait`], and then abandons the call. No thread
-//! waits for a call with a callback, so the IO thread checks that deadline.
+//! The waiting thread checks the deadline itself, in [`wait`], and then abandons the call. No
+//! thread waits for a call with a callback, so the IO thread checks that deadline.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::client::Scope;
-use crate::client::call::background::Background;
 use crate::client::op::Operation;
 use crate::client::op::sealed::{Answer, ReplyError};
 use crate::client::short_path::ShortPath;
+use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::io::command::Command;
 use crate::io::handoff::slot::Slot;
-use crate::io::shared::{Packed, Shared};
+use crate::io::shared::Shared;
 use crate::proto::code::Code;
 use crate::session::{Failure, Outcome, Reply};
 
@@ -37,6 +37,20 @@ pub(crate) fn decode<O: Operation>(
         Outcome::Batch(_) => {
             Err(ReplyError::Shape("the answers of a batch").into_error(at(), chroot, identities))
         }
+    }
+}
+
+/// Like [`decode`], for the end of a wait.
+#[inline]
+pub(super) fn decode_waited<O: Operation>(
+    waited: Waited,
+    decode_state: O::DecodeState,
+    scope: &Scope,
+    at: impl FnOnce() -> Box<At>,
+) -> Result<O::Reply> {
+    match waited {
+        Waited::Outcome(outcome) => decode::<O>(outcome, decode_state, scope, at),
+        Waited::Forked => Err(Error::Forked { at: at() }),
     }
 }
 
@@ -135,14 +149,14 @@ pub struct Pending<T> {
 struct Rest<T> {
     slot: Slot,
     scope: Arc<Scope>,
-    deadline: Packed,
+    deadline: Deadline,
     path: ShortPath,
     decode: Decode<T>,
 }
 
 impl<T> Rest<T> {
     fn deadline(&self) -> Option<Instant> {
-        self.scope.shared.unpack(self.deadline)
+        self.deadline.0
     }
 
     fn decode(self, waited: Waited) -> Result<T> {
@@ -155,7 +169,7 @@ impl<T> Pending<T> {
         op: &O,
         decode_state: O::DecodeState,
         mut slot: Slot,
-        deadline: Option<Instant>,
+        deadline: Deadline,
         scope: Arc<Scope>,
     ) -> Self {
         slot.is_pending = true;
@@ -167,7 +181,6 @@ impl<T> Pending<T> {
                 Waited::Forked => Err(Error::Forked { at: at() }.unsure()),
             }
         };
-        let deadline = scope.shared.pack(deadline);
         let path = ShortPath::from(op.path());
         Self { rest: Some(Rest { slot, scope, deadline, path, decode: Box::new(decode) }) }
     }
@@ -233,31 +246,15 @@ impl<T> Pending<T> {
         }
     }
 
-    /// Waits for the reply until `deadline`, then abandons the request; the error says whether it
-    /// was sent. For recipes, whose requests have no deadline of their own.
-    pub(crate) fn wait_or_give_up(mut self, deadline: Option<Instant>) -> Result<T> {
-        let Some(rest) = self.rest.take() else { return Err(taken()) };
-        let waited = wait(&rest.slot, deadline, Instant::now(), &rest.scope.shared);
-        rest.decode(waited)
-    }
-
-    /// Abandons the request of a recipe, which counts as left behind until the server has caught up
-    /// with it.
-    pub(crate) fn leave_behind(mut self) {
-        let Some(rest) = self.rest.take() else { return };
-        if matches!(give_up(&rest.slot, &rest.scope.shared), Ok(true)) {
-            Background::of_scope(rest.scope).count_left_behind();
-        }
-    }
-
-    /// Abandons the request. Returns `Ok` with the reply if it has already arrived, otherwise `Err`
-    /// with whether the request was sent.
-    pub(crate) fn take_back(mut self) -> Result<Result<T>, bool> {
-        let Some(rest) = self.rest.take() else { return Ok(Err(taken())) };
-        match give_up(&rest.slot, &rest.scope.shared) {
-            Ok(sent) => Err(sent),
-            Err(outcome) => Ok(rest.decode(Waited::Outcome(outcome))),
-        }
+    /// Lets a call wait for the reply by its own rules. If `wait` fails, it has abandoned the
+    /// request.
+    pub(super) fn wait_by(
+        mut self,
+        wait: impl FnOnce(&Arc<Scope>, &Slot) -> Result<Waited>,
+    ) -> Result<Result<T>> {
+        let rest = self.rest.take().ok_or_else(taken)?;
+        let waited = wait(&rest.scope, &rest.slot)?;
+        Ok(rest.decode(waited))
     }
 
     fn take(&mut self, waited: Waited) -> Result<T> {

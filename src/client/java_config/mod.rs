@@ -1,7 +1,7 @@
 //! The settings of the Java client: its properties file, and its JAAS file.
 //!
-//! Source: `ZKClientConfig`, `ZKConfig`, `X509Util`, `SaslServerPrincipal`, and the administrator's guide,
-//! "Configuration Parameters".
+//! Source: `ZKClientConfig`, `ZKConfig`, `X509Util`, `SaslServerPrincipal`, and the administrator's
+//! guide, "Configuration Parameters".
 
 mod jaas;
 mod properties;
@@ -22,9 +22,9 @@ use crate::io::security::tls::source::CONVERT_STORE;
 
 impl ClientBuilder {
     /// Uses the TLS and SASL settings of a Java client. They come from its properties file
-    /// (`zookeeper.client.config`) and from its JAAS file (`java.security.auth.login.config`). If Java gets the
-    /// properties as `-D` options, copy them into a file, one per line and without the `-D`. Requires the features
-    /// `tls`, `sasl` and `gssapi`.
+    /// (`zookeeper.client.config`) and from its JAAS file (`java.security.auth.login.config`). If
+    /// Java gets the properties as `-D` options, copy them into a file, one per line and without
+    /// the `-D`. Requires the features `tls`, `sasl` and `gssapi`.
     ///
     /// ```no_run
     /// use zookeeper_blocking::Client;
@@ -35,24 +35,27 @@ impl ClientBuilder {
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
     ///
-    /// Settings of `zookeeper.ssl` replace all of an earlier call of [`tls`](Self::tls). Without any, that call
-    /// stays in effect.
+    /// Settings of `zookeeper.ssl` replace all of an earlier call of [`tls`](Self::tls). Without
+    /// any, that call stays in effect.
     ///
-    /// Pass an empty path if the Java client has no such file. A JAAS file must have a section for the client,
-    /// unless `zookeeper.sasl.client` is `false`.
+    /// Pass an empty path if the Java client has no such file. A JAAS file must have a section for
+    /// the client, unless `zookeeper.sasl.client` is `false`.
     ///
-    /// If this client does not support a setting of `zookeeper.ssl`, `zookeeper.sasl` or `javax.net.ssl`, the call
-    /// fails with an error that names it. Settings for other purposes, such as `jute.maxbuffer`, are ignored. For
-    /// `java.security.krb5.conf`, set the environment variable `KRB5_CONFIG`. These things differ from Java:
+    /// If this client does not support a setting of `zookeeper.ssl`, `zookeeper.sasl` or
+    /// `javax.net.ssl`, the call fails with an error that names it. Settings for other purposes,
+    /// such as `jute.maxbuffer`, are ignored. For `java.security.krb5.conf`, set the environment
+    /// variable `KRB5_CONFIG`. These things differ from Java:
     ///
     /// * Certificates and keys must be in PEM format, which Java can read too.
     /// * With `hostnameVerification=false`, the certificate must still be signed by a trusted CA.
     /// * If the SASL login fails, Java continues without it. This client does not.
     /// * With Kerberos, all addresses of one host name must have the same principal.
-    /// * If there is a key store or a trust store, `zookeeper.client.secure` must be set, if only to `false`.
+    /// * If there is a key store or a trust store, `zookeeper.client.secure` must be set, if only
+    ///   to `false`.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if a file cannot be read, or contains a setting that this client does not have.
+    /// [`Error::Invalid`] if a file cannot be read, or contains a setting that this client does not
+    /// have.
     #[doc(alias("zookeeper.client.config", "ZKClientConfig", "java.security.auth.login.config"))]
     pub fn java_config(self, properties: impl AsRef<Path>, jaas: impl AsRef<Path>) -> Result<Self> {
         let (properties, jaas) = (read(properties.as_ref())?, read(jaas.as_ref())?);

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 pub(super) struct Properties(BTreeMap<String, String>);
 
 impl Properties {
-    /// Parses lines of `key=value`, `key: value` or `key value`, with comments, escapes and continued lines.
+    /// Parses lines of `key=value`, `key: value` or `key value`, with comments, escapes and
+    /// continued lines.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let mut settings = BTreeMap::new();
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
@@ -27,7 +28,8 @@ impl Properties {
                     .iter()
                     .any(|next| value.contains(next))
             {
-                // It would be skipped like any setting of another library, even if it switches TLS on.
+                // It would be skipped like any setting of another library, even if it switches TLS
+                // on.
                 return Err(format!("{key}: write one setting per line, without `-D`"));
             }
             // `ZKConfig` removes the spaces at the end too.

@@ -23,7 +23,7 @@ pub use crate::proto::reply::AuthInfo;
 /// the path.
 ///
 /// This is not a quorum operation: a former leader that does not know yet that it has been replaced
-/// can still reply (ZOOKEEPER-1675, ZOOKEEPER-2136).
+/// can still reply.
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct Sync<'a> {
@@ -199,6 +199,10 @@ impl Encode for GetConfig {
 
     fn is_read(&self) -> bool {
         true
+    }
+
+    fn sets_watch(&self) -> bool {
+        self.watcher.is_some()
     }
 
     fn encode(&mut self, _: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {

@@ -115,7 +115,7 @@ impl<'a> Create<'a> {
     }
 
     /// Also requests the new node's [`Stat`] (`create2`, requires ZooKeeper 3.5). In a transaction,
-    /// servers before 3.9 do not return it, and [`Created::stat`] is `None` (ZOOKEEPER-4026).
+    /// servers before 3.9 do not return it, and [`Created::stat`] is `None`.
     #[doc(alias("create2", "zoo_create2", "storingStatIn", "include_data"))]
     pub fn with_stat(mut self) -> Self {
         self.with_stat = true;

@@ -17,9 +17,10 @@
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```
 
-// To add an operation: its number goes into `proto/opcode.rs`, its records into `proto/request.rs` and
-// `proto/reply.rs`, its type into one of the files below, its plain method into `client/plain.rs`, its
-// decoder into the list in `fuzzing/replies.rs`, and its test into `tests/live/client/operations.rs`.
+// To add an operation: its number goes into `proto/opcode.rs`, its records into `proto/request.rs`
+// and `proto/reply.rs`, its type into one of the files below, its plain method into
+// `client/plain.rs`, its decoder into the list in `fuzzing/replies.rs`, and its test into
+// `tests/live/client/operations.rs`.
 
 mod admin;
 mod create;
@@ -65,7 +66,8 @@ pub trait Operation: sealed::Encode {
     /// The result of the operation.
     type Reply: Send + 'static;
 
-    /// Decodes the reply. `decode_state` is what [`sealed::Encode::encode`] returned with the request.
+    /// Decodes the reply. `decode_state` is what [`sealed::Encode::encode`] returned with the
+    /// request.
     #[doc(hidden)]
     fn decode(
         answer: Answer<'_>,
@@ -87,6 +89,11 @@ pub(crate) mod sealed {
 
         /// Whether the operation only reads, so that it can be repeated safely.
         fn is_read(&self) -> bool {
+            false
+        }
+
+        /// Whether the operation sets a watch, so that it can be encoded only once.
+        fn sets_watch(&self) -> bool {
             false
         }
 

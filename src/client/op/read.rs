@@ -78,10 +78,14 @@ macro_rules! watched_read {
             }
 
             fn is_read(&self) -> bool {
-                    true
-                }
+                true
+            }
 
-                fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
+            fn sets_watch(&self) -> bool {
+                self.watcher.is_some()
+            }
+
+            fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
                 let path = server_path($method, &self.path, chroot)?;
                 let watcher = self.watcher.take();
                 let watch = watcher.is_some();

@@ -71,6 +71,10 @@ impl Encode for AddWatch<'_> {
         &self.path
     }
 
+    fn sets_watch(&self) -> bool {
+        self.watcher.is_some()
+    }
+
     fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
         let path = server_path("add_watch", &self.path, chroot)?;
         let (mode, kind) = match self.mode {

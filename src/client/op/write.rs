@@ -26,7 +26,7 @@ pub enum Version {
     ///
     /// `Exactly(-1)` is refused with an error. In the protocol, -1 means *any version*, so the
     /// server would overwrite the node unconditionally. (On servers before 3.9, a node's version
-    /// can wrap around to -1; see ZOOKEEPER-4743.)
+    /// can wrap around to -1.)
     Exactly(i32),
 }
 

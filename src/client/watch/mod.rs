@@ -1,4 +1,7 @@
 //! The receivers of a watch's events: a callback or a handle.
+//!
+//! [`queue`] collects the events of many watches, [`states`] reports the states of the session, and
+//! `poll_queue` passes events to a program's main loop.
 
 #[cfg(unix)]
 pub(crate) mod poll_queue;
@@ -8,8 +11,6 @@ pub(crate) mod states;
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-use crossbeam_channel::Sender;
 
 use crate::client::chroot::Chroot;
 use crate::io::command::Command;
@@ -146,14 +147,9 @@ impl Watch {
         std::iter::from_fn(|| self.try_recv().ok())
     }
 
-    /// The queue of the events, for another thread that has to know whether there are any.
-    pub(crate) fn queue(&self) -> WatchEvents {
-        self.events.clone()
-    }
-
-    /// Drops `bell` as soon as there is an event, or it is certain that there will be no more.
-    pub(crate) fn ring(&self, bell: Sender<()>) {
-        self.events.ring(bell);
+    /// Returns the queue of the events.
+    pub(crate) fn events(&self) -> &WatchEvents {
+        &self.events
     }
 
     /// Whether there is an event, or it is certain that there will be no more. The event stays in

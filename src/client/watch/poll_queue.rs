@@ -88,8 +88,8 @@ impl Signal {
 }
 
 impl<T> PollSender<T> {
-    /// Queues `item` and makes the receiver's descriptor readable. Does not block. The item is dropped if the
-    /// receiver no longer exists.
+    /// Queues `item` and makes the receiver's descriptor readable. Does not block. The item is
+    /// dropped if the receiver no longer exists.
     pub fn send(&self, item: T) {
         if self.items.send(item).is_ok() {
             self.signal.set();

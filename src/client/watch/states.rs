@@ -83,7 +83,8 @@ impl fmt::Debug for StateEvents {
     }
 }
 
-/// The handle of a state listener. Dropping it removes the listener. A call that has begun continues.
+/// The handle of a state listener. Dropping it removes the listener. A call that has begun
+/// continues.
 #[must_use = "dropping it removes the listener"]
 pub struct StateListener {
     id: ListenerId,
@@ -125,7 +126,7 @@ impl Client {
         let events = StateEvents { id, states, shared };
         // The IO thread may notice a lost connection before it reads this command. Wait until it
         // has taken the command, so that no state after this call is missed.
-        match receive(&is_taken, self.deadline(Instant::now())) {
+        match receive(&is_taken, self.call_deadline().0) {
             Ok(()) => Ok(events),
             Err(RecvTimeoutError::Timeout) => {
                 Err(Error::Timeout { sent: false, at: At::new("subscribe", "") })

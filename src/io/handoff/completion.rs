@@ -5,15 +5,15 @@
 //! `Closed`. So no caller is left waiting.
 
 use crate::io::handoff::event::{Callback, Event};
-use crate::io::handoff::event_queue::EventSender;
 use crate::io::handoff::primitives::Instant;
-use crate::io::handoff::slot::{Abandoned, Slot, Wait, Wake};
+use crate::io::handoff::slot::{Abandoned, Slot, Waits, Wake};
 use crate::session::{Failure, Outcome};
+use crossbeam_channel::Sender;
 
 struct Closure<F> {
     run: F,
     deadline: Option<Instant>,
-    events: Option<EventSender<Event>>,
+    events: Option<Sender<Event>>,
 }
 
 impl<F: FnOnce(Outcome) + Send> Callback for Closure<F> {
@@ -21,7 +21,7 @@ impl<F: FnOnce(Outcome) + Send> Callback for Closure<F> {
         self.deadline
     }
 
-    fn events(&self) -> Option<&EventSender<Event>> {
+    fn events(&self) -> Option<&Sender<Event>> {
         self.events.as_ref()
     }
 
@@ -54,7 +54,7 @@ impl Completion {
     pub(crate) fn callback(
         run: impl FnOnce(Outcome) + Send + 'static,
         deadline: Option<Instant>,
-        events: EventSender<Event>,
+        events: Sender<Event>,
     ) -> Self {
         let events = Some(events);
         Self(Some(Slot::with_callback(Box::new(Closure { run, deadline, events }))))
@@ -81,17 +81,20 @@ impl Completion {
         self.0.as_ref().is_some_and(Slot::claim)
     }
 
-    /// Records whether the request waits for the next connection if this one is lost before it is
-    /// sent.
-    pub(crate) fn set_wait(&mut self, wait: Wait) {
+    /// Records what the request waits for. That stays with it while it is in the session machine.
+    pub(crate) fn set_waits(&mut self, waits: Waits, is_pipelined: bool) {
         if let Some(slot) = &mut self.0 {
-            slot.wait = wait;
+            (slot.waits, slot.is_pipelined) = (waits, is_pipelined);
         }
     }
 
-    /// Returns what was [set](Self::set_wait).
-    pub(crate) fn wait(&self) -> Wait {
-        self.0.as_ref().map_or(Wait::No, |slot| slot.wait)
+    /// Whether the request waits for a connection even if the client's calls do not.
+    pub(crate) fn waits_always(&self) -> bool {
+        self.0.as_ref().is_some_and(|slot| slot.waits == Waits::Always)
+    }
+
+    pub(crate) fn is_pipelined(&self) -> bool {
+        self.0.as_ref().is_some_and(|slot| slot.is_pipelined)
     }
 
     /// Takes [`claim`](Self::claim) back. Returns false if nobody waits for the outcome any more.

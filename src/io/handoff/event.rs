@@ -1,11 +1,11 @@
 //! The tasks of the event thread, and the callbacks in them.
 
-use crate::io::handoff::event_queue::EventSender;
 use crate::io::handoff::primitives::Instant;
 use crate::session::Outcome;
 use crate::session::event::WatchedEvent;
 use crate::session::state::SessionState;
 use crate::session::watches::WatchId;
+use crossbeam_channel::Sender;
 
 /// The callback of a watch.
 pub(crate) type WatchCallback = Box<dyn FnMut(WatchedEvent) + Send>;
@@ -66,7 +66,7 @@ pub(crate) trait Callback: Send {
     fn deadline(&self) -> Option<Instant>;
 
     /// Returns the queue of the event thread, if the callback runs there.
-    fn events(&self) -> Option<&EventSender<Event>>;
+    fn events(&self) -> Option<&Sender<Event>>;
 
     /// Calls the callback, on the event thread or on the IO thread.
     fn run(self: Box<Self>, outcome: Outcome);

@@ -8,14 +8,15 @@
 //! request that is larger than the limit is sent too.
 //!
 //! Waiting callers are served in order. A batch needs many places at once, and would wait for ever
-//! if other callers could take each place as it becomes free. Only the first in line is woken: each reply
-//! would otherwise cost a thread switch for every waiting caller.
+//! if other callers could take each place as it becomes free. Only the first in line is woken: each
+//! reply would otherwise cost a thread switch for every waiting caller.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use crate::io::handoff::primitives::atomic::{AtomicU64, Ordering};
-use crate::io::handoff::primitives::{Arc, Condvar, Instant, Mutex};
+use crate::io::handoff::primitives::thread::{self, Thread};
+use crate::io::handoff::primitives::{Instant, Mutex};
+use crate::io::handoff::waiters::sleep;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -24,8 +25,8 @@ pub(crate) struct InFlightLimit {
     byte_limit: u64,
     /// The number of requests, their bytes in units of [`BYTE`], and [`LINE`].
     word: AtomicU64,
-    /// The waiting callers, in order. Each waits for its own condition.
-    line: Mutex<VecDeque<Arc<Condvar>>>,
+    /// The waiting callers, in order.
+    line: Mutex<VecDeque<Thread>>,
 }
 
 impl InFlightLimit {
@@ -70,7 +71,7 @@ impl InFlightLimit {
     }
 
     /// Waits for enough places. Returns false if there were none by `deadline`, or if `give_up`
-    /// returns true.
+    /// returns true. Whoever makes it true must unpark the thread.
     pub(crate) fn enter(
         &self,
         n: usize,
@@ -82,33 +83,26 @@ impl InFlightLimit {
             return true;
         }
         let mut line = self.line.lock();
-        let turn = Arc::new(Condvar::new());
-        line.push_back(turn.clone());
+        line.push_back(thread::current());
         // Set before the next check of the free places. A request that completed before this step
-        // has freed a place that the check finds; one that completes after it sees the flag. The
-        // lock ensures that its notification cannot fall between our check and our wait.
+        // has freed a place that the check finds; one that completes after it sees the flag.
         self.word.fetch_or(LINE, Ordering::AcqRel);
-        let entered = loop {
-            let is_first = line.front().is_some_and(|first| Arc::ptr_eq(first, &turn));
-            if is_first && self.step_in(n, bytes, |_| true) {
-                break true;
-            }
-            let now = Instant::now();
-            if give_up() || deadline.is_some_and(|deadline| now >= deadline) {
-                break false;
-            }
-            let look = now + LOOK_AFTER;
-            let until = deadline.map_or(look, |deadline| deadline.min(look));
-            turn.wait_until(&mut line, until);
-        };
-        line.retain(|other| !Arc::ptr_eq(other, &turn));
+        drop(line);
+        let id = thread::current().id();
+        let entered = sleep([], deadline, || {
+            let is_first = self.line.lock().front().is_some_and(|first| first.id() == id);
+            let entered = is_first && self.step_in(n, bytes, |_| true);
+            (entered || give_up()).then_some(entered)
+        });
+        let mut line = self.line.lock();
+        line.retain(|other| other.id() != id);
         if let Some(next) = line.front() {
             // There may also be a place for the next one.
-            next.notify_all();
+            next.unpark();
         } else {
             self.word.fetch_and(!LINE, Ordering::AcqRel);
         }
-        entered
+        entered == Some(true)
     }
 
     /// Records that `n` requests are complete, and that `bytes` bytes were sent or dropped.
@@ -129,7 +123,7 @@ impl InFlightLimit {
     /// Wakes the first in line. The others could not enter before it.
     pub(crate) fn notify_first(&self) {
         if let Some(first) = self.line.lock().front() {
-            first.notify_all();
+            first.unpark();
         }
     }
 
@@ -169,9 +163,6 @@ const BYTE: u64 = 1 << 25;
 /// for the one request beyond the limit of bytes.
 const MOST_REQUESTS: usize = 1 << 24;
 const MOST_BYTES: u64 = 1 << 37;
-
-/// How often a waiting caller checks whether to give up.
-const LOOK_AFTER: Duration = Duration::from_millis(50);
 
 #[cfg(test)]
 mod tests {

@@ -10,7 +10,7 @@ pub(crate) use std::thread;
 pub(crate) use std::thread_local;
 pub(crate) use std::time::Instant;
 
-pub(crate) use parking_lot::{Condvar, Mutex, MutexGuard};
+pub(crate) use parking_lot::{Mutex, MutexGuard};
 
 /// Those of the standard library, where they work better.
 pub(crate) mod standard {

@@ -1,8 +1,8 @@
 //! The entries where callers wait for replies. Each gets exactly one outcome.
 //!
 //! A [`Slot`] refers to one entry in a slab of entries. The caller has one end, and the
-//! [`Completion`](crate::io::handoff::completion::Completion) that is sent with the request has the other.
-//! Its state is one atomic word:
+//! [`Completion`](crate::io::handoff::completion::Completion) that is sent with the request has the
+//! other. Its state is one atomic word:
 //!
 //! ```text
 //!             claim()
@@ -16,9 +16,9 @@
 //! These races are possible, and each has one winner:
 //! * *Deadline against sending.* `claim` and `abandon` both leave QUEUED by compare-exchange. So if
 //!   a caller learns that its request was not sent, the IO thread will not send it later.
-//! * *Reply against deadline.* `complete` and `abandon` take the entry's lock. If the reply is first,
-//!   the caller returns it although it is late. If the deadline is first, `complete` reports that,
-//!   and the IO thread undoes what the reply has set up.
+//! * *Reply against deadline.* `complete` and `abandon` take the entry's lock. If the reply is
+//!   first, the caller returns it although it is late. If the deadline is first, `complete` reports
+//!   that, and the IO thread undoes what the reply has set up.
 //! * *Reuse.* A thread starts its slab again only when nobody else refers to it (`Arc::get_mut`).
 //!   After a timeout, the entry remains with the IO thread, so a late reply can never reach another
 //!   call.
@@ -34,6 +34,7 @@ use crate::io::handoff::group_wait::GroupWait;
 use crate::io::handoff::primitives::atomic::{AtomicU8, Ordering};
 use crate::io::handoff::primitives::thread::{self, Thread};
 use crate::io::handoff::primitives::{Arc, Instant, Mutex, MutexGuard, thread_local};
+use crate::io::handoff::waiters::NO_DEADLINE;
 use crate::session::Outcome;
 
 const QUEUED: u8 = 0;
@@ -83,14 +84,16 @@ pub(crate) enum Wake {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Abandoned;
 
-/// Whether a request waits for a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wait {
-    No,
-    /// As the client's option says.
-    AsCallsDo,
-    /// Whatever the client's option says.
-    Patient,
+/// What a call and its requests wait for: a connection, and a place among the requests in flight.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Waits {
+    /// As the client's options say.
+    #[default]
+    AsConfigured,
+    /// The same, but after its first request always for a place: its own requests may fill them.
+    ForOwnRequests,
+    /// For both, whatever the client's options say.
+    Always,
 }
 
 /// One end of an entry in a slab.
@@ -100,8 +103,9 @@ pub(crate) struct Slot {
     at: u8,
     /// Whether a callback was stored there, to know it without the lock.
     callback: bool,
-    /// Whether the request waits for the next connection if this one is lost before it is sent.
-    pub(crate) wait: Wait,
+    pub(crate) waits: Waits,
+    /// Whether the request belongs to a pipeline, and so must not move to another connection.
+    pub(crate) is_pipelined: bool,
     /// Whether the request has a lasting effect even if its reply is dropped: it sets a watch with
     /// a user's callback.
     pub(crate) stays: bool,
@@ -148,7 +152,15 @@ impl Slot {
         };
         // While the thread is ending, its slab is no longer kept.
         let _ = KEPT.try_with(|kept| kept.set(Some((slab.clone(), at + 1))));
-        Self { slab, at, callback: false, wait: Wait::No, stays: false, is_pending: false }
+        Self {
+            slab,
+            at,
+            callback: false,
+            waits: Waits::AsConfigured,
+            is_pipelined: false,
+            stays: false,
+            is_pending: false,
+        }
     }
 
     /// Like [`take`](Self::take), for a callback.
@@ -241,8 +253,8 @@ impl Slot {
         let _callback = std::mem::take(&mut *self.waiting());
     }
 
-    /// Returns the outcome, if it has arrived. Does not wait for the lock: in a forked child, the IO
-    /// thread may hold it for ever.
+    /// Returns the outcome, if it has arrived. Does not wait for the lock: in a forked child, the
+    /// IO thread may hold it for ever.
     pub(crate) fn try_take(&self) -> Option<Outcome> {
         if !self.is_done() {
             return None;
@@ -261,9 +273,9 @@ impl Slot {
     /// Also returns `None` if `is_served` reports that this process was forked and has no IO
     /// thread. A waiting thread cannot fork, so this is checked only once. In the group, that is
     /// before the first sleep, because a lock or the caller with the time limit may have remained
-    /// in the parent. The lock of a [pending](Self::is_pending) request may have remained there too.
-    /// Otherwise it is after a short sleep, because most replies arrive sooner, and the check is a
-    /// system call.
+    /// in the parent. The lock of a [pending](Self::is_pending) request may have remained there
+    /// too. Otherwise it is after a short sleep, because most replies arrive sooner, and the check
+    /// is a system call.
     pub(crate) fn wait_until(
         &self,
         deadline: Option<Instant>,
@@ -295,7 +307,7 @@ impl Slot {
                 let strict = left.filter(|left| *left < SHORT_SLEEP);
                 group.wait(strict.unwrap_or(SHORT_SLEEP), strict.is_some(), || self.is_done());
             } else {
-                let most = if is_long { LONG_SLEEP } else { SHORT_SLEEP };
+                let most = if is_long { NO_DEADLINE } else { SHORT_SLEEP };
                 // A wake-up between `register` and this line is not lost, because `unpark` leaves a
                 // token.
                 thread::park_timeout(left.map_or(most, |left| left.min(most)));
@@ -305,6 +317,11 @@ impl Slot {
             }
             now = Instant::now();
         }
+    }
+
+    /// Returns the outcome if it has arrived. Otherwise its arrival will unpark the calling thread.
+    pub(crate) fn poll(&self) -> Option<Outcome> {
+        self.register(false)
     }
 
     /// Registers how the caller will wait, or returns the outcome if it has already arrived.
@@ -339,10 +356,6 @@ impl Slot {
 
 /// How long a caller sleeps at first, and the time limit of the group.
 const SHORT_SLEEP: Duration = Duration::from_millis(50);
-
-/// After the short sleep, a caller sleeps until the reply or the deadline. This stands for no
-/// deadline.
-const LONG_SLEEP: Duration = Duration::from_secs(24 * 3600);
 
 /// The entries of a slab after the first one. A slab has 32 entries and takes 2 KiB.
 const OTHERS: usize = 31;

@@ -21,12 +21,12 @@ impl WakeFlag {
         Self { asleep: AtomicBool::new(false) }
     }
 
-    /// Called after something was queued. Calls `ring` if the IO thread is asleep or about to
+    /// Called after something was queued. Calls `notify` if the IO thread is asleep or about to
     /// sleep.
-    pub(crate) fn wake(&self, ring: impl FnOnce()) {
+    pub(crate) fn wake(&self, notify: impl FnOnce()) {
         fence(Ordering::SeqCst);
         if self.asleep.load(Ordering::Relaxed) && self.asleep.swap(false, Ordering::SeqCst) {
-            ring();
+            notify();
         }
     }
 

@@ -8,17 +8,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
-use crossbeam_channel::Sender;
 use parking_lot::{Condvar, Mutex};
 
+use crate::io::handoff::waiters::Waiters;
 use crate::session::event::WatchedEvent;
 
-/// Creates a queue. It has ended when its last [`WatchEventSender`] is dropped and its last event is
-/// taken.
+/// Creates a queue. It has ended when its last [`WatchEventSender`] is dropped and its last event
+/// is taken.
 pub(crate) fn watch_events() -> (WatchEventSender, WatchEvents) {
     let common = Arc::new(Common {
         inside: Mutex::new(Inside::default()),
         came: Condvar::new(),
+        waiters: Waiters::default(),
         senders: AtomicUsize::new(1),
     });
     (WatchEventSender(common.clone()), WatchEvents(common))
@@ -28,6 +29,8 @@ pub(crate) fn watch_events() -> (WatchEventSender, WatchEvents) {
 struct Common {
     inside: Mutex<Inside>,
     came: Condvar,
+    /// The threads that also wait for other things.
+    waiters: Waiters,
     senders: AtomicUsize,
 }
 
@@ -38,8 +41,6 @@ struct Inside {
     over: bool,
     /// Whether a thread waits for `came` and has not been notified yet.
     waited_for: bool,
-    /// Dropped as soon as something happens.
-    bell: Option<Sender<()>>,
 }
 
 /// The sending end.
@@ -55,12 +56,12 @@ impl WatchEventSender {
     pub(crate) fn put(&self, event: WatchedEvent) -> bool {
         let mut inside = self.0.inside.lock();
         inside.events.push_back(event);
-        std::mem::take(&mut inside.waited_for) || inside.bell.is_some()
+        std::mem::take(&mut inside.waited_for) || !self.0.waiters.is_empty()
     }
 
     /// Wakes the waiting readers.
     pub(crate) fn notify(&self) {
-        let _bell = self.0.inside.lock().bell.take();
+        self.0.waiters.wake_all();
         self.0.came.notify_all();
     }
 }
@@ -141,13 +142,9 @@ impl WatchEvents {
         self.0.inside.lock().over
     }
 
-    /// Drops `bell` as soon as there is an event, or it is certain that there will be none. This is
-    /// for callers that also wait for other things. It replaces an earlier bell.
-    pub(crate) fn ring(&self, bell: Sender<()>) {
-        let mut inside = self.0.inside.lock();
-        if !inside.has_news() {
-            inside.bell = Some(bell);
-        }
+    /// Returns the list that is woken by each event, and by the end of the queue.
+    pub(crate) fn waiters(&self) -> &Waiters {
+        &self.0.waiters
     }
 }
 

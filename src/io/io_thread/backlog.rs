@@ -1,14 +1,13 @@
-//! The requests that are not sent yet: they wait for a connection, for space in the outgoing buffer, or for
-//! the end of a pause.
+//! The requests that are not sent yet: they wait for a connection, for space in the outgoing
+//! buffer, or for the end of a pause.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::{IoThread, MAX_OUT, Sink, Submit};
+use super::{IoThread, MAX_OUT};
+use crate::io::command::{Sink, Submit};
 use crate::io::handoff::completion::Completion;
-use crate::io::handoff::slot::Wait;
-use crate::io::pipeline::Pipeline;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::session::{Change, Effect, Failure, Outcome, Request};
 
@@ -69,13 +68,7 @@ impl IoThread {
             if let Some(pipeline) = &submit.pipeline {
                 pipeline.uses(self.connections);
             }
-            let wait = match submit.pipeline {
-                _ if submit.patient => Wait::Patient,
-                Some(_) => Wait::No,
-                None => Wait::AsCallsDo,
-            };
-            let mut request = self.unqueue(submit);
-            request.token.set_wait(wait);
+            let request = self.unqueue(submit);
             self.machine.send(request, now);
         } else {
             self.forget(submit);
@@ -85,10 +78,7 @@ impl IoThread {
     /// Takes back a request that the lost connection has not sent.
     pub(super) fn on_unsent(&mut self, request: Request<Completion, Sink>) {
         self.shared.in_flight_limit.put_back(request.frame.len());
-        let wait = request.token.wait();
-        let patient = wait == Wait::Patient;
-        let pipeline = (wait == Wait::No).then(|| Arc::new(Pipeline::cut_off()));
-        let submit = Submit { request, epoch: self.machine.epoch(), patient, pipeline };
+        let submit = Submit { request, epoch: self.machine.epoch(), pipeline: None };
         if submit.request.token.unclaim() {
             self.unsent.push(submit);
         } else {
@@ -105,14 +95,18 @@ impl IoThread {
 
     /// Whether the request waits for the next connection.
     fn waits_disconnected(&self, submit: &Submit) -> bool {
-        submit.patient
+        submit.request.token.waits_always()
             || self.when_disconnected != WhenDisconnected::Fail && !self.is_cut_off(submit)
     }
 
     /// Whether the connection that the previous requests of this pipeline used has been lost.
     fn is_cut_off(&self, submit: &Submit) -> bool {
         let connection = self.connection.as_ref().map(|_| self.connections);
-        submit.pipeline.as_ref().is_some_and(|pipeline| !pipeline.may_use(connection))
+        match &submit.pipeline {
+            Some(pipeline) => !pipeline.may_use(connection),
+            // It came back unsent from the pipeline's connection.
+            None => submit.request.token.is_pipelined(),
+        }
     }
 
     /// Removes a request from the queue. This is the only place that does, because its bytes count
@@ -135,8 +129,8 @@ impl IoThread {
         self.deliveries.dropped(count);
     }
 
-    /// Ends everything that depends on a request that was not sent. Returns who waits for its reply,
-    /// and the number of its operations.
+    /// Ends everything that depends on a request that was not sent. Returns who waits for its
+    /// reply, and the number of its operations.
     fn discard(&mut self, submit: Submit) -> (Completion, u32) {
         submit.breaks_pipeline();
         let Request { change, token, count, .. } = self.unqueue(submit);

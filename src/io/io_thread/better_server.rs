@@ -11,7 +11,7 @@ impl IoThread {
     /// Sends a question to the other servers. The answer arrives as a command.
     pub(super) fn probe(&mut self, question: Question, now: Instant) {
         let hosts = self.dialer.search.hosts().to_vec();
-        if !probe::ask(self.shared.clone(), hosts, question, self.machine.last_zxid()) {
+        if !probe::query(self.shared.clone(), hosts, question, self.machine.last_zxid()) {
             self.on_verdict(Verdict::Nothing, now);
         }
     }

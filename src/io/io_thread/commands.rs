@@ -16,8 +16,8 @@ impl IoThread {
     pub(super) fn take_commands(&mut self, now: Instant) {
         // Limited, so that callers that never pause cannot prevent replies from being read.
         for _ in 0..MAX_COMMANDS {
-            // After a detach, somebody else has the session. What is queued behind it must not be sent,
-            // least of all the end of the session.
+            // After a detach, somebody else has the session. What is queued behind it must not be
+            // sent, least of all the end of the session.
             if self.ended {
                 break;
             }
@@ -99,9 +99,9 @@ impl IoThread {
         pin.is_none_or(|epoch| epoch == self.machine.epoch())
     }
 
-    /// Sends credentials whose callers are still waiting. The calls of the others have already returned
-    /// that nothing was sent. Credentials are passed to the machine only when they are about to be sent; until then
-    /// they wait here.
+    /// Sends credentials whose callers are still waiting. The calls of the others have already
+    /// returned that nothing was sent. Credentials are passed to the machine only when they are
+    /// about to be sent; until then they wait here.
     pub(super) fn add_auths(&mut self, now: bool) {
         for (scheme, credential, token) in std::mem::take(&mut self.early_auths) {
             let waits = if now { token.claim() } else { !token.is_given_up() };
@@ -137,14 +137,15 @@ impl IoThread {
             let why = Error::Connect { tried: self.dialer.search.tried().into() };
             log::warn!("{why}");
         }
-        self.refuse_unless(|_, submit| submit.patient);
+        self.refuse_unless(|_, submit| submit.request.token.waits_always());
         for (.., token) in std::mem::take(&mut self.early_auths) {
             self.refuse_auth(token, Failure::ConnectionLoss { sent: false });
         }
         self.refuse_sent_auths();
     }
 
-    /// Fails the calls whose credentials were sent on the lost connection. The next one sends them again.
+    /// Fails the calls whose credentials were sent on the lost connection. The next one sends them
+    /// again.
     pub(super) fn refuse_sent_auths(&mut self) {
         for token in self.machine.take_auth_tokens() {
             self.refuse_auth(token, Failure::ConnectionLoss { sent: true });

@@ -16,7 +16,7 @@ use crate::session::state::SessionState;
 impl IoThread {
     pub(super) fn greet(&mut self, dialed: Dialed, now: Instant) {
         let Dialed { token, host, transport, mechanism } = dialed;
-        let merge_reads = self.old_servers.as_ref().is_some_and(|old| !old.contains(&host, now));
+        let merge_reads = self.merge_reads && !self.machine.missing.multi_read.contains(&host, now);
         let frames = FrameBuffer::new(self.max_reply.max(LEAST_FRAME));
         self.connections += 1;
         self.connection = Some(Connection {
@@ -129,8 +129,8 @@ impl IoThread {
         loop {
             let awaits_handshake = self.machine.awaits_handshake();
             if awaits_handshake {
-                // Credentials that were added during the handshake. They must be sent before the requests
-                // that wait for its end.
+                // Credentials that were added during the handshake. They must be sent before the
+                // requests that wait for its end.
                 self.add_auths(true);
             }
             let Some(connection) = &mut self.connection else {
@@ -175,7 +175,8 @@ impl IoThread {
                 log::warn!("the server rejected the credentials; the client is closed");
             }
             Disconnect::Closed => {
-                // A server without a quorum can end only a session of its own, which has no id here.
+                // A server without a quorum can end only a session of its own, which has no id
+                // here.
                 let is_alone = self.machine.state() == SessionState::ReadOnly;
                 if !is_alone || self.machine.session_id() == 0 {
                     self.shared.publish_session_ended();
@@ -201,10 +202,10 @@ impl IoThread {
     }
 
     /// Remembers that the server does not know multi_read. See
-    /// [`OldServers::add`](crate::session::merge::policy::OldServers::add).
+    /// [`OldServers::add`](crate::session::features::OldServers::add).
     fn note_old_server(&mut self, is_unsure: bool, now: Instant) {
-        if let (Some(old), Some(connection)) = (&mut self.old_servers, &self.connection) {
-            old.add(&connection.host, is_unsure, now);
+        if let Some(connection) = &self.connection {
+            self.machine.missing.multi_read.add(&connection.host, is_unsure, now);
         }
     }
 
@@ -218,8 +219,8 @@ impl IoThread {
         let Some(Connection { host, leaving, .. }) = self.connection.take() else {
             return;
         };
-        // The server that was about to be left may no longer be in the list. So it is not tried again,
-        // even if it was the one that closed the connection.
+        // The server that was about to be left may no longer be in the list. So it is not tried
+        // again, even if it was the one that closed the connection.
         let cause = if leaving.is_some() { Cause::Left } else { cause };
         let served = self.machine.state().is_connected();
         if served {

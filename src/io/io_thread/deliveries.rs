@@ -31,8 +31,8 @@ pub(super) struct Deliveries {
     freed: usize,
     /// Somebody is waiting for one of these places.
     line: bool,
-    /// Requests that nobody waits for any more, and bytes of requests that were sent or dropped. They
-    /// have not been reported to the limit yet.
+    /// Requests that nobody waits for any more, and bytes of requests that were sent or dropped.
+    /// They have not been reported to the limit yet.
     dropped: usize,
     bytes: usize,
     woke_some: bool,
@@ -54,8 +54,8 @@ impl Deliveries {
         }
     }
 
-    /// Frees the places of `count` requests whose outcomes are about to be stored. A caller may send
-    /// its next request as soon as it has its reply, and must find its place free.
+    /// Frees the places of `count` requests whose outcomes are about to be stored. A caller may
+    /// send its next request as soon as it has its reply, and must find its place free.
     pub(super) fn free_places(&mut self, count: usize) {
         self.freed += count;
         self.line |= self.shared.in_flight_limit.free(count, 0);

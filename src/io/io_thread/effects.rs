@@ -102,6 +102,7 @@ impl IoThread {
 
     pub(super) fn publish_progress(&self) {
         let machine = &self.machine;
+        self.shared.publish_missing(machine.epoch(), machine.missing.in_session);
         self.shared.publish_progress(
             machine.last_zxid(),
             machine.lease_until(),
@@ -110,7 +111,8 @@ impl IoThread {
     }
 
     pub(super) fn on_announce(&mut self, state: SessionState, now: Instant) {
-        // First, because whoever learns of the state from what follows may add a listener for later ones.
+        // First, because whoever learns of the state from what follows may add a listener for later
+        // ones.
         let _ = self.shared.events.send(Event::State(state));
         self.put_unsent_first();
         match state {
@@ -159,8 +161,8 @@ impl IoThread {
         }
     }
 
-    /// Reports the state to the watches that have asked for it. The end of the session is their last
-    /// event, which the machine reports.
+    /// Reports the state to the watches that have asked for it. The end of the session is their
+    /// last event, which the machine reports.
     ///
     /// The table is that of the moment at which the state changed: on a new connection, no request
     /// has been sent yet, and on a lost one, no more replies arrive.
@@ -176,10 +178,8 @@ impl IoThread {
     pub(super) fn on_connected(&mut self, state: SessionState, now: Instant) {
         self.dialer.search.established(state == SessionState::ReadOnly, now);
         self.was_announced = true;
-        if let (Some(old), Some(connection)) = (&mut self.old_servers, &self.connection) {
-            if self.machine.merges_reads() {
-                old.remove(&connection.host);
-            }
+        if let Some(connection) = self.connection.as_ref().filter(|_| self.machine.merges_reads()) {
+            self.machine.missing.multi_read.remove(&connection.host);
         }
         self.report_first(Ok(()));
         // Requests that a server without a quorum refused need not wait any longer.

@@ -2,11 +2,10 @@
 //! without a reply. Then its lease ends, and with it the locks and everything else that depends on
 //! the session; see [`session_lease`].
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use super::IoThread;
-use crate::io::session_lease::{self, Loss, SessionLease};
+use crate::io::session_lease::{self, LeaseEnd, Loss};
 use crate::session::state::SessionState;
 
 impl IoThread {
@@ -16,7 +15,7 @@ impl IoThread {
         let over = self.lease_until().is_none_or(|until| now >= until);
         // A caller that checked the clock first may have marked the lease as lost. Then it remains
         // lost, and locks acquired from now on must not depend on it.
-        let marked = self.lease.as_ref().is_some_and(|(lease, _)| lease.loss().is_some());
+        let marked = self.lease.as_ref().is_some_and(|lease| lease.0.loss().is_some());
         if over || marked {
             self.end_lease(match (self.machine.may_have_ended(), &self.closing) {
                 (true, Some(_)) => Loss::Closed,
@@ -36,19 +35,17 @@ impl IoThread {
     }
 
     pub(super) fn begin_lease(&mut self) {
-        let (lease, line) = SessionLease::begin();
-        let lease = Arc::new(lease);
-        self.shared.publish_lease(lease.clone());
-        self.lease = Some((lease, line));
+        let lease = LeaseEnd::default();
+        self.shared.publish_lease(lease.0.clone());
+        self.lease = Some(lease);
     }
 
     pub(super) fn end_lease(&mut self, loss: Loss) {
-        if let Some((lease, line)) = self.lease.take() {
+        if let Some(lease) = self.lease.take() {
             if loss == Loss::Silence {
                 log::warn!("no reply for the session timeout: locks are considered lost");
             }
-            lease.lose(loss);
-            drop(line);
+            lease.0.lose(loss);
         }
     }
 }

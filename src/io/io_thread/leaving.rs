@@ -18,8 +18,8 @@ pub(super) struct Leaving {
 }
 
 impl IoThread {
-    /// Closes the connection as soon as all requests in flight are answered. A client that is about to end
-    /// stays, because it has no time for another server.
+    /// Closes the connection as soon as all requests in flight are answered. A client that is about
+    /// to end stays, because it has no time for another server.
     pub(super) fn leave(&mut self, why: &'static str, now: Instant) {
         if self.closing.is_some() {
             return;

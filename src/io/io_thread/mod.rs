@@ -35,13 +35,12 @@ use crate::io::handoff::event::StateCallback;
 use crate::io::net::dial::{Dialer, Due};
 use crate::io::net::transport::Transport;
 use crate::io::security::Security;
-use crate::io::session_lease::{LeaseEnd, SessionLease};
+use crate::io::session_lease::LeaseEnd;
 use crate::io::shared::Shared;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::proto::frame::FrameBuffer;
 use crate::secret::Secret;
 use crate::session::hosts::{Host, HostList};
-use crate::session::merge::policy::OldServers;
 use crate::session::search::Cause;
 use crate::session::state::SessionState;
 use crate::session::{Effect, Handover, Machine, Options};
@@ -141,8 +140,7 @@ pub(crate) struct IoThread {
     is_aborted: bool,
     renew: bool,
     when_disconnected: WhenDisconnected,
-    /// The servers that do not know multi_read; `None` if the client does not want it.
-    old_servers: Option<OldServers>,
+    merge_reads: bool,
     /// Whether the log says why no server can be reached, since the last connection.
     has_said_why: bool,
     /// Whether the log says that a password was sent in clear text.
@@ -152,7 +150,7 @@ pub(crate) struct IoThread {
     /// When to check for callbacks whose deadline has passed; `None` if there are none.
     next_sweep: Option<Instant>,
     /// The lease of the session, while the session is certainly valid.
-    lease: Option<(Arc<SessionLease>, LeaseEnd)>,
+    lease: Option<LeaseEnd>,
 }
 
 impl IoThread {
@@ -198,7 +196,7 @@ impl IoThread {
             is_aborted: false,
             renew: setup.renew,
             when_disconnected: setup.when_disconnected,
-            old_servers: setup.merge_reads.then(OldServers::default),
+            merge_reads: setup.merge_reads,
             has_said_why: false,
             warned_of_password: false,
             requested_timeout,
@@ -290,8 +288,8 @@ impl IoThread {
         arrived
     }
 
-    /// After a panic, answers the requests that can still be answered. Does not call the logger, which
-    /// may have panicked.
+    /// After a panic, answers the requests that can still be answered. Does not call the logger,
+    /// which may have panicked.
     pub(crate) fn abort(&mut self) {
         self.is_aborted = true;
         self.shut_down(SessionState::Closed);
@@ -319,7 +317,7 @@ impl IoThread {
         self.leave_if_answered(now);
         for due in self.dialer.tick(now, self.poll.registry(), &self.shared) {
             match due {
-                Due::Ask(question) => self.probe(question, now),
+                Due::Probe(question) => self.probe(question, now),
                 Due::NoHope { refused } => self.on_no_hope(refused),
                 Due::EachFailed => self.on_each_failed(),
             }
@@ -343,20 +341,16 @@ impl IoThread {
     }
 
     fn next_deadline(&self) -> Option<Instant> {
-        let lease = self.lease.as_ref().and_then(|_| self.lease_until());
-        let closing = self.closing.as_ref().map(|closing| closing.deadline);
-        let leaving = self.connection.as_ref().and_then(|c| c.leaving.as_ref().map(|l| l.by));
-        let session = earlier(earlier(self.machine.deadline(), lease), leaving);
-        let postponed = self.postponed.iter().map(|(at, _)| *at).min();
-        let session = earlier(session, postponed);
-        earlier(earlier(session, self.dialer.search.deadline()), earlier(self.next_sweep, closing))
-    }
-}
-
-fn earlier(one: Option<Instant>, other: Option<Instant>) -> Option<Instant> {
-    match (one, other) {
-        (Some(one), Some(other)) => Some(one.min(other)),
-        (one, other) => one.or(other),
+        let timers = [
+            self.machine.deadline(),
+            self.lease.as_ref().and_then(|_| self.lease_until()),
+            self.connection.as_ref().and_then(|c| c.leaving.as_ref().map(|l| l.by)),
+            self.postponed.iter().map(|(at, _)| *at).min(),
+            self.dialer.search.deadline(),
+            self.next_sweep,
+            self.closing.as_ref().map(|closing| closing.deadline),
+        ];
+        timers.into_iter().flatten().min()
     }
 }
 

@@ -3,8 +3,8 @@
 //! This has two advantages. A caller that has just received a reply can queue its next request
 //! before the IO thread sleeps and has to be woken. And if client and server share a CPU, the reply
 //! arrives as soon as the server has had the CPU for a moment. Yielding once and checking again
-//! then costs less than sleeping in the poll and being woken (measured with one caller: 7 % more
-//! calls). If the server has its own CPU, the check is useless and costs two short system calls. So
+//! then costs less than sleeping in the poll and being woken. If
+//! the server has its own CPU, the check is useless and costs two short system calls. So
 //! the checks continue only while they succeed, with an occasional attempt to see whether they
 //! would.
 //!
@@ -50,7 +50,7 @@ impl Yielding {
 
     /// Whether to yield and check the socket once more before the poll.
     pub(super) fn is_read_due(&mut self) -> bool {
-        if self.since_poll >= LOOKS_A_POLL {
+        if self.since_poll >= READS_A_POLL {
             return false;
         }
         if self.luck == 0 {
@@ -113,7 +113,7 @@ const MOST_LUCK: u8 = 8;
 const SLEEPS_A_TRY: u8 = 64;
 
 /// The number of checks after which a poll must follow, for timers and other sockets.
-const LOOKS_A_POLL: u8 = 16;
+const READS_A_POLL: u8 = 16;
 
 /// A server or a caller on the same CPU usually needs less. A busy thread uses its whole time
 /// slice, which is several milliseconds.

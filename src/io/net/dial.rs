@@ -7,6 +7,7 @@ use std::{io, thread};
 
 use mio::{Registry, Token};
 
+use crate::backoff::Backoff;
 use crate::error::{Error, Reason};
 use crate::io::command::Command;
 use crate::io::net::transport::{self, Progress, Transport};
@@ -30,7 +31,7 @@ pub(crate) struct Dialed {
 /// What the IO thread has to do for the search.
 #[derive(Debug)]
 pub(crate) enum Due {
-    Ask(Question),
+    Probe(Question),
     /// No host can be used, and waiting is in vain; see [`Step::Unrecoverable`].
     NoHope {
         refused: bool,
@@ -70,7 +71,8 @@ impl Dialer {
         Self { search, dials: Vec::new(), preparing: Vec::new() }
     }
 
-    /// Carries out the steps of the search that are due. Returns what is left for the IO thread to do.
+    /// Carries out the steps of the search that are due. Returns what is left for the IO thread to
+    /// do.
     pub(crate) fn tick(
         &mut self,
         now: Instant,
@@ -105,7 +107,7 @@ impl Dialer {
                         self.search.resolved(&host, Err(why), now);
                     }
                 }
-                Step::Probe(what) => due.push(Due::Ask(what)),
+                Step::Probe(what) => due.push(Due::Probe(what)),
                 Step::Unrecoverable { refused } => due.push(Due::NoHope { refused }),
                 Step::EachFailed => due.push(Due::EachFailed),
                 Step::Report(searching) => {
@@ -184,16 +186,17 @@ impl Dialer {
     }
 }
 
-/// Whether the address has to wait for its last preparation. That one may never end, so another one follows after a
-/// pause, which doubles with each that is still running.
+/// Whether the address has to wait for its last preparation. That one may never end, so another one
+/// follows after a pause, which doubles with each that is still running.
 fn is_being_prepared(running: &[Preparation], address: SocketAddr, now: Instant) -> bool {
     let own = || running.iter().filter(|other| other.address == address);
-    let pause = own().skip(1).fold(PREPARE_AGAIN, |pause, _| pause.saturating_mul(2));
+    let pause = own()
+        .fold(Duration::ZERO, |pause, _| Backoff::new(PREPARE_AGAIN, Duration::MAX).after(pause));
     own().any(|other| now.saturating_duration_since(other.since) < pause)
 }
 
 /// Resolves a host name on a detached thread. The system's resolver may block for any time, and
-/// must not delay the pings of an existing connection (ZOOKEEPER-1998).
+/// must not delay the pings of an existing connection.
 ///
 /// `is_ahead` says that the client is connected, and only prepares for a failover.
 fn resolve(shared: Arc<Shared>, host: Host, is_ahead: bool) -> io::Result<()> {

@@ -12,24 +12,24 @@ use crate::session::hosts::Host;
 ///
 /// This also blocks while it resolves the host name, which has no deadline. Do not call it on the
 /// IO thread.
-pub(crate) fn ask(
+pub(crate) fn query(
     host: &Host,
     word: &str,
     deadline: Instant,
     security: &Security,
 ) -> io::Result<String> {
-    ask_any(&addresses_of(host)?, word, deadline, &Server { host, security })
+    query_any(&addresses_of(host)?, word, deadline, &Server { host, security })
 }
 
-/// Like [`ask`], for one of the servers that the host name stands for.
-pub(crate) fn ask_at(
+/// Like [`query`], for one of the servers that the host name stands for.
+pub(crate) fn query_at(
     address: SocketAddr,
     host: &Host,
     word: &str,
     deadline: Instant,
     security: &Security,
 ) -> io::Result<String> {
-    ask_any(&[address], word, deadline, &Server { host, security })
+    query_any(&[address], word, deadline, &Server { host, security })
 }
 
 /// Resolves a host name, which may block for any time.
@@ -47,7 +47,7 @@ struct Server<'a> {
 /// Asks one address after the other. Each one has a share of the time to accept the connection and
 /// to start its reply, so that an address that drops all packets does not use up the time of the
 /// others.
-fn ask_any(
+fn query_any(
     addresses: &[SocketAddr],
     word: &str,
     deadline: Instant,
@@ -56,7 +56,7 @@ fn ask_any(
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
     for (address, to_try) in addresses.iter().zip((1..=addresses.len() as u32).rev()) {
         let begin_by = Instant::now() + left(deadline)? / to_try;
-        match ask_address(address, word, begin_by, deadline, server) {
+        match query_address(address, word, begin_by, deadline, server) {
             Ok(answer) => return Ok(answer),
             Err(error) => last = error,
         }
@@ -64,7 +64,7 @@ fn ask_any(
     Err(last)
 }
 
-fn ask_address(
+fn query_address(
     address: &SocketAddr,
     word: &str,
     begin_by: Instant,
@@ -88,8 +88,8 @@ fn ask_address(
                 until.set(deadline);
             }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            // Some servers reset the connection after the last byte instead of closing it, and some end TLS
-            // without saying so.
+            // Some servers reset the connection after the last byte instead of closing it, and some
+            // end TLS without saying so.
             Err(error) if is_end(&error) && !answer.is_empty() => break,
             Err(error) => return Err(error),
         }

@@ -18,7 +18,7 @@ use crate::session::probing::{Question, Verdict};
 
 /// Asks the question on a detached thread. The answer arrives as [`Command::Probed`]. Returns false
 /// if no thread could be started.
-pub(crate) fn ask(
+pub(crate) fn query(
     shared: Arc<Shared>,
     hosts: Vec<Host>,
     question: Question,
@@ -40,7 +40,7 @@ fn who_takes_writes(hosts: &[Host], security: &Security) -> Verdict {
         // Each server of this name: the client may be leaving one of them.
         for address in four_letter::addresses_of(host).unwrap_or_default() {
             let deadline = Instant::now() + PATIENCE;
-            let answer = four_letter::ask_at(address, host, "isro", deadline, security);
+            let answer = four_letter::query_at(address, host, "isro", deadline, security);
             if answer.is_ok_and(|text| text.trim() == "rw") {
                 return Verdict::ReadWrite(host.clone(), address);
             }
@@ -61,12 +61,12 @@ fn who_is_behind(hosts: &[Host], last_zxid: i64, security: &Security) -> Verdict
     }
 }
 
-/// Whether all servers that have this name are behind. No server listens at some of the addresses, such
-/// as one of the two of `localhost`.
+/// Whether all servers that have this name are behind. No server listens at some of the addresses,
+/// such as one of the two of `localhost`.
 fn are_behind(host: &Host, addresses: &[SocketAddr], last_zxid: i64, security: &Security) -> bool {
     let mut answers = addresses.iter().filter_map(|address| {
         let deadline = Instant::now() + PATIENCE;
-        match four_letter::ask_at(*address, host, "srvr", deadline, security) {
+        match four_letter::query_at(*address, host, "srvr", deadline, security) {
             Ok(text) => {
                 let is_old = served_zxid(&text).is_some_and(|zxid| zxid < last_zxid);
                 // A server without a quorum does not know what the others have.

@@ -72,8 +72,8 @@ impl Transport {
         }
     }
 
-    /// Takes bytes to send, and adds their number to `taken`. After an error too, the server may have
-    /// received those. Takes fewer than all only if the socket is full.
+    /// Takes bytes to send, and adds their number to `taken`. After an error too, the server may
+    /// have received those. Takes fewer than all only if the socket is full.
     pub(crate) fn write(&mut self, bytes: &[u8], taken: &mut usize) -> io::Result<()> {
         match self {
             Self::Plain(socket) => *taken += socket.write(bytes)?,
@@ -83,8 +83,8 @@ impl Transport {
         Ok(())
     }
 
-    /// Whether some of the bytes that [`write`](Self::write) has taken have not reached the socket. They go out
-    /// with the next write, which may be empty.
+    /// Whether some of the bytes that [`write`](Self::write) has taken have not reached the socket.
+    /// They go out with the next write, which may be empty.
     pub(crate) fn is_behind(&self) -> bool {
         match self {
             Self::Plain(_) => false,

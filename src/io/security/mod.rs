@@ -1,8 +1,8 @@
 //! What a connection needs besides an address: a TLS session, and a SASL exchange.
 //!
-//! Both are new for each connection. To make them may take long: certificates are read from files, and a
-//! Kerberos ticket comes from another server, which may not answer for a minute. So that is done on a thread
-//! of its own before the connection is opened.
+//! Both are new for each connection. To make them may take long: certificates are read from files,
+//! and a Kerberos ticket comes from another server, which may not answer for a minute. So that is
+//! done on a thread of its own before the connection is opened.
 
 #[cfg(feature = "gssapi")]
 pub(crate) mod gssapi;
@@ -48,7 +48,8 @@ pub(crate) struct Prepared {
 }
 
 impl Security {
-    /// Returns the settings that the scheme of a connect string stands for: `zks://` is TLS with all defaults.
+    /// Returns the settings that the scheme of a connect string stands for: `zks://` is TLS with
+    /// all defaults.
     pub(crate) fn of_scheme(is_secure: bool) -> Result<Self, String> {
         #[cfg_attr(not(feature = "tls"), allow(unused_mut))]
         let mut security = Self::default();
@@ -137,7 +138,8 @@ impl Security {
     }
 }
 
-/// A blocking socket whose reads end at a time that the caller may move. One read of TLS can need many of the socket.
+/// A blocking socket whose reads end at a time that the caller may move. One read of TLS can need
+/// many of the socket.
 pub(crate) struct Timed<'a> {
     pub(crate) socket: &'a TcpStream,
     pub(crate) until: &'a Cell<Instant>,

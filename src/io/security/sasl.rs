@@ -35,8 +35,8 @@ enum Kind {
 }
 
 impl Sasl {
-    /// Returns the credentials of a user with a password, for the mechanism DIGEST-MD5. Requires the feature
-    /// `sasl`.
+    /// Returns the credentials of a user with a password, for the mechanism DIGEST-MD5. Requires
+    /// the feature `sasl`.
     ///
     /// This mechanism is old: somebody who records the exchange can try passwords offline. So use
     /// it [over TLS](crate::ClientBuilder::tls). Servers since 3.9.6 accept it only with
@@ -50,8 +50,8 @@ impl Sasl {
         Self(Kind::Digest { user: user.into(), password: password.into() })
     }
 
-    /// Returns the credentials of the user's Kerberos ticket, as `kinit` fetches it. Requires the feature
-    /// `gssapi`. [`Kerberos`] has the options.
+    /// Returns the credentials of the user's Kerberos ticket, as `kinit` fetches it. Requires the
+    /// feature `gssapi`. [`Kerberos`] has the options.
     #[cfg(feature = "gssapi")]
     pub fn kerberos() -> Kerberos {
         Kerberos::new()

@@ -20,21 +20,25 @@
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use crate::backoff::Backoff;
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
+use crate::client::call::wait::{CHECK_AFTER, UNREPORTED, Woken};
 use crate::client::op::{self, CreateMode, Version};
 use crate::client::session::Session;
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
-use crate::error::{Error, RecipeError, Result};
+use crate::deadline::Deadline;
+use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::event::EventKind;
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::{CHECK_AFTER, Call, UNREPORTED};
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode, watch_other};
 use crate::recipes::common::target::Target;
@@ -57,7 +61,8 @@ use crate::recipes::lock::guard::Hold;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// Entering costs three round trips. Each waiting member is woken once.
+/// Entering costs three round trips. A waiting member gets one event. It also lists the members
+/// again, after pauses that grow from 2 s to 20 s.
 ///
 /// # What it promises
 /// * [`enter`](Self::enter) does not return before N members have arrived, even if an earlier round
@@ -134,7 +139,7 @@ impl DoubleBarrier {
     /// # Errors
     /// See [`enter`](Self::enter).
     pub fn enter_timeout(&self, timeout: Duration) -> Result<Inside> {
-        self.enter_until(Instant::now().checked_add(timeout), "enter_timeout")
+        self.enter_until(Deadline::after(timeout), "enter_timeout")
     }
 
     /// Enters if this process is the last missing member, or if the barrier is already open;
@@ -146,9 +151,9 @@ impl DoubleBarrier {
         self.target.run(self.target.deadline(), "try_enter", |call| {
             call.in_a_session(&self.target.client, |session| {
                 let mut own = self.arrive(session, call)?;
-                let passed = match self.look(&own, call)? {
-                    Look::Pass(ready) => Some(ready),
-                    Look::Wait(_) | Look::Lost => self.withdraw(&mut own, call)?,
+                let passed = match self.status(&own, call)? {
+                    Status::Pass(ready) => Some(ready),
+                    Status::Wait(_) | Status::Lost => self.withdraw(&mut own, call)?,
                 };
                 Ok(passed.map(|ready| self.inside(own, ready)))
             })
@@ -161,7 +166,7 @@ impl DoubleBarrier {
         self.target.cancel();
     }
 
-    fn enter_until(&self, deadline: Option<Instant>, op: &'static str) -> Result<Inside> {
+    fn enter_until(&self, deadline: Deadline, op: &'static str) -> Result<Inside> {
         self.target.run(deadline, (op, "enough members"), |call| {
             call.in_a_session(&self.target.client, |session| {
                 loop {
@@ -175,8 +180,8 @@ impl DoubleBarrier {
         })
     }
 
-    fn inside(&self, own: Hold, ready: i64) -> Inside {
-        let hold = own.refreshed();
+    fn inside(&self, mut hold: Hold, ready: i64) -> Inside {
+        hold.refresh();
         Inside { target: self.target.clone(), ready, hold }
     }
 
@@ -199,13 +204,13 @@ impl DoubleBarrier {
         let (mut was_made, mut own_watch) = (false, None);
         let mut pause = UNREPORTED;
         loop {
-            let watch = match self.look(own, call)? {
-                Look::Pass(ready) => return Ok(Some(ready)),
-                Look::Lost => return Ok(None),
+            let watch = match self.status(own, call)? {
+                Status::Pass(ready) => return Ok(Some(ready)),
+                Status::Lost => return Ok(None),
                 // It was created after the last look, so after the own node, and is deleted
                 // already: the first members have left.
-                Look::Wait(_) if was_made => return Ok(Some(own.session().last_zxid())),
-                Look::Wait(watch) => watch,
+                Status::Wait(_) if was_made => return Ok(Some(own.session().last_zxid())),
+                Status::Wait(watch) => watch,
             };
             // If somebody deletes the own node, the other members no longer count it.
             let armed = own_watch.take().filter(|watch: &Watch| watch.try_iter().next().is_none());
@@ -213,62 +218,52 @@ impl DoubleBarrier {
                 Some(watch) => own_watch.insert(watch),
                 None => {
                     let read = |watcher| op::GetData::new(own.path()).watcher(watcher);
-                    match call.watch(own.session(), read)? {
+                    match call.watch(own.session(), read) {
                         Ok((_, watch)) => own_watch.insert(watch),
-                        Err(error) if error.code() == Some(Code::NoNode) => return Ok(None),
-                        Err(error) if error.is_transient() => continue,
+                        Err(error) if error.is_no_node() => return Ok(None),
                         Err(error) => return Err(error),
                     }
                 }
             };
-            // Another member may have created `ready` for itself alone: no event reports that. A long
-            // wait looks seldom, since each member lists all others.
-            let again = Instant::now().checked_add(pause);
-            if call.wait_until(again, &[&watch, own_watch])? {
-                pause = (pause * 2).min(CHECK_AFTER);
+            // Another member may have created `ready` for itself alone: no event reports that. A
+            // long wait looks seldom, since each member lists all others.
+            if call.wait_for_until(&[&watch, own_watch], Deadline::after(pause))? != Woken::Event {
+                pause = Backoff::new(UNREPORTED, CHECK_AFTER).after(pause);
             }
             was_made = watch.try_iter().any(|event| event.kind == EventKind::Created);
         }
     }
 
     /// Looks whether the barrier is complete, and creates `ready` if it is.
-    fn look(&self, own: &Hold, call: &Call<'_>) -> Result<Look> {
+    fn status(&self, own: &Hold, call: &Call<'_>) -> Result<Status> {
         let (session, ready) = (own.session(), self.target.below(READY));
         loop {
-            call.check()?;
-            // Read first: a member that completes the barrier after this changes the version.
-            let read = op::GetData::new(&*self.target.path);
-            let read = call.submit(session, read)?;
-            let exists = |watcher| op::Exists::new(ready.as_str()).watcher(watcher);
-            let (pending, watch) = call.submit_watched(session, exists)?;
-            let list = op::GetChildren::new(&*self.target.path);
-            let listed = call.submit(session, list)?;
-            let (read, stat, names) = (call.wait(read)?, call.wait(pending)?, call.wait(listed)?);
-            let stat = match stat {
-                Err(error) if error.is_transient() => continue,
-                stat => stat?,
-            };
-            let (node, names) = match (read, names) {
-                (Err(error), _) | (_, Err(error)) if error.is_transient() => continue,
-                (Err(error), _) | (_, Err(error)) if error.code() == Some(Code::NoNode) => {
-                    return Ok(Look::Lost);
-                }
-                (node, names) => (node?, names?),
+            let read = call.repeat(session, Repeat::Read, |session| {
+                // Read first: a member that completes the barrier after this changes the version.
+                let node = call.submit(session, op::GetData::new(&*self.target.path))?;
+                let exists = |watcher| op::Exists::new(ready.as_str()).watcher(watcher);
+                let (stat, watch) = call.submit_watched(session, exists)?;
+                let names = call.submit(session, op::GetChildren::new(&*self.target.path))?;
+                Ok((call.wait(node)?, call.wait(stat)?, call.wait(names)?, watch))
+            });
+            let (node, stat, names, watch) = match read {
+                Err(error) if error.is_no_node() => return Ok(Status::Lost),
+                read => read?,
             };
             if let Some(ready) = stat.map(|stat| stat.czxid).filter(|ready| *ready > own.fence()) {
-                return Ok(Look::Pass(ready));
+                return Ok(Status::Pass(ready));
             }
             let own_name = path::name(own.path());
             if !names.contains(own_name) {
-                return Ok(Look::Lost);
+                return Ok(Status::Lost);
             }
             let others: Vec<&str> = members(&names).filter(|name| *name != own_name).collect();
             if others.len() + 1 < self.count {
-                return Ok(Look::Wait(watch));
+                return Ok(Status::Wait(watch));
             }
             let made = self.make_ready(session, &node, &others, stat.is_some(), call)?;
             if let Some(ready) = made {
-                return Ok(Look::Pass(ready));
+                return Ok(Status::Pass(ready));
             }
         }
     }
@@ -302,14 +297,12 @@ impl DoubleBarrier {
                 change = change.delete(ready.as_str(), Version::Any);
             }
             let create = op::Create::new(ready.as_str()).acl(self.target.acl.iter().cloned());
-            return match call.wait(call.submit(session, change.op(create))?)? {
+            return match call.wait(call.submit_auxiliary(session, change.op(create))?) {
                 Ok(results) => {
                     Ok(results.iter().find_map(OpResult::created).map(|created| created.zxid))
                 }
                 // Another member created it since the look, so after the own node.
-                Err(error) if error.code() == Some(Code::NodeExists) => {
-                    Ok(Some(session.last_zxid()))
-                }
+                Err(error) if error.is_node_exists() => Ok(Some(session.last_zxid())),
                 // Mostly the same; but anybody may have written to the barrier's node.
                 Err(error) if error.code() == Some(Code::BadVersion) => Ok(None),
                 Err(Error::Transaction { index: 0, code: Code::NoAuth, .. }) if may_write => {
@@ -324,9 +317,7 @@ impl DoubleBarrier {
                     continue;
                 }
                 // A counted member has left, or the answer was lost.
-                Err(error) if error.is_transient() || error.code() == Some(Code::NoNode) => {
-                    Ok(None)
-                }
+                Err(error) if error.is_transient() || error.is_no_node() => Ok(None),
                 Err(error) => Err(error),
             };
         }
@@ -340,25 +331,23 @@ impl DoubleBarrier {
         let mut is_unsure = false;
         loop {
             let node = &*self.target.path;
-            let read = call.submit(&session, op::Exists::new(node))?;
-            let exists = call.submit(&session, op::Exists::new(ready.as_str()))?;
-            let (read, exists) = (call.wait(read)?, call.wait(exists)?);
-            let (stat, ready) = match (read, exists) {
-                (Err(error), _) | (_, Err(error)) if error.is_transient() => continue,
-                (stat, ready) => (stat?, ready?),
-            };
+            let (stat, ready) = call.repeat(&session, Repeat::Read, |session| {
+                let stat = call.submit(session, op::Exists::new(node))?;
+                let ready = call.submit(session, op::Exists::new(ready.as_str()))?;
+                Ok((call.wait(stat)?, call.wait(ready)?))
+            })?;
             let made = ready.map(|ready| ready.czxid).filter(|ready| *ready > own.fence());
-            let is_there = || call.ask(&session, || op::Exists::new(own.path()));
+            let is_there = || call.read(&session, op::Exists::new(own.path()));
             if made.is_some() && (!is_unsure || is_there()?.is_some()) {
                 return Ok(made);
             }
             let version = stat.map_or(Version::Any, |stat| stat.version.into());
             let leave = Transaction::new().check(node, version).delete(own.path(), Version::Any);
-            match call.wait(call.submit(&session, leave)?)? {
+            match call.wait(call.submit_auxiliary(&session, leave)?) {
                 Err(error) if error.is_transient() => is_unsure = true,
                 // Another member completed it just now.
                 Err(error) if error.code() == Some(Code::BadVersion) => {}
-                Err(error) if error.code() != Some(Code::NoNode) => return Err(error),
+                Err(error) if !error.is_no_node() => return Err(error),
                 _ => {
                     own.disarm();
                     return Ok(None);
@@ -369,7 +358,7 @@ impl DoubleBarrier {
 }
 
 /// What a look at the barrier showed.
-enum Look {
+enum Status {
     /// The own node is gone.
     Lost,
     /// The barrier is complete, since this transaction.
@@ -410,13 +399,13 @@ impl Inside {
     /// # Errors
     /// See [`leave`](Self::leave).
     pub fn leave_timeout(self, timeout: Duration) -> Result<()> {
-        self.leave_until(Instant::now().checked_add(timeout), "leave_timeout")
+        self.leave_until(Deadline::after(timeout), "leave_timeout")
     }
 
     /// The member with the lowest name stays until it is alone, and waits for the highest. All
     /// others leave, and wait for the lowest. So each member that leaves wakes one, and the last
     /// one wakes all.
-    fn leave_until(mut self, deadline: Option<Instant>, op: &'static str) -> Result<()> {
+    fn leave_until(mut self, deadline: Deadline, op: &'static str) -> Result<()> {
         let target = self.target.clone();
         let left = target.run(deadline, (op, "the others to leave"), |call| {
             let session = self.hold.session().clone();
@@ -424,9 +413,9 @@ impl Inside {
             // Members that arrived for the next round. They may be waiting for this one to leave.
             let mut later: Vec<String> = Vec::new();
             loop {
-                let list = || op::GetChildrenWithStat::new(&*target.path);
-                let (names, node) = match call.ask(&session, list) {
-                    Err(error) if error.code() == Some(Code::NoNode) => return Ok(()),
+                let list = op::GetChildrenWithStat::new(&*target.path);
+                let (names, node) = match call.read(&session, list) {
+                    Err(error) if error.is_no_node() => return Ok(()),
                     listed => listed?,
                 };
                 let mut members: Vec<&str> =
@@ -440,7 +429,7 @@ impl Inside {
                     return if later.is_empty() {
                         self.go_last(&session, node.version, call)
                     } else {
-                        self.go(call)
+                        self.hold.leave(call)
                     };
                 }
                 match watch_other(&session, &target.path, awaited, call)? {
@@ -450,7 +439,7 @@ impl Inside {
                     }
                     Some((_, _, watch)) => {
                         if lowest != own && members.contains(&own.as_str()) {
-                            self.go(call)?;
+                            self.hold.leave(call)?;
                         }
                         call.wait_for(&[&watch])?;
                     }
@@ -468,28 +457,16 @@ impl Inside {
             .check(&*self.target.path, version)
             .delete(self.target.below(READY), Version::Any)
             .delete(self.hold.path(), Version::Any);
-        let pending = call.submit(session, both)?;
-        match call.wait(pending)? {
+        match call.wait(call.submit_auxiliary(session, both)?) {
             Ok(_) => {
                 self.hold.disarm();
                 Ok(())
             }
             // The barrier was completed again: `ready` is that of the next round.
-            Err(error) if error.code() == Some(Code::BadVersion) => self.go(call),
+            Err(error) if error.code() == Some(Code::BadVersion) => self.hold.leave(call),
             // There is no `ready`, because Kazoo deletes it earlier; or the answer was lost.
-            Err(error) if error.is_transient() || error.code() == Some(Code::NoNode) => {
-                self.go(call)
-            }
+            Err(error) if error.is_transient() || error.is_no_node() => self.hold.leave(call),
             Err(error) => Err(error),
-        }
-    }
-
-    fn go(&mut self, call: &Call<'_>) -> Result<()> {
-        // If this fails, the deletion goes on in the background all the same.
-        self.hold.disarm();
-        match self.hold.own_node().delete(call) {
-            Err(Error::Recipe { why: RecipeError::NotHeld, .. }) => Ok(()),
-            left => left,
         }
     }
 }

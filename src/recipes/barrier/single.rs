@@ -4,17 +4,19 @@
 //! <path>      persistent, empty; the barrier is closed while it exists
 //! ```
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
+use crate::client::call::wait::UNREPORTED;
 use crate::client::op;
+use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::path;
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::{Call, UNREPORTED};
-use crate::recipes::common::lost_write::LostWrite;
 use crate::recipes::common::target::Target;
 
 /// A barrier that blocks all processes that wait for it, until somebody removes it.
@@ -32,7 +34,7 @@ use crate::recipes::common::target::Target;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// A wait costs one round trip, and one more when the barrier is removed.
+/// A wait costs one round trip, one more every 20 s, and one when the barrier is removed.
 ///
 /// # What it promises
 /// A wait returns successfully only if the barrier was open at some time after the wait began.
@@ -75,25 +77,21 @@ impl Barrier {
     /// [`applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown), the barrier
     /// may have been closed, and opened again since.
     pub fn create(&self) -> Result<()> {
-        self.target.run(self.target.deadline(), "create", |call| {
-            let lost_write = LostWrite::default();
-            let created = self.create_by(call, &lost_write);
-            created.map_err(|error| lost_write.explain(error, || call.at()))
-        })
+        self.target.run(self.target.deadline(), "create", |call| self.create_by(call))
     }
 
-    fn create_by(&self, call: &Call<'_>, lost_write: &LostWrite) -> Result<()> {
+    fn create_by(&self, call: &Call<'_>) -> Result<()> {
         let Target { client, path, acl, .. } = &self.target;
-        let find = |path: &str| self.target.ask(call, || op::Exists::new(path));
+        let find = |path: &str| call.read(client, op::Exists::new(path));
         let parent = path::parent(path).unwrap_or("/");
         // Differs as soon as a child was created or deleted.
         let state = |parent: Option<Stat>| parent.map(|parent| (parent.czxid, parent.pzxid));
         loop {
             let before = state(find(parent)?);
-            let create = || op::Create::new(&**path).acl(acl.iter().cloned());
-            match self.target.write(client, call, create) {
-                Err(error) if error.code() == Some(Code::NodeExists) => return Ok(()),
-                Err(error) if error.code() == Some(Code::NoNode) => {
+            let create = op::Create::new(&**path).acl(acl.iter().cloned());
+            match call.write(client, create, Repeat::IfNotApplied) {
+                Err(error) if error.is_node_exists() => return Ok(()),
+                Err(error) if error.is_no_node() => {
                     self.target.ensure_above(call, path)?;
                 }
                 // The server looks at the parent's ACL before it looks for the node.
@@ -101,8 +99,7 @@ impl Barrier {
                     return Ok(());
                 }
                 Err(error) if client.scope().goes_on(&error) => {
-                    lost_write.note(&error);
-                    if self.target.up_to_date(call, || find(path))?.is_some() {
+                    if call.up_to_date(client, || find(path))?.is_some() {
                         return Ok(());
                     }
                     // Somebody may have opened it, and it must not be closed again.
@@ -120,27 +117,23 @@ impl Barrier {
     /// # Errors
     /// Only the errors that every call can return; see [`Error`](crate::Error).
     pub fn remove(&self) -> Result<bool> {
-        self.target.run(self.target.deadline(), "remove", |call| {
-            let lost_write = LostWrite::default();
-            let removed = self.remove_by(call, &lost_write);
-            removed.map_err(|error| lost_write.explain(error, || call.at()))
-        })
+        self.target.run(self.target.deadline(), "remove", |call| self.remove_by(call))
     }
 
-    fn remove_by(&self, call: &Call<'_>, lost_write: &LostWrite) -> Result<bool> {
+    fn remove_by(&self, call: &Call<'_>) -> Result<bool> {
         let Target { client, path, .. } = &self.target;
         let mut removed = None;
-        let find = || self.target.ask(call, || op::Exists::new(&**path));
+        let find = || call.read(client, op::Exists::new(&**path));
         loop {
             // Somebody may have closed it just now, or after a lost answer, opened it.
-            let there = self.target.up_to_date(call, find)?;
+            let there = call.up_to_date(client, find)?;
             // After a lost answer, another node is the barrier of the next round.
             let own = there.filter(|stat| removed.is_none_or(|own| own == stat.czxid));
             let Some(own) = own else { return Ok(removed.is_some()) };
             removed = Some(own.czxid);
-            match self.target.write(client, call, || op::Delete::new(&**path)) {
-                Err(error) if error.code() == Some(Code::NoNode) => return Ok(true),
-                Err(error) if client.scope().goes_on(&error) => lost_write.note(&error),
+            match call.write(client, op::Delete::new(&**path), Repeat::IfNotApplied) {
+                Err(error) if error.is_no_node() => return Ok(true),
+                Err(error) if client.scope().goes_on(&error) => {}
                 done => return done.map(|()| true),
             }
         }
@@ -162,7 +155,7 @@ impl Barrier {
     /// # Errors
     /// See [`wait`](Self::wait).
     pub fn wait_timeout(&self, timeout: Duration) -> Result<()> {
-        self.wait_until(Instant::now().checked_add(timeout), "wait_timeout")
+        self.wait_until(Deadline::after(timeout), "wait_timeout")
     }
 
     /// Whether the barrier is open now.
@@ -171,8 +164,8 @@ impl Barrier {
     /// Only the errors that every call can return; see [`Error`](crate::Error).
     pub fn try_wait(&self) -> Result<bool> {
         self.target.run(self.target.deadline(), "try_wait", |call| {
-            let exists = || self.target.ask(call, || op::Exists::new(&*self.target.path));
-            Ok(self.target.up_to_date(call, exists)?.is_none())
+            let exists = || call.read(&self.target.client, op::Exists::new(&*self.target.path));
+            Ok(call.up_to_date(&self.target.client, exists)?.is_none())
         })
     }
 
@@ -182,31 +175,24 @@ impl Barrier {
         self.target.cancel();
     }
 
-    fn wait_until(&self, deadline: Option<Instant>, op: &'static str) -> Result<()> {
+    fn wait_until(&self, deadline: Deadline, op: &'static str) -> Result<()> {
         self.target.run(deadline, (op, "the barrier to open"), |call| {
-            let read = |watcher| op::GetData::new(&*self.target.path).watcher(watcher);
-            let look = || self.target.watch(call, read);
-            // Or it could be the barrier of an earlier round, which was opened before this wait.
-            let mut looked = self.target.up_to_date(call, look);
+            let Target { client, path, .. } = &self.target;
+            let read = || call.watch(client, |watcher| op::GetData::new(&**path).watcher(watcher));
             loop {
-                match looked {
-                    Ok((_, watch)) => call.wait_for_change(&[&watch])?,
-                    Err(error) if error.code() == Some(Code::NoNode) => return Ok(()),
-                    // Whoever closed it keeps it to themselves. It holds up this client all the
-                    // same.
+                // A server that lags may show the barrier of an earlier round, or not this one yet.
+                match call.up_to_date(client, read) {
+                    Ok((_, watch)) => drop(call.wait_for(&[&watch])?),
+                    Err(error) if error.is_no_node() => return Ok(()),
+                    // This client may not read the barrier, but has to wait for it all the same.
                     Err(error) if error.code() == Some(Code::NoAuth) => {
-                        let exists = |watcher| op::Exists::new(&*self.target.path).watcher(watcher);
-                        let (there, watch) = self.target.watch(call, exists)?;
-                        if there.is_none() {
-                            looked = self.target.up_to_date(call, look);
-                            continue;
+                        let exists = |watcher| op::Exists::new(&**path).watcher(watcher);
+                        if let (Some(_), watch) = call.watch(client, exists)? {
+                            call.wait_for_until(&[&watch], Deadline::after(UNREPORTED))?;
                         }
-                        call.wait_until(Instant::now().checked_add(UNREPORTED), &[&watch])?;
                     }
                     Err(error) => return Err(error),
                 }
-                // The server of a new session may not know the barrier yet.
-                looked = self.target.up_to_date(call, look);
             }
         })
     }

@@ -2,17 +2,17 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-
-use crossbeam_channel::Sender;
+use std::time::Duration;
 
 use crate::client::Client;
+use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::recipes::cache::history::{GlobNews, History};
 use crate::recipes::cache::pattern::Pattern;
 use crate::recipes::cache::sync::{Tree, TreeSync};
 use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::worker::Worker;
 
 /// Reports the changes of all nodes whose paths match a pattern, one transaction after the other,
 /// starting from any transaction. So a program that was restarted can continue where it stopped.
@@ -82,7 +82,7 @@ pub struct Glob {
     tree: Arc<Monitor<Tree>>,
     pattern: Arc<str>,
     /// Dropping it ends the thread.
-    _alive: Arc<Sender<()>>,
+    _alive: Arc<Worker>,
 }
 
 impl Glob {
@@ -96,14 +96,10 @@ impl Glob {
     /// * [`Code::NoAuth`](crate::Code::NoAuth) without permission to read the node before the first
     ///   wildcard, [`Error::Closed`].
     pub fn open(client: &Client, pattern: &str) -> Result<Self> {
-        Self::open_until(client, pattern, client.deadline(Instant::now()))
+        Self::open_until(client, pattern, client.call_deadline())
     }
 
-    pub(crate) fn open_until(
-        client: &Client,
-        pattern: &str,
-        deadline: Option<Instant>,
-    ) -> Result<Self> {
+    pub(crate) fn open_until(client: &Client, pattern: &str, deadline: Deadline) -> Result<Self> {
         let parsed = Pattern::parse(pattern).map_err(|why| Error::invalid("open", pattern, why))?;
         let (root, parsed) = (Arc::<str>::from(parsed.root()), Arc::new(parsed));
         let history = Some(History::new(parsed.clone(), root.clone()));
@@ -142,7 +138,7 @@ impl Glob {
     /// # Errors
     /// See [`wait`](Self::wait).
     pub fn wait_timeout(&self, from: i64, timeout: Duration) -> Result<GlobNews> {
-        self.wait_until(from, Instant::now().checked_add(timeout))
+        self.wait_until(from, Deadline::after(timeout))
     }
 
     /// Like [`wait`](Self::wait), but does not wait: returns `None` if nothing has changed. Does
@@ -165,7 +161,7 @@ impl Glob {
         self.target.cancel();
     }
 
-    fn wait_until(&self, from: i64, deadline: Option<Instant>) -> Result<GlobNews> {
+    fn wait_until(&self, from: i64, deadline: Deadline) -> Result<GlobNews> {
         self.target.run(deadline, ("wait", "a change"), |call| {
             self.tree.find(call, |tree| next(tree, from))
         })

@@ -145,13 +145,13 @@ impl History {
         self.is_filled = true;
     }
 
-    pub(crate) fn settled(&mut self, zxid: i64) {
+    pub(crate) fn complete_up_to(&mut self, zxid: i64) {
         self.settled = self.settled.max(zxid);
         self.known = self.known.max(zxid);
     }
 
     /// A new session has begun, whose server may lag behind the last one.
-    pub(crate) fn unsettled(&mut self) {
+    pub(crate) fn incomplete(&mut self) {
         self.settled = 0;
     }
 

@@ -133,8 +133,8 @@ impl Nodes {
         self.0.get(path.as_bytes())
     }
 
-    /// Returns what is stored for each of these paths. In the order of paths, this takes much less time
-    /// than a search for each.
+    /// Returns what is stored for each of these paths. In the order of paths, this takes much less
+    /// time than a search for each.
     pub(crate) fn known<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Vec<Known> {
         let everything = (Bound::Unbounded, Bound::Unbounded);
         let mut rest = self.0.range::<[u8], _>(everything).peekable();
@@ -194,7 +194,8 @@ impl Nodes {
         }
     }
 
-    /// The paths of the nodes below `path` that cannot exist, since the children of `path` are these.
+    /// The paths of the nodes below `path` that cannot exist, since the children of `path` are
+    /// these.
     pub(crate) fn not_below(&self, path: &str, children: &ChildNames) -> Vec<Arc<str>> {
         let prefix = prefix(path);
         let mut missing = Vec::new();

@@ -2,17 +2,19 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crossbeam_channel::{Receiver, Sender, unbounded};
+use crossbeam_channel::{Receiver, unbounded};
 
 use crate::client::Client;
+use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::path;
 use crate::recipes::cache::nodes::CachedNode;
 use crate::recipes::cache::sync::{CacheEvent, Tree, TreeSync};
 use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::worker::Worker;
 use crate::recipes::watch::snapshot::NodeData;
 
 /// A node and everything below it, kept in memory and up to date.
@@ -37,8 +39,9 @@ use crate::recipes::watch::snapshot::NodeData;
 ///   reported with the next change, or after a reconnect.
 /// * That the numbers of children in a node's [`Stat`](crate::Stat) are right: they are as old as
 ///   the last read of its data.
-/// * To continue after a reply that exceeds [`max_reply`](crate::ClientBuilder::max_reply). The cache
-///   logs a warning and keeps its old nodes; [`wait_fresh`](Self::wait_fresh) returns the error.
+/// * To continue after a reply that exceeds [`max_reply`](crate::ClientBuilder::max_reply). The
+///   cache logs a warning and keeps its old nodes; [`wait_fresh`](Self::wait_fresh) returns the
+///   error.
 ///
 /// Servers before 3.6 have no such watch. There, the cache uses two one-shot watches per node, and
 /// promises the same. A reconnect costs no reads, and a child that is created or deleted costs two
@@ -74,7 +77,7 @@ pub struct Cache {
     target: Target,
     tree: Arc<Monitor<Tree>>,
     /// Dropping it ends the thread.
-    _alive: Arc<Sender<()>>,
+    _alive: Arc<Worker>,
 }
 
 impl Cache {
@@ -85,16 +88,13 @@ impl Cache {
     /// # Errors
     /// * [`Error::Timeout`] if not everything could be read in time.
     /// * [`Error::Invalid`] if `path` is not a legal path.
-    /// * [`Code::NoAuth`](crate::Code::NoAuth) without permission to read the node, [`Error::Closed`].
+    /// * [`Code::NoAuth`](crate::Code::NoAuth) without permission to read the node,
+    ///   [`Error::Closed`].
     pub fn open(client: &Client, path: &str) -> Result<Self> {
-        Self::open_until(client, path, client.deadline(Instant::now()))
+        Self::open_until(client, path, client.call_deadline())
     }
 
-    pub(crate) fn open_until(
-        client: &Client,
-        path: &str,
-        deadline: Option<Instant>,
-    ) -> Result<Self> {
+    pub(crate) fn open_until(client: &Client, path: &str, deadline: Deadline) -> Result<Self> {
         path::validate(path).map_err(|why| Error::invalid("open", path, why))?;
         let tree = Arc::new(Monitor::new(Tree::default()));
         let alive = TreeSync::start(client, path, tree.clone(), None)?;
@@ -155,8 +155,11 @@ impl Cache {
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
     /// * [`Error::Closed`], [`Code::NoAuth`](crate::Code::NoAuth): the cache has ended.
     pub fn wait_fresh(&self, timeout: Duration) -> Result<()> {
-        self.target.run(Instant::now().checked_add(timeout), "wait_fresh", |call| {
-            self.tree.find(call, |tree| tree.is_fresh_for(&self.target.client).then_some(()))
+        self.target.run(Deadline::after(timeout), "wait_fresh", |call| {
+            let client = &self.target.client;
+            call.wait_until(&[&self.tree.waiters, &client.shared().waiters], || {
+                self.tree.lock().result(call, |tree| tree.is_fresh_for(client).then_some(()))
+            })?
         })
     }
 
@@ -240,7 +243,7 @@ impl CacheEvents {
     /// # Errors
     /// See [`recv`](Self::recv).
     pub fn recv_timeout(&self, timeout: Duration) -> Result<CacheEvent> {
-        self.recv_until(Instant::now().checked_add(timeout))
+        self.recv_until(Deadline::after(timeout))
     }
 
     /// Like [`recv`](Self::recv), but does not wait: returns `None` if nothing has changed.
@@ -262,7 +265,7 @@ impl CacheEvents {
         self.events.try_iter()
     }
 
-    fn recv_until(&self, deadline: Option<Instant>) -> Result<CacheEvent> {
+    fn recv_until(&self, deadline: Deadline) -> Result<CacheEvent> {
         self.target.run(deadline, ("recv", "a change"), |call| {
             self.tree.find(call, |_| self.events.try_recv().ok())
         })

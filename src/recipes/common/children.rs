@@ -1,12 +1,12 @@
 //! Reads the children of a recipe's node, with their data.
 
+use crate::client::call::Call;
 use crate::client::op;
 use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::Call;
 use crate::recipes::common::target::Target;
 
 pub(crate) struct Child {
@@ -63,7 +63,7 @@ pub(crate) fn read_chosen(
     let reads: Vec<_> = choose(&names).into_iter().map(submit).collect::<Result<_>>()?;
     let mut children = Vec::with_capacity(reads.len());
     for (name, read) in reads {
-        children.extend(match call.wait(read)? {
+        children.extend(match call.wait(read) {
             Err(error) if target.client.scope().goes_on(&error) => read_one(target, call, name)?,
             answer => child_of(target, call, name, answer)?,
         });
@@ -73,7 +73,7 @@ pub(crate) fn read_chosen(
 
 /// The child called `name`, or `None` if there is none.
 pub(crate) fn read_one(target: &Target, call: &Call<'_>, name: &str) -> Result<Option<Child>> {
-    let answer = target.ask(call, || op::GetData::new(target.below(name)));
+    let answer = call.read(&target.client, op::GetData::new(target.below(name)));
     child_of(target, call, name, answer)
 }
 
@@ -87,11 +87,11 @@ fn child_of(
     match answer {
         Ok((data, stat)) => Ok(Some(Child { name, data, stat, refused: None })),
         // Deleted since they were listed.
-        Err(error) if error.code() == Some(Code::NoNode) => Ok(None),
+        Err(error) if error.is_no_node() => Ok(None),
         // Anybody who may create a child can keep its data to themselves. But its existence is no
         // secret, and it must not hide the others.
         Err(error) if error.code() == Some(Code::NoAuth) => {
-            let stat = target.ask(call, || op::Exists::new(target.below(&name)))?;
+            let stat = call.read(&target.client, op::Exists::new(target.below(&name)))?;
             let refused = Some(error);
             Ok(stat.map(|stat| Child { name, data: Vec::new(), stat, refused }))
         }
@@ -100,8 +100,8 @@ fn child_of(
 }
 
 fn list(target: &Target, call: &Call<'_>) -> Result<ChildNames> {
-    match target.ask(call, || op::GetChildren::new(&*target.path)) {
-        Err(error) if error.code() == Some(Code::NoNode) => Ok(ChildNames::default()),
+    match call.read(&target.client, op::GetChildren::new(&*target.path)) {
+        Err(error) if error.is_no_node() => Ok(ChildNames::default()),
         names => names.map(|mut names| {
             names.sort();
             names

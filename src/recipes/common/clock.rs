@@ -1,7 +1,8 @@
 //! The wall clock of this machine.
 //!
 //! No other file reads it. It jumps when it is set, and differs between machines. So only the items
-//! of delay queues depend on it, since their nodes contain such times. Everything else uses `Instant`.
+//! of delay queues depend on it, since their nodes contain such times. Everything else uses
+//! `Instant`.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -1,5 +1,5 @@
-//! A small JSON reader and writer for the records of Kazoo and Curator: one object, of which only the
-//! strings are used.
+//! A small JSON reader and writer for the records of Kazoo and Curator: one object, of which only
+//! the strings are used.
 
 use std::fmt::Write as _;
 

@@ -3,33 +3,31 @@
 //! | file | what it contains |
 //! |---|---|
 //! | [`target`] | what each recipe's handle contains: a client, a path, an ACL |
-//! | [`call`] | one running call of a recipe: all its requests and waits go through it, and end with it |
 //! | [`protected_node`] | an ephemeral node with a unique name, which is found again after a lost reply, and its fence |
 //! | [`named_node`] | the same, with a given name |
 //! | [`name_style`] | node names in the styles of Kazoo and Curator |
 //! | [`children`] | reading a node's children with their data |
 //! | [`worker`] | a background thread that belongs to a handle |
 //! | [`monitor`] | a value that threads share, and whose changes they can wait for |
-//! | [`lost_write`] | the error of a call that goes on after the reply to a write was lost |
 //! | [`clock`], [`json`] | the time of day; the JSON of Kazoo's and Curator's records |
 //!
 //! # Adding a recipe
 //!
-//! 1. Choose the family in `src/recipes` whose page answers the same question, and add a file there. A family may use
-//!    those of the layers below it, see `scripts/check-layers`.
+//! 1. Choose the family in `src/recipes` whose page answers the same question, and add a file
+//!    there. A family may use those of the layers below it, see `scripts/check-layers`.
 //! 2. Hold a [`Target`](target::Target). Each public method runs as
 //!    `self.target.run(deadline, "method", |call| …)`, and each request goes through that
-//!    [`Call`](call::Call): it handles deadlines, cancels, lost connections and temporary refusals.
+//!    [`Call`](crate::client::call::Call): it handles deadlines, cancels, lost connections and
+//!    temporary refusals. Each write says whether it may be repeated.
 //!    `barrier/single.rs` is a short example.
-//! 3. Follow the [rules](crate::recipes#rules-that-all-recipes-follow) of the API, and add a row to the family's page.
+//! 3. Follow the [rules](crate::recipes#rules-that-all-recipes-follow) of the API, and add a row to
+//!    the family's page.
 //! 4. Add a row to `tests/live/recipes/each_step.rs`: that test causes every kind of fault at each
 //!    of the recipe's requests.
 
-pub(crate) mod call;
 pub(crate) mod children;
 pub(crate) mod clock;
 pub(crate) mod json;
-pub(crate) mod lost_write;
 pub(crate) mod monitor;
 pub(crate) mod name_style;
 pub(crate) mod named_node;

@@ -1,21 +1,23 @@
 //! A value that several threads share, and whose changes they can wait for.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 
+use crate::client::call::Call;
+use crate::deadline::Deadline;
 use crate::error::Result;
-use crate::recipes::common::call::{Call, LOOK_EVERY};
+use crate::io::handoff::waiters::{Waiters, sleep};
 
 #[derive(Debug, Default)]
 pub(crate) struct Monitor<T> {
     value: Mutex<T>,
-    changed: Condvar,
+    pub(crate) waiters: Waiters,
 }
 
 impl<T> Monitor<T> {
     pub(crate) fn new(value: T) -> Self {
-        Self { value: Mutex::new(value), changed: Condvar::new() }
+        Self { value: Mutex::new(value), waiters: Waiters::default() }
     }
 
     /// Locks the value, to read it: only [`change`](Self::change) wakes the threads that wait.
@@ -26,54 +28,43 @@ impl<T> Monitor<T> {
     /// Changes the value and wakes all threads that wait.
     pub(crate) fn change<U>(&self, change: impl FnOnce(&mut T) -> U) -> U {
         let changed = change(&mut self.value.lock());
-        self.changed.notify_all();
+        self.waiters.wake_all();
         changed
     }
 
-    /// Waits until `find` returns something. Fails when `call` is cancelled or reaches its
-    /// deadline.
+    /// Waits until `find` returns something, or `call` ends. `find` is called again only when the
+    /// value has changed, so it must depend on nothing else.
     pub(crate) fn wait<U>(
         &self,
         call: &Call<'_>,
         mut find: impl FnMut(&mut T) -> Option<U>,
     ) -> Result<U> {
-        loop {
-            let look = Instant::now() + LOOK_EVERY;
-            let until = call.deadline.map_or(look, |deadline| deadline.min(look));
-            match self.wait_until(Some(until), &mut find) {
-                Some(found) => return Ok(found),
-                None => call.check()?,
-            }
-        }
+        call.wait_until(&[&self.waiters], || find(&mut self.lock()))
     }
 
     /// Waits up to `timeout` until `find` returns something.
     pub(crate) fn wait_timeout<U>(
         &self,
         timeout: Duration,
-        find: impl FnMut(&mut T) -> Option<U>,
-    ) -> Option<U> {
-        self.wait_until(Instant::now().checked_add(timeout), find)
-    }
-
-    fn wait_until<U>(
-        &self,
-        deadline: Option<Instant>,
         mut find: impl FnMut(&mut T) -> Option<U>,
     ) -> Option<U> {
-        let mut value = self.value.lock();
-        loop {
-            if let Some(found) = find(&mut value) {
-                return Some(found);
-            }
-            match deadline {
-                None => self.changed.wait(&mut value),
-                Some(deadline) => {
-                    if self.changed.wait_until(&mut value, deadline).timed_out() {
-                        return find(&mut value);
-                    }
-                }
-            }
-        }
+        sleep([&self.waiters], Deadline::after(timeout).0, || find(&mut self.lock()))
+    }
+}
+
+impl<T> Monitor<Option<T>> {
+    /// Takes the value out while `work` runs, so that one thread at a time uses it.
+    pub(crate) fn lend<U>(
+        &self,
+        call: &Call<'_>,
+        work: impl FnOnce(&mut T) -> Result<U>,
+    ) -> Result<U> {
+        let take = |free: &mut Option<T>| {
+            free.take().map(Ok).or_else(|| call.check_may_wait().err().map(Err))
+        };
+        let mut value = self.wait(call, take)??;
+        let result = work(&mut value);
+        self.change(|free| *free = Some(value));
+        result
     }
 }

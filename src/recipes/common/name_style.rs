@@ -1,6 +1,6 @@
 //! The names of nodes, as Kazoo or Curator writes them.
 
-use crate::client::protected_writes::{curator_name, unique_bits};
+use crate::client::protected::{curator_name, unique_bits};
 
 /// How a recipe names its nodes: as Kazoo or as Curator does.
 ///

@@ -1,14 +1,17 @@
-//! An ephemeral node with a given name: created once, found again if the reply is lost, and never left
-//! behind.
+//! An ephemeral node with a given name: created once, found again if the reply is lost, and never
+//! left behind.
 //!
-//! Unlike the name of a [`ProtectedNode`](crate::recipes::common::protected_node::ProtectedNode), this name may be used by others, even by another thread
-//! of the same session. So a node that is found counts as this one only if the answer to the create
-//! was lost, and the node has this session and this data: each client that competes for a name writes
-//! data that no other client writes. And before a node is deleted it is read again.
+//! Unlike the name of a [`ProtectedNode`](crate::recipes::common::protected_node::ProtectedNode),
+//! this name may be used by others, even by another thread of the same session. So a node that is
+//! found counts as this one only if the answer to the create was lost, and the node has this
+//! session and this data: each client that competes for a name writes data that no other client
+//! writes. And before a node is deleted it is read again.
 
 use std::sync::Arc;
 
+use crate::client::call::Call;
 use crate::client::call::background::Background;
+use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, CreateMode};
 use crate::client::session::Session;
 use crate::client::transaction::{OpResult, Transaction};
@@ -16,7 +19,6 @@ use crate::client::{Client, Pending};
 use crate::error::{Applied, Error, RecipeError, Result};
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::Call;
 use crate::recipes::common::target::Target;
 
 /// The node. Dropping this deletes it in the background.
@@ -46,7 +48,7 @@ impl NamedNode {
         call: &Call<'_>,
     ) -> Result<Making> {
         let all = written_twice(target, path, data, more.clone());
-        let pending = call.submit(session, all)?;
+        let pending = call.submit_auxiliary(session, all)?;
         let node = Self {
             session: session.clone(),
             path: path.into(),
@@ -57,19 +59,19 @@ impl NamedNode {
         Ok(Making { node, more, pending })
     }
 
-    /// Looks for the node after a create whose answer was lost.
-    fn look(mut self, call: &Call<'_>) -> Result<Looked> {
-        match call.ask(&self.session, || op::GetData::new(&*self.path)) {
+    /// Searches for the node after a create whose answer was lost.
+    fn find(mut self, call: &Call<'_>) -> Result<Found> {
+        match call.read(&self.session, op::GetData::new(&*self.path)) {
             Ok((found, stat))
                 if stat.ephemeral_owner == self.session.id() && *found == *self.data =>
             {
-                self.of(&stat, call).map(Some).map(Looked::Settled)
+                self.of(&stat, call).map(Some).map(Found::Decided)
             }
             Ok(_) => {
                 self.armed = false;
-                Ok(Looked::Settled(None))
+                Ok(Found::Decided(None))
             }
-            Err(error) if error.code() == Some(Code::NoNode) => Ok(Looked::Missing(self)),
+            Err(error) if error.is_no_node() => Ok(Found::Missing(self)),
             Err(error) => Err(error),
         }
     }
@@ -92,9 +94,9 @@ impl NamedNode {
     }
 }
 
-enum Looked {
+enum Found {
     /// The node, or `None` if another client has the name.
-    Settled(Option<NamedNode>),
+    Decided(Option<NamedNode>),
     /// There is no node of that name.
     Missing(NamedNode),
 }
@@ -119,7 +121,7 @@ impl Making {
         let Self { mut node, more, mut pending } = self;
         let mut is_unsure = false;
         loop {
-            match call.wait(pending)? {
+            match call.wait(pending) {
                 Ok(results) => match results.get(1).and_then(OpResult::stat) {
                     Some(stat) => return node.of(stat, call).map(Some),
                     None => is_unsure = true,
@@ -129,9 +131,9 @@ impl Making {
                         node.armed = false;
                         return Ok(None);
                     }
-                    node = match node.look(call)? {
-                        Looked::Settled(made) => return Ok(made),
-                        Looked::Missing(node) => node,
+                    node = match node.find(call)? {
+                        Found::Decided(made) => return Ok(made),
+                        Found::Missing(node) => node,
                     };
                 }
                 Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
@@ -145,9 +147,8 @@ impl Making {
                     return Err(error);
                 }
             }
-            call.check()?;
             let all = written_twice(target, &node.path, &node.data, more.clone());
-            pending = call.submit(&node.session, all)?;
+            pending = call.submit_auxiliary(&node.session, all)?;
         }
     }
 }
@@ -173,12 +174,12 @@ impl Drop for NamedNode {
             0 => stat.ephemeral_owner == owner() && *found == *data,
             czxid => stat.czxid == czxid,
         };
-        remove_behind(&self.session, self.path.clone(), is_own);
+        Background::of(&self.session).delete_if_own(self.path.clone(), Box::new(is_own));
     }
 }
 
-/// Returns the id of the session, to be called once its node has been found. A session that began on
-/// a server without a quorum has no id before, and neither has the owner of a persistent node.
+/// Returns the id of the session, to be called once its node has been found. A session that began
+/// on a server without a quorum has no id before, and neither has the owner of a persistent node.
 pub(crate) fn session_id(client: &Client) -> impl Fn() -> i64 + Send + use<> {
     // Does not keep the client alive.
     let scope = client.scope().clone();
@@ -194,74 +195,23 @@ pub(crate) fn remove(
     call: &Call<'_>,
 ) -> Result<()> {
     let not_held = || call.error(RecipeError::NotHeld);
-    let (mut own, mut is_unsure) = (None, false);
-    // Another client may take the name as soon as the node is gone. So after a lost answer it is
-    // looked at again, and not deleted again blindly.
+    let mut own = None;
+    // Another client may take the name as soon as the node is gone. So after a lost reply it is
+    // read again, and not deleted again blindly.
     loop {
-        let looked = call.ask(session, || op::Sync::new(path));
-        let looked = looked.and_then(|_| call.ask(session, || op::Exists::new(path)));
-        let found = looked.map_err(|error| if is_unsure { error.unsure() } else { error })?;
+        let found = call.up_to_date(session, || call.read(session, op::Exists::new(path)));
+        let found = found.map_err(|error| if own.is_some() { error.unsure() } else { error })?;
         match (own, found) {
             (None, Some(stat)) if is_own(&stat) => own = Some(stat.czxid),
             (None, _) => return Err(not_held()),
             (Some(own), Some(stat)) if stat.czxid == own => {}
-            // The delete whose answer was lost had been done.
-            _ if is_unsure => return Ok(()),
-            _ => return Err(not_held()),
+            // The delete whose reply was lost had been done.
+            (Some(_), _) => return Ok(()),
         }
-        match call.wait(call.submit(session, op::Delete::new(path))?)? {
-            Err(error) if error.code() == Some(Code::NoNode) => {}
-            Err(error) if error.is_transient() => is_unsure |= error.applied() == Applied::Unknown,
+        match call.auxiliary().write(session, op::Delete::new(path), Repeat::IfNotApplied) {
+            Err(error) if error.is_no_node() => return Err(not_held()),
+            Err(error) if error.is_transient() => {}
             removed => return removed,
         }
     }
-}
-
-/// Deletes, in the background, a node that was created, or may still be created by a request that
-/// is under way. What is requested now is answered after that request; on another server, the
-/// `sync` waits for it.
-pub(crate) fn remove_behind(
-    client: &Client,
-    path: Arc<str>,
-    is_own: impl Fn(&[u8], &Stat) -> bool + Send + 'static,
-) {
-    remove_if_own(&Background::of(client), path, Box::new(is_own));
-}
-
-/// As [`remove_behind`], for a node that is certainly there and needs no look before. Only if the
-/// answer is lost, `is_own` decides.
-pub(crate) fn remove_at_once(
-    client: &Client,
-    path: Arc<str>,
-    is_own: impl Fn(&[u8], &Stat) -> bool + Send + 'static,
-) {
-    delete_own(&Background::of(client), path, Box::new(is_own));
-}
-
-/// Tells from the data and the stat of a node whether it is the one to delete.
-type IsOwn = Box<dyn Fn(&[u8], &Stat) -> bool + Send>;
-
-fn remove_if_own(background: &Background, path: Arc<str>, is_own: IsOwn) {
-    background.ask(op::Sync::new(path.to_string()), move |background, synced| {
-        if synced.is_err() {
-            return;
-        }
-        background.ask(op::GetData::new(path.to_string()), move |background, found| {
-            if !found.is_ok_and(|(data, stat)| is_own(&data, &stat)) {
-                return;
-            }
-            delete_own(background, path, is_own);
-        });
-    });
-}
-
-fn delete_own(background: &Background, path: Arc<str>, is_own: IsOwn) {
-    let delete = op::Delete::new(path.to_string());
-    background.ask_once(delete, move |background, deleted| match deleted {
-        // If it was deleted, another client may have the name by now.
-        Err(error) if error.applied() == Applied::Unknown => {
-            remove_if_own(background, path, is_own);
-        }
-        deleted => background.note_deleted(&deleted),
-    });
 }

@@ -5,128 +5,127 @@
 //! that cannot be read) it may allow later, and nobody would start the thread again.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
 use std::thread::{self, ThreadId};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
-
+use crate::backoff::Backoff;
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::cancel::Cancel;
+use crate::deadline::Deadline;
 use crate::error::{At, Error, RecipeError, Result};
-use crate::recipes::common::call::{Call, Calls};
+use crate::io::clean_ups::{CleanUp, CleanUps};
+use crate::io::handoff::waiters::{Waiters, sleep};
+use crate::recipes::common::monitor::Monitor;
 
 /// The handle's side. Dropping it closes the thread without waiting for it.
 pub(crate) struct Worker {
     work: Arc<Work>,
     thread: ThreadId,
+    /// Those of its client.
+    clean_ups: Arc<CleanUps>,
 }
 
 /// The thread's side.
 #[derive(Default)]
 pub(crate) struct Work {
-    calls: Calls,
-    closed: AtomicBool,
+    cancel: Cancel,
     /// Whether the user's code runs, which may take its time.
     in_user_code: AtomicBool,
-    progress: Mutex<Progress>,
-    changed: Condvar,
-    /// That of its client.
-    background: Weak<()>,
+    progress: Monitor<Progress>,
 }
 
 #[derive(Default)]
 struct Progress {
+    is_closed: bool,
+    /// Whether the next round is to begin without a pause.
+    is_due: bool,
     /// Why the last round failed, until the next one begins.
     failed: Option<Error>,
     /// The last pause after a failure.
     pause: Duration,
-    /// From the close to the end, the thread gives back what it has. A detach waits for that.
-    gives_back: Option<Arc<()>>,
+    /// From the close to the end, the thread releases what it holds.
+    clean_up: Option<CleanUp>,
     /// How the thread ended.
     ended: Option<Result<()>>,
 }
 
 impl Worker {
-    /// Starts a thread that runs `run`. `background` is that of the client's `Shared`.
+    /// Starts a thread that runs `run`. `clean_ups` are those of the client.
     pub(crate) fn start(
         name: &str,
-        background: &Arc<()>,
+        clean_ups: &Arc<CleanUps>,
         run: impl FnOnce(&Work) -> Result<()> + Send + 'static,
     ) -> Result<Self> {
-        let background = Arc::downgrade(background);
-        let work = Arc::new(Work { background, ..Work::default() });
+        let work = Arc::new(Work::default());
         let working = work.clone();
         let run = move || {
             let ended = catch_unwind(AssertUnwindSafe(|| run(&working)));
             let panicked = || Error::invalid("work", "", "a callback panicked");
-            working.change(|progress| {
+            working.progress.change(|progress| {
                 progress.ended = Some(ended.unwrap_or_else(|_| Err(panicked())));
-                progress.gives_back = None;
+                progress.clean_up = None;
             });
         };
         let thread = thread::Builder::new()
             .name(name.into())
             .spawn(run)
             .map_err(|source| Error::Start { source: Arc::new(source) })?;
-        Ok(Self { work, thread: thread.thread().id() })
+        Ok(Self { work, thread: thread.thread().id(), clean_ups: clean_ups.clone() })
     }
 
-    /// Why the last round failed, until the next one begins; or why the thread ended.
+    /// Returns why the last round failed, until the next one begins; or why the thread ended.
     pub(crate) fn failure(&self) -> Option<Error> {
         let progress = self.work.progress.lock();
         let ended = progress.ended.clone().and_then(Result::err);
         ended.or_else(|| progress.failed.clone())
     }
 
+    /// Returns the list that is woken when the [failure](Self::failure) changes.
+    pub(crate) fn waiters(&self) -> &Waiters {
+        &self.work.progress.waiters
+    }
+
     pub(crate) fn is_running(&self) -> bool {
         self.work.progress.lock().ended.is_none()
     }
 
+    /// Skips the pause that follows the current round, if that fails.
+    pub(crate) fn skip_pause(&self) {
+        self.work.progress.change(|progress| progress.is_due = true);
+    }
+
     /// Ends the thread after the current round, and ends the waits of that round.
     pub(crate) fn close(&self) {
-        // Under the lock, so that a thread that is about to pause notices it.
-        self.work.change(|progress| {
-            self.work.closed.store(true, Ordering::SeqCst);
-            if progress.ended.is_none() {
-                progress.gives_back = self.work.background.upgrade();
-            }
+        self.work.progress.change(|progress| {
+            progress.is_closed = true;
+            progress.clean_up = progress.ended.is_none().then(|| self.clean_ups.begin());
         });
-        self.work.calls.cancel();
+        self.work.cancel.cancel();
     }
 
     /// Waits until the thread has ended, and returns how. `awaited` names the user's code that may
     /// delay it; else it waits for a server. Does not wait if called on that thread.
     pub(crate) fn wait_end(
         &self,
-        deadline: Option<Instant>,
+        deadline: Deadline,
         awaited: &'static str,
         path: &str,
     ) -> Result<()> {
         if thread::current().id() == self.thread {
             return Ok(());
         }
-        let mut progress = self.work.progress.lock();
-        loop {
-            if let Some(ended) = &progress.ended {
-                return ended.clone();
-            }
-            match deadline {
-                None => self.work.changed.wait(&mut progress),
-                Some(deadline) => {
-                    let timed_out =
-                        self.work.changed.wait_until(&mut progress, deadline).timed_out();
-                    if timed_out && progress.ended.is_none() {
-                        let at = At::new("close", path);
-                        let error = match self.work.in_user_code.load(Ordering::SeqCst) {
-                            true => Error::Recipe { why: RecipeError::TimedOut { awaited }, at },
-                            false => Error::Timeout { sent: false, at },
-                        };
-                        return Err(error.continued());
-                    }
-                }
-            }
-        }
+        let ended = sleep([self.waiters()], deadline.0, || self.work.progress.lock().ended.clone());
+        ended.unwrap_or_else(|| {
+            let at = At::new("close", path);
+            let error = match self.work.in_user_code.load(Ordering::SeqCst) {
+                true => Error::Recipe { why: RecipeError::TimedOut { awaited }, at },
+                false => Error::Timeout { sent: false, at },
+            };
+            Err(error.continued())
+        })
     }
 }
 
@@ -138,7 +137,7 @@ impl Drop for Worker {
 
 impl Work {
     pub(crate) fn is_closed(&self) -> bool {
-        self.closed.load(Ordering::SeqCst)
+        self.progress.lock().is_closed
     }
 
     /// Runs code of the user. Returns `Err` if it panics.
@@ -149,30 +148,28 @@ impl Work {
         result
     }
 
-    /// Runs `wait` without a deadline. A close ends it as a cancel does.
+    /// Runs `work` as a call without a deadline. A close ends it as a cancel does.
     pub(crate) fn until_closed<T>(
         &self,
         client: &Client,
         op: &'static str,
         path: &str,
-        wait: impl FnOnce(&Call<'_>) -> Result<T>,
+        work: impl FnOnce(&Call<'_>) -> Result<T>,
     ) -> Result<T> {
-        self.calls.run(client, None, op, path, |call| {
-            // A close before the wait began found nothing to cancel.
-            if self.is_closed() {
-                return Err(call.error(RecipeError::Cancelled));
-            }
-            wait(call)
+        client.new_call(op, path).until(Deadline::NEVER).run_cancellable(&self.cancel, |call| {
+            // A close before the call began found nothing to cancel.
+            if self.is_closed() { Err(call.error(RecipeError::Cancelled)) } else { work(call) }
         })
     }
 
-    /// Notes how a round ended. After a failure it pauses, each time longer, from a tenth of a
-    /// second up to 30 s. `Err` if no further round can succeed: the client is closed, or the
-    /// session is gone and there is no next one (`may_renew` is false).
+    /// Notes how a round ended, and pauses after a failure. `Err` if no further round can succeed:
+    /// the client is closed, or the session is gone and there is no next one (`may_renew` is
+    /// false).
     pub(crate) fn after_round(&self, round: Result<()>, may_renew: bool) -> Result<()> {
         let error = match round {
             Ok(()) => {
-                self.progress.lock().pause = Duration::ZERO;
+                let mut progress = self.progress.lock();
+                (progress.pause, progress.is_due) = (Duration::ZERO, false);
                 return Ok(());
             }
             Err(Error::Recipe { why: RecipeError::Cancelled, .. }) if self.is_closed() => {
@@ -183,24 +180,20 @@ impl Work {
         if error.is_terminal() || matches!(error, Error::SessionExpired { .. }) && !may_renew {
             return Err(error);
         }
-        let mut progress = self.progress.lock();
-        progress.failed = Some(error);
-        self.changed.notify_all();
-        progress.pause = (progress.pause * 2).clamp(FIRST_PAUSE, LAST_PAUSE);
-        let until = Instant::now() + progress.pause;
-        while !self.is_closed() && !self.changed.wait_until(&mut progress, until).timed_out() {}
-        progress.failed = None;
+        let pause = self.progress.change(|progress| {
+            (progress.failed, progress.pause) = (Some(error), FAILED.after(progress.pause));
+            progress.pause
+        });
+        let is_over =
+            |progress: &mut Progress| progress.is_closed || std::mem::take(&mut progress.is_due);
+        self.progress.wait_timeout(pause, |progress| is_over(progress).then_some(()));
+        self.progress.lock().failed = None;
         Ok(())
-    }
-
-    fn change(&self, change: impl FnOnce(&mut Progress)) {
-        change(&mut self.progress.lock());
-        self.changed.notify_all();
     }
 }
 
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LAST_PAUSE: Duration = Duration::from_secs(30);
+/// The pauses after rounds that have failed.
+const FAILED: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(30));
 
 #[cfg(test)]
 mod tests {

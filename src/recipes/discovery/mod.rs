@@ -51,13 +51,13 @@ mod picker;
 mod registration;
 
 use std::fmt;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::op;
+use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::proto::acl::Acl;
-use crate::proto::code::Code;
 use crate::recipes::common::children;
 use crate::recipes::common::target::Target;
 use crate::recipes::membership::persistent_node::PersistentNode;
@@ -120,7 +120,7 @@ impl Discovery {
         instance: &ServiceInstance,
         timeout: Duration,
     ) -> Result<Registration> {
-        self.register_until(instance, Instant::now().checked_add(timeout))
+        self.register_until(instance, Deadline::after(timeout))
     }
 
     /// Like [`register`](Self::register), but does not wait: returns `None` if another session has
@@ -159,7 +159,8 @@ impl Discovery {
         Ok(records.iter().filter_map(|record| ServiceInstance::decode(&record.data)).collect())
     }
 
-    /// Returns one instance of a service, or `None` if it does not exist. One round trip.
+    /// Returns one instance of a service, or `None` if it does not exist. One round trip, or two if
+    /// it does not exist.
     ///
     /// # Errors
     /// * [`Error::Invalid`] if `service` or `id` is not a legal name of a node.
@@ -168,8 +169,8 @@ impl Discovery {
     pub fn instance(&self, service: &str, id: &str) -> Result<Option<ServiceInstance>> {
         let target = self.below("instance", &[service, id])?;
         target.run(target.deadline(), "instance", |call| {
-            match target.ask(call, || op::GetData::new(&*target.path)) {
-                Err(error) if error.code() == Some(Code::NoNode) => Ok(None),
+            match call.read(&target.client, op::GetData::new(&*target.path)) {
+                Err(error) if error.is_no_node() => Ok(None),
                 Err(error) => Err(error),
                 Ok((record, _)) => ServiceInstance::decode(&record)
                     .map(Some)
@@ -191,7 +192,7 @@ impl Discovery {
     fn register_until(
         &self,
         instance: &ServiceInstance,
-        deadline: Option<Instant>,
+        deadline: Deadline,
     ) -> Result<Registration> {
         let kept = self.node("register", instance)?.keep_as("register", deadline)?;
         Ok(Registration::new(instance, kept))

@@ -1,23 +1,22 @@
 //! A candidate that runs for election in the background, again and again.
 
-use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use crate::client::call::Call;
+use crate::client::call::wait::CHECK_AFTER;
 use crate::client::op;
-use crate::client::watch::Watch;
+use crate::client::session::Session;
+use crate::deadline::Deadline;
 use crate::error::{Error, Result};
-use crate::recipes::common::call::Call;
 use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::protected_node::ProtectedNode;
-use crate::recipes::common::target::look;
 use crate::recipes::common::worker::{Work, Worker};
 use crate::recipes::election::Leadership;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::queue::LockQueue;
-use crate::session::state::SessionState;
 
 /// A candidate in an [`Election`](crate::recipes::Election) that runs in the background until it is
 /// closed. This is Curator's `LeaderLatch`.
@@ -88,9 +87,9 @@ impl Latch {
         });
         let running = shared.clone();
         let own = LockQueue { target: queue.target.non_owning(), ..queue.clone() };
-        let background = &queue.target.client.shared().background;
+        let clean_ups = &queue.target.client.shared().clean_ups;
         let run = move |work: &Work| running.run(&own, work, listener);
-        let worker = Worker::start("zk-latch", background, run)?;
+        let worker = Worker::start("zk-latch", clean_ups, run)?;
         Ok(Self { queue, shared, worker })
     }
 
@@ -122,10 +121,10 @@ impl Latch {
     /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if another candidate leads.
     /// * The [`failure`](Self::failure), if there is one.
     pub fn wait_elected(&self, timeout: Duration) -> Result<()> {
-        let deadline = Instant::now().checked_add(timeout);
+        let deadline = Deadline::after(timeout);
         self.queue.target.run(deadline, ("wait_elected", "leadership"), |call| {
-            self.shared.leadership.wait(call, |leadership| {
-                if leadership.as_ref().is_some_and(|lead| lead.is_held()) {
+            call.wait_until(&[&self.shared.leadership.waiters, self.worker.waiters()], || {
+                if self.has_leadership() {
                     return Some(Ok(()));
                 }
                 self.failure().map(|error| Err(error.moved_to(call.at())))
@@ -164,25 +163,23 @@ impl Shared {
     ) -> Result<()> {
         let (client, path) = (&queue.target.client, queue.path());
         // After a panic the listener is called again the next time, like other callbacks.
-        let mut tell = |leadership: Option<&Leadership>| {
+        let mut notify = |leadership: Option<&Leadership>| {
             if work.run_user_code(|| listener(leadership)).is_err() {
                 log::warn!("{path}: the listener of the latch panicked");
             }
         };
         let may_renew = queue.target.may_renew();
-        let withdrawn = Cell::new(Ok(()));
-        let leave = |own_node: &ProtectedNode| match work.is_closed() {
-            // Whoever closes it waits for this.
-            true => withdrawn.set(withdraw(own_node)),
-            false => own_node.delete_in_background(),
-        };
-        // While a server can answer, a close lets the create finish, so that `leave` gets the node.
-        let gives_up = || work.is_closed() && client.state() != SessionState::Connected;
-        let creating = Call::of_thread(&gives_up, "latch", path);
         while !work.is_closed() {
+            let mut candidate = None;
             let elected = work.until_closed(client, "latch", path, |call| {
-                queue.acquire_or(&leave, &creating, call)
+                call.in_a_session(client, |session| campaign(queue, session, &mut candidate, call))
             });
+            // `close` waits for this. Without a close, the drop deletes the node in the background.
+            if let Some(hold) = candidate.filter(|_| work.is_closed()) {
+                return hold
+                    .release("close")
+                    .or_else(|error| if error.is_lost() { Ok(()) } else { Err(error) });
+            }
             let leadership = match elected {
                 // Closed while the answer was on its way: the listener must not begin to lead now.
                 Ok(hold) if work.is_closed() => return Leadership(hold).resign(),
@@ -197,20 +194,20 @@ impl Shared {
             };
             work.after_round(Ok(()), may_renew)?;
             self.set_leadership(Some(leadership.clone()));
-            tell(Some(&leadership));
+            notify(Some(&leadership));
             // Fails only after a close.
             let _ =
                 work.until_closed(client, "latch", path, |call| wait_until_lost(&leadership, call));
             self.set_leadership(None);
             if !(work.is_closed() && self.silent.load(Ordering::SeqCst)) {
-                tell(None);
+                notify(None);
             }
             // The only other reference was the one that `set_leadership` dropped.
             if let (true, Some(leadership)) = (work.is_closed(), Arc::into_inner(leadership)) {
                 return leadership.resign();
             }
         }
-        withdrawn.into_inner()
+        Ok(())
     }
 
     fn set_leadership(&self, leadership: Option<Arc<Leadership>>) {
@@ -220,29 +217,38 @@ impl Shared {
     }
 }
 
-/// Deletes the node of a candidate that waited, and waits for the server to confirm it.
-fn withdraw(own_node: &ProtectedNode) -> Result<()> {
-    match Hold::new(own_node.clone()).release("close") {
-        Err(error) if error.is_lost() => Ok(()),
-        left => left,
+/// Waits for the leadership. After an error, `candidate` has the node that is still in line.
+fn campaign(
+    queue: &LockQueue,
+    session: &Session,
+    candidate: &mut Option<Hold>,
+    call: &Call<'_>,
+) -> Result<Hold> {
+    loop {
+        *candidate = None;
+        // While a server can reply, a close lets the create finish, so that the node is known.
+        let (node, listed) =
+            ProtectedNode::create(session, &queue.new_node(), &call.deferring_cancel())?;
+        let is_elected = queue.wait_for_turn(candidate.insert(Hold::new(node)), listed, call)?;
+        if let Some(hold) = candidate.take_if(|_| is_elected) {
+            return Ok(hold);
+        }
     }
 }
 
 /// Waits until the session is lost, or somebody deletes the leader's node.
 fn wait_until_lost(leadership: &Leadership, call: &Call<'_>) -> Result<()> {
     let (session, node) = (leadership.session(), leadership.path());
-    let is_lost = || session.wait_lost(Duration::ZERO).is_some();
-    let is_over = || is_lost() || call.check().is_err();
-    // The session may be lost while no server answers. So that has to end the read too.
-    let while_sure = Call::of_thread(&is_over, "latch", node);
-    while !is_over() {
-        let exists = |watcher| op::Exists::new(node).watcher(watcher);
-        let watch: Option<Watch> = match look(session, &while_sure, exists) {
-            Ok((Some(stat), watch)) if stat.czxid == leadership.fence() => Some(watch),
+    // The session may be lost while no server replies. So that has to end the read too.
+    let while_sure = call.interrupted_by(session);
+    while while_sure.check().is_ok() {
+        let _ = match while_sure.watch(session, |watcher| op::Exists::new(node).watcher(watcher)) {
+            Ok((Some(stat), watch)) if stat.czxid == leadership.fence() => {
+                while_sure.wait_for(&[&watch]).map(drop)
+            }
             Ok(_) => return Ok(()),
-            Err(_) => None,
+            Err(_) => while_sure.sleep(&[], Deadline::after(CHECK_AFTER), || None::<()>).map(drop),
         };
-        call.wait_lost(session, watch.as_ref())?;
     }
     call.check()
 }

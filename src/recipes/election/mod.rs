@@ -47,11 +47,11 @@ use std::ops::{ControlFlow, Deref};
 use std::time::Duration;
 
 use crate::client::Client;
+use crate::client::call::repeat::Repeat;
 use crate::client::op;
+use crate::deadline::Deadline;
 use crate::error::{RecipeError, Result};
 use crate::proto::acl::Acl;
-use crate::proto::code::Code;
-use crate::recipes::common::call::Calls;
 use crate::recipes::common::children;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::lock::guard::Hold;
@@ -139,7 +139,7 @@ impl Election {
     /// # Errors
     /// See [`Lock::acquire`](crate::recipes::Lock::acquire).
     pub fn campaign(&self) -> Result<Leadership> {
-        self.0.acquire("campaign").map(Leadership)
+        self.0.acquire(None, "campaign").map(Leadership)
     }
 
     /// Waits to be elected, up to `timeout`.
@@ -147,7 +147,7 @@ impl Election {
     /// # Errors
     /// See [`campaign`](Self::campaign).
     pub fn campaign_timeout(&self, timeout: Duration) -> Result<Leadership> {
-        self.0.acquire_timeout(timeout, "campaign_timeout").map(Leadership)
+        self.0.acquire(Some(timeout), "campaign_timeout").map(Leadership)
     }
 
     /// Becomes the leader if there is no other candidate; otherwise returns `None`.
@@ -216,7 +216,7 @@ impl Election {
     /// ```
     pub fn run_again<T>(&self, mut lead: impl FnMut(&Leadership) -> ControlFlow<T>) -> Result<T> {
         // One call for all terms, so that a cancel between two of them is noticed.
-        self.0.target.run(None, "run_again", |call| {
+        self.0.target.run(Deadline::NEVER, "run_again", |call| {
             loop {
                 let leadership = Leadership(self.0.acquire_by(call)?);
                 let result = lead(&leadership);
@@ -264,8 +264,8 @@ impl Election {
         let target = &self.0.target;
         target.run(target.deadline(), "leader", |call| {
             loop {
-                let children = match target.ask(call, || op::GetChildren::new(self.path())) {
-                    Err(error) if error.code() == Some(Code::NoNode) => return Ok(None),
+                let children = match call.read(&target.client, op::GetChildren::new(self.path())) {
+                    Err(error) if error.is_no_node() => return Ok(None),
                     children => children?,
                 };
                 let Some(name) = observer::leader_among(&self.0, &children) else {
@@ -302,13 +302,16 @@ impl Leadership {
     /// * [`Error::Timeout`](crate::Error::Timeout): the value may have been published.
     pub fn proclaim(&self, value: impl AsRef<[u8]>) -> Result<()> {
         let (session, path) = (self.0.session(), self.0.path());
-        Calls::default().run(session, session.call_deadline(), "proclaim", path, |call| match call
-            .write(session, || op::SetData::new(path, value.as_ref()))
-        {
-            Err(error) if error.code() == Some(Code::NoNode) => {
-                Err(call.error(RecipeError::NotHeld))
+        let set = op::SetData::new(path, value.as_ref());
+        session.new_call("proclaim", path).patient().run(|call| {
+            match call.write(session, set, Repeat::Idempotent) {
+                Err(error) if error.is_no_node() => {
+                    // Whatever became of a lost attempt, the node is gone.
+                    call.resolved();
+                    Err(call.error(RecipeError::NotHeld))
+                }
+                set => set.map(drop),
             }
-            set => set.map(drop),
         })
     }
 

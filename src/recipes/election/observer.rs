@@ -1,17 +1,17 @@
 //! Watching from outside who leads.
 
 use std::fmt;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use parking_lot::Mutex;
-
+use crate::client::call::Call;
+use crate::client::call::wait::CHECK_AFTER;
 use crate::client::op;
 use crate::client::session::Session;
 use crate::client::watch::Watch;
+use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::proto::child_names::ChildNames;
-use crate::proto::code::Code;
-use crate::recipes::common::call::Call;
+use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::protected_node::watch_other;
 use crate::recipes::lock::queue::{Contender, LockQueue};
 use crate::recipes::lock::who_holds::{self, Decision};
@@ -40,22 +40,24 @@ use crate::recipes::watch::try_recv::TryRecv;
 /// ```
 pub struct Observer {
     queue: LockQueue,
-    memory: Mutex<Memory>,
+    memory: Monitor<Option<Memory>>,
 }
 
 #[derive(Default)]
 struct Memory {
     /// The leader that was returned last; `None` before the first.
-    told: Option<Option<Contender>>,
+    reported: Option<Option<Contender>>,
     /// Has an event once there may be a change.
     watch: Option<Watch>,
     /// The session in which the leader was read last.
     session_id: i64,
+    /// When to read the leader again without an event.
+    check_at: Deadline,
 }
 
 impl Observer {
     pub(super) fn new(queue: LockQueue) -> Self {
-        Self { queue, memory: Mutex::default() }
+        Self { queue, memory: Monitor::new(Some(Memory::default())) }
     }
 
     /// The first call returns the current leader. Later calls wait for the next change, up to the
@@ -75,7 +77,7 @@ impl Observer {
     /// # Errors
     /// See [`recv`](Self::recv).
     pub fn recv_timeout(&self, timeout: Duration) -> Result<Option<Contender>> {
-        self.recv_until(Instant::now().checked_add(timeout), "recv_timeout")
+        self.recv_until(Deadline::after(timeout), "recv_timeout")
     }
 
     /// Like [`recv`](Self::recv), but does not wait for a change. [`TryRecv::Absent`] means that
@@ -87,35 +89,37 @@ impl Observer {
         self.queue.target.try_run("try_recv", |call| self.recv_by(call)).map(TryRecv::of)
     }
 
-    fn recv_until(&self, deadline: Option<Instant>, op: &'static str) -> Result<Option<Contender>> {
+    fn recv_until(&self, deadline: Deadline, op: &'static str) -> Result<Option<Contender>> {
         self.queue.target.run(deadline, (op, "another leader"), |call| self.recv_by(call))
     }
 
     fn recv_by(&self, call: &Call<'_>) -> Result<Option<Contender>> {
-        let mut memory = call.lock(&self.memory)?;
+        self.memory.lend(call, |memory| self.next_leader(memory, call))
+    }
+
+    fn next_leader(&self, memory: &mut Memory, call: &Call<'_>) -> Result<Option<Contender>> {
         loop {
             if let Some(watch) = &memory.watch {
-                if !watch.has_news() {
+                if !watch.has_news() && !memory.check_at.is_over() {
                     call.check_may_wait()?;
                 }
-                call.wait_for_change(&[watch])?;
+                call.wait_for_until(&[watch], memory.check_at)?;
             }
             memory.watch = None;
             let session = call.session(&self.queue.target.client)?;
             // The server of a new session may lag behind the last one, and show an earlier leader.
-            let caught_up = match &memory.told {
-                Some(_) if memory.session_id != session.id() => {
-                    call.catch_up(&session, self.queue.path())
-                }
+            let caught_up = match &memory.reported {
+                Some(_) if memory.session_id != session.id() => call.catch_up(&session),
                 _ => Ok(()),
             };
-            match caught_up.and_then(|()| look(&self.queue, &session, call)) {
+            match caught_up.and_then(|()| watch_leader(&self.queue, &session, call)) {
                 Err(Error::SessionExpired { .. }) => call.check()?,
                 Ok(None) => {}
                 Ok(Some((leader, watch))) => {
                     (memory.watch, memory.session_id) = (Some(watch), session.id());
-                    if memory.told.as_ref() != Some(&leader) {
-                        memory.told = Some(leader.clone());
+                    memory.check_at = Deadline::after(CHECK_AFTER);
+                    if memory.reported.as_ref() != Some(&leader) {
+                        memory.reported = Some(leader.clone());
                         return Ok(leader);
                     }
                 }
@@ -127,24 +131,24 @@ impl Observer {
 
 /// Who leads, and a watch that has an event once that may change. `None` if the caller has to look
 /// again at once.
-fn look(
+fn watch_leader(
     queue: &LockQueue,
     session: &Session,
     call: &Call<'_>,
 ) -> Result<Option<(Option<Contender>, Watch)>> {
     let path = queue.path();
-    let children = match call.ask(session, || op::GetChildren::new(path)) {
-        Err(error) if error.code() == Some(Code::NoNode) => {
-            let made = call.watch(session, |w| op::Exists::new(path).watcher(w))?;
-            return settled(made.map(|(stat, watch)| (stat.is_none(), watch)));
+    let children = match call.read(session, op::GetChildren::new(path)) {
+        Err(error) if error.is_no_node() => {
+            let made = call.watch(session, |w| op::Exists::new(path).watcher(w));
+            return without_leader(made.map(|(stat, watch)| (stat.is_none(), watch)));
         }
         children => children?,
     };
     let Some(name) = leader_among(queue, &children) else {
         let read = |watcher| op::GetChildren::new(path).watcher(watcher);
-        let listed = call.watch(session, read)?;
+        let listed = call.watch(session, read);
         let nobody = |children: &ChildNames| leader_among(queue, children).is_none();
-        return settled(listed.map(|(children, watch)| (nobody(&children), watch)));
+        return without_leader(listed.map(|(children, watch)| (nobody(&children), watch)));
     };
     // No later candidate can come before the leader, so its own node is all that has to be watched.
     let watched = watch_other(session, path, name, call)?;
@@ -153,12 +157,12 @@ fn look(
 }
 
 /// No leader, if that was still so (`true`) when the watch was set.
-fn settled(seen: Result<(bool, Watch)>) -> Result<Option<(Option<Contender>, Watch)>> {
+fn without_leader(seen: Result<(bool, Watch)>) -> Result<Option<(Option<Contender>, Watch)>> {
     match seen {
         Ok((true, watch)) => Ok(Some((None, watch))),
         Ok((false, _)) => Ok(None),
         // The parent was created or deleted in between.
-        Err(error) if error.code() == Some(Code::NoNode) || error.is_transient() => Ok(None),
+        Err(error) if error.is_no_node() => Ok(None),
         Err(error) => Err(error),
     }
 }

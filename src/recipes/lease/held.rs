@@ -2,12 +2,12 @@
 
 use std::time::Instant;
 
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, Version};
 use crate::client::transaction::Transaction;
 use crate::error::{Applied, RecipeError, Result};
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::Call;
-use crate::recipes::common::lost_write::LostWrite;
 use crate::recipes::lease::{Lease, is_overtaken};
 use crate::recipes::lock::guard::Hold;
 
@@ -68,19 +68,14 @@ impl HeldLease {
     /// * [`RecipeError::NotHeld`] if another process has acquired it in the meantime.
     /// * Those of [`Lease::try_acquire`].
     pub fn release(self) -> Result<()> {
-        self.lease.run(self.lease.queue.target.deadline(), "release", |call| {
-            let lost_write = LostWrite::default();
-            let released = self.release_by(call, &lost_write);
-            released.map_err(|error| lost_write.explain(error, || call.at()))
-        })
+        self.lease.run(self.lease.queue.target.deadline(), "release", |call| self.release_by(call))
     }
 
-    fn release_by(&self, call: &Call<'_>, lost_write: &LostWrite) -> Result<()> {
+    fn release_by(&self, call: &Call<'_>) -> Result<()> {
         let queue = &self.lease.queue;
         let mut is_unsure = false;
         queue.while_held(call, |lock| match self.delete(&lock, call) {
             Err(error) if queue.target.client.scope().goes_on(&error) => {
-                lost_write.note(&error);
                 is_unsure |= error.applied() == Applied::Unknown;
                 Ok(None)
             }
@@ -96,10 +91,10 @@ impl HeldLease {
     fn delete(&self, lock: &Hold, call: &Call<'_>) -> Result<bool> {
         let node = self.lease.node();
         let session = lock.session();
-        let stat: Option<Stat> = call.ask(session, || op::Exists::new(node.as_str()))?;
+        let stat: Option<Stat> = call.read(session, op::Exists::new(node.as_str()))?;
         let Some(stat) = stat.filter(|stat| stat.czxid == self.fence) else { return Ok(false) };
         let delete =
             Transaction::new().check(lock.path(), Version::Any).delete(node.as_str(), stat.version);
-        call.wait_uncancelled(call.submit(session, delete)?).map(|_| true)
+        call.write(session, delete, Repeat::IfNotApplied).map(|_| true)
     }
 }

@@ -46,15 +46,16 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, Version};
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
+use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::Call;
-use crate::recipes::common::lost_write::LostWrite;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::queue::LockQueue;
@@ -70,9 +71,9 @@ pub use multi::MultiLease;
 /// Dropping the [`HeldLease`] does not release it either. To renew a lease, acquire it again with
 /// the same [`identifier`](Self::identifier).
 ///
-/// For a job that runs every hour, a lease of 70 minutes keeps the job on one host: that host renews
-/// the lease each time, and if it dies, one run is left out. With a lease of 50 minutes, the first
-/// host to ask runs the job each time.
+/// For a job that runs every hour, a lease of 70 minutes keeps the job on one host: that host
+/// renews the lease each time, and if it dies, one run is left out. With a lease of 50 minutes, the
+/// first host to ask runs the job each time.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -187,7 +188,7 @@ impl Lease {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn acquire_timeout(&self, timeout: Duration) -> Result<HeldLease> {
-        self.acquire_until(Instant::now().checked_add(timeout), "acquire_timeout")
+        self.acquire_until(Deadline::after(timeout), "acquire_timeout")
     }
 
     /// Acquires the lease if it is free, has ended, or is held with the same identifier. Returns
@@ -225,8 +226,8 @@ impl Lease {
     }
 
     fn read_holder(&self, call: &Call<'_>) -> Result<Option<LeaseHolder>> {
-        match self.queue.target.ask(call, || op::GetData::new(self.node())) {
-            Err(error) if error.code() == Some(Code::NoNode) => Ok(None),
+        match call.read(&self.queue.target.client, op::GetData::new(self.node())) {
+            Err(error) if error.is_no_node() => Ok(None),
             read => {
                 let (data, stat) = read?;
                 let record = known(&data, call)?;
@@ -249,13 +250,13 @@ impl Lease {
         }
     }
 
-    fn acquire_until(&self, deadline: Option<Instant>, op: &'static str) -> Result<HeldLease> {
+    fn acquire_until(&self, deadline: Deadline, op: &'static str) -> Result<HeldLease> {
         self.run(deadline, op, |call| acquire_first(call, || Ok(std::iter::once(self.clone()))))
     }
 
     fn run<T>(
         &self,
-        deadline: Option<Instant>,
+        deadline: Deadline,
         op: &'static str,
         work: impl FnOnce(&Call<'_>) -> Result<T>,
     ) -> Result<T> {
@@ -270,9 +271,8 @@ impl Lease {
         armed: bool,
         call: &Call<'_>,
     ) -> Result<Result<HeldLease, Refusal>> {
-        let lost_write = LostWrite::default();
         let taken = self.queue.while_held(call, |lock| {
-            match self.take_under(&lock, renewed, armed, call, &lost_write) {
+            match self.take_under(&lock, renewed, armed, call) {
                 // The renewal may have been done. Another attempt would see its new fence, and take
                 // the lease for another client's.
                 Err(error @ Error::SessionExpired { .. }) if renewed.is_some() => {
@@ -281,7 +281,7 @@ impl Lease {
                 taken => taken.map(|taken| taken.map(Ok)),
             }
         });
-        taken.and_then(|taken| taken).map_err(|error| lost_write.explain(error, || call.at()))
+        taken.and_then(|taken| taken)
     }
 
     /// `None` if the lock was lost meanwhile.
@@ -291,13 +291,12 @@ impl Lease {
         renewed: Option<i64>,
         armed: bool,
         call: &Call<'_>,
-        lost_write: &LostWrite,
     ) -> Result<Option<Result<HeldLease, Refusal>>> {
         let mut sent: Option<(Vec<u8>, Instant)> = None;
         let mut before = None;
         loop {
-            let Some(seen) = self.look(lock, call)? else { return Ok(None) };
-            lost_write.settle();
+            let Some(seen) = self.read_under(lock, call)? else { return Ok(None) };
+            call.resolved();
             let fence = seen.stat.map(|stat| stat.czxid);
             if let Some((data, until)) = sent.take() {
                 // The write whose answer was lost had been done: nobody else writes under this
@@ -331,41 +330,31 @@ impl Lease {
                 Ok(Some(fence)) => return Ok(Some(Ok(self.held(fence, until)))),
                 Ok(None) => return Ok(None),
                 Err(error) if is_overtaken(&error) => return Ok(None),
-                Err(error) => {
-                    lost_write.note(&error);
-                    if !error.is_transient() {
-                        return Err(error);
-                    }
-                    call.check()?;
-                    (sent, before) = (Some((data, until)), fence);
-                }
+                Err(error) if error.is_transient() => (sent, before) = (Some((data, until)), fence),
+                Err(error) => return Err(error),
             }
         }
     }
 
     /// Reads the record and the leader's clock, in one round trip. `None` if the lock was lost.
-    fn look(&self, lock: &Hold, call: &Call<'_>) -> Result<Option<Seen>> {
-        let (session, node) = (lock.session(), self.node());
-        loop {
-            call.check()?;
+    fn read_under(&self, lock: &Hold, call: &Call<'_>) -> Result<Option<Seen>> {
+        let node = self.node();
+        call.repeat(lock.session(), Repeat::Idempotent, |session| {
             let asked = Instant::now();
             // Every write returns the leader's time. This one changes nothing.
             let stamp = op::SetData::new(lock.path(), &*self.queue.identifier);
-            let stamp = call.submit(session, stamp)?;
-            let read = op::GetData::new(node.as_str());
-            let read = call.submit(session, read)?;
-            let (stamp, read) = (call.wait(stamp)?, call.wait(read)?);
-            let (data, stat) = match read {
-                Err(error) if error.is_transient() => continue,
-                Err(error) if error.code() == Some(Code::NoNode) => (Vec::new(), None),
+            let stamp = call.submit_auxiliary(session, stamp)?;
+            let read = call.submit(session, op::GetData::new(node.as_str()))?;
+            let now_ms = match call.wait(stamp) {
+                Err(error) if error.is_no_node() => return Ok(None),
+                stamp => stamp?.mtime_ms,
+            };
+            let (data, stat) = match call.wait(read) {
+                Err(error) if error.is_no_node() => (Vec::new(), None),
                 read => read.map(|(data, stat)| (data, Some(stat)))?,
             };
-            match stamp {
-                Err(error) if error.is_transient() => {}
-                Err(error) if error.code() == Some(Code::NoNode) => return Ok(None),
-                stamp => return Ok(Some(Seen { data, stat, now_ms: stamp?.mtime_ms, asked })),
-            }
-        }
+            Ok(Some(Seen { data, stat, now_ms, asked }))
+        })
     }
 
     /// Replaces the record that was seen, and returns the fence of the new one.
@@ -377,9 +366,7 @@ impl Lease {
         }
         let create = op::Create::new(node.as_str()).data(data);
         let change = change.op(create.acl(self.queue.target.acl.iter().cloned()));
-        let session = lock.session();
-        // Also after a cancel: the caller needs to know whether the lease was taken.
-        let results = call.wait_uncancelled(call.submit(session, change)?)?;
+        let results = call.write(lock.session(), change, Repeat::IfNotApplied)?;
         Ok(results.iter().find_map(OpResult::created).map(|created| created.zxid))
     }
 
@@ -396,11 +383,11 @@ impl Lease {
         }
         let node = self.node();
         let read = |watcher| op::GetData::new(node.as_str()).watcher(watcher);
-        match call.watch(&self.queue.target.client, read)? {
+        match call.watch(&self.queue.target.client, read) {
             Ok(((_, stat), watch)) if Some(stat.czxid) == fence => {
                 return Ok(Refusal { over, watch: Some(watch) });
             }
-            Err(error) if !(error.is_transient() || error.code() == Some(Code::NoNode)) => {
+            Err(error) if !error.is_no_node() => {
                 return Err(error);
             }
             _ => {}
@@ -439,7 +426,7 @@ fn acquire_first<L: Iterator<Item = Lease>>(
         }
         // All clients wait for the same moment. This spreads them.
         let until = over + SPREAD.mul_f64(fastrand::f64());
-        call.wait_until(Some(until), &watches.iter().collect::<Vec<_>>())?;
+        call.wait_for_until(&watches.iter().collect::<Vec<_>>(), Deadline(Some(until)))?;
     }
 }
 

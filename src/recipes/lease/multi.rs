@@ -1,12 +1,13 @@
 //! `MultiLease`: a lease for up to N holders.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::acl::Acl;
-use crate::recipes::common::call::Call;
 use crate::recipes::common::target::Target;
 use crate::recipes::lease::{HeldLease, Lease, acquire_first};
 
@@ -79,7 +80,7 @@ impl MultiLease {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn acquire_timeout(&self, timeout: Duration) -> Result<HeldLease> {
-        self.acquire_until(Instant::now().checked_add(timeout), "acquire_timeout")
+        self.acquire_until(Deadline::after(timeout), "acquire_timeout")
     }
 
     /// Renews this holder's lease if it has one. Otherwise acquires the first that is free or has
@@ -104,7 +105,7 @@ impl MultiLease {
         self.target.cancel();
     }
 
-    fn acquire_until(&self, deadline: Option<Instant>, op: &'static str) -> Result<HeldLease> {
+    fn acquire_until(&self, deadline: Deadline, op: &'static str) -> Result<HeldLease> {
         let task = (op, "one of the leases");
         self.target.run(deadline, task, |call| acquire_first(call, || self.leases(call)))
     }
@@ -121,7 +122,7 @@ impl MultiLease {
             Ok(None)
         };
         // An earlier process of this holder may have taken it a moment ago.
-        let own = self.target.up_to_date(call, find)?;
+        let own = call.up_to_date(&self.target.client, find)?;
         Ok(own.into_iter().chain(0..self.count).map(|slot| self.lease(slot)))
     }
 

@@ -17,15 +17,16 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::client::call::Call;
 use crate::client::call::background::Background;
+use crate::client::call::repeat::Repeat;
+use crate::client::call::wait::Woken;
 use crate::client::op::{self, Version};
 use crate::client::session::Session;
 use crate::client::transaction::Transaction;
+use crate::deadline::Deadline;
 use crate::error::{Applied, Error, RecipeError, Result};
 use crate::proto::code::Code;
-use crate::recipes::common::call::{Call, Calls};
-use crate::recipes::common::protected_node::ProtectedNode;
-use crate::recipes::common::target::look;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::mutex::Lock;
 use crate::recipes::lock::queue::LockQueue;
@@ -124,7 +125,7 @@ impl DelayedLock {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn acquire_timeout(&self, timeout: Duration) -> Result<DelayedGuard> {
-        self.acquire_until(Instant::now().checked_add(timeout), "acquire_timeout")
+        self.acquire_until(Deadline::after(timeout), "acquire_timeout")
     }
 
     /// Acquires the lock if it is free and no delay is running; otherwise returns `None`. Just
@@ -142,7 +143,7 @@ impl DelayedLock {
         self.queue.target.cancel();
     }
 
-    fn acquire_until(&self, deadline: Option<Instant>, op: &'static str) -> Result<DelayedGuard> {
+    fn acquire_until(&self, deadline: Deadline, op: &'static str) -> Result<DelayedGuard> {
         self.queue.target.run(deadline, (op, "the lock"), |call| self.acquire_by(call))
     }
 
@@ -165,36 +166,37 @@ impl DelayedLock {
         let text = &*own;
         // If this succeeds, the server has confirmed that the lock is held.
         let held = || Transaction::new().check(node.as_str(), Version::Any);
+        let write = |change| call.auxiliary().write(&session, change, Repeat::Idempotent);
         // From the first send on, the marker may be this guard's.
         guard.is_marked = true;
         loop {
             let acl = self.queue.target.acl.iter().cloned();
             let create = op::Create::new(&*marker).data(text).acl(acl);
-            match call.ask(&session, || held().op(create.clone())) {
+            match write(held().op(create)) {
                 Ok(_) => return Ok(true),
                 Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => return Ok(false),
-                Err(error) if error.code() == Some(Code::NodeExists) => {}
+                Err(error) if error.is_node_exists() => {}
                 Err(error) => return Err(error),
             }
             let read = |watcher| op::GetData::new(&*marker).watcher(watcher);
-            let ((found, stat), watch) = match look(&session, call, read) {
-                Err(error) if error.code() == Some(Code::NoNode) => continue,
-                looked => looked?,
+            let ((found, stat), watch) = match call.watch(&session, read) {
+                Err(error) if error.is_no_node() => continue,
+                read => read?,
             };
             if found == text.as_bytes() {
                 return Ok(true);
             }
             let since = self.gone_since(stat.mzxid, since);
             // An unreadable marker still says that there is to be a delay.
-            let until = since.checked_add(delay_in(&found).unwrap_or(self.delay));
-            if until.is_none_or(|until| Instant::now() < until) {
+            let until = Deadline(since.checked_add(delay_in(&found).unwrap_or(self.delay)));
+            if !until.is_over() {
                 call.check_may_wait()?;
             }
-            if !call.wait_until(until, &[&watch])? {
+            if call.wait_for_until(&[&watch], until)? != Woken::Time {
                 continue;
             }
             let version = stat.version;
-            match call.ask(&session, || held().set_data(&*marker, text, version)) {
+            match write(held().set_data(&*marker, text, version)) {
                 Ok(_) => return Ok(true),
                 Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => return Ok(false),
                 Err(Error::Transaction { code: Code::BadVersion | Code::NoNode, .. }) => {}
@@ -246,37 +248,26 @@ impl DelayedGuard {
     pub fn release(mut self) -> Result<()> {
         let session = self.hold.session().clone();
         let node = self.hold.path().to_owned();
-        let deadline = session.call_deadline();
-        let released = Calls::default()
-            .run(&session, deadline, "release", &node, |call| self.open(&session, &node, call));
+        let call = session.new_call("release", &node).patient();
+        let released = call.run(|call| self.open(&session, &node, call));
         // If this fails, the drop goes on in the background.
-        released.map_err(|error| if self.is_marked { error.continued() } else { error })
+        released.map_err(Error::continued)
     }
 
     fn open(&mut self, session: &Session, node: &str, call: &Call<'_>) -> Result<()> {
-        let mut is_unsure = false;
-        let left = loop {
-            call.check()?;
-            let open = opening(&self.marker, node, Version::Any);
-            match call.wait(call.submit(session, open)?)? {
-                Ok(_) => break Ok(()),
-                // Somebody deleted the marker by hand; or the answer to this was lost.
-                Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
-                    break match self.hold.own_node().delete(call) {
-                        Err(Error::Recipe { why: RecipeError::NotHeld, .. }) if is_unsure => Ok(()),
-                        left => left,
-                    };
-                }
-                // The marker is that of the next holder, and the own node is gone.
-                Err(Error::Transaction { code: Code::NoNode, .. }) if is_unsure => break Ok(()),
-                Err(Error::Transaction { code: Code::NoNode, .. }) => {
-                    break Err(call.error(RecipeError::NotHeld));
-                }
-                Err(error) if error.is_transient() => {
-                    is_unsure |= error.applied() == Applied::Unknown;
-                }
-                Err(error) => return Err(error),
+        let open = opening(&self.marker, node, Version::Any);
+        let left = match call.auxiliary().write(session, open, Repeat::Idempotent) {
+            Ok(_) => Ok(()),
+            // An attempt whose reply was lost has deleted both, and the marker may be that of the
+            // next holder. Or somebody has deleted the marker by hand.
+            Err(error) if error.is_no_node() && error.applied() == Applied::Unknown => {
+                self.hold.leave(call)
             }
+            Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
+                self.hold.own_node().delete(call)
+            }
+            Err(error) if error.is_no_node() => Err(call.error(RecipeError::NotHeld)),
+            Err(error) => return Err(error),
         };
         self.is_marked = false;
         self.hold.disarm();
@@ -296,7 +287,8 @@ impl Drop for DelayedGuard {
     fn drop(&mut self) {
         if self.is_marked {
             self.hold.disarm();
-            open_in_background(self.hold.own_node(), self.marker.clone(), self.text.clone());
+            let (background, node) = (Background::of(self.hold.session()), self.hold.path().into());
+            open_in_background(&background, node, self.marker.clone(), self.text.clone());
         }
     }
 }
@@ -309,24 +301,20 @@ fn opening(marker: &str, node: &str, version: Version) -> Transaction<'static> {
 /// The same in the background, if the marker is this holder's. The request that created it may have
 /// been abandoned and still be in a queue. The `sync` is answered after it, and then the marker
 /// tells.
-fn open_in_background(own_node: &ProtectedNode, marker: Arc<str>, text: Box<str>) {
-    let node = own_node.path.clone();
-    let background = Background::of(&own_node.session);
-    background.ask(op::Sync::new(marker.to_string()), move |background, synced| {
-        if synced.is_err() {
-            return;
-        }
-        background.ask(op::GetData::new(marker.to_string()), move |background, found| {
-            let own = found.ok().filter(|(found, _)| found == text.as_bytes());
-            let Some((_, stat)) = own else { return background.delete(node, Version::Any) };
-            // It may be sent twice: once the holder's node is gone, the transaction does nothing.
-            let open = opening(&marker, &node, stat.version.into());
-            background.ask(open, move |background, opened| {
-                if opened.is_err() {
-                    // One of the two is gone already. Delete at least the node.
-                    background.delete(node, Version::Any);
-                }
-            });
+fn open_in_background(background: &Background, node: String, marker: Arc<str>, text: Box<str>) {
+    let read = op::GetData::new(marker.to_string());
+    background.read(read, move |background, found| {
+        let own = found.ok().filter(|(found, _)| found == text.as_bytes());
+        let Some((_, stat)) = own else { return background.delete(node) };
+        // It may be sent twice: once the holder's node is gone, the transaction does nothing.
+        background.commit(opening(&marker, &node, stat.version.into()), |background, opened| {
+            match opened {
+                Ok(_) => {}
+                Err(ref error) if error.code() == Some(Code::NoAuth) => background
+                    .continue_after(opened, |again| open_in_background(again, node, marker, text)),
+                // One of the two is gone already. Delete at least the node.
+                Err(_) => background.delete(node),
+            }
         });
     });
 }

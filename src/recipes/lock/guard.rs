@@ -4,12 +4,13 @@ use std::fmt;
 use std::ops::Deref;
 use std::time::{Duration, Instant};
 
+use crate::client::call::Call;
 use crate::client::op::Version;
 use crate::client::session::Session;
 use crate::client::transaction::ClientTransaction;
-use crate::error::Result;
+use crate::deadline::Deadline;
+use crate::error::{Error, RecipeError, Result};
 use crate::io::session_lease::Loss;
-use crate::recipes::common::call::Calls;
 use crate::recipes::common::protected_node::ProtectedNode;
 use crate::recipes::lock::revocation::Revocation;
 use crate::recipes::lock::sequencer::Sequencer;
@@ -50,12 +51,18 @@ impl Hold {
         Self { own_node, czxid, released: false }
     }
 
-    /// The same hold, for which losses up to now do not count: the session survived them, and
-    /// nothing was held yet.
-    pub(crate) fn refreshed(self) -> Self {
-        let own_node = self.own_node.refreshed();
-        self.forget();
-        Self::new(own_node)
+    /// Forgets the losses so far: the session has survived them, and the node was not held yet.
+    pub(crate) fn refresh(&mut self) {
+        self.own_node.session = self.own_node.session.refreshed();
+    }
+
+    /// Deletes the node, unless it is gone. After an error, that continues in the background.
+    pub(crate) fn leave(&mut self, call: &Call<'_>) -> Result<()> {
+        self.disarm();
+        match self.own_node.delete(call) {
+            Err(Error::Recipe { why: RecipeError::NotHeld, .. }) => Ok(()),
+            left => left,
+        }
     }
 
     /// Whether this process may act as the holder now. Returns false as soon as a server has
@@ -148,17 +155,18 @@ impl Hold {
         let mut holds = holds.into_iter().peekable();
         let first = holds.peek().map(|first| first.session().call_deadline());
         // An error does not end it.
-        let released: Vec<_> =
-            holds.map(|hold| hold.release_by(first.flatten(), "release")).collect();
+        let released: Vec<_> = holds
+            .map(|hold| hold.release_by(first.unwrap_or(Deadline::NEVER), "release"))
+            .collect();
         let is_partly = released.iter().any(Result::is_ok);
         let all: Result<()> = released.into_iter().collect();
         all.map_err(|error| if is_partly { error.unsure() } else { error })
     }
 
-    fn release_by(mut self, deadline: Option<Instant>, op: &'static str) -> Result<()> {
+    fn release_by(mut self, deadline: Deadline, op: &'static str) -> Result<()> {
         self.disarm();
-        Calls::default()
-            .run(self.session(), deadline, op, self.path(), |call| self.own_node.delete(call))
+        let call = self.session().new_call(op, self.path()).patient().until(deadline);
+        call.run(|call| self.own_node.delete(call)).map_err(Error::continued)
     }
 }
 

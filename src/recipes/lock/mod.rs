@@ -33,8 +33,8 @@
 //! resource can, by checking the fence.
 //!
 //! # Fencing
-//! Pass the fence to the resource that the lock protects, and let the resource reject fences smaller
-//! than the largest it has seen. For writes to ZooKeeper itself, use [`Hold::transaction`].
+//! Pass the fence to the resource that the lock protects, and let the resource reject fences
+//! smaller than the largest it has seen. For writes to ZooKeeper itself, use [`Hold::transaction`].
 //!
 //! ```no_run
 //! use zookeeper_blocking::{Client, Version, recipes::Lock};

@@ -3,12 +3,13 @@
 use std::fmt;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::Select;
-
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::cancel::Cancel;
+use crate::deadline::Deadline;
 use crate::error::{Error, Result};
+use crate::io::handoff::waiters::sleep;
 use crate::io::session_lease::Loss;
-use crate::recipes::common::call::{Call, Calls};
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::mutex::Lock;
 use crate::recipes::lock::queue::LockQueue;
@@ -42,7 +43,7 @@ use crate::recipes::lock::read_write::{ReadLock, WriteLock};
 pub struct MultiLock {
     /// Sorted by path.
     queues: Vec<LockQueue>,
-    calls: Calls,
+    cancel: Cancel,
 }
 
 impl MultiLock {
@@ -82,7 +83,7 @@ impl MultiLock {
     ///   wait for each other.
     pub fn acquire(&self) -> Result<MultiLockGuard> {
         let client = self.client()?;
-        self.acquire_until(client.deadline(Instant::now()), "acquire")
+        self.acquire_until(client.call_deadline(), "acquire")
     }
 
     /// Acquires all locks. Waits up to `timeout`.
@@ -90,7 +91,7 @@ impl MultiLock {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn acquire_timeout(&self, timeout: Duration) -> Result<MultiLockGuard> {
-        self.acquire_until(Instant::now().checked_add(timeout), "acquire_timeout")
+        self.acquire_until(Deadline::after(timeout), "acquire_timeout")
     }
 
     /// Acquires all locks if all of them are free; otherwise acquires none and returns `None`.
@@ -98,19 +99,19 @@ impl MultiLock {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn try_acquire(&self) -> Result<Option<MultiLockGuard>> {
-        let client = self.client()?;
-        self.calls.try_run(client, "try_acquire", self.path(), |call| self.acquire_by(call))
+        let call = self.client()?.new_call("try_acquire", self.path());
+        call.run_cancellable(&self.cancel, |call| call.try_to(|call| self.acquire_by(call)))
     }
 
     /// Ends all current waits on this handle and its clones. Other waits for the same locks are not
     /// affected.
     pub fn cancel(&self) {
-        self.calls.cancel();
+        self.cancel.cancel();
     }
 
-    fn acquire_until(&self, deadline: Option<Instant>, op: &'static str) -> Result<MultiLockGuard> {
-        let (client, task) = (self.client()?, (op, "all of the locks"));
-        self.calls.run(client, deadline, task, self.path(), |call| self.acquire_by(call))
+    fn acquire_until(&self, deadline: Deadline, op: &'static str) -> Result<MultiLockGuard> {
+        let call = self.client()?.new_call((op, "all of the locks"), self.path()).until(deadline);
+        call.run_cancellable(&self.cancel, |call| self.acquire_by(call))
     }
 
     fn acquire_by(&self, call: &Call<'_>) -> Result<MultiLockGuard> {
@@ -186,12 +187,8 @@ impl MultiLockGuard {
     /// held.
     pub fn wait_lost(&self, timeout: Duration) -> Option<Loss> {
         self.lost().or_else(|| {
-            let mut any = Select::new();
-            for hold in &self.holds {
-                any.recv(hold.session().lost_signal());
-            }
-            let _ = any.ready_timeout(timeout);
-            self.lost()
+            let lists = self.holds.iter().map(|hold| hold.session().loss_waiters());
+            sleep(lists, Deadline::after(timeout).0, || self.lost())
         })
     }
 

@@ -102,12 +102,12 @@ impl Lock {
     ///   node has run out of sequence numbers, after 2^31 acquisitions, and the client cannot
     ///   re-create it. Something keeps it from being empty: a child that is not a contender, or a
     ///   contender whose library cannot handle this case. (Usually you do not notice: the client
-    ///   re-creates the node after all contenders with valid numbers have had their turn. The others
-    ///   queue again, this one time in no particular order.)
+    ///   re-creates the node after all contenders with valid numbers have had their turn. The
+    ///   others queue again, this one time in no particular order.)
     /// * [`Code::NoAuth`](crate::Code::NoAuth) and other refusals, and
     ///   [`Error::Closed`](crate::Error::Closed).
     pub fn acquire(&self) -> Result<LockGuard> {
-        self.0.acquire("acquire").map(LockGuard::new)
+        self.0.acquire(None, "acquire").map(LockGuard::new)
     }
 
     /// Acquires the lock. Waits up to `timeout`.
@@ -115,7 +115,7 @@ impl Lock {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn acquire_timeout(&self, timeout: Duration) -> Result<LockGuard> {
-        self.0.acquire_timeout(timeout, "acquire_timeout").map(LockGuard::new)
+        self.0.acquire(Some(timeout), "acquire_timeout").map(LockGuard::new)
     }
 
     /// Acquires the lock if nobody holds it or waits for it; otherwise returns `None`.

@@ -6,22 +6,22 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, CreateMode};
 use crate::client::session::Session;
-use crate::client::watch::Watch;
+use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::Call;
 use crate::recipes::common::children::{self, Child};
 use crate::recipes::common::name_style::NameStyle;
-use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode, watch_other};
+use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode, wait_for_other};
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::revocation::REVOKE;
@@ -101,16 +101,9 @@ impl LockQueue {
         &self.target.path
     }
 
-    /// Waits for the turn of a new contender, up to the client's call timeout.
-    pub(crate) fn acquire(&self, op: &'static str) -> Result<Hold> {
-        self.acquire_until(self.target.deadline(), op)
-    }
-
-    pub(crate) fn acquire_timeout(&self, timeout: Duration, op: &'static str) -> Result<Hold> {
-        self.acquire_until(Instant::now().checked_add(timeout), op)
-    }
-
-    fn acquire_until(&self, deadline: Option<Instant>, op: &'static str) -> Result<Hold> {
+    /// Waits for `timeout`, or without one for the call timeout.
+    pub(crate) fn acquire(&self, timeout: Option<Duration>, op: &'static str) -> Result<Hold> {
+        let deadline = timeout.map_or_else(|| self.target.deadline(), Deadline::after);
         let awaited = if self.role == Role::Candidate { "leadership" } else { "the lock" };
         self.target.run(deadline, (op, awaited), |call| self.acquire_by(call))
     }
@@ -123,40 +116,18 @@ impl LockQueue {
     /// Waits for the turn of a new contender. If the session expires, it lines up again in the next
     /// one.
     pub(crate) fn acquire_by(&self, call: &Call<'_>) -> Result<Hold> {
-        self.acquire_or(&ProtectedNode::delete_in_background, call, call)
-    }
-
-    /// As [`acquire_by`](Self::acquire_by). If the wait ends without success, `leave` deletes the
-    /// contender's node. The node is created within `creating`; if that call ends first, the node
-    /// is deleted in the background.
-    pub(crate) fn acquire_or(
-        &self,
-        leave: Leave<'_>,
-        creating: &Call<'_>,
-        call: &Call<'_>,
-    ) -> Result<Hold> {
-        call.in_a_session(&self.target.client, |session| {
-            self.acquire_in_or(session, leave, creating, call)
-        })
+        call.in_a_session(&self.target.client, |session| self.acquire_in(session, call))
     }
 
     /// Waits for the turn of a new contender in this session.
     pub(crate) fn acquire_in(&self, session: &Session, call: &Call<'_>) -> Result<Hold> {
-        self.acquire_in_or(session, &ProtectedNode::delete_in_background, call, call)
-    }
-
-    fn acquire_in_or(
-        &self,
-        session: &Session,
-        leave: Leave<'_>,
-        creating: &Call<'_>,
-        call: &Call<'_>,
-    ) -> Result<Hold> {
         loop {
             if call.only_tries() {
                 self.check_free(session, call)?;
             }
-            if let Some(hold) = self.wait_for_turn(session, leave, creating, call)? {
+            let (own_node, listed) = ProtectedNode::create(session, &self.new_node(), call)?;
+            let mut hold = Hold::new(own_node);
+            if self.wait_for_turn(&mut hold, listed, call)? {
                 return Ok(hold);
             }
         }
@@ -182,130 +153,89 @@ impl LockQueue {
     /// up others.
     fn check_free(&self, session: &Session, call: &Call<'_>) -> Result<()> {
         let is_free = |children: &ChildNames| !who_holds::is_any(children, self.role.rivals());
-        let list = || call.ask(session, || op::GetChildren::new(self.path()));
-        match self.target.find(call, is_free, list) {
+        let list = || call.read(session, op::GetChildren::new(self.path()));
+        match call.find(session, is_free, list) {
             Ok(children) if !is_free(&children) => call.check_may_wait(),
-            Err(error) if error.code() != Some(Code::NoNode) => Err(error),
+            Err(error) if !error.is_no_node() => Err(error),
             _ => Ok(()),
         }
     }
 
-    /// Lines up once. `None` if the node was deleted, or its number is exhausted: then line up
-    /// again.
-    fn wait_for_turn(
+    /// Waits until the node of `hold` is first in line. `listed` are the contenders, if they are
+    /// known. Returns false if the node no longer exists, and the caller needs a new one.
+    pub(crate) fn wait_for_turn(
         &self,
-        session: &Session,
-        leave: Leave<'_>,
-        creating: &Call<'_>,
+        hold: &mut Hold,
+        mut listed: Option<ChildNames>,
         call: &Call<'_>,
-    ) -> Result<Option<Hold>> {
-        let (own_node, mut listed) = self.create_node(session, creating)?;
+    ) -> Result<bool> {
+        let (session, path) = (hold.session().clone(), self.path());
         loop {
-            let turn = self.look(&own_node, listed.take(), call);
-            let watch = match turn {
-                Ok(Turn::Held(hold)) => return Ok(Some(hold)),
-                Ok(Turn::Again) => return Ok(None),
-                Ok(Turn::Exhausted) => return self.renew_parent(&own_node, call).map(|()| None),
-                Ok(Turn::Wait(watch)) => watch,
-                Err(error) => {
-                    leave(&own_node);
-                    return Err(error);
-                }
+            let list = || call.read(&session, op::GetChildren::new(path));
+            let children = match listed.take().map_or_else(list, Ok) {
+                Err(error) if error.is_no_node() => ChildNames::default(),
+                children => children?,
             };
-            if let Err(busy) = call.check_may_wait() {
-                self.leave(&own_node, call)?;
-                return Err(busy);
-            }
-            if let Err(over) = call.wait_for(watch.as_ref().as_slice()) {
-                leave(&own_node);
-                return Err(over);
+            match who_holds::decide(&children, hold.own_node().name(), self.role.rivals(), 1) {
+                Decision::Held => {
+                    hold.refresh();
+                    if hold.is_held() {
+                        return Ok(true);
+                    }
+                    // This process stood still since the read, or the server has no quorum. The
+                    // session may have ended, and another client may hold.
+                    call.sync(&session)?;
+                }
+                Decision::Missing => {
+                    hold.disarm();
+                    return Ok(false);
+                }
+                Decision::Exhausted => {
+                    hold.leave(call)?;
+                    return self.renew_parent(&session, call).map(|()| false);
+                }
+                Decision::Wait { predecessor } if call.only_tries() => {
+                    // It may have left since the list was made.
+                    let exists = op::Exists::new(self.target.below(predecessor));
+                    if call.read(&session, exists)?.is_some() {
+                        hold.leave(call)?;
+                        call.check_may_wait()?;
+                    }
+                }
+                Decision::Wait { predecessor } => {
+                    wait_for_other(&session, path, predecessor, call)?
+                }
             }
         }
     }
 
-    /// Creates a node at the end of the queue. Returns with it the queue, as listed right after.
-    pub(crate) fn create_node(
-        &self,
-        session: &Session,
-        call: &Call<'_>,
-    ) -> Result<(ProtectedNode, Option<ChildNames>)> {
-        let options = NodeOptions {
+    /// Describes a new contender's node.
+    pub(crate) fn new_node(&self) -> NodeOptions<'_> {
+        NodeOptions {
             parent: self.path(),
             parent_data: &[],
             unique: self.style.unique(self.role.mark(self.style)),
             mode: CreateMode::EphemeralSequential,
             data: &self.identifier,
             acl: &self.target.acl,
-        };
-        ProtectedNode::create(session, &options, call)
-    }
-
-    /// Deletes a node that does not hold. Somebody else may have deleted it already.
-    fn leave(&self, own_node: &ProtectedNode, call: &Call<'_>) -> Result<()> {
-        match own_node.delete(call) {
-            Err(Error::Recipe { why: RecipeError::NotHeld, .. }) => Ok(()),
-            left => left,
         }
-    }
-
-    /// Decides from the queue what to do: as `listed`, or else as the server lists it now.
-    ///
-    /// The list has the own node in it, whose name is unique and whose owner was compared when it
-    /// was created. That proves that the session was alive when the server made the list, so
-    /// nothing more has to be read before claiming, unless that was long ago.
-    fn look(
-        &self,
-        own_node: &ProtectedNode,
-        mut listed: Option<ChildNames>,
-        call: &Call<'_>,
-    ) -> Result<Turn> {
-        let session = &own_node.session;
-        let ask = || call.ask(session, || op::GetChildren::new(self.path()));
-        loop {
-            let children = match listed.take().map_or_else(ask, Ok) {
-                Err(error) if error.code() == Some(Code::NoNode) => return Ok(Turn::Again),
-                children => children?,
-            };
-            match who_holds::decide(&children, own_node.name(), self.role.rivals(), 1) {
-                Decision::Held => {}
-                Decision::Missing => return Ok(Turn::Again),
-                Decision::Exhausted => return Ok(Turn::Exhausted),
-                Decision::Wait { predecessor } => {
-                    return self.watch(predecessor, session, call).map(Turn::Wait);
-                }
-            }
-            let own_node = own_node.refreshed();
-            if own_node.session.is_sure() {
-                return Ok(Turn::Held(Hold::new(own_node)));
-            }
-            // This process stood still since it asked, or the server has no quorum. The session may
-            // have ended, and another client may hold.
-            call.ask(session, || op::Sync::new(self.path()))?;
-        }
-    }
-
-    /// Watches another contender. `None` if the caller has to look again at once.
-    fn watch(&self, contender: &str, session: &Session, call: &Call<'_>) -> Result<Option<Watch>> {
-        Ok(watch_other(session, self.path(), contender, call)?.map(|(_, _, watch)| watch))
     }
 
     /// Deletes the parent, whose sequence numbers are exhausted: it gives every new node the same
     /// number, and only a new parent counts from 0. That is possible only when it has no children.
     /// Contenders with valid numbers are waited for.
-    fn renew_parent(&self, own_node: &ProtectedNode, call: &Call<'_>) -> Result<()> {
-        self.leave(own_node, call)?;
+    fn renew_parent(&self, session: &Session, call: &Call<'_>) -> Result<()> {
         let path = self.path();
         log::warn!("{path}: the sequence numbers are exhausted, the node is created again");
-        let session = &own_node.session;
         let (mut tries, mut before) = (0, ChildNames::default());
         while tries < RENEWALS {
-            match call.ask(session, || op::Delete::new(path)) {
+            match call.auxiliary().write(session, op::Delete::new(path), Repeat::Idempotent) {
                 Err(error) if error.code() == Some(Code::NotEmpty) => {}
-                Err(error) if error.code() != Some(Code::NoNode) => return Err(error),
+                Err(error) if !error.is_no_node() => return Err(error),
                 _ => return Ok(()),
             }
-            let mut children = match call.ask(session, || op::GetChildren::new(path)) {
-                Err(error) if error.code() == Some(Code::NoNode) => return Ok(()),
+            let mut children = match call.read(session, op::GetChildren::new(path)) {
+                Err(error) if error.is_no_node() => return Ok(()),
                 children => children?,
             };
             children.sort();
@@ -313,15 +243,14 @@ impl LockQueue {
                 Rest::Other => break,
                 Rest::Valid(last) => {
                     call.check_may_wait()?;
-                    let watch = self.watch(last, session, call)?;
-                    call.wait_for(watch.as_ref().as_slice())?;
+                    wait_for_other(session, path, last, call)?;
                 }
                 // Other clients of this crate found the same just now and are about to leave. That
                 // is the case as long as the list changes.
                 Rest::Exhausted => {
                     tries = if children == before { tries + 1 } else { 1 };
                     before = children;
-                    thread::sleep(RENEWAL_PAUSE.mul_f64(fastrand::f64()));
+                    call.pause(RENEWAL_PAUSE.mul_f64(fastrand::f64()))?;
                 }
             }
         }
@@ -342,8 +271,8 @@ impl LockQueue {
     pub(crate) fn revoke(&self, contender: &Contender) -> Result<()> {
         let node = self.target.below(&contender.node);
         self.target.run(self.target.deadline(), "revoke", |call| {
-            let set = || op::SetData::new(node.as_str(), REVOKE);
-            call.write(&self.target.client, set).map(drop)
+            let set = op::SetData::new(node.as_str(), REVOKE);
+            call.write(&self.target.client, set, Repeat::Idempotent).map(drop)
         })
     }
 }
@@ -352,20 +281,6 @@ impl fmt::Debug for LockQueue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.target.fmt(f)
     }
-}
-
-/// How a contender deletes its node if it gives up.
-pub(crate) type Leave<'a> = &'a dyn Fn(&ProtectedNode);
-
-/// What a look at the queue showed.
-enum Turn {
-    /// The own node is gone: line up again.
-    Again,
-    /// The number of the own node is exhausted.
-    Exhausted,
-    Held(Hold),
-    /// Wait for this watch, if there is one, and look again.
-    Wait(Option<Watch>),
 }
 
 /// How often to try to delete an exhausted parent while the same nodes are in the way, whose

@@ -8,13 +8,14 @@
 use std::time::Duration;
 
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, CreateMode, Version};
 use crate::client::transaction::{OpResult, Transaction};
 use crate::error::{Error, RecipeError, Result};
 use crate::path;
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
-use crate::recipes::common::call::{Call, Calls};
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::protected_node::ProtectedNode;
 use crate::recipes::lock::guard::{Hold, LockGuard};
@@ -95,7 +96,7 @@ impl ReadLock {
     /// # Errors
     /// See [`Lock::acquire`](crate::recipes::Lock::acquire).
     pub fn acquire(&self) -> Result<LockGuard> {
-        self.0.acquire("acquire").map(LockGuard::new)
+        self.0.acquire(None, "acquire").map(LockGuard::new)
     }
 
     /// Acquires the read lock. Waits up to `timeout`.
@@ -103,7 +104,7 @@ impl ReadLock {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn acquire_timeout(&self, timeout: Duration) -> Result<LockGuard> {
-        self.0.acquire_timeout(timeout, "acquire_timeout").map(LockGuard::new)
+        self.0.acquire(Some(timeout), "acquire_timeout").map(LockGuard::new)
     }
 
     /// Acquires the read lock if no writer holds it or waits for it; otherwise returns `None`.
@@ -197,7 +198,7 @@ impl WriteLock {
     /// # Errors
     /// See [`Lock::acquire`](crate::recipes::Lock::acquire).
     pub fn acquire(&self) -> Result<LockGuard> {
-        self.0.acquire("acquire").map(LockGuard::new)
+        self.0.acquire(None, "acquire").map(LockGuard::new)
     }
 
     /// Acquires the write lock. Waits up to `timeout`.
@@ -205,7 +206,7 @@ impl WriteLock {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn acquire_timeout(&self, timeout: Duration) -> Result<LockGuard> {
-        self.0.acquire_timeout(timeout, "acquire_timeout").map(LockGuard::new)
+        self.0.acquire(Some(timeout), "acquire_timeout").map(LockGuard::new)
     }
 
     /// Acquires the write lock if no reader or writer holds it or waits for it; otherwise returns
@@ -237,12 +238,9 @@ impl WriteLock {
         let unique = self.0.style.unique(Role::Reader.mark(self.0.style));
         let path = path::join(self.path(), &format!("{unique}{number:010}"));
         let reader = Hold::new(ProtectedNode { path, ..own_node.clone() });
-        let (session, deadline) = (writer.session(), writer.session().call_deadline());
         // If this fails, the drop of both holds deletes what is left of them.
-        let czxid =
-            Calls::default().run(session, deadline, "downgrade", &own_node.path, |call| {
-                self.swap(own_node, &reader, call)
-            })?;
+        let call = writer.session().new_call("downgrade", &own_node.path).patient();
+        let czxid = call.run(|call| self.swap(own_node, &reader, call))?;
         writer.forget();
         Ok(LockGuard::new(reader.in_place(czxid)))
     }
@@ -250,29 +248,20 @@ impl WriteLock {
     /// Deletes the writer's node and creates the reader's, in one transaction. Returns its id.
     fn swap(&self, writer: &ProtectedNode, reader: &Hold, call: &Call<'_>) -> Result<i64> {
         let session = &writer.session;
-        let mut lost_write = false;
-        loop {
-            let create = op::Create::new(reader.path())
-                .mode(CreateMode::Ephemeral)
-                .data(&*self.0.identifier)
-                .acl(self.0.target.acl.iter().cloned());
-            let swap = Transaction::new().delete(writer.path.as_str(), Version::Any).op(create);
-            match call.wait(call.submit(session, swap)?)? {
-                Err(error) if error.is_transient() => {
-                    lost_write = true;
-                    call.check()?;
-                }
-                Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
-                    // The swap whose answer was lost had been done, or the writer's node is lost.
-                    let made = || op::Exists::new(reader.path());
-                    let made = if lost_write { call.ask(session, made)? } else { None };
-                    let not_held = || call.error(RecipeError::NotHeld);
-                    return made.map(|stat| stat.czxid).ok_or_else(not_held);
-                }
-                results => {
-                    let created = results?.iter().find_map(OpResult::created).map(|made| made.zxid);
-                    return Ok(created.unwrap_or(writer.fence));
-                }
+        let create = op::Create::new(reader.path())
+            .mode(CreateMode::Ephemeral)
+            .data(&*self.0.identifier)
+            .acl(self.0.target.acl.iter().cloned());
+        let swap = Transaction::new().delete(writer.path.as_str(), Version::Any).op(create);
+        match call.auxiliary().write(session, swap, Repeat::Idempotent) {
+            Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
+                // The swap whose reply was lost had been done, or the writer's node is lost.
+                let made = call.read(session, op::Exists::new(reader.path()))?;
+                made.map(|stat| stat.czxid).ok_or_else(|| call.error(RecipeError::NotHeld))
+            }
+            results => {
+                let created = results?.iter().find_map(OpResult::created).map(|made| made.zxid);
+                Ok(created.unwrap_or(writer.fence))
             }
         }
     }

@@ -7,15 +7,15 @@
 //! Source: Curator `Revoker.java`, `LockInternals.java`.
 
 use std::fmt;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use crate::client::call::Call;
+use crate::client::call::wait::CHECK_AFTER;
 use crate::client::op;
 use crate::client::session::Session;
 use crate::client::watch::Watch;
-use crate::error::{RecipeError, Result};
-use crate::proto::code::Code;
-use crate::recipes::common::call::{Call, Calls};
-use crate::recipes::common::target;
+use crate::deadline::Deadline;
+use crate::error::{Error, RecipeError, Result};
 
 /// The data of a node whose owner is asked to release the lock.
 pub(crate) const REVOKE: &[u8] = b"__REVOKE__";
@@ -31,15 +31,17 @@ pub struct Revocation {
     path: String,
     watch: Watch,
     requested: bool,
+    /// When to read the node again without an event.
+    check_at: Deadline,
 }
 
 impl Revocation {
     /// Reads the node and sets a watch.
     pub(crate) fn new(session: &Session, path: &str) -> Result<Self> {
-        run(session, session.call_deadline(), "revocation", path, |call| {
-            let (watch, requested) = look(session, path, call)?;
-            Ok(Self { session: session.clone(), path: path.to_owned(), watch, requested })
-        })
+        let (watch, requested) =
+            session.new_call("revocation", path).patient().run(|call| read(session, path, call))?;
+        let check_at = Deadline::after(CHECK_AFTER);
+        Ok(Self { session: session.clone(), path: path.to_owned(), watch, requested, check_at })
     }
 
     /// Whether a request has arrived.
@@ -60,51 +62,48 @@ impl Revocation {
     }
 
     fn wait(&mut self, op: &'static str, timeout: Duration) -> Result<bool> {
-        let Self { session, path, watch, requested } = self;
-        let until = Instant::now().checked_add(timeout);
-        run(session, None, op, path, |call| {
+        let Self { session, path, watch, requested, check_at } = self;
+        // Fails if the session has ended, even if there is no time to wait.
+        session.session()?;
+        let until = Deadline::after(timeout);
+        session.new_call(op, path).patient().until(Deadline::NEVER).run(|call| {
             while !*requested {
-                // Ends with the time too: then there is neither a loss nor an event.
-                let short = until.map(|until| call.until(until));
-                let _ = short.as_ref().unwrap_or(call).wait_lost(session, Some(watch));
-                // Whoever waits here learns of the loss here, even if no server answers.
-                if session.loss().is_some() {
-                    return Err(call.error(RecipeError::NotHeld));
+                let while_sure = call.interrupted_by(session);
+                let waited = while_sure.wait_for_until(&[watch], until.min(*check_at));
+                let has_event = watch.has_news();
+                let is_due = has_event || check_at.is_over();
+                // After an event, the read has the time of a call, however little is left of the
+                // wait.
+                let limit =
+                    if has_event { session.call_deadline() } else { Deadline::after(CHECK_TIME) };
+                let found = waited.and_then(|_| {
+                    is_due.then(|| read(session, path, &while_sure.until(limit))).transpose()
+                });
+                match found {
+                    // The caller learns of the loss here, even if no server replies.
+                    _ if session.loss().is_some() => return Err(call.error(RecipeError::NotHeld)),
+                    Ok(None) => return Ok(false),
+                    Ok(Some(found)) => (*watch, *requested) = found,
+                    Err(Error::Timeout { .. }) if !has_event => {}
+                    Err(error) => return Err(error),
                 }
-                // An event that has arrived counts, even if the time is over.
-                if !watch.has_news() {
-                    return Ok(false);
-                }
-                // The read has the time of a call, however little is left of the wait.
-                let deadline = session.call_deadline();
-                (*watch, *requested) =
-                    run(session, deadline, op, path, |call| look(session, path, call))?;
+                *check_at = Deadline::after(CHECK_AFTER);
             }
             Ok(true)
         })
     }
 }
 
-fn run<T>(
-    session: &Session,
-    deadline: Option<Instant>,
-    op: &'static str,
-    path: &str,
-    work: impl FnOnce(&Call<'_>) -> Result<T>,
-) -> Result<T> {
-    // Fails if the session is lost, even if there is no time to wait.
-    session.session()?;
-    Calls::default().run(session, deadline, op, path, work)
-}
-
-fn look(session: &Session, path: &str, call: &Call<'_>) -> Result<(Watch, bool)> {
-    let read = |watcher| op::GetData::new(path).watcher(watcher);
-    match target::look(session, call, read) {
-        Ok(((data, _), watch)) => Ok((watch, data == REVOKE)),
-        Err(error) if error.code() == Some(Code::NoNode) => Err(call.error(RecipeError::NotHeld)),
-        Err(error) => Err(error),
+/// Reads and watches the holder's node. Also returns whether it is asked to release the lock.
+fn read(session: &Session, path: &str, call: &Call<'_>) -> Result<(Watch, bool)> {
+    match call.watch(session, |watcher| op::GetData::new(path).watcher(watcher)) {
+        Err(error) if error.is_no_node() => Err(call.error(RecipeError::NotHeld)),
+        read => read.map(|((data, _), watch)| (watch, data == REVOKE)),
     }
 }
+
+/// How long a read without an event may delay the caller.
+const CHECK_TIME: Duration = Duration::from_secs(1);
 
 impl fmt::Debug for Revocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -96,16 +96,16 @@ impl Sequencer {
         let path = self.seen_by(client)?;
         let target = Target::of(client.clone(), path.into(), [].into());
         target.run(target.deadline(), "check", |call| {
-            let exists = || target.ask(call, || op::Exists::new(&*target.path));
+            let exists = || call.read(client, op::Exists::new(&*target.path));
             // A server that lags behind could still show the node of a former holder.
-            let stat = target.up_to_date(call, exists)?;
+            let stat = call.up_to_date(&target.client, exists)?;
             Ok(stat.is_some_and(|stat| stat.czxid == self.czxid))
         })
     }
 
     /// Begins a transaction of `client` that succeeds only while the *other* process holds the
-    /// lock. Its first operation, index 0, checks the holder's node; if it fails, [`Error::is_lost`]
-    /// returns true.
+    /// lock. Its first operation, index 0, checks the holder's node; if it fails,
+    /// [`Error::is_lost`] returns true.
     ///
     /// # Errors
     /// [`Error::Invalid`] if the node is outside the chroot of `client`.

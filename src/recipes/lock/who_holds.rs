@@ -3,7 +3,7 @@
 //! A pure function of the names of the children. Locks, read-write locks and elections differ only
 //! in which names count as rivals. (A semaphore counts its leases itself, while it holds such a
 //! lock.) The function knows nothing of sessions: a caller that gets [`Decision::Held`] has to know
-//! that its node belongs to its own session (CURATOR-498, CURATOR-696).
+//! that its node belongs to its own session.
 //!
 //! ```text
 //! 514e…__lock__0000000007   _c_9b1f…-lock-0000000008   514e…__rlock__0000000009   config
@@ -18,8 +18,8 @@
 //! order of three: 0 < 2^30 < 2^31-1 < -2^30 < 0. Sorting would fail, and an exhausted number could
 //! come before a valid one.
 //!
-//! Equal numbers occur in two ways. Curator gives a reader the number of the writer that it was
-//! (CURATOR-621); therefore exclusive contenders go before shared ones, and no reader is let in
+//! Equal numbers occur in two ways. Curator gives a reader the number of the writer that it was;
+//! therefore exclusive contenders go before shared ones, and no reader is let in
 //! beside a writer. And an exhausted parent gives the same number again and again; therefore the
 //! name decides last, in the same way for every client.
 //!

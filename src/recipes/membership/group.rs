@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::Client;
+use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::recipes::common::children;
 use crate::recipes::common::target::Target;
@@ -60,7 +61,7 @@ impl GroupMember {
     /// # Errors
     /// See [`join`](Self::join).
     pub fn join_timeout(&self, timeout: Duration) -> Result<Membership> {
-        self.node().keep_as("join", Instant::now().checked_add(timeout)).map(Membership)
+        self.node().keep_as("join", Deadline::after(timeout)).map(Membership)
     }
 
     /// Like [`join`](Self::join), but does not wait: returns `None` if another session has the

@@ -9,29 +9,31 @@
 //! ```
 //!
 //! It is a thread of its own because callbacks may block the event thread, and the node has to come
-//! back all the same. It sleeps until something happens, for up to 20 s, and does not keep the client
-//! alive.
+//! back all the same. It sleeps until something happens, for up to 20 s, and does not keep the
+//! client alive.
 
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, after, bounded, select};
-
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::background::Background;
+use crate::client::call::repeat::Repeat;
+use crate::client::call::wait::{CHECK_AFTER, Signal, UNREPORTED};
 use crate::client::op::{self, CreateMode};
 use crate::client::session::Session;
 use crate::client::watch::Watch;
+use crate::deadline::Deadline;
 use crate::error::{Applied, Error, RecipeError, Result};
 use crate::path;
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::event::EventKind;
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::{CHECK_AFTER, Call, UNREPORTED};
 use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::named_node;
-use crate::recipes::common::target::{Target, look};
+use crate::recipes::common::target::Target;
+use crate::recipes::common::worker::{Work, Worker};
 use crate::session::state::SessionState;
 
 /// How long the node lives.
@@ -77,18 +79,16 @@ impl Leftover {
             }
             Self::Persistent { client, node } => (client, node),
         };
-        let mut is_unsure = false;
-        loop {
-            let session = call.session(client)?;
-            match named_node::remove(&session, &node.path, |stat| node.is(stat), call) {
-                Err(error @ Error::SessionExpired { .. }) if client.scope().pin.is_none() => {
-                    is_unsure |= error.applied() == Applied::Unknown;
+        let mut is_repeated = false;
+        call.in_a_session(client, |session| {
+            match named_node::remove(session, &node.path, |stat| node.is(stat), call) {
+                // The delete whose reply was lost with the session had been done.
+                Err(Error::Recipe { why: RecipeError::NotHeld, .. }) if is_repeated => Ok(()),
+                removed => {
+                    removed.inspect_err(|error| is_repeated |= error.applied() == Applied::Unknown)
                 }
-                // The delete whose answer was lost with the session had been done.
-                Err(Error::Recipe { why: RecipeError::NotHeld, .. }) if is_unsure => return Ok(()),
-                removed => return removed,
             }
-        }
+        })
     }
 
     /// As [`remove_behind`](Self::remove_behind), for a node that is there. One that outlives its
@@ -99,7 +99,7 @@ impl Leftover {
         match self {
             Self::Persistent { client, node } if client.state() == SessionState::Connected => {
                 let path = node.path.clone();
-                named_node::remove_at_once(&client, path, move |_, stat| node.is(stat));
+                Background::of(&client).delete_own(path, Box::new(move |_, stat| node.is(stat)));
             }
             other => other.remove_behind(),
         }
@@ -110,11 +110,11 @@ impl Leftover {
             Self::Ephemeral { session, path } => {
                 let owner = named_node::session_id(&session);
                 let is_own = move |_: &[u8], stat: &Stat| stat.ephemeral_owner == owner();
-                named_node::remove_behind(&session, path, is_own);
+                Background::of(&session).delete_if_own(path, Box::new(is_own));
             }
             Self::Persistent { client, node } => {
                 let path = node.path.clone();
-                named_node::remove_behind(&client, path, move |_, stat| node.is(stat));
+                Background::of(&client).delete_if_own(path, Box::new(move |_, stat| node.is(stat)));
             }
         }
     }
@@ -158,8 +158,6 @@ pub(crate) struct State {
     pub(crate) is_taken: bool,
     /// Why the last attempt to create the node failed.
     pub(crate) failed: Option<Error>,
-    /// Nobody needs the node any more.
-    pub(crate) is_closed: bool,
     /// The handle was dropped: whoever takes `node` out last deletes it.
     pub(crate) is_dropped: bool,
     /// The thread has ended.
@@ -193,7 +191,6 @@ impl Kept {
                 last_made: None,
                 is_taken: false,
                 failed: None,
-                is_closed: false,
                 is_dropped: false,
                 is_ended: false,
             }),
@@ -238,37 +235,28 @@ impl Kept {
                 is_new
             })
     }
-
-    fn is_closed(&self) -> bool {
-        self.state.lock().is_closed
-    }
 }
 
-/// Starts the keeper. It ends when `news` disconnects, and with the client.
-pub(crate) fn start(kept: Arc<Kept>, client: &Client, news: Receiver<()>) -> Result<()> {
-    let keeper = NodeKeeper { kept, client: client.non_owning(), news };
-    let run = move || {
-        keeper.run();
+/// Starts the keeper. It also ends with the client.
+pub(crate) fn start(kept: Arc<Kept>, target: &Target) -> Result<Worker> {
+    let keeper = NodeKeeper { kept, target: target.apart().non_owning() };
+    Worker::start("zk-keeper", &target.client.shared().clean_ups, move |work| {
+        let failed = keeper.run(work).err();
         let is_dropped = keeper.kept.state.change(|state| {
-            state.is_ended = true;
+            (state.is_ended, state.failed) = (true, failed.or_else(|| state.failed.take()));
             state.is_dropped
         });
-        let leftover = if is_dropped { keeper.kept.take_leftover(&keeper.client) } else { None };
-        if let Some(leftover) = leftover {
+        let leftover = is_dropped.then(|| keeper.kept.take_leftover(&keeper.target.client));
+        if let Some(leftover) = leftover.flatten() {
             leftover.remove_behind();
         }
-    };
-    thread::Builder::new()
-        .name("zk-keeper".into())
-        .spawn(run)
-        .map(drop)
-        .map_err(|source| Error::Start { source: Arc::new(source) })
+        Ok(())
+    })
 }
 
 struct NodeKeeper {
     kept: Arc<Kept>,
-    client: Client,
-    news: Receiver<()>,
+    target: Target,
 }
 
 /// What the node has to be, at the start of a round.
@@ -279,14 +267,6 @@ struct Plan {
     is_written: bool,
     /// The node that exists, by its czxid.
     known: Option<i64>,
-}
-
-/// Why the keeper stopped waiting.
-enum Woken {
-    /// To look at the node again.
-    Look,
-    /// Nobody needs the node any more.
-    Over,
 }
 
 /// The result of an attempt to create the node.
@@ -301,59 +281,39 @@ enum Made {
 }
 
 impl NodeKeeper {
-    fn run(&self) {
-        let mut pause = FIRST_PAUSE;
-        loop {
-            let error = match self.round() {
-                Ok(Woken::Look) => {
-                    pause = FIRST_PAUSE;
-                    continue;
-                }
-                Ok(Woken::Over) => return,
-                Err(error) => error,
-            };
-            if self.kept.is_closed() || self.is_final(&error) {
-                self.kept.state.change(|state| state.failed = Some(error));
-                return;
-            }
-            if matches!(error, Error::SessionExpired { .. }) {
-                continue;
-            }
-            log::warn!("cannot keep {}: {error}", self.kept.path);
-            let never_made = self.kept.state.change(|state| {
-                // It may still exist, and then has to be deleted in the end. A persistent one is known
-                // by its czxid.
-                let session = state.node.take().map(|node| node.session);
-                let session = session.filter(|_| self.kept.kind == Kind::Ephemeral);
-                state.lost_write = session.or_else(|| state.lost_write.take());
-                state.failed = Some(error);
-                state.made == 0
+    fn run(&self, work: &Work) -> Result<()> {
+        let Target { client, path, .. } = &self.target;
+        while !work.is_closed() {
+            let round = work.until_closed(client, "keep", path, |call| {
+                call.in_a_session(client, |session| self.round(session, &call.auxiliary()))
             });
-            // The caller still waits for the first node, and gets the error.
-            if never_made {
-                return;
+            let is_final = |error: &Error| error.is_terminal() || error.is_lost();
+            if let Some(error) =
+                round.as_ref().err().filter(|error| !work.is_closed() && !is_final(error))
+            {
+                log::warn!("cannot keep {path}: {error}");
+                let never_made = self.kept.state.change(|state| {
+                    // It may still exist, and then has to be deleted in the end. A persistent one
+                    // is known by its czxid.
+                    let session = state.node.take().map(|node| node.session);
+                    let session = session.filter(|_| self.kept.kind == Kind::Ephemeral);
+                    state.lost_write = session.or_else(|| state.lost_write.take());
+                    state.failed = Some(error.clone());
+                    state.made == 0
+                });
+                // The caller still waits for the first node, and gets the error.
+                if never_made {
+                    break;
+                }
             }
-            select! {
-                recv(self.news) -> news => if news.is_err() { return },
-                recv(after(pause)) -> _ => {}
-            }
-            pause = (pause * 2).min(LAST_PAUSE);
+            work.after_round(round, self.target.may_renew())?;
         }
+        Ok(())
     }
 
-    /// Whether the node can never be created again: the client is closed, or pinned to a session.
-    fn is_final(&self, error: &Error) -> bool {
-        let is_pinned = self.client.scope().pin.is_some();
-        error.is_terminal() || matches!(error, Error::SessionExpired { .. }) && is_pinned
-    }
-
-    /// Creates the node if it is missing, and waits until there is a reason to look again.
-    fn round(&self) -> Result<Woken> {
+    /// Creates the node if it is missing, and waits until there is a reason to read it again.
+    fn round(&self, session: &Session, call: &Call<'_>) -> Result<()> {
         let kept = &self.kept;
-        let cancelled = || kept.is_closed();
-        let call = Call::of_thread(&cancelled, "keep", &kept.path);
-        let target = Target::of(self.client.clone(), kept.path.clone(), kept.acl.clone());
-        let session = target.session(&call)?;
         let plan = {
             let state = kept.state.lock();
             Plan {
@@ -363,18 +323,18 @@ impl NodeKeeper {
                 known: state.node.as_ref().map(|node| node.czxid),
             }
         };
-        let made = match self.make(&target, &session, &plan, &call) {
-            Err(error) if kept.gives_up(&plan, &error) => return Ok(Woken::Look),
+        let made = match self.make(session, &plan, call) {
+            Err(error) if kept.gives_up(&plan, &error) => return Ok(()),
             made => made?,
         };
         let (watch, pause) = match made {
-            Made::Again => return Ok(Woken::Look),
+            Made::Again => return Ok(()),
             Made::Taken(watch, is_reported) => {
                 kept.state.change(|state| (state.is_taken, state.lost_write) = (true, None));
                 (watch, if is_reported { CHECK_AFTER } else { UNREPORTED })
             }
             Made::Exists(stat, watch) => {
-                let node = Node { session, czxid: stat.czxid };
+                let node = Node { session: session.clone(), czxid: stat.czxid };
                 kept.state.change(|state| {
                     // A persistent node is still the same in the next session.
                     let last_made = state.last_made.replace(stat.czxid);
@@ -391,30 +351,25 @@ impl NodeKeeper {
                 (watch, pause)
             }
         };
-        let woken = self.wait(&watch, plan.given, pause);
+        let has_news = || watch.is_set() || kept.state.lock().given != plan.given;
+        let lists = [watch.waiters(), &kept.state.waiters];
+        let woken = call.sleep(&lists, Deadline::after(pause), || has_news().then_some(()));
         let changed_only = watch.try_iter().all(|event| event.kind == EventKind::DataChanged);
         if !changed_only {
             kept.state.change(|state| state.node = None);
         }
-        Ok(woken)
+        woken.map(drop)
     }
 
-    fn make(
-        &self,
-        target: &Target,
-        session: &Session,
-        plan: &Plan,
-        call: &Call<'_>,
-    ) -> Result<Made> {
+    fn make(&self, session: &Session, plan: &Plan, call: &Call<'_>) -> Result<Made> {
         let mut is_written = plan.is_written;
         if plan.known.is_none() {
-            // If the keeper is closed here, it has sent nothing.
-            call.hold_back(session)?;
-            // It may only be awake because the node was deleted with its handle.
-            call.check()?;
-            is_written |= self.create(target, session, &plan.data, call)?;
+            // If the keeper is closed here, it has sent nothing. It may only be awake because the
+            // node was deleted with its handle.
+            call.throttle(session)?;
+            is_written |= self.create(session, &plan.data, call)?;
         }
-        let (stat, watch) = self.look(session, call)?;
+        let (stat, watch) = self.watch(session, call)?;
         let Some(stat) = stat else {
             self.kept.state.change(|state| (state.node, state.lost_write) = (None, None));
             return Ok(Made::Again);
@@ -426,9 +381,9 @@ impl NodeKeeper {
         if is_taken {
             self.kept.state.change(|state| state.node = None);
             let read = |watcher| op::GetData::new(&*self.kept.path).watcher(watcher);
-            return match look(session, call, read) {
+            return match call.watch(session, read) {
                 Ok((_, watch)) => Ok(Made::Taken(watch, true)),
-                Err(error) if error.code() == Some(Code::NoNode) => Ok(Made::Again),
+                Err(error) if error.is_no_node() => Ok(Made::Again),
                 Err(error) if error.code() == Some(Code::NoAuth) => Ok(Made::Taken(watch, false)),
                 Err(error) => Err(error),
             };
@@ -440,110 +395,87 @@ impl NodeKeeper {
             return Ok(Made::Exists(stat, watch));
         }
         drop(watch);
-        match call.ask(session, || op::SetData::new(&*self.kept.path, &*plan.data)) {
-            Err(error) if error.code() == Some(Code::NoNode) => return Ok(Made::Again),
+        match call.write(
+            session,
+            op::SetData::new(&*self.kept.path, &*plan.data),
+            Repeat::Idempotent,
+        ) {
+            Err(error) if error.is_no_node() => return Ok(Made::Again),
             set => set?,
         };
-        let (stat, watch) = self.look(session, call)?;
+        let (stat, watch) = self.watch(session, call)?;
         Ok(stat.map_or(Made::Again, |stat| Made::Exists(stat, watch)))
     }
 
     /// Returns whether the node was created now; `false` if there is one of this name.
-    fn create(
-        &self,
-        target: &Target,
-        session: &Session,
-        data: &[u8],
-        call: &Call<'_>,
-    ) -> Result<bool> {
-        // A persistent node that exists already is taken over. If that fails, it must not be deleted.
-        // So look first: after a create without an answer, nobody knows whose node it is.
+    fn create(&self, session: &Session, data: &[u8], call: &Call<'_>) -> Result<bool> {
+        // A persistent node that exists already is taken over. If that fails, it must not be
+        // deleted. So look first: after a create without an answer, nobody knows whose node it is.
         if self.kept.kind == Kind::Persistent {
-            let look = || call.ask(session, || op::Exists::new(&*self.kept.path));
-            if target.up_to_date(call, look)?.is_some() {
+            let exists = || call.read(session, op::Exists::new(&*self.kept.path));
+            if call.up_to_date(session, exists)?.is_some() {
                 return Ok(false);
             }
         }
         self.kept.state.change(|state| state.lost_write = Some(session.clone()));
-        let created = self.request_create(target, session, data, call);
+        let created = self.request_create(session, data, call);
         if matches!(created, Err(Error::Refused { .. } | Error::Invalid { .. })) {
             self.kept.state.change(|state| state.lost_write = None);
         }
         created
     }
 
-    fn request_create(
-        &self,
-        target: &Target,
-        session: &Session,
-        data: &[u8],
-        call: &Call<'_>,
-    ) -> Result<bool> {
+    fn request_create(&self, session: &Session, data: &[u8], call: &Call<'_>) -> Result<bool> {
         let mode = match self.kept.kind {
             Kind::Ephemeral => CreateMode::Ephemeral,
             Kind::Persistent => CreateMode::Persistent,
             Kind::Ttl(_) => CreateMode::Container,
         };
-        let mut is_unsure = false;
         loop {
-            call.check()?;
             let create = op::Create::new(&*self.kept.path).mode(mode).data(data);
             let create = create.acl(self.kept.acl.iter().cloned());
-            match call.wait(call.submit(session, create)?)? {
+            match call.write(session, create, Repeat::Idempotent) {
                 Ok(_) => return Ok(true),
-                Err(error) if error.code() == Some(Code::NodeExists) => {
-                    // If an answer was lost, the node may be ours. Otherwise another client has created
-                    // it since the look.
-                    if self.kept.kind == Kind::Persistent && !is_unsure {
+                Err(error) if error.is_node_exists() => {
+                    // If an answer was lost, the node may be ours. Otherwise another client has
+                    // created it since the look.
+                    if self.kept.kind == Kind::Persistent && error.applied() == Applied::No {
                         self.kept.state.change(|state| state.lost_write = None);
                     }
                     return Ok(false);
                 }
-                Err(error) if error.code() == Some(Code::NoNode) => {
-                    target.ensure_above(call, &self.kept.path)?;
-                }
-                Err(error) if error.is_transient() => {
-                    is_unsure |= error.applied() == Applied::Unknown;
+                Err(error) if error.is_no_node() => {
+                    self.target.ensure_above(call, &self.kept.path)?;
                 }
                 Err(error) => return Err(error),
             }
         }
     }
 
-    fn look(&self, session: &Session, call: &Call<'_>) -> Result<(Option<Stat>, Watch)> {
-        look(session, call, |watcher| op::Exists::new(&*self.kept.path).watcher(watcher))
+    fn watch(&self, session: &Session, call: &Call<'_>) -> Result<(Option<Stat>, Watch)> {
+        call.watch(session, |watcher| op::Exists::new(&*self.kept.path).watcher(watcher))
     }
 
     /// Writes to the child with the TTL, which keeps the container alive.
     fn touch(&self, session: &Session, ttl: Duration, call: &Call<'_>) -> Result<()> {
         let touched = path::join(&self.kept.path, TOUCHED);
         loop {
-            match call.ask(session, || op::SetData::new(touched.as_str(), &b""[..])) {
-                Err(error) if error.code() == Some(Code::NoNode) => {}
+            match call.write(
+                session,
+                op::SetData::new(touched.as_str(), &b""[..]),
+                Repeat::Idempotent,
+            ) {
+                Err(error) if error.is_no_node() => {}
                 set => return set.map(drop),
             }
             let create =
-                || op::Create::new(touched.as_str()).ttl(ttl).acl(self.kept.acl.iter().cloned());
-            match call.ask(session, create) {
-                Err(error) if error.code() == Some(Code::NodeExists) => {}
+                op::Create::new(touched.as_str()).ttl(ttl).acl(self.kept.acl.iter().cloned());
+            match call.write(session, create, Repeat::Idempotent) {
+                Err(error) if error.is_node_exists() => {}
                 // The container has expired: the next round creates it again.
-                Err(error) if error.code() == Some(Code::NoNode) => return Ok(()),
+                Err(error) if error.is_no_node() => return Ok(()),
                 created => return created.map(drop),
             }
-        }
-    }
-
-    /// Waits for an event of the watch, for the handle, or for the end of the pause.
-    fn wait(&self, watch: &Watch, given: u64, pause: Duration) -> Woken {
-        let (bell, rung) = bounded(0);
-        watch.ring(bell);
-        if self.kept.state.lock().given != given {
-            return Woken::Look;
-        }
-        select! {
-            recv(rung) -> _ => Woken::Look,
-            recv(self.news) -> news => if news.is_err() { Woken::Over } else { Woken::Look },
-            recv(after(pause)) -> _ => Woken::Look,
         }
     }
 }
@@ -553,7 +485,3 @@ const NO_OWNER: i64 = 0;
 
 /// The name that Curator's `PersistentTtlNode` uses.
 const TOUCHED: &str = "touch";
-
-/// The pauses after attempts that the servers refuse: the first, and the longest.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LAST_PAUSE: Duration = Duration::from_secs(30);

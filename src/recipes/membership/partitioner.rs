@@ -7,19 +7,20 @@ use std::collections::HashSet;
 use std::fmt::{self, Display};
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::wait::Woken;
 use crate::client::op;
 use crate::client::session::Session;
 use crate::client::watch::{Watch, Watcher};
+use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
-use crate::proto::code::Code;
-use crate::recipes::common::call::Call;
-use crate::recipes::common::target::{Target, look};
+use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::queue::LockQueue;
 use crate::recipes::lock::role::Role;
@@ -35,8 +36,8 @@ use crate::recipes::membership::persistent_node::KeptNode;
 ///   members, the n-th gets every m-th item, starting with the n-th. Text is sorted by its UTF-8
 ///   bytes. Kazoo does the same, so processes in both languages agree on the shares.
 /// * Each item has one owner at a time. A lock protects it, and a [`Partition`] knows the
-///   [fence](crate::recipes::lock::Hold::fence) of each of its items, which is larger than that of every
-///   earlier owner.
+///   [fence](crate::recipes::lock::Hold::fence) of each of its items, which is larger than that of
+///   every earlier owner.
 /// * When a member joins, leaves or dies, the state of every partition becomes
 ///   [`Release`](crate::recipes::membership::PartitionState::Release): release it, and acquire a
 ///   new one. If a session expires, its member joins again automatically.
@@ -230,7 +231,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn acquire_timeout(&self, timeout: Duration) -> Result<Partition<T>> {
-        self.acquire_until(Instant::now().checked_add(timeout))
+        self.acquire_until(Deadline::after(timeout))
     }
 
     /// Like [`acquire`](Self::acquire), but does not wait, not even for the party to settle.
@@ -251,15 +252,15 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         node: &str,
         call: &Call<'_>,
     ) -> Result<Option<Partition<T>>> {
-        let (children, watch) = match self.look(session, call) {
-            Err(error) if error.code() == Some(Code::NoNode) => return Ok(None),
-            looked => looked?,
+        let (children, watch) = match self.watch_party(session, call) {
+            Err(error) if error.is_no_node() => return Ok(None),
+            listed => listed?,
         };
         let Some(share) = self.partitioner.share(&children, node) else { return Ok(None) };
         let mut held = Vec::with_capacity(share.len());
         for item in share {
             let queue = self.partitioner.queue(item)?;
-            match call.beside(&watch).try_to(|call| queue.acquire_in(session, call)) {
+            match call.interrupted_by(&watch).try_to(|call| queue.acquire_in(session, call)) {
                 Ok(Some(hold)) => held.push((item.clone(), hold)),
                 Ok(None) => return Ok(None),
                 // The watch ends with the session, which is not a change of the party.
@@ -288,7 +289,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         self.membership.leave()
     }
 
-    fn acquire_until(&self, deadline: Option<Instant>) -> Result<Partition<T>> {
+    fn acquire_until(&self, deadline: Deadline) -> Result<Partition<T>> {
         let target = &self.partitioner.target;
         target.run(deadline, ("acquire", "its share"), |call| {
             // The locks end with the session; the membership joins again in the next one.
@@ -315,24 +316,30 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
     /// watch that reports the next change of the party.
     fn await_share(&self, session: &Session, call: &Call<'_>) -> Result<(Vec<&T>, Watch)> {
         let node = path::name(self.path());
+        // The members of a wait that has ended without an event, and when they will have settled.
+        let mut quiet: Option<(ChildNames, Deadline)> = None;
         loop {
-            let (children, watch) = match self.look(session, call) {
+            let (children, watch) = match self.watch_party(session, call) {
                 // Somebody deleted it. The membership creates it again, or this does.
-                Err(error) if error.code() == Some(Code::NoNode) => {
+                Err(error) if error.is_no_node() => {
                     let target = &self.partitioner.target;
                     target.ensure(call, &target.below(PARTY))?;
                     continue;
                 }
-                looked => looked?,
+                listed => listed?,
             };
             match self.partitioner.share(&children, node) {
                 Some(share) => {
-                    let settled = Instant::now().checked_add(self.partitioner.settle);
-                    if call.wait_until(settled, &[&watch])? {
-                        return Ok((share, watch));
+                    let same = quiet.take().filter(|(before, _)| *before == children);
+                    let settled = same
+                        .map_or_else(|| Deadline::after(self.partitioner.settle), |same| same.1);
+                    match call.wait_for_until(&[&watch], settled)? {
+                        Woken::Time => return Ok((share, watch)),
+                        Woken::Check => quiet = Some((children, settled)),
+                        Woken::Event => {}
                     }
                 }
-                None => call.wait_for_change(&[&watch])?,
+                None => drop(call.wait_for(&[&watch])?),
             }
         }
     }
@@ -346,7 +353,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         session: &Session,
         call: &Call<'_>,
     ) -> Result<Option<Vec<(T, Hold)>>> {
-        let while_same = call.beside(watch);
+        let while_same = call.interrupted_by(watch);
         let mut held = Vec::with_capacity(share.len());
         for item in share {
             match self.partitioner.queue(item)?.acquire_in(session, &while_same) {
@@ -360,9 +367,9 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         Ok((!watch.has_news()).then_some(held))
     }
 
-    fn look(&self, session: &Session, call: &Call<'_>) -> Result<(ChildNames, Watch)> {
+    fn watch_party(&self, session: &Session, call: &Call<'_>) -> Result<(ChildNames, Watch)> {
         let party = self.partitioner.party.path();
-        look(session, call, |watcher: Watcher| op::GetChildren::new(party).watcher(watcher))
+        call.watch(session, |watcher: Watcher| op::GetChildren::new(party).watcher(watcher))
     }
 }
 

@@ -2,16 +2,16 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-
-use crossbeam_channel::{Sender, bounded};
+use std::time::Duration;
 
 use crate::client::Client;
+use crate::client::call::Call;
 use crate::client::op;
+use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::proto::acl::Acl;
-use crate::recipes::common::call::Call;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::worker::Worker;
 use crate::recipes::membership::node_keeper::{self, Kept, Kind, State};
 
 /// A node that exists until its handle is dropped: whenever it is missing, it is created again.
@@ -83,8 +83,8 @@ impl PersistentNode {
     }
 
     /// Makes the node persistent: it stays if the process dies. Dropping the handle still deletes
-    /// it. If there is a persistent node with this name already, [`keep`](Self::keep) takes it over;
-    /// if `keep` fails, that node stays.
+    /// it. If there is a persistent node with this name already, [`keep`](Self::keep) takes it
+    /// over; if `keep` fails, that node stays.
     pub fn persistent(mut self) -> Self {
         self.kind = Kind::Persistent;
         self
@@ -128,7 +128,7 @@ impl PersistentNode {
     /// # Errors
     /// See [`keep`](Self::keep).
     pub fn keep_timeout(&self, timeout: Duration) -> Result<KeptNode> {
-        self.keep_as("keep", Instant::now().checked_add(timeout))
+        self.keep_as("keep", Deadline::after(timeout))
     }
 
     /// Like [`keep`](Self::keep), but does not wait: returns `None` if another session has the
@@ -147,7 +147,7 @@ impl PersistentNode {
     }
 
     /// As [`keep`](Self::keep), as the operation of another recipe.
-    pub(crate) fn keep_as(&self, op: &'static str, deadline: Option<Instant>) -> Result<KeptNode> {
+    pub(crate) fn keep_as(&self, op: &'static str, deadline: Deadline) -> Result<KeptNode> {
         self.target.run(deadline, op, |call| {
             let node = self.start(call)?;
             node.await_made(call, false)?;
@@ -170,9 +170,8 @@ impl PersistentNode {
             op::Create::new(self.path()).ttl(ttl).check()?;
         }
         let kept = Kept::new(&self.target, self.kind, self.data.clone());
-        let (news, receiver) = bounded(1);
-        node_keeper::start(kept.clone(), &self.target.client, receiver)?;
-        Ok(KeptNode { target: self.target.apart(), kept, news: Some(news) })
+        let worker = node_keeper::start(kept.clone(), &self.target)?;
+        Ok(KeptNode { target: self.target.apart(), kept, worker })
     }
 }
 
@@ -185,8 +184,7 @@ impl PersistentNode {
 pub struct KeptNode {
     target: Target,
     kept: Arc<Kept>,
-    /// Wakes the thread. Dropping it ends the thread.
-    news: Option<Sender<()>>,
+    worker: Worker,
 }
 
 /// Whether a [`KeptNode`] exists, and how many times it was created.
@@ -253,9 +251,7 @@ impl KeptNode {
             state.given += 1;
             state.given
         });
-        if let Some(news) = &self.news {
-            let _ = news.try_send(());
-        }
+        self.worker.skip_pause();
         self.target.run(self.target.deadline(), "set_data", |call| {
             let written = self.kept.state.wait(call, |state| {
                 let refused = state.refused.as_ref().filter(|refused| refused.0 >= wanted);
@@ -270,9 +266,9 @@ impl KeptNode {
             match written {
                 // The thread may have sent it, or will.
                 Err(Error::Timeout { at, .. }) => Err(Error::Timeout { sent: true, at }),
-                written => written?,
+                written => written,
             }
-        })
+        })?
     }
 
     /// Deletes the node and waits for the server to confirm it.
@@ -287,9 +283,8 @@ impl KeptNode {
     }
 
     /// As [`close`](Self::close), as the operation of another recipe.
-    pub(crate) fn close_as(mut self, op: &'static str) -> Result<()> {
-        self.kept.state.change(|state| state.is_closed = true);
-        self.news = None;
+    pub(crate) fn close_as(self, op: &'static str) -> Result<()> {
+        self.worker.close();
         let closed = self.target.run(self.target.deadline(), op, |call| {
             let ended = |state: &mut State| state.is_ended.then(|| state.failed.clone());
             let failed = self.kept.state.wait(call, ended)?;
@@ -338,12 +333,12 @@ impl KeptNode {
 
 impl Drop for KeptNode {
     fn drop(&mut self) {
-        self.kept.state.change(|state| (state.is_closed, state.is_dropped) = (true, true));
+        self.kept.state.change(|state| state.is_dropped = true);
         let is_there = self.presence().czxid.is_some();
         let leftover = self.kept.take_leftover(&self.target.client);
-        // Only now, or the keeper might end first, and delete the node too late for a client that is
-        // closed right after this.
-        self.news = None;
+        // Only now, or the keeper might end first, and delete the node too late for a client that
+        // is closed right after this.
+        self.worker.close();
         match leftover {
             Some(leftover) if is_there => leftover.remove_at_once(),
             Some(leftover) => leftover.remove_behind(),

@@ -8,13 +8,14 @@
 //! For several items, up to a hundred, each step is done for all at once.
 
 use crate::client::Pending;
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
 use crate::client::op;
 use crate::client::session::Session;
 use crate::client::transaction::Transaction;
 use crate::error::{At, Error, RecipeError, Result};
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::Call;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::named_node::{Making, NamedNode};
 use crate::recipes::common::target::Target;
@@ -33,8 +34,9 @@ pub(crate) struct Holding<'a> {
 }
 
 impl Holding<'_> {
-    /// Holds the first `most` items that no other consumer gets first. Stops at an item that cannot be read;
-    /// that is an error only if none before it is held. Also stops if the list turns out to be old.
+    /// Holds the first `most` items that no other consumer gets first. Stops at an item that cannot
+    /// be read; that is an error only if none before it is held. Also stops if the list turns out
+    /// to be old.
     pub(crate) fn hold(&self, free: Vec<Entry>, most: usize) -> Result<Vec<HeldItem>> {
         let most = most.min(MOST_AT_ONCE);
         let mut held = Vec::new();
@@ -86,14 +88,14 @@ impl Holding<'_> {
     fn found(&self, entry: &Entry, read: Pending<(Vec<u8>, Stat)>) -> Result<Option<Found>> {
         let (session, call) = (self.session, self.call);
         let path = self.entries.target.below(&entry.name);
-        let read = match call.wait(read)? {
+        let read = match call.wait(read) {
             Err(error) if error.is_transient() => {
-                call.ask(session, || op::GetData::new(path.as_str()))
+                call.read(session, op::GetData::new(path.as_str()))
             }
             read => read,
         };
         let (whole, stat) = match read {
-            Err(error) if error.code() == Some(Code::NoNode) => return Ok(None),
+            Err(error) if error.is_no_node() => return Ok(None),
             read => read?,
         };
         let items = self.entries.kind.unpack(&whole);
@@ -102,8 +104,8 @@ impl Holding<'_> {
         };
         let Some((first, rest)) = items.split_first() else {
             // Curator can put a node without any item: there is nothing to work on.
-            let delete = || op::Delete::new(path.as_str()).version(stat.version);
-            return match call.ask(session, delete) {
+            let delete = op::Delete::new(path.as_str()).version(stat.version);
+            return match call.auxiliary().write(session, delete, Repeat::Idempotent) {
                 Err(error) if !matches!(error.code(), Some(Code::NoNode | Code::BadVersion)) => {
                     Err(error)
                 }

@@ -10,11 +10,12 @@
 
 use std::error::Error as StdError;
 use std::fmt;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use crate::client::call::Call;
+use crate::deadline::Deadline;
 use crate::error::{Applied, Error, Result};
 use crate::path;
-use crate::recipes::common::call::Call;
 use crate::recipes::common::target::Target;
 use crate::recipes::common::worker::{Work, Worker};
 use crate::recipes::queue::consumer_error::{ConsumerError, ErrorMode};
@@ -28,9 +29,9 @@ use crate::recipes::queue::take::Items;
 /// [`Queue::consumer`](super::Queue::consumer).
 ///
 /// # What it promises
-/// * With a [`LockingQueue`](super::LockingQueue), an item is removed after the handler has returned. If
-///   this process dies before that, another consumer gets the item. If the handler fails or panics,
-///   [`ErrorMode`] decides what happens to the item.
+/// * With a [`LockingQueue`](super::LockingQueue), an item is removed after the handler has
+///   returned. If this process dies before that, another consumer gets the item. If the handler
+///   fails or panics, [`ErrorMode`] decides what happens to the item.
 /// * With a [`Queue`](super::Queue), an item is removed before the handler is called. It is
 ///   processed at most once, and is lost if the handler fails.
 /// * The consumer survives lost connections and expired sessions, and runs until it or the client
@@ -79,7 +80,7 @@ use crate::recipes::queue::take::Items;
 /// # Cost
 /// Four round trips for each item of a [`LockingQueue`](super::LockingQueue), three for each item
 /// of a [`Queue`](super::Queue), and fewer with a [`batch`](ConsumerBuilder::batch). An empty queue
-/// costs none.
+/// is listed again every 20 s.
 #[doc(alias = "QueueConsumer")]
 #[must_use = "dropping the consumer ends it"]
 pub struct Consumer {
@@ -117,9 +118,9 @@ pub(crate) trait Supply<I>: Send {
     /// Whether the hold on the item has been lost.
     fn is_lost(&self, item: &I) -> bool;
 
-    /// Removes or returns the item after the handler was called. Returns the path of its new node, if
-    /// it has one.
-    fn settle(&self, item: I, failed_in: Option<ErrorMode>) -> Result<Option<String>>;
+    /// Removes or returns the item after the handler was called. Returns the path of its new node,
+    /// if it has one.
+    fn finish(&self, item: I, failed_in: Option<ErrorMode>) -> Result<Option<String>>;
 }
 
 type Handler<I> = Box<dyn FnMut(&I) -> Result<(), Box<dyn StdError + Send + Sync>> + Send>;
@@ -153,8 +154,8 @@ impl<I: 'static> ConsumerBuilder<I> {
         self
     }
 
-    /// Sets a function that is called with each error, on the consumer's thread. By default errors are
-    /// logged as warnings.
+    /// Sets a function that is called with each error, on the consumer's thread. By default errors
+    /// are logged as warnings.
     pub fn on_error(mut self, on_error: impl FnMut(&ConsumerError) + Send + 'static) -> Self {
         self.on_error = Box::new(on_error);
         self
@@ -171,8 +172,8 @@ impl<I: 'static> ConsumerBuilder<I> {
         let target = self.supply.target().apart();
         let own = target.non_owning();
         self.supply.make_non_owning();
-        let background = &target.client.shared().background;
-        let worker = Worker::start("zk-consumer", background, move |work| {
+        let clean_ups = &target.client.shared().clean_ups;
+        let worker = Worker::start("zk-consumer", clean_ups, move |work| {
             Running { target: own, work, builder: self, failed_since: None }.run()
         })?;
         Ok(Consumer { target, worker })
@@ -226,10 +227,10 @@ impl Consumer {
     /// # Errors
     /// See [`close`](Self::close).
     pub fn close_timeout(self, timeout: Duration) -> Result<()> {
-        self.close_by(Instant::now().checked_add(timeout))
+        self.close_by(Deadline::after(timeout))
     }
 
-    fn close_by(self, deadline: Option<Instant>) -> Result<()> {
+    fn close_by(self, deadline: Deadline) -> Result<()> {
         self.worker.close();
         self.worker.wait_end(deadline, "the handler", self.path())
     }
@@ -280,7 +281,7 @@ impl<I: FromItem> Supply<I> for Items {
         false
     }
 
-    fn settle(&self, _: I, _: Option<ErrorMode>) -> Result<Option<String>> {
+    fn finish(&self, _: I, _: Option<ErrorMode>) -> Result<Option<String>> {
         Ok(None)
     }
 }
@@ -298,8 +299,8 @@ struct Running<'a, I> {
     target: Target,
     work: &'a Work,
     builder: ConsumerBuilder<I>,
-    /// The number of the first item that went back to the queue since the handler last succeeded. What has
-    /// a larger one came behind it, whichever consumer put it back.
+    /// The number of the first item that went back to the queue since the handler last succeeded.
+    /// What has a larger one came behind it, whichever consumer put it back.
     failed_since: Option<u32>,
 }
 
@@ -329,12 +330,12 @@ impl<I> Running<'_, I> {
         })
     }
 
-    /// Fails if the consumer must not go on without a pause: it would only get again what it has failed
-    /// with, or what the servers refuse for good to remove.
+    /// Fails if the consumer must not go on without a pause: it would only get again what it has
+    /// failed with, or what the servers refuse for good to remove.
     fn consume_all(&mut self, items: Vec<I>) -> Result<()> {
         // Items that were begun are finished, even if the program drops its last handle meanwhile.
         let _alive = self.target.client.downgrade().upgrade();
-        let mut settled = Ok(());
+        let mut finished = Ok(());
         for item in items {
             // Held items return to the queue; others would be lost.
             if self.work.is_closed() && self.builder.supply.is_held() {
@@ -345,9 +346,9 @@ impl<I> Running<'_, I> {
                 continue;
             }
             let consumed = self.consume(item);
-            settled = settled.and(consumed);
+            finished = finished.and(consumed);
         }
-        settled
+        finished
     }
 
     fn consume(&mut self, item: I) -> Result<()> {
@@ -364,13 +365,13 @@ impl<I> Running<'_, I> {
             failed_in = Some(self.builder.mode);
             self.report(&ConsumerError::Handler { node: node.clone(), source });
         }
-        let settled = self.builder.supply.settle(item, failed_in);
-        if let Err(source) = &settled {
+        let finished = self.builder.supply.finish(item, failed_in);
+        if let Err(source) = &finished {
             self.report(&ConsumerError::Settle { node: node.clone(), source: source.clone() });
         }
-        match settled {
-            // Another consumer has the item now, or the way to the servers was cut: the next request waits for
-            // them by itself.
+        match finished {
+            // Another consumer has the item now, or the way to the servers was cut: the next
+            // request waits for them by itself.
             Err(error) if error.is_lost() || error.is_transient() => Ok(()),
             Err(error) => Err(error),
             Ok(moved) => {

@@ -35,8 +35,8 @@ pub enum ConsumerError {
     /// No item could be taken. The consumer tries again, unless the client is closed.
     #[non_exhaustive]
     Queue {
-        /// The cause. Where [`applied`](Error::applied) is [`Unknown`](crate::Applied::Unknown), items may
-        /// have been taken out of a [`Queue`](super::Queue), and are lost then.
+        /// The cause. Where [`applied`](Error::applied) is [`Unknown`](crate::Applied::Unknown),
+        /// items may have been taken out of a [`Queue`](super::Queue), and are lost then.
         source: Error,
     },
     /// The handler has returned, but the item could not be removed or requeued. A consumer will get

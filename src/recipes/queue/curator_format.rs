@@ -14,8 +14,8 @@ pub(crate) fn pack<I: AsRef<[u8]>>(items: &[I]) -> Vec<u8> {
     packed.extend(VERSION.to_be_bytes());
     for item in items.iter().map(AsRef::as_ref) {
         packed.push(ITEM);
-        // An item whose length does not fit is far larger than the servers accept, and refused before it is
-        // sent.
+        // An item whose length does not fit is far larger than the servers accept, and refused
+        // before it is sent.
         packed.extend(u32::try_from(item.len()).unwrap_or(u32::MAX).to_be_bytes());
         packed.extend(item);
     }
@@ -23,8 +23,8 @@ pub(crate) fn pack<I: AsRef<[u8]>>(items: &[I]) -> Vec<u8> {
     packed
 }
 
-/// The packed items; `None` if the bytes are not in this format. Bytes after the end are ignored, as in
-/// Curator.
+/// The packed items; `None` if the bytes are not in this format. Bytes after the end are ignored,
+/// as in Curator.
 pub(crate) fn unpack(packed: &[u8]) -> Option<Vec<&[u8]>> {
     let (version, mut rest) = packed.split_first_chunk()?;
     if u32::from_be_bytes(*version) != VERSION {

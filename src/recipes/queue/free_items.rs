@@ -1,17 +1,17 @@
 //! The items of a locking queue and their holds: finding and awaiting items that nobody holds.
 
 use std::collections::HashSet;
-use std::time::Instant;
 
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
 use crate::client::op;
 use crate::client::session::Session;
 use crate::client::watch::Watch;
+use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
-use crate::proto::code::Code;
-use crate::recipes::common::call::Call;
-use crate::recipes::common::target::{Target, look};
+use crate::recipes::common::target::Target;
 use crate::recipes::queue::acquire::Holding;
 use crate::recipes::queue::consumer::Supply;
 use crate::recipes::queue::consumer_error::ErrorMode;
@@ -30,8 +30,8 @@ pub(crate) struct FreeItems {
 }
 
 impl FreeItems {
-    /// Curator's layout, with its `lockPath`. `Invalid` if that is not a legal path, is "/", or is the path of
-    /// the queue: each item would look as if it were held.
+    /// Curator's layout, with its `lockPath`. `Invalid` if that is not a legal path, is "/", or is
+    /// the path of the queue: each item would look as if it were held.
     pub(crate) fn new(target: Target, kind: QueueKind, lock_path: &str) -> Result<Self> {
         Target::new(&target.client, "lock_path", lock_path)?;
         if *target.path == *lock_path {
@@ -48,7 +48,7 @@ impl FreeItems {
     }
 
     /// Waits for the first item that nobody holds.
-    pub(crate) fn get_one(&self, deadline: Option<Instant>) -> Result<HeldItem> {
+    pub(crate) fn get_one(&self, deadline: Deadline) -> Result<HeldItem> {
         loop {
             if let Some(held) = self.get_until("get", 1, deadline)?.into_iter().next() {
                 return Ok(held);
@@ -61,7 +61,7 @@ impl FreeItems {
         &self,
         op: &'static str,
         most: usize,
-        deadline: Option<Instant>,
+        deadline: Deadline,
     ) -> Result<Vec<HeldItem>> {
         self.target.run(deadline, (op, "an item"), |call| self.get_by(most, call))
     }
@@ -79,8 +79,8 @@ impl FreeItems {
         let try_in = |session: &Session, call: &Call<'_>| {
             loop {
                 let is_any_ready = |free: &Vec<Entry>| self.entries.count_ready(free) > 0;
-                let look = || self.free(session, call);
-                let mut free = self.entries.target.find(call, is_any_ready, look)?;
+                let list = || self.free(session, call);
+                let mut free = call.find(session, is_any_ready, list)?;
                 free.truncate(self.entries.count_ready(&free));
                 if free.is_empty() || most == 0 {
                     return Ok(Vec::new());
@@ -128,21 +128,13 @@ impl FreeItems {
 
     /// The items that nobody holds, first to be served first. One round trip.
     fn free(&self, session: &Session, call: &Call<'_>) -> Result<Vec<Entry>> {
-        loop {
-            let list = |target: &Target| {
-                let list = op::GetChildren::new(&*target.path);
-                call.submit(session, list)
-            };
+        call.repeat(session, Repeat::Read, |session| {
+            let list = |target: &Target| call.submit(session, op::GetChildren::new(&*target.path));
             // In this order: an item that is consumed in between is in neither list.
             let (taken, entries) = (list(&self.taken)?, list(&self.entries.target)?);
-            let taken = none_if_missing(call.wait(taken)?);
-            let entries = none_if_missing(call.wait(entries)?);
-            match (entries, taken) {
-                (Ok(entries), Ok(taken)) => return Ok(self.free_of(&entries, &taken)),
-                (Err(error), _) | (_, Err(error)) if error.is_transient() => call.check()?,
-                (Err(error), _) | (_, Err(error)) => return Err(error),
-            }
-        }
+            let taken = none_if_missing(call.wait(taken))?;
+            Ok(self.free_of(&none_if_missing(call.wait(entries))?, &taken))
+        })
     }
 
     /// The children of a directory, which is made if it is missing, and a watch on them.
@@ -154,8 +146,8 @@ impl FreeItems {
     ) -> Result<(ChildNames, Watch)> {
         loop {
             let list = |watcher| op::GetChildren::new(&*target.path).watcher(watcher);
-            match look(session, call, list) {
-                Err(error) if error.code() == Some(Code::NoNode) => {
+            match call.watch(session, list) {
+                Err(error) if error.is_no_node() => {
                     target.ensure(call, &target.path)?;
                 }
                 listed => return listed,
@@ -204,7 +196,7 @@ impl Supply<HeldItem> for FreeItems {
         !item.is_held()
     }
 
-    fn settle(&self, item: HeldItem, failed_in: Option<ErrorMode>) -> Result<Option<String>> {
+    fn finish(&self, item: HeldItem, failed_in: Option<ErrorMode>) -> Result<Option<String>> {
         match failed_in {
             None | Some(ErrorMode::Delete) => item.consume().map(|()| None),
             Some(ErrorMode::Requeue) => item.move_to_end(),
@@ -214,7 +206,7 @@ impl Supply<HeldItem> for FreeItems {
 
 fn none_if_missing(listed: Result<ChildNames>) -> Result<ChildNames> {
     match listed {
-        Err(error) if error.code() == Some(Code::NoNode) => Ok(ChildNames::default()),
+        Err(error) if error.is_no_node() => Ok(ChildNames::default()),
         listed => listed,
     }
 }

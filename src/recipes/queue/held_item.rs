@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, CreateMode};
 use crate::client::session::Session;
 use crate::client::transaction::{ClientTransaction, OpResult, Transaction};
@@ -9,7 +11,6 @@ use crate::error::{Applied, Error, RecipeError, Result};
 use crate::io::session_lease::Loss;
 use crate::path;
 use crate::proto::code::Code;
-use crate::recipes::common::call::Call;
 use crate::recipes::common::clock;
 use crate::recipes::common::named_node::{NamedNode, WRITTEN_TWICE};
 use crate::recipes::common::target::Target;
@@ -127,8 +128,8 @@ impl HeldItem {
         self.finish("consume", more).map(drop)
     }
 
-    /// Removes the item and the hold in one transaction with `more`. Returns its results, or none if
-    /// the answer was lost.
+    /// Removes the item and the hold in one transaction with `more`. Returns its results, or none
+    /// if the answer was lost.
     fn finish(mut self, op: &'static str, more: Transaction<'_>) -> Result<Vec<OpResult>> {
         let target = self.target.clone();
         target.run(target.deadline(), op, |call| {
@@ -143,7 +144,7 @@ impl HeldItem {
                     };
                     own.delete(hold, WRITTEN_TWICE).and(more.clone())
                 };
-                let error = match target.write(&session, call, consume) {
+                let error = match call.write(&session, consume(), Repeat::IfNotApplied) {
                     Ok(results) => {
                         self.hold.disarm();
                         renew_if_due(&target.client, &self.path);
@@ -159,28 +160,19 @@ impl HeldItem {
                 }
                 // The answer was lost. If the hold is still there, the transaction was not applied.
                 // Otherwise it must not be repeated: the next hold may have the same versions.
-                let look = match self.has_node(call) {
-                    Ok(true) => continue,
-                    gone => gone.and_then(|_| call.ask(&session, || op::Exists::new(item))),
-                };
-                // A node that is younger than the hold is another item of the same name.
-                match look.map(|left| left.filter(|left| left.czxid < self.hold.czxid)) {
-                    Ok(Some(left)) if self.rest.is_none() || left.version == self.version => {
-                        return Err(call.error(RecipeError::NotHeld));
-                    }
-                    Ok(_) => {
-                        self.hold.disarm();
-                        return Ok(Vec::new());
-                    }
-                    // Unknown. This read may not have been sent, but the transaction was.
-                    Err(Error::SessionExpired { at, .. }) => {
-                        return Err(Error::SessionExpired { sent: true, at });
-                    }
-                    Err(Error::Timeout { at, .. }) => {
-                        return Err(Error::Timeout { sent: true, at });
-                    }
-                    Err(_) => return Err(error),
+                if self.has_node(call)? {
+                    call.resolved();
+                    continue;
                 }
+                // A node that is younger than the hold is another item of the same name.
+                let left = call.read(&session, op::Exists::new(item))?;
+                let left = left.filter(|left| left.czxid < self.hold.czxid);
+                if left.is_some_and(|left| self.rest.is_none() || left.version == self.version) {
+                    call.resolved();
+                    return Err(call.error(RecipeError::NotHeld));
+                }
+                self.hold.disarm();
+                return Ok(Vec::new());
             }
         })
     }
@@ -219,8 +211,8 @@ impl HeldItem {
         Ok(results.into_iter().find_map(|result| Some(result.created()?.path.clone())))
     }
 
-    /// Returns the item to its place in the queue and waits for the server to confirm it, up to the client's
-    /// call timeout.
+    /// Returns the item to its place in the queue and waits for the server to confirm it, up to the
+    /// client's call timeout.
     ///
     /// # Errors
     /// * [`RecipeError::NotHeld`]: the hold had already been lost.
@@ -238,17 +230,14 @@ impl HeldItem {
             let own = Transaction::new().check(self.path.as_str(), self.version);
             let own = own.delete(&*self.hold.path, WRITTEN_TWICE);
             // If this ends early, the drop of the hold goes on.
-            let pending = call.submit(&self.hold.session, own)?;
-            match call.wait(pending)? {
+            match call.auxiliary().write(&self.hold.session, own, Repeat::IfNotApplied) {
                 Ok(_) => break,
                 Err(error) if is_of_another(&error) => {
                     return Err(call.error(RecipeError::NotHeld));
                 }
+                // If it was applied, the next hold may have the same versions.
                 Err(error) if error.is_transient() => {
-                    let is_unsure = error.applied() == Applied::Unknown;
-                    call.check()?;
-                    // If it was applied, the next hold may have the same versions.
-                    if is_unsure && !self.has_node(call).map_err(Error::unsure)? {
+                    if !self.has_node(call)? {
                         break;
                     }
                 }
@@ -262,8 +251,7 @@ impl HeldItem {
     /// Whether the node of this very hold exists, after all earlier requests.
     fn has_node(&self, call: &Call<'_>) -> Result<bool> {
         let NamedNode { session, path, czxid, .. } = &self.hold;
-        call.ask(session, || op::Sync::new(&**path))?;
-        let found = call.ask(session, || op::Exists::new(&**path))?;
+        let found = call.up_to_date(session, || call.read(session, op::Exists::new(&**path)))?;
         Ok(found.is_some_and(|stat| stat.czxid == *czxid))
     }
 }

@@ -10,8 +10,8 @@
 //!                  └ sequence, by the server
 //! ```
 //!
-//! Kazoo and Curator order them as text; that is the same as by number, until the server has counted
-//! 2^31 of them.
+//! Kazoo and Curator order them as text; that is the same as by number, until the server has
+//! counted 2^31 of them.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -70,8 +70,8 @@ pub enum QueueKind {
 }
 
 impl QueueKind {
-    /// The name of the item's node, up to the number that the server appends; or why it cannot be put
-    /// into a queue of this kind.
+    /// The name of the item's node, up to the number that the server appends; or why it cannot be
+    /// put into a queue of this kind.
     pub(crate) fn prefix(self, item: &Item) -> Result<String, &'static str> {
         let Item { priority, due, id, .. } = item;
         if priority.is_some() && !matches!(self, Self::Priority | Self::CuratorPriority) {

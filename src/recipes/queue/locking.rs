@@ -9,9 +9,10 @@
 
 use std::error::Error as StdError;
 use std::fmt;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use crate::client::Client;
+use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::proto::acl::Acl;
 use crate::recipes::common::target::Target;
@@ -26,8 +27,8 @@ use crate::recipes::queue::take::Items;
 /// another one gets the item.
 ///
 /// # What it promises
-/// * One consumer at a time holds an item, for as long as its session lives. If the consumer dies or
-///   drops the item, another one gets it.
+/// * One consumer at a time holds an item, for as long as its session lives. If the consumer dies
+///   or drops the item, another one gets it.
 /// * [`consume`](HeldItem::consume) removes the item only if this consumer still holds it; one
 ///   transaction does both. Even if the reply is lost, the client finds out whether it succeeded.
 /// * No item is lost. Each stays in the queue until it has been consumed.
@@ -144,7 +145,7 @@ impl LockingQueue {
     /// # Errors
     /// See [`put`](Self::put).
     pub fn put_timeout(&self, item: impl Into<Item>, timeout: Duration) -> Result<String> {
-        self.holds.entries.put_one(item.into(), Instant::now().checked_add(timeout))
+        self.holds.entries.put_one(item.into(), Deadline::after(timeout))
     }
 
     /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now.
@@ -199,7 +200,7 @@ impl LockingQueue {
     /// # Errors
     /// See [`get`](Self::get).
     pub fn get_timeout(&self, timeout: Duration) -> Result<HeldItem> {
-        self.holds.get_one(Instant::now().checked_add(timeout))
+        self.holds.get_one(Deadline::after(timeout))
     }
 
     /// Like [`get`](Self::get), but returns `None` if every item is held or there is none. Just

@@ -33,9 +33,9 @@
 //! there is room for all of them.
 //!
 //! What it promises: such puts never exceed the limit, however many processes put at the same time.
-//! There are two exceptions. While there are 1,000 or more free places, puts do not check each other,
-//! so the limit can be exceeded if 1,000 items arrive during one put. And it can be exceeded if the
-//! queue's node is deleted and created again during a put.
+//! There are two exceptions. While there are 1,000 or more free places, puts do not check each
+//! other, so the limit can be exceeded if 1,000 items arrive during one put. And it can be exceeded
+//! if the queue's node is deleted and created again during a put.
 //!
 //! What it does not promise:
 //! * That other programs respect the limit. A put without `max_items` does not wait, and one with
@@ -49,9 +49,9 @@
 //!
 //! # Retries and dead letters
 //!
-//! A queue does not count how often an item has failed. To limit the attempts, store their number in
-//! the item, and replace the item in one transaction. The new item goes to the end of the queue, or to
-//! a queue of failed items:
+//! A queue does not count how often an item has failed. To limit the attempts, store their number
+//! in the item, and replace the item in one transaction. The new item goes to the end of the queue,
+//! or to a queue of failed items:
 //!
 //! ```no_run
 //! use zookeeper_blocking::{Client, CreateMode, Transaction, op, recipes::LockingQueue};

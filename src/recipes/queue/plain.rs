@@ -2,9 +2,10 @@
 
 use std::error::Error as StdError;
 use std::fmt;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use crate::client::Client;
+use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::proto::acl::Acl;
 use crate::recipes::common::clock;
@@ -20,7 +21,8 @@ use crate::recipes::queue::take::Items;
 ///
 /// # What it promises
 /// * An item is taken by at most one consumer.
-/// * [`put_many`](Self::put_many) and [`take_many`](Self::take_many) apply to all their items or to none.
+/// * [`put_many`](Self::put_many) and [`take_many`](Self::take_many) apply to all their items or to
+///   none.
 /// * Nothing is put or taken twice. If the reply is lost, and the client cannot find out whether
 ///   the call succeeded, [`Error::applied`](crate::Error::applied) returns
 ///   [`Unknown`](crate::Applied::Unknown).
@@ -101,7 +103,8 @@ impl Queue {
     /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if a bounded queue still had no
     ///   room at the deadline.
     /// * [`RecipeError::SequenceExhausted`](crate::RecipeError::SequenceExhausted) if the queue has
-    ///   used all of its 2^31 sequence numbers. They start at 0 again once consumers have emptied it.
+    ///   used all of its 2^31 sequence numbers. They start at 0 again once consumers have emptied
+    ///   it.
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
     /// * [`Error::Invalid`](crate::Error::Invalid) if the item has something that the queue's
     ///   [kind](QueueKind) does not allow, or is larger than the servers accept.
@@ -114,7 +117,7 @@ impl Queue {
     /// # Errors
     /// See [`put`](Self::put).
     pub fn put_timeout(&self, item: impl Into<Item>, timeout: Duration) -> Result<String> {
-        self.items.put_one(item.into(), Instant::now().checked_add(timeout))
+        self.items.put_one(item.into(), Deadline::after(timeout))
     }
 
     /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now.
@@ -125,8 +128,8 @@ impl Queue {
         Ok(self.items.try_put([item.into()])?.and_then(|names| names.into_iter().next()))
     }
 
-    /// Puts several items in one transaction, in this order: all of them or none. Returns the names of
-    /// their nodes.
+    /// Puts several items in one transaction, in this order: all of them or none. Returns the names
+    /// of their nodes.
     ///
     /// # Errors
     /// See [`put`](Self::put). Together, the items must not be larger than the servers accept, nor
@@ -172,7 +175,7 @@ impl Queue {
     /// # Errors
     /// See [`take`](Self::take).
     pub fn take_timeout(&self, timeout: Duration) -> Result<Item> {
-        self.items.take_one(Instant::now().checked_add(timeout))
+        self.items.take_one(Deadline::after(timeout))
     }
 
     /// Removes the first item from the queue and returns it, or returns `None` if there is none.

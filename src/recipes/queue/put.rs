@@ -8,19 +8,19 @@
 //!   └──────────────────────────── another put meanwhile ◀─────────────────────────┘
 //! ```
 //!
-//! If another bounded put came between the read and the transaction, the version differs and the transaction
-//! fails; items that are taken only make room. The count and the version come in one answer, however long the
-//! list is.
+//! If another bounded put came between the read and the transaction, the version differs and the
+//! transaction fails; items that are taken only make room. The count and the version come in one
+//! answer, however long the list is.
 
-use std::time::Instant;
-
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, CreateMode};
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
+use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::path;
 use crate::proto::code::Code;
-use crate::recipes::common::call::Call;
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::kind::QueueKind;
 use crate::recipes::queue::take::Items;
@@ -30,7 +30,7 @@ use crate::recipes::queue::take::Items;
 enum Room {
     /// Not at all.
     Now,
-    Until(Option<Instant>),
+    Until(Deadline),
 }
 
 /// The names of the nodes; `None` if there was no room.
@@ -41,13 +41,13 @@ impl Items {
     pub(crate) fn put(
         &self,
         items: impl IntoIterator<Item = Item>,
-        deadline: Option<Instant>,
+        deadline: Deadline,
     ) -> Result<Vec<String>> {
         Ok(self.put_into(items, Room::Until(deadline))?.unwrap_or_default())
     }
 
     /// As [`put`](Self::put), of one item.
-    pub(crate) fn put_one(&self, item: Item, deadline: Option<Instant>) -> Result<String> {
+    pub(crate) fn put_one(&self, item: Item, deadline: Deadline) -> Result<String> {
         Ok(self.put([item], deadline)?.into_iter().next().unwrap_or_default())
     }
 
@@ -95,17 +95,17 @@ impl Items {
         let target = &self.target;
         loop {
             let made = match items {
-                [item] => target
-                    .write(&target.client, call, || item.clone())
+                [item] => call
+                    .write(&target.client, item.clone(), Repeat::IfNotApplied)
                     .map(|created| vec![path::name(&created.path).to_owned()]),
                 items => {
-                    let all = || items.iter().cloned().fold(Transaction::new(), Transaction::op);
-                    let put = target.write(&target.client, call, all);
+                    let all = items.iter().cloned().fold(Transaction::new(), Transaction::op);
+                    let put = call.write(&target.client, all, Repeat::IfNotApplied);
                     put.map(|results| names(&results)).map_err(|error| error.moved_to(call.at()))
                 }
             };
             match made {
-                Err(error) if error.code() == Some(Code::NoNode) => {
+                Err(error) if error.is_no_node() => {
                     target.ensure(call, &target.path)?;
                 }
                 made => return made.map_err(|error| explain(error, call)),
@@ -129,9 +129,9 @@ impl Items {
         // Kept until the items are put: that fires it, so it need not be removed.
         let mut watch: Option<Watch> = None;
         loop {
-            let read = target.ask(call, || op::GetData::new(&*target.path));
+            let read = call.read(&target.client, op::GetData::new(&*target.path));
             let (data, stat) = match read {
-                Err(error) if error.code() == Some(Code::NoNode) => {
+                Err(error) if error.is_no_node() => {
                     target.ensure(call, &target.path)?;
                     continue;
                 }
@@ -141,7 +141,7 @@ impl Items {
             if count > before {
                 // Some children may not be items.
                 count = match room {
-                    Room::Now => target.up_to_date(call, || self.list(call))?.len(),
+                    Room::Now => call.up_to_date(&target.client, || self.list(call))?.len(),
                     Room::Until(_) => {
                         let (entries, new) = self.watched(call)?;
                         watch = Some(new);
@@ -151,18 +151,15 @@ impl Items {
             }
             if count > before {
                 let Some(watch) = &watch else { return Ok(None) };
-                call.wait_for_change(&[watch])?;
+                call.wait_for(&[watch])?;
                 continue;
             }
             if before - count >= AMPLE {
                 return self.put_anyway(items, call).map(Some);
             }
-            let own = || {
-                let own = Transaction::new();
-                let own = own.set_data(&*target.path, data.as_slice(), stat.version);
-                items.iter().cloned().fold(own, Transaction::op)
-            };
-            match target.write(&target.client, call, own) {
+            let own = Transaction::new().set_data(&*target.path, data.as_slice(), stat.version);
+            let own = items.iter().cloned().fold(own, Transaction::op);
+            match call.write(&target.client, own, Repeat::IfNotApplied) {
                 // Another put meanwhile, or somebody removed the queue: look again.
                 Err(Error::Transaction {
                     index: 0, code: Code::BadVersion | Code::NoNode, ..
@@ -189,6 +186,6 @@ fn names(results: &[OpResult]) -> Vec<String> {
     created.map(|created| path::name(&created.path).to_owned()).collect()
 }
 
-/// With at least this much room a put does not check whether others put at the same time: there are not
-/// that many at once, and each would make all the others start over.
+/// With at least this much room a put does not check whether others put at the same time: there are
+/// not that many at once, and each would make all the others start over.
 const AMPLE: usize = 1_000;

@@ -1,9 +1,9 @@
 //! Queues whose sequence numbers are nearly used up.
 //!
-//! The sequence numbers of a node's children end at 2147483647, and all later children get that number
-//! too. Then each priority of a queue has room for one item only. So a consumer that has removed an
-//! item with one of the [last numbers](RENEWED_FROM) replaces the queue's node if it is empty: below a
-//! new node, the numbers start at 0.
+//! The sequence numbers of a node's children end at 2147483647, and all later children get that
+//! number too. Then each priority of a queue has room for one item only. So a consumer that has
+//! removed an item with one of the [last numbers](RENEWED_FROM) replaces the queue's node if it is
+//! empty: below a new node, the numbers start at 0.
 
 use crate::client::Client;
 use crate::client::call::background::Background;
@@ -19,16 +19,16 @@ pub(crate) fn renew_if_due(client: &Client, removed: &str) {
         return;
     };
     let (queue, mode) = (queue.to_owned(), client.scope().parents);
-    Background::of(client).ask(op::GetData::new(queue.clone()), move |background, found| {
+    Background::of(client).read(op::GetData::new(queue.clone()), move |background, found| {
         let Some((data, stat)) = found.ok().filter(|(_, stat)| stat.num_children == 0) else {
             return;
         };
-        background.ask(op::GetAcl::new(queue.clone()), move |background, read| {
+        background.read(op::GetAcl::new(queue.clone()), move |background, read| {
             let Ok((acl, _)) = read else { return };
             let create = op::Create::new(queue.clone()).data(data).acl(acl).mode(mode);
             // Fails if there is an item again. The next consumer tries it too.
             let renew = Transaction::new().delete(queue, stat.version).op(create);
-            background.ask(renew, |_, _| {});
+            background.commit(renew, |_, _| {});
         });
     });
 }

@@ -12,13 +12,16 @@
 use std::time::{Duration, Instant};
 
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
+use crate::client::call::wait::{CHECK_AFTER, Woken};
 use crate::client::op::{self, CreateMode, Version};
 use crate::client::session::Session;
 use crate::client::transaction::Transaction;
 use crate::client::watch::Watch;
+use crate::deadline::Deadline;
 use crate::error::{Applied, At, Error, RecipeError, Result};
 use crate::proto::code::Code;
-use crate::recipes::common::call::{CHECK_AFTER, Call};
 use crate::recipes::common::clock;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::curator_format;
@@ -41,8 +44,8 @@ impl Items {
 
     /// Lists the items in the order in which they are served. One round trip.
     pub(crate) fn list(&self, call: &Call<'_>) -> Result<Vec<Entry>> {
-        match self.target.ask(call, || op::GetChildren::new(&*self.target.path)) {
-            Err(error) if error.code() == Some(Code::NoNode) => Ok(Vec::new()),
+        match call.read(&self.target.client, op::GetChildren::new(&*self.target.path)) {
+            Err(error) if error.is_no_node() => Ok(Vec::new()),
             names => Ok(self.kind.ordered(&names?)),
         }
     }
@@ -53,7 +56,7 @@ impl Items {
     }
 
     /// Waits for the first item and takes it out.
-    pub(crate) fn take_one(&self, deadline: Option<Instant>) -> Result<Item> {
+    pub(crate) fn take_one(&self, deadline: Deadline) -> Result<Item> {
         loop {
             if let Some(taken) = self.take("take", 1, deadline)?.into_iter().next() {
                 return Ok(taken);
@@ -66,7 +69,7 @@ impl Items {
         &self,
         op: &'static str,
         most: usize,
-        deadline: Option<Instant>,
+        deadline: Deadline,
     ) -> Result<Vec<Item>> {
         self.target.run(deadline, (op, "an item"), |call| self.take_by(most, call))
     }
@@ -77,8 +80,8 @@ impl Items {
             return Ok(Vec::new());
         }
         let mut entries = self.list(call)?;
-        // Only if there is something to wait for: removing a watch costs a request. A watch that was waited
-        // for need not be removed: taking the item fires it.
+        // Only if there is something to wait for: removing a watch costs a request. A watch that
+        // was waited for need not be removed: taking the item fires it.
         let mut watch: Option<Watch> = None;
         loop {
             let ready = self.ready(&entries, most);
@@ -108,7 +111,7 @@ impl Items {
         self.target.run(self.target.deadline(), op, |call| {
             loop {
                 let is_any_ready = |entries: &Vec<Entry>| self.count_ready(entries) > 0;
-                let entries = self.target.find(call, is_any_ready, || self.list(call))?;
+                let entries = call.find(&self.target.client, is_any_ready, || self.list(call))?;
                 let ready = self.ready(&entries, most);
                 if ready.is_empty() {
                     return Ok(Vec::new());
@@ -121,7 +124,8 @@ impl Items {
         })
     }
 
-    /// Deletes these items, except those that others take meanwhile or hold at `holds`. Returns how many.
+    /// Deletes these items, except those that others take meanwhile or hold at `holds`. Returns how
+    /// many.
     pub(crate) fn discard(
         &self,
         entries: &[Entry],
@@ -140,9 +144,7 @@ impl Items {
             };
             let mut lots: Vec<_> = entries.iter().map(whole).collect();
             while !lots.is_empty() {
-                // Those before are gone.
-                let said = |error: Error| if discarded > 0 { error.unsure() } else { error };
-                match self.commit(&lots, holds, &self.target.client, call).map_err(said)? {
+                match self.commit(&lots, holds, &self.target.client, call)? {
                     Outcome::Done => {
                         discarded += lots.len();
                         break;
@@ -160,7 +162,7 @@ impl Items {
         let id = self.id_in_name("remove", id)?;
         self.target.run(self.target.deadline(), "remove", |call| {
             // Or it would miss an item that was put just now.
-            let mut entries = self.target.up_to_date(call, || self.list(call))?;
+            let mut entries = call.up_to_date(&self.target.client, || self.list(call))?;
             entries.retain(|entry| entry.id() == id);
             self.discard(&entries, holds, call)
         })
@@ -206,12 +208,13 @@ impl Items {
                 None => again,
                 Some(Ok(left)) if left > 0 => {
                     // The clock may be set in the meantime.
-                    let look = Duration::from_millis(left).min(LOOK_AT_CLOCK_EVERY);
-                    again.min(Instant::now() + look)
+                    let step = Duration::from_millis(left).min(READ_CLOCK_EVERY);
+                    again.min(Instant::now() + step)
                 }
                 Some(_) => return Ok(()),
             };
-            if !call.wait_until(Some(until), watches)? || until == again {
+            if call.wait_for_until(watches, Deadline(Some(until)))? != Woken::Time || until == again
+            {
                 return Ok(());
             }
         }
@@ -222,8 +225,8 @@ impl Items {
         let path = &*self.target.path;
         loop {
             let list = |watcher| op::GetChildren::new(path).watcher(watcher);
-            match self.target.watch(call, list) {
-                Err(error) if error.code() == Some(Code::NoNode) => {
+            match call.watch(&self.target.client, list) {
+                Err(error) if error.is_no_node() => {
                     self.target.ensure(call, path)?;
                 }
                 listed => {
@@ -234,12 +237,13 @@ impl Items {
         }
     }
 
-    /// Reads up to `most` items, then deletes them. Returns none if another consumer got one of them first, or
-    /// nothing was sent. Items before one that cannot be read are taken out all the same.
+    /// Reads up to `most` items, then deletes them. Returns none if another consumer got one of
+    /// them first, or nothing was sent. Items before one that cannot be read are taken out all the
+    /// same.
     fn take_first(&self, entries: Vec<Entry>, most: usize, call: &Call<'_>) -> Result<Vec<Item>> {
-        // Both in one session. The next one may begin much later, when somebody has removed the queue and
-        // filled it again: then other items have the same names.
-        match self.take_in(&self.target.session(call)?, entries, most, call) {
+        // Both in one session. The next one may begin much later, when somebody has removed the
+        // queue and filled it again: then other items have the same names.
+        match self.take_in(&call.session(&self.target.client)?, entries, most, call) {
             Err(error @ Error::SessionExpired { .. })
                 if error.applied() == Applied::No && self.target.may_renew() =>
             {
@@ -267,14 +271,11 @@ impl Items {
             if left == 0 {
                 break;
             }
-            let (data, stat) = match call.wait(read)? {
+            let (data, stat) = match call.wait(read) {
                 Ok(found) => found,
                 // Others may have taken all of them, or only this one.
-                Err(error) if error.code() == Some(Code::NoNode) => continue,
-                Err(Error::SessionExpired { .. }) if self.target.may_renew() => {
-                    return Ok(Vec::new());
-                }
-                Err(error) if error.is_transient() => return Ok(Vec::new()),
+                Err(error) if error.is_no_node() => continue,
+                Err(error) if self.target.client.scope().goes_on(&error) => return Ok(Vec::new()),
                 Err(_) if !lots.is_empty() => break,
                 Err(error) => return Err(error),
             };
@@ -297,14 +298,16 @@ impl Items {
         if lots.is_empty() {
             return Ok(Vec::new());
         }
+        // Curator can put nodes without any item.
+        let call = &if taken.is_empty() { call.auxiliary() } else { *call };
         match self.commit(&lots, None, session, call)? {
             Outcome::Done => Ok(taken),
             Outcome::Gone { .. } | Outcome::NotDone => Ok(Vec::new()),
         }
     }
 
-    /// Deletes the lots, or leaves the rest of one, all or none. Either all lots have a hold at `holds`, or
-    /// none has.
+    /// Deletes the lots, or leaves the rest of one, all or none. Either all lots have a hold at
+    /// `holds`, or none has.
     fn commit(
         &self,
         lots: &[Lot],
@@ -329,7 +332,7 @@ impl Items {
             })
         };
         let ops = if holds.is_some() { OPS_WITH_HOLD } else { 1 };
-        let error = match (self.target.write(client, call, all), holds) {
+        let error = match (call.write(client, all(), Repeat::IfNotApplied), holds) {
             (Ok(_), _) => {
                 if let Some(last) = lots.last().filter(|lot| lot.rest.is_none()) {
                     renew_if_due(&self.target.client, &last.path);
@@ -355,19 +358,22 @@ impl Items {
         if error.applied() == Applied::No || error.is_terminal() {
             return Err(error);
         }
-        // The answer was lost. If the first is still there unchanged, so are all the others: after the `sync`
-        // nothing more from the old connection is applied.
+        // The answer was lost. If the first is still there unchanged, so are all the others: after
+        // the `sync` nothing more from the old connection is applied.
         let Some(first) = lots.first() else { return Ok(Outcome::NotDone) };
-        let exists = || self.target.ask(call, || op::Exists::new(&*first.path));
-        let look = self.target.up_to_date(call, exists);
+        let exists = || call.read(&self.target.client, op::Exists::new(&*first.path));
+        let found = call.up_to_date(&self.target.client, exists);
         let is_as_it_was = |version: i32| match first.version {
             Version::Any => true,
             wanted => wanted == version.into(),
         };
-        match look {
+        match found {
             // The queue was created again, and this is another item of the same name.
             Ok(Some(stat)) if first.czxid.is_some_and(|czxid| czxid != stat.czxid) => Err(error),
-            Ok(Some(stat)) if is_as_it_was(stat.version) => Ok(Outcome::NotDone),
+            Ok(Some(stat)) if is_as_it_was(stat.version) => {
+                call.resolved();
+                Ok(Outcome::NotDone)
+            }
             // Taken by us or by another: nobody can tell.
             _ => Err(error),
         }
@@ -404,4 +410,4 @@ pub(crate) const MOST_AT_ONCE: usize = 1_000;
 const OPS_WITH_HOLD: usize = 3;
 
 /// How soon a wait for an item's time notices that the clock was set.
-const LOOK_AT_CLOCK_EVERY: Duration = Duration::from_secs(1);
+const READ_CLOCK_EVERY: Duration = Duration::from_secs(1);

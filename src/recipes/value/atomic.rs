@@ -10,16 +10,17 @@
 //! whose change that is, and the error says so.
 
 use std::fmt;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, Version};
+use crate::deadline::Deadline;
 use crate::error::{Applied, Result};
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::Call;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::mutex::Lock;
@@ -164,7 +165,7 @@ impl AtomicValue {
         timeout: Duration,
         change: impl FnMut(&[u8]) -> Option<Vec<u8>>,
     ) -> Result<Change<Vec<u8>>> {
-        self.update_until("update", Instant::now().checked_add(timeout), infallible(change))
+        self.update_until("update", Deadline::after(timeout), infallible(change))
     }
 
     /// Like [`update`](Self::update), but tries only once: returns `None` if another process was
@@ -187,13 +188,13 @@ impl AtomicValue {
         let value = value.as_ref();
         self.target.run(self.target.deadline(), "set", |call| {
             loop {
-                let set = || op::SetData::new(&*self.target.path, value);
-                match self.target.write(&self.target.client, call, set) {
-                    Err(error) if error.code() == Some(Code::NoNode) => {}
+                let set = op::SetData::new(&*self.target.path, value);
+                match call.write(&self.target.client, set, Repeat::IfNotApplied) {
+                    Err(error) if error.is_no_node() => {}
                     done => return done.map(drop),
                 }
                 match self.create(value, call) {
-                    Err(error) if error.code() == Some(Code::NodeExists) => {}
+                    Err(error) if error.is_node_exists() => {}
                     done => return done,
                 }
             }
@@ -208,7 +209,7 @@ impl AtomicValue {
     pub fn initialize(&self, value: impl AsRef<[u8]>) -> Result<bool> {
         self.target.run(self.target.deadline(), "initialize", |call| {
             match self.create(value.as_ref(), call) {
-                Err(error) if error.code() == Some(Code::NodeExists) => Ok(false),
+                Err(error) if error.is_node_exists() => Ok(false),
                 done => done.map(|()| true),
             }
         })
@@ -220,14 +221,14 @@ impl AtomicValue {
         self.target.cancel();
     }
 
-    pub(crate) fn deadline(&self) -> Option<Instant> {
+    pub(crate) fn deadline(&self) -> Deadline {
         self.target.deadline()
     }
 
     pub(crate) fn update_until(
         &self,
         op: &'static str,
-        deadline: Option<Instant>,
+        deadline: Deadline,
         mut change: impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Change<Vec<u8>>> {
         self.target.run(deadline, (op, "a moment without other writers"), |call| {
@@ -242,7 +243,7 @@ impl AtomicValue {
                         // In the same call: a cancel before this wait began ends it too.
                         guard = Some(lock.clone().queue().acquire_by(call)?);
                     }
-                    _ => pause(lost, call),
+                    _ => pause(lost, call)?,
                 }
             }
         })
@@ -268,13 +269,14 @@ impl AtomicValue {
         change: &mut impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Option<Change<Vec<u8>>>> {
         let read = || self.read(call);
-        let (before, stat) = if *is_synced { self.target.up_to_date(call, read)? } else { read()? };
+        let (before, stat) =
+            if *is_synced { call.up_to_date(&self.target.client, read)? } else { read()? };
         let Some(after) = change(&before)? else {
             if std::mem::replace(is_synced, true) {
                 return Ok(Some(Change { after: before.clone(), before, lost: 0 }));
             }
             // No write finds out whether this value is an old one.
-            let (now, _) = self.target.up_to_date(call, || self.read(call))?;
+            let (now, _) = call.up_to_date(&self.target.client, || self.read(call))?;
             let is_same = now == before;
             return Ok(is_same.then_some(Change { before, after: now, lost: 0 }));
         };
@@ -287,8 +289,8 @@ impl AtomicValue {
         let written = match stat {
             Some(stat) => {
                 let version = Version::Exactly(stat.version);
-                let set = || op::SetData::new(&*self.target.path, value).version(version);
-                self.target.write(&self.target.client, call, set).map(drop)
+                let set = op::SetData::new(&*self.target.path, value).version(version);
+                call.write(&self.target.client, set, Repeat::IfNotApplied).map(drop)
             }
             None => self.create(value, call),
         };
@@ -303,7 +305,10 @@ impl AtomicValue {
         }
         // The reply was lost.
         match self.is_untouched(stat, call) {
-            Ok(true) => Ok(false),
+            Ok(true) => {
+                call.resolved();
+                Ok(false)
+            }
             // Unknown. Why it could not be found out does not matter to the caller.
             Ok(false) | Err(_) => Err(error),
         }
@@ -332,8 +337,8 @@ impl AtomicValue {
                 if let (value, Some(stat)) = self.read(call)? {
                     return Ok((value, stat));
                 }
-                match self.create(seed, call) {
-                    Err(error) if error.code() == Some(Code::NodeExists) => {}
+                match self.create(seed, &call.auxiliary()) {
+                    Err(error) if error.is_node_exists() => {}
                     // Whether it was this create that made the node does not matter.
                     Err(error) if self.target.client.scope().goes_on(&error) => {}
                     made => made?,
@@ -345,8 +350,8 @@ impl AtomicValue {
     /// Whether the node is as it was when it was read, and no earlier write of this session can
     /// still change it.
     fn is_untouched(&self, then: Option<&Stat>, call: &Call<'_>) -> Result<bool> {
-        let exists = || self.target.ask(call, || op::Exists::new(&*self.target.path));
-        let now = self.target.up_to_date(call, exists)?;
+        let exists = || call.read(&self.target.client, op::Exists::new(&*self.target.path));
+        let now = call.up_to_date(&self.target.client, exists)?;
         Ok(match (then, now) {
             (None, None) => true,
             (Some(then), Some(now)) => (then.czxid, then.mzxid) == (now.czxid, now.mzxid),
@@ -355,20 +360,19 @@ impl AtomicValue {
     }
 
     fn read(&self, call: &Call<'_>) -> Result<(Vec<u8>, Option<Stat>)> {
-        match self.target.ask(call, || op::GetData::new(&*self.target.path)) {
+        match call.read(&self.target.client, op::GetData::new(&*self.target.path)) {
             Ok((data, stat)) => Ok((data, Some(stat))),
-            Err(error) if error.code() == Some(Code::NoNode) => Ok((Vec::new(), None)),
+            Err(error) if error.is_no_node() => Ok((Vec::new(), None)),
             Err(error) => Err(error),
         }
     }
 
     fn create(&self, value: &[u8], call: &Call<'_>) -> Result<()> {
         loop {
-            let create = || {
-                op::Create::new(&*self.target.path).data(value).acl(self.target.acl.iter().cloned())
-            };
-            match self.target.write(&self.target.client, call, create) {
-                Err(error) if error.code() == Some(Code::NoNode) => {
+            let acl = self.target.acl.iter().cloned();
+            let create = op::Create::new(&*self.target.path).data(value).acl(acl);
+            match call.write(&self.target.client, create, Repeat::IfNotApplied) {
+                Err(error) if error.is_no_node() => {
                     self.target.ensure_above(call, &self.target.path)?;
                 }
                 done => return done.map(drop),
@@ -384,13 +388,9 @@ fn infallible(
 }
 
 /// Whoever tries again first wins. From the third loss on, a random pause spreads the rivals.
-fn pause(lost: u32, call: &Call<'_>) {
-    if lost < 3 {
-        return;
-    }
+fn pause(lost: u32, call: &Call<'_>) -> Result<()> {
     let most = Duration::from_micros(500) * lost.min(40);
-    let left = call.deadline.map_or(most, |at| at.saturating_duration_since(Instant::now()));
-    thread::sleep(most.mul_f64(fastrand::f64()).min(left));
+    if lost < 3 { Ok(()) } else { call.pause(most.mul_f64(fastrand::f64())) }
 }
 
 impl fmt::Debug for AtomicValue {

@@ -28,7 +28,7 @@ use crate::recipes::watch::subscription::Subscription;
 /// # What it does not promise
 /// * That two processes have the same value at the same moment.
 /// * To be up to date during an outage, or while a callback blocks the event thread, which updates
-///   the value. If this client was not allowed to read the node and now is, the value can take 20 s
+///   the value. If this client was not allowed to read the node and now is, the value can take 25 s
 ///   to arrive.
 ///
 /// ```no_run

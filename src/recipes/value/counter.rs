@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::Client;
+use crate::deadline::Deadline;
 use crate::error::{At, Error, RecipeError, Result};
 use crate::proto::acl::Acl;
 use crate::recipes::common::name_style::NameStyle;
@@ -185,7 +186,7 @@ impl<N: Number> Counter<N> {
     /// # Errors
     /// See [`add`](Self::add).
     pub fn add_timeout(&self, summand: N, timeout: Duration) -> Result<Change<N>> {
-        let deadline = Instant::now().checked_add(timeout);
+        let deadline = Deadline::after(timeout);
         self.update_until("add", deadline, |number| self.sum(number, summand))
     }
 
@@ -215,7 +216,7 @@ impl<N: Number> Counter<N> {
         timeout: Duration,
         mut change: impl FnMut(N) -> Option<N>,
     ) -> Result<Change<N>> {
-        let deadline = Instant::now().checked_add(timeout);
+        let deadline = Deadline::after(timeout);
         self.update_until("update", deadline, |number| Ok(change(number)))
     }
 
@@ -263,7 +264,7 @@ impl<N: Number> Counter<N> {
     fn update_until(
         &self,
         op: &'static str,
-        deadline: Option<Instant>,
+        deadline: Deadline,
         mut change: impl FnMut(N) -> Result<Option<N>>,
     ) -> Result<Change<N>> {
         let change = |old: &[u8]| Ok(change(self.parse(op, old)?)?.map(self.format.write));

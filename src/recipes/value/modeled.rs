@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, Version};
 use crate::error::{At, Error, RecipeError, Result};
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::Call;
 use crate::recipes::common::children;
 use crate::recipes::common::target::Target;
 use crate::recipes::value::codec::Codec;
@@ -91,7 +92,7 @@ impl<T> Modeled<T> {
     /// See [`get`](Self::get).
     pub fn find(&self) -> Result<Option<(T, Stat)>> {
         match self.get() {
-            Err(error) if error.code() == Some(Code::NoNode) => Ok(None),
+            Err(error) if error.is_no_node() => Ok(None),
             found => found.map(Some),
         }
     }
@@ -127,11 +128,11 @@ impl<T> Modeled<T> {
         self.run("put", |call| {
             loop {
                 match self.set_by(&bytes, Version::Any, call) {
-                    Err(error) if error.code() == Some(Code::NoNode) => {}
+                    Err(error) if error.is_no_node() => {}
                     set => return set.map(drop),
                 }
                 match self.create_by(&bytes, call) {
-                    Err(error) if error.code() == Some(Code::NodeExists) => {}
+                    Err(error) if error.is_node_exists() => {}
                     created => return created,
                 }
             }
@@ -154,13 +155,13 @@ impl<T> Modeled<T> {
             let (read, mut is_synced) = (|| self.read(call), false);
             loop {
                 let (value, stat) =
-                    if is_synced { self.target.up_to_date(call, read)? } else { read()? };
+                    if is_synced { call.up_to_date(&self.target.client, read)? } else { read()? };
                 let Some(value) = change(value) else {
                     if std::mem::replace(&mut is_synced, true) {
                         return Ok(stat);
                     }
                     // No write finds out whether this value is an old one.
-                    let (_, now) = self.target.up_to_date(call, || self.read(call))?;
+                    let (_, now) = call.up_to_date(&self.target.client, || self.read(call))?;
                     if (now.czxid, now.mzxid) == (stat.czxid, stat.mzxid) {
                         return Ok(now);
                     }
@@ -180,8 +181,8 @@ impl<T> Modeled<T> {
     /// [`Code::NoNode`], [`Code::BadVersion`], [`Code::NotEmpty`].
     pub fn delete(&self, version: impl Into<Version>) -> Result<()> {
         let version = version.into();
-        let delete = || op::Delete::new(&*self.target.path).version(version);
-        self.run("delete", |call| self.target.write(&self.target.client, call, delete))
+        let delete = op::Delete::new(&*self.target.path).version(version);
+        self.run("delete", |call| call.write(&self.target.client, delete, Repeat::IfNotApplied))
     }
 
     /// Returns the names of the children, sorted. The list is empty if the node does not exist.
@@ -217,8 +218,8 @@ impl<T> Modeled<T> {
         let target = &self.target;
         let create = || op::Create::new(&*target.path).data(bytes).acl(target.acl.iter().cloned());
         loop {
-            match target.write(&target.client, call, create) {
-                Err(error) if error.code() == Some(Code::NoNode) => {
+            match call.write(&target.client, create(), Repeat::IfNotApplied) {
+                Err(error) if error.is_no_node() => {
                     target.ensure_above(call, &target.path)?;
                 }
                 created => return created.map(drop),
@@ -227,12 +228,12 @@ impl<T> Modeled<T> {
     }
 
     fn set_by(&self, bytes: &[u8], version: Version, call: &Call<'_>) -> Result<Stat> {
-        let set = || op::SetData::new(&*self.target.path, bytes).version(version);
-        self.target.write(&self.target.client, call, set)
+        let set = op::SetData::new(&*self.target.path, bytes).version(version);
+        call.write(&self.target.client, set, Repeat::IfNotApplied)
     }
 
     fn read(&self, call: &Call<'_>) -> Result<(T, Stat)> {
-        let (bytes, stat) = self.target.ask(call, || op::GetData::new(&*self.target.path))?;
+        let (bytes, stat) = call.read(&self.target.client, op::GetData::new(&*self.target.path))?;
         Ok((self.decode(&bytes, call.at())?, stat))
     }
 

@@ -88,8 +88,8 @@ impl SharedCount {
     /// server may lag a little behind the others.
     ///
     /// # Errors
-    /// [`RecipeError::Unreadable`] if the node does not hold 4 bytes, and the errors that every call
-    /// can return.
+    /// [`RecipeError::Unreadable`] if the node does not hold 4 bytes, and the errors that every
+    /// call can return.
     pub fn get(&self) -> Result<VersionedCount> {
         let (data, stat) = self.value.get_or_create(&self.seed.to_be_bytes())?;
         Ok(VersionedCount { value: self.parse("get", &data)?, stat })
@@ -112,9 +112,9 @@ impl SharedCount {
         self.value.set(value.to_be_bytes())
     }
 
-    /// Waits until somebody sets the number, and returns it; it may be the same number again. Waits up
-    /// to the client's call timeout, 30 s by default; the first call returns at once. Does not create
-    /// the node.
+    /// Waits until somebody sets the number, and returns it; it may be the same number again. Waits
+    /// up to the client's call timeout, 30 s by default; the first call returns at once. Does not
+    /// create the node.
     ///
     /// # Errors
     /// Those of [`DataWatch::recv`], and [`RecipeError::Unreadable`].

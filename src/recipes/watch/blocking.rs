@@ -9,11 +9,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::wait::{CHECK_AFTER, Woken};
 use crate::client::op;
 use crate::client::watch::{Watch, WatchWait};
-use crate::error::{Error, Result};
-use crate::proto::code::Code;
-use crate::recipes::common::call::{CHECK_AFTER, Call};
+use crate::deadline::Deadline;
+use crate::error::Result;
 use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::target::Target;
 use crate::recipes::watch::snapshot::{Mark, Snapshot};
@@ -52,10 +53,9 @@ impl<S: Snapshot> BlockingWatch<S> {
     }
 
     /// Waits until the state differs from the one returned last.
-    pub(crate) fn recv(&self, deadline: Option<Instant>) -> Result<Option<S::State>> {
+    pub(crate) fn recv(&self, deadline: Deadline) -> Result<Option<S::State>> {
         self.target.run(deadline, ("recv", "a change"), |call| {
-            let memory = self.memory.wait(call, Option::take)?;
-            self.use_memory(memory, |memory| {
+            self.memory.lend(call, |memory| {
                 loop {
                     memory.await_event(call)?;
                     let (state, mark) = self.read(memory, call)?;
@@ -70,17 +70,17 @@ impl<S: Snapshot> BlockingWatch<S> {
     /// Returns the state if it differs from the one returned last, else `None`. Sends nothing if
     /// the watch has not reported a change.
     pub(crate) fn try_recv(&self) -> Result<Option<Option<S::State>>> {
-        self.target.run(self.target.deadline(), "try_recv", |call| {
-            // A thread that is waiting gets the next state.
-            let Some(memory) = self.memory.lock().take() else { return Ok(None) };
-            self.use_memory(memory, |memory| {
+        // A thread that is waiting has the memory, and gets the next state.
+        let tried = self.target.try_run("try_recv", |call| {
+            self.memory.lend(call, |memory| {
                 if memory.has_no_event() {
                     return Ok(None);
                 }
                 let (state, mark) = self.read(memory, call)?;
                 Ok(memory.is_new(mark).then_some(state))
             })
-        })
+        });
+        tried.map(Option::flatten)
     }
 
     /// As [`recv`](Self::recv), but waits until the state has stayed the same for the time of
@@ -90,19 +90,24 @@ impl<S: Snapshot> BlockingWatch<S> {
         quiet: Duration,
         timeout: Duration,
     ) -> Result<Option<S::State>> {
-        let deadline = Instant::now().checked_add(timeout);
+        let deadline = Deadline::after(timeout);
         self.target.run(deadline, ("wait_settled", "a change that lasts"), |call| {
-            let memory = self.memory.wait(call, Option::take)?;
-            self.use_memory(memory, |memory| {
+            self.memory.lend(call, |memory| {
                 loop {
                     memory.await_event(call)?;
                     let (mut state, mut mark) = self.read(memory, call)?;
+                    let mut settled = Deadline::after(quiet);
                     loop {
-                        let settled = Instant::now().checked_add(quiet);
-                        if call.wait_until(settled, memory.watch.as_ref().as_slice())? {
+                        let woken =
+                            call.wait_for_until(memory.watch.as_ref().as_slice(), settled)?;
+                        if woken == Woken::Time {
                             break;
                         }
+                        let before = mark;
                         (state, mark) = self.read(memory, call)?;
+                        if woken == Woken::Event || mark != before {
+                            settled = Deadline::after(quiet);
+                        }
                     }
                     if memory.is_new(mark) {
                         return Ok(state);
@@ -110,17 +115,6 @@ impl<S: Snapshot> BlockingWatch<S> {
                 }
             })
         })
-    }
-
-    /// Runs `work` with the memory, which this thread has taken, and puts it back for the others.
-    fn use_memory<T>(
-        &self,
-        mut memory: Memory,
-        work: impl FnOnce(&mut Memory) -> Result<T>,
-    ) -> Result<T> {
-        let result = work(&mut memory);
-        self.memory.change(|free| *free = Some(memory));
-        result
     }
 
     /// Reads the node and sets the watch.
@@ -135,13 +129,7 @@ impl<S: Snapshot> BlockingWatch<S> {
             let epoch = client.shared().epoch_and_state().0;
             // The server of a new session may lag behind the last one, and show an older state.
             if memory.epoch.is_some_and(|last| last != epoch) {
-                match call.catch_up(client, &self.target.path) {
-                    Err(Error::SessionExpired { .. }) if self.target.may_renew() => {
-                        call.check()?;
-                        continue;
-                    }
-                    caught_up => caught_up?,
-                }
+                call.catch_up(client)?;
             }
             let (state, watch) = self.read_as_it_is(call)?;
             if client.shared().epoch_and_state().0 == epoch {
@@ -156,13 +144,13 @@ impl<S: Snapshot> BlockingWatch<S> {
     fn read_as_it_is(&self, call: &Call<'_>) -> Result<(Option<S::State>, Watch)> {
         let path = &*self.target.path;
         loop {
-            match self.target.watch(call, |watcher| S::read(path, watcher)) {
+            match call.watch(&self.target.client, |watcher| S::read(path, watcher)) {
                 Ok((reply, watch)) => return Ok((Some(S::state(reply)), watch)),
-                Err(error) if error.code() == Some(Code::NoNode) && !self.existing => {}
+                Err(error) if error.is_no_node() && !self.existing => {}
                 Err(error) => return Err(error),
             }
             let exists = |watcher| op::Exists::new(path).watcher(watcher);
-            if let (None, watch) = self.target.watch(call, exists)? {
+            if let (None, watch) = call.watch(&self.target.client, exists)? {
                 return Ok((None, watch));
             }
         }
@@ -192,7 +180,7 @@ impl Memory {
     /// Waits for the event of the watch, if one is set.
     fn await_event(&self, call: &Call<'_>) -> Result<()> {
         while self.has_no_event() {
-            call.wait_until(self.check_at(), self.watch.as_ref().as_slice())?;
+            call.wait_for_until(self.watch.as_ref().as_slice(), Deadline(self.check_at()))?;
         }
         Ok(())
     }

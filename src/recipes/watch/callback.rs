@@ -20,14 +20,15 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::client::Client;
+use crate::client::call::background::Background;
+use crate::client::call::repeat::pause_after;
+use crate::client::call::wait::{CHECK_AFTER, UNREADABLE};
 use crate::client::op::{self, Operation};
-use crate::client::refusal_pause::pause_after;
 use crate::client::watch::{ArmedWatch, Watcher};
 use crate::error::{Error, Result};
 use crate::io::handoff::event::Event;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::CHECK_AFTER;
 use crate::recipes::watch::snapshot::{Mark, Snapshot};
 
 /// Called with a node's state, with `None` for no node, with `NoAuth` when the node may not be
@@ -47,7 +48,7 @@ pub(crate) struct CallbackWatch<S: Snapshot> {
 struct Progress<S: Snapshot> {
     armed: Option<ArmedWatch>,
     /// The request that sets the watch has not been answered yet.
-    asking: bool,
+    is_reading: bool,
     /// Before the next request, after a server refused the last one for now; grows until one
     /// answers.
     pause: Duration,
@@ -84,7 +85,7 @@ impl<S: Snapshot> CallbackWatch<S> {
             stopped: AtomicBool::new(false),
             progress: Mutex::new(Progress {
                 armed: None,
-                asking: false,
+                is_reading: false,
                 pause: Duration::ZERO,
                 delivered: None,
                 checked: Instant::now(),
@@ -104,7 +105,7 @@ impl<S: Snapshot> CallbackWatch<S> {
         self.stopped.store(true, Ordering::SeqCst);
         let mut progress = self.progress.lock();
         // Until the request is answered there is no watch that could be removed.
-        let armed = if progress.asking { None } else { progress.armed.take() };
+        let armed = if progress.is_reading { None } else { progress.armed.take() };
         let garbage = (armed, progress.callback.take());
         // Dropping what the user's callback owns may run any code, so not under the lock.
         drop(progress);
@@ -128,7 +129,7 @@ impl<S: Snapshot> CallbackWatch<S> {
             }
         };
         // Fails only if the client has ended.
-        self.client.submit_armed_behind(Duration::ZERO, exists, compare).is_ok()
+        Background::submit_with(&self.client, Duration::ZERO, exists, compare).is_ok()
     }
 
     /// Whether the node differs from what was delivered, and is not about to be read.
@@ -139,7 +140,7 @@ impl<S: Snapshot> CallbackWatch<S> {
             (Some(Delivered::State(None)), None) => true,
             _ => false,
         };
-        !is_known && !progress.asking
+        !is_known && !progress.is_reading
     }
 
     fn is_stopped(&self) -> bool {
@@ -159,8 +160,8 @@ impl<S: Snapshot> CallbackWatch<S> {
     }
 
     /// Reads once the server has applied all earlier transactions. The server of a new session may
-    /// lag behind that of the `last` one, and show an older state. A server without a quorum refuses,
-    /// and is used as it is.
+    /// lag behind that of the `last` one, and show an older state. A server without a quorum
+    /// refuses, and is used as it is.
     fn submit_sync(self: &Arc<Self>, last: u64) -> Result<()> {
         let again = self.clone();
         let synced = move |synced: Result<String>| {
@@ -176,7 +177,7 @@ impl<S: Snapshot> CallbackWatch<S> {
         };
         let sync = op::Sync::new(self.path.to_string());
         let pause = self.progress.lock().pause;
-        self.client.submit_armed_behind(pause, sync, synced).map(drop)
+        Background::submit_with(&self.client, pause, sync, synced).map(drop)
     }
 
     fn submit_read(self: &Arc<Self>) -> Result<()> {
@@ -197,8 +198,8 @@ impl<S: Snapshot> CallbackWatch<S> {
             return Ok(());
         }
         let before = progress.armed.take();
-        progress.armed = self.client.submit_armed_behind(progress.pause, read, done)?;
-        progress.asking = true;
+        progress.armed = Background::submit_with(&self.client, progress.pause, read, done)?;
+        progress.is_reading = true;
         drop(progress);
         drop(before);
         Ok(())
@@ -212,7 +213,7 @@ impl<S: Snapshot> CallbackWatch<S> {
                 let mark = S::mark(&state);
                 self.deliver(Ok(Some(state)), Delivered::State(Some(mark)));
             }
-            Err(error) if error.code() == Some(Code::NoNode) && !self.existing => {
+            Err(error) if error.is_no_node() && !self.existing => {
                 self.await_creation();
             }
             Err(error) => self.on_error(error),
@@ -277,11 +278,9 @@ impl<S: Snapshot> CallbackWatch<S> {
     /// watch all the same, which is removed here.
     fn note_answer<T>(&self, answer: &Result<T>) {
         let mut progress = self.progress.lock();
-        (progress.asking, progress.checked) = (false, Instant::now());
+        (progress.is_reading, progress.checked) = (false, Instant::now());
         progress.pause = match answer {
-            Err(error) if error.code() == Some(Code::NoAuth) => {
-                (progress.pause * 2).clamp(FIRST_REFUSED, LAST_REFUSED)
-            }
+            Err(error) if error.code() == Some(Code::NoAuth) => UNREADABLE.after(progress.pause),
             answer => pause_after(answer, progress.pause),
         };
         let armed = if self.is_stopped() { progress.armed.take() } else { None };
@@ -298,8 +297,3 @@ impl<S: Snapshot> CallbackWatch<S> {
         }
     }
 }
-
-/// The pauses between attempts to read a node that this client may not read: the first, and the
-/// longest.
-const FIRST_REFUSED: Duration = Duration::from_secs(1);
-const LAST_REFUSED: Duration = Duration::from_secs(30);

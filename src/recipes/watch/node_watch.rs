@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::Client;
+use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::recipes::watch::blocking::BlockingWatch;
 use crate::recipes::watch::callback::CallbackWatch;
@@ -59,7 +60,7 @@ macro_rules! node_watch {
             /// # Errors
             /// See [`recv`](Self::recv).
             pub fn recv_timeout(&self, timeout: Duration) -> Result<Option<$state>> {
-                self.0.recv(Instant::now().checked_add(timeout))
+                self.0.recv(Deadline::after(timeout))
             }
 
             /// Like [`recv`](Self::recv), but does not wait for a change. It asks the server only
@@ -103,8 +104,8 @@ macro_rules! node_watch {
             /// them. `Err` with [`Code::NoAuth`](crate::Code::NoAuth) means that this client may
             /// not read the node; the callback is called again when it may. Any other `Err` is the
             /// last call: the client was closed, for example, or the node of an
-            /// [`existing`](Self::existing) watch is missing. A callback that panics is called again
-            /// with the next state. The subscription does not keep the client alive.
+            /// [`existing`](Self::existing) watch is missing. A callback that panics is called
+            /// again with the next state. The subscription does not keep the client alive.
             ///
             /// # Errors
             /// [`Error::Closed`](crate::Error::Closed).
@@ -160,7 +161,7 @@ node_watch! {
     /// # Ok::<(), Error>(())
     /// ```
     ///
-    /// Each state that is delivered costs one round trip.
+    /// Each state that is delivered costs one round trip, and a missing node up to three.
     #[doc(alias("NodeCache", "ExistingDataWatch"))]
     DataWatch, Data, NodeData, "data_watch"
 }
@@ -187,6 +188,6 @@ node_watch! {
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
     ///
-    /// Each state that is delivered costs one round trip.
+    /// Each state that is delivered costs one round trip, and a missing node up to three.
     ChildrenWatch, Children, NodeChildren, "children_watch"
 }

@@ -1,5 +1,6 @@
 //! What a watch reads of a node, and how it recognises a state that it has delivered before.
 
+use crate::client::call::read::Read;
 use crate::client::op::{self, Operation};
 use crate::client::watch::Watcher;
 use crate::proto::child_names::ChildNames;
@@ -9,7 +10,7 @@ use crate::proto::stat::Stat;
 pub(crate) trait Snapshot: Send + Sync + 'static {
     /// What the watch returns for a node that exists.
     type State: Send + 'static;
-    type Read: Operation;
+    type Read: Read;
 
     fn read(path: &str, watcher: Watcher) -> Self::Read;
 

@@ -155,7 +155,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.failed_logins = None;
         self.was_locked_out = false;
         self.may_have_ended = false;
-        self.keeps_watches = false;
+        self.missing.in_session = 0;
         self.negotiated = self.options.timeout;
     }
 

@@ -22,6 +22,7 @@ use crate::proto::request::RemoveWatchesRequest;
 use crate::proto::watcher_type::WatcherType;
 use crate::secret::Secret;
 use crate::session::event::WatchedEvent;
+use crate::session::features::{MissingFeatures, ServerFeature};
 use crate::session::heartbeat::Heartbeat;
 use crate::session::link::{Link, Owner, Phase, Probe, Sent};
 use crate::session::sasl::Mechanism;
@@ -104,10 +105,7 @@ pub(crate) struct Machine<T, W> {
     watches: Watches<W>,
     /// The number of events so far, which is the id of the last one.
     events: u64,
-    /// Whether a server of this session did not know how to remove a watch, which is the case
-    /// before 3.5. Such a server closes the connection when asked, so it is asked only once per
-    /// session.
-    keeps_watches: bool,
+    pub(crate) missing: MissingFeatures,
     /// The size of the request that was partly written when the last connection ended, and how many
     /// connections in a row ended that way.
     cut_short: (usize, u32),
@@ -137,7 +135,7 @@ impl<T, W: Clone> Machine<T, W> {
             merge_reads: false,
             watches: Watches::new(),
             events: 0,
-            keeps_watches: false,
+            missing: MissingFeatures::default(),
             cut_short: (0, 0),
             link: None,
             options,
@@ -424,7 +422,7 @@ impl<T, W: Clone> Machine<T, W> {
 
     fn disarm(&mut self, path: &str, disarm: Disarm, now: Instant) {
         let Disarm::Remove(watcher_type) = disarm else { return };
-        if self.keeps_watches {
+        if self.missing.contains(ServerFeature::RemoveWatches) {
             // A watch that remains there has at most one event, which is then ignored.
             return;
         }

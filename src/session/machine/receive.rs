@@ -280,6 +280,9 @@ impl<T, W: Clone> Machine<T, W> {
         now: Instant,
         fx: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
+        if header.err != 0 && Code::from_raw(header.err) == Code::Unimplemented {
+            self.missing.note(sent.op);
+        }
         // A SASL token does not count as a sign of life of the session:
         // `ZooKeeperServer.processPacket`.
         if !matches!(sent.owner, Owner::Sasl) {
@@ -336,12 +339,7 @@ impl<T, W: Clone> Machine<T, W> {
                     Code::from_raw(header.err)
                 )))
             }
-            Owner::Housekeeping => {
-                let checked = self.check_reply(sent.op, header.err, body);
-                let unknown = Code::from_raw(header.err) == Code::Unimplemented;
-                self.keeps_watches |= unknown && sent.op == OpCode::RemoveWatches;
-                checked
-            }
+            Owner::Housekeeping => self.check_reply(sent.op, header.err, body),
             Owner::Sasl => self.on_sasl(header, body, now, fx),
             Owner::Probe => self.on_probe(header, now, fx),
             Owner::SetWatches => {

@@ -13,9 +13,7 @@
 //! because the server shares one copy of the reply among them. So only nodes whose last reply was
 //! [small](SMALL) are merged in large numbers.
 
-use std::time::{Duration, Instant};
-
-use crate::session::hosts::Host;
+use std::time::Duration;
 
 /// How the reads of one connection are merged.
 #[derive(Debug)]
@@ -157,41 +155,6 @@ impl MergePolicy {
     }
 }
 
-/// The servers that do not support multi_read. All others are probed on each connection, since a
-/// host name may stand for several servers.
-#[derive(Debug, Default)]
-pub(crate) struct OldServers(Vec<OldServer>);
-
-#[derive(Debug)]
-struct OldServer {
-    host: Host,
-    /// Whether the only evidence is that it closed one connection instead of answering, which may
-    /// have another cause.
-    is_unsure: bool,
-    /// When to probe it again, because it may have been replaced.
-    until: Instant,
-}
-
-impl OldServers {
-    pub(crate) fn contains(&self, host: &Host, now: Instant) -> bool {
-        self.0.iter().any(|old| old.host == *host && !old.is_unsure && now < old.until)
-    }
-
-    /// Notes that a server does not know multi_read, or, if `is_unsure`, that the connection ended
-    /// before it answered the probe.
-    pub(crate) fn add(&mut self, host: &Host, is_unsure: bool, now: Instant) {
-        let known = self.0.iter().position(|old| old.host == *host);
-        let before = known.map(|at| self.0.swap_remove(at));
-        let is_unsure = is_unsure && before.is_none_or(|old| now >= old.until);
-        self.0.push(OldServer { host: host.clone(), is_unsure, until: now + RECHECK_AFTER });
-    }
-
-    /// Notes that a server knows multi_read.
-    pub(crate) fn remove(&mut self, host: &Host) {
-        self.0.retain(|old| old.host != *host);
-    }
-}
-
 /// How many frames may be in flight to a [near](NEAR) server before reads wait for others to join
 /// them. The value makes no difference with many threads. With 8, a client with few threads never
 /// delays a read.
@@ -238,8 +201,6 @@ const REPLY_MAX: usize = 256 * 1024;
 /// The expected size of a reply before the first one has arrived. So the first reads are merged in
 /// small numbers, and large replies do no harm.
 const FIRST_REPLY: usize = 16 * 1024;
-
-const RECHECK_AFTER: Duration = Duration::from_secs(3600);
 
 #[cfg(test)]
 mod tests {

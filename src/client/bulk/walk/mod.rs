@@ -1,20 +1,19 @@
 //! Reading a whole subtree, one node after the other, in bounded memory.
 //!
-//! The nodes are read ahead of the caller, in rounds of many reads that share requests. What has been
-//! found so far is in [`Upcoming`], in the order in which it is returned.
+//! The nodes are read ahead of the caller, in rounds of many reads that share requests. What has
+//! been found so far is in [`Upcoming`], in the order in which it is returned.
 
 mod upcoming;
 
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::fmt;
-use std::time::{Duration, Instant};
 
 use self::upcoming::{Answer, Found, Upcoming};
 use crate::client::bulk::batch::PendingAll;
-use crate::client::bulk::tree::is_over;
-use crate::client::refusal_pause::{jittered, pause_after};
+use crate::client::call::{Call, Progress};
 use crate::client::{Client, op};
+use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::child_names::ChildNames;
@@ -52,9 +51,9 @@ impl Client {
     /// other. Nodes that are deleted during the walk may be left out, and new ones may be missing.
     ///
     /// # Errors
-    /// If this client has no permission to read a node ([`Code::NoAuth`](crate::Code::NoAuth)), or does
-    /// not accept a reply of its size ([`Error::TooLarge`]), the walk returns the error in its place,
-    /// leaves out everything below it, and continues. [`Error::at`] returns the path.
+    /// If this client has no permission to read a node ([`Code::NoAuth`](crate::Code::NoAuth)), or
+    /// does not accept a reply of its size ([`Error::TooLarge`]), the walk returns the error in its
+    /// place, leaves out everything below it, and continues. [`Error::at`] returns the path.
     ///
     /// [`Code::NoNode`](crate::Code::NoNode) is returned only for `root`. All other errors, such as
     /// [`Error::Timeout`], end the walk. If the connection is lost or the session expires, the walk
@@ -91,7 +90,8 @@ impl Client {
     #[doc(alias("get_children_data", "list_with_data"))]
     pub fn get_children_with_data(&self, path: &str) -> Result<Vec<(String, Vec<u8>, Stat)>> {
         let upcoming = Upcoming::children_of(path.to_owned());
-        let mut found = Walker::new(&self.for_one_call(), upcoming);
+        let mut found =
+            Walker { deadline: Some(self.call_deadline()), ..Walker::new(self, upcoming) };
         // The node itself.
         found.next().transpose()?;
         let child = |Found { path, data, stat }| (path::name(&path).to_owned(), data, stat);
@@ -177,8 +177,9 @@ struct Walker {
     upcoming: Upcoming,
     /// The oldest first.
     in_flight: VecDeque<Round>,
-    /// The last pause because of temporary refusals.
-    pause: Duration,
+    /// The deadline of the whole walk. Without one, each step has the call timeout.
+    deadline: Option<Deadline>,
+    progress: Progress,
 }
 
 /// Reads that were sent together.
@@ -190,50 +191,45 @@ struct Round {
 
 impl Walker {
     fn new(client: &Client, upcoming: Upcoming) -> Self {
-        let client = client.clone();
-        Self { client, upcoming, in_flight: VecDeque::new(), pause: Duration::ZERO }
+        let (client, progress) = (client.clone(), Progress::default());
+        Self { client, upcoming, in_flight: VecDeque::new(), deadline: None, progress }
     }
 
-    /// Sends reads until the server has enough to do while the caller works.
-    fn send(&mut self) -> Result<()> {
-        // Further reads would only wait for these.
-        let limit = self.client.shared().in_flight_limit.limit();
-        let rounds = ROUNDS.min(limit);
-        while self.in_flight.len() < rounds {
-            let Some(number) = self.upcoming.choose(limit / rounds) else { break };
-            let data =
-                self.client.submit_all(self.upcoming.chosen_nodes().map(op::GetData::new))?;
-            let children = self.upcoming.chosen_lists().map(op::GetChildren::new);
-            let children = self.client.submit_all(children)?;
-            self.client.wait_when_full();
-            self.in_flight.push_back(Round { number, data, children });
-        }
-        Ok(())
-    }
-
-    /// Waits for the replies to a round.
-    fn settle(&mut self, round: Round, deadline: Option<Instant>) -> Result<()> {
-        let Round { number, data, children } = round;
-        let replies = Replies {
-            client: &self.client,
-            deadline,
-            pause: Cell::new(Duration::ZERO),
-            last_pause: self.pause,
-            end: Cell::new(None),
-        };
+    /// Reads until the next node is known.
+    fn read_next(&mut self) -> Result<Option<Result<Found>>> {
+        let Self { client, upcoming, in_flight, deadline, progress } = self;
         // The caller may have taken long to come back, so the deadline is not that of the sending.
-        let data = data.until(deadline).map(|read| replies.judge(read));
-        let children = children.until(deadline).map(|listed| replies.judge(listed));
-        self.upcoming.answered(number, data, children);
-        if let Some(error) = replies.end.take() {
-            return Err(error);
+        let step = client.new_call("walk", "").bulk();
+        let call = deadline.map_or(step, |deadline| step.until(deadline)).resume(progress);
+        // Further reads would only wait for these.
+        let limit = client.shared().in_flight_limit.limit();
+        let rounds = ROUNDS.min(limit);
+        loop {
+            // Enough that the server has something to do while the caller works.
+            while in_flight.len() < rounds {
+                let Some(number) = upcoming.choose(limit / rounds) else { break };
+                let data =
+                    call.submit_all(client, upcoming.chosen_nodes().map(op::GetData::new))?;
+                let children = upcoming.chosen_lists().map(op::GetChildren::new);
+                let children = call.submit_all(client, children)?;
+                in_flight.push_back(Round { number, data, children });
+            }
+            match in_flight.pop_front() {
+                Some(Round { number, data, children }) => {
+                    let (data, children) = (call.wait_all(data)?, call.wait_all(children)?);
+                    let replies = Replies { client, call: &call, end: Cell::new(None) };
+                    let data = data.into_iter().map(|read| replies.judge(read));
+                    let children = children.into_iter().map(|listed| replies.judge(listed));
+                    upcoming.answered(number, data, children);
+                    replies.end.take().map_or(Ok(()), Err)?;
+                }
+                None if upcoming.is_empty() => return Ok(None),
+                None => {}
+            }
+            if let Some(found) = upcoming.take() {
+                return Ok(Some(found));
+            }
         }
-        self.pause = replies.pause.get();
-        if !self.pause.is_zero() {
-            let left = deadline.map(|at| at.saturating_duration_since(Instant::now()));
-            self.client.shared().pause(jittered(self.pause).min(left.unwrap_or(Duration::MAX)));
-        }
-        Ok(())
     }
 }
 
@@ -241,36 +237,20 @@ impl Iterator for Walker {
     type Item = Result<Found>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let mut waits_since = None;
-        loop {
-            if let Some(found) = self.upcoming.take() {
-                return Some(found);
-            }
-            let start = *waits_since.get_or_insert_with(Instant::now);
-            let read = self.send().and_then(|()| match self.in_flight.pop_front() {
-                Some(round) => self.settle(round, self.client.deadline(start)).map(|()| true),
-                None => Ok(!self.upcoming.is_empty()),
-            });
-            match read {
-                Ok(true) => {}
-                Ok(false) => return None,
-                Err(error) => {
-                    self.in_flight.clear();
-                    self.upcoming.clear();
-                    return Some(Err(error));
-                }
-            }
-        }
+        self.upcoming.take().or_else(|| {
+            self.read_next().unwrap_or_else(|error| {
+                self.in_flight.clear();
+                self.upcoming.clear();
+                Some(Err(error))
+            })
+        })
     }
 }
 
 /// Decides what the replies to a round mean for the walk.
 struct Replies<'a> {
     client: &'a Client,
-    deadline: Option<Instant>,
-    /// How long to wait before the next reads.
-    pause: Cell<Duration>,
-    last_pause: Duration,
+    call: &'a Call<'a>,
     /// The first error that ends the walk.
     end: Cell<Option<Error>>,
 }
@@ -286,9 +266,7 @@ impl Replies<'_> {
             error,
             Error::Timeout { .. } | Error::Busy { .. } | Error::ConnectionLoss { sent: false, .. }
         );
-        if !is_final && self.client.scope().goes_on(&error) && !is_over(self.deadline) {
-            let pause = pause_after::<()>(&Err(error), self.last_pause);
-            self.pause.set(self.pause.get().max(pause));
+        if !is_final && self.client.scope().goes_on(&error) && !self.call.deadline().is_over() {
             return Answer::Again;
         }
         match error {

@@ -25,9 +25,9 @@ pub(super) struct Found {
 ///     names      "c", "d" … "z": the siblings of /b that come after it
 /// ```
 ///
-/// What comes first is read first. Reading stops [`AHEAD_NODES`] ahead. What is found there may move
-/// further back, when the names of children are inserted before it. So the walk holds as many nodes
-/// for each level, not for each node.
+/// What comes first is read first. Reading stops [`AHEAD_NODES`] ahead. What is found there may
+/// move further back, when the names of children are inserted before it. So the walk holds as many
+/// nodes for each level, not for each node.
 #[derive(Debug)]
 pub(super) struct Upcoming {
     entries: VecDeque<Entry>,
@@ -98,8 +98,8 @@ impl Upcoming {
         }
     }
 
-    /// A node whose data is not read, and its children with their data. The caller keeps all of them, so
-    /// they need not arrive one after the other.
+    /// A node whose data is not read, and its children with their data. The caller keeps all of
+    /// them, so they need not arrive one after the other.
     pub(super) fn children_of(path: String) -> Self {
         Self { with_data: true, ..Self::new(path, 1, false) }
     }
@@ -284,8 +284,8 @@ impl Upcoming {
     }
 }
 
-/// What to return in place of a node that cannot be read. A node that was deleted after it was found
-/// is left out; `is_first` if nothing has been found yet.
+/// What to return in place of a node that cannot be read. A node that was deleted after it was
+/// found is left out; `is_first` if nothing has been found yet.
 fn refused(error: Error, is_first: bool) -> Option<Entry> {
     let is_gone = !is_first && error.code() == Some(Code::NoNode);
     (!is_gone).then_some(Entry::Found(Err(error)))
@@ -300,9 +300,9 @@ const AHEAD_BYTES: usize = 16 * 1024 * 1024;
 /// The most reads in one round.
 const ROUND_READS: usize = 1_024;
 
-/// The most reads in one round of a walk that returns data. If large nodes follow many small ones, as
-/// many arrive in each round in flight before the walk notices. With more, it is no faster unless the
-/// server is distant.
+/// The most reads in one round of a walk that returns data. If large nodes follow many small ones,
+/// as many arrive in each round in flight before the walk notices. With more, it is no faster
+/// unless the server is distant.
 const ROUND_NODES: usize = 128;
 
 /// The size in bytes that the replies to a round should not exceed.

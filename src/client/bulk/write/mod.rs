@@ -19,11 +19,10 @@ mod pace;
 
 use std::collections::VecDeque;
 use std::iter::Enumerate;
-use std::time::Instant;
 
 use self::nodes_in_flight::{Node, NodesInFlight};
 use self::pace::Pace;
-use crate::client::bulk::tree::{is_over, may_have_applied};
+use crate::client::call::{Call, Progress};
 use crate::client::transaction::{EncodedTransaction, OpResult, TransactionOp};
 use crate::client::{Client, Pending};
 use crate::error::{Applied, At, Error, Result};
@@ -36,9 +35,10 @@ impl Client {
     ///
     /// This is several times as fast as single calls, because up to 500 operations share a request.
     /// The results are those of the operations in the given order, so you can create a node and its
-    /// children in one call. But after a refusal, other clients may see later operations on unrelated
-    /// nodes before earlier ones. If they must not, call this on the handle that
-    /// [`pipeline`](Self::pipeline) returns: it sends each request after the reply to the one before.
+    /// children in one call. But after a refusal, other clients may see later operations on
+    /// unrelated nodes before earlier ones. If they must not, call this on the handle that
+    /// [`pipeline`](Self::pipeline) returns: it sends each request after the reply to the one
+    /// before.
     ///
     /// ```no_run
     /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
@@ -84,8 +84,9 @@ impl Client {
         ops: impl IntoIterator<Item = O>,
     ) -> Vec<Result<OpResult>> {
         let mut results: Vec<Option<Result<OpResult>>> = Vec::new();
-        let deadline = self.deadline(Instant::now());
-        for (index, result) in BulkWrite::new(self, ops.into_iter().map(Into::into), deadline) {
+        let progress = Progress::default();
+        let call = self.new_call("write_many", "").bulk().resume(&progress);
+        for (index, result) in BulkWrite::new(self, &call, ops.into_iter().map(Into::into)) {
             if results.len() <= index {
                 results.resize_with(index + 1, || None);
             }
@@ -102,10 +103,10 @@ impl Client {
 /// that were completed first at the front.
 ///
 /// Dropping it leaves what was sent to the server, and sends nothing more.
-pub(crate) struct BulkWrite<'a, I> {
-    client: Client,
-    /// The deadline for everything. Without it, each transaction has the handle's call timeout.
-    deadline: Option<Instant>,
+pub(crate) struct BulkWrite<'c, 'a, I> {
+    client: &'c Client,
+    /// If it has no deadline, each transaction has the handle's call timeout.
+    call: &'c Call<'c>,
     ops: Enumerate<I>,
     /// Operations that were taken from `ops` and must be sent first.
     again: VecDeque<Item<'a>>,
@@ -128,11 +129,11 @@ struct Sent<'a> {
     pending: Pending<Vec<OpResult>>,
 }
 
-impl<'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'a, I> {
-    pub(crate) fn new(client: &Client, ops: I, deadline: Option<Instant>) -> Self {
+impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
+    pub(crate) fn new(client: &'c Client, call: &'c Call<'c>, ops: I) -> Self {
         Self {
-            client: client.clone(),
-            deadline,
+            client,
+            call,
             ops: ops.enumerate(),
             again: VecDeque::new(),
             in_flight: VecDeque::new(),
@@ -142,15 +143,15 @@ impl<'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'a, I> {
         }
     }
 
-    /// Whether an operation whose result was not returned yet may have been applied.
-    pub(crate) fn may_have_applied(&self) -> bool {
-        !self.in_flight.is_empty() || self.done.iter().any(|(_, result)| may_have_applied(result))
+    /// Whether transactions were sent whose replies have not been read.
+    pub(crate) fn has_in_flight(&self) -> bool {
+        !self.in_flight.is_empty()
     }
 
     /// Sends the next operations, at most `most`. Returns false if there are none, or if the next
     /// one has to wait for one in flight.
     fn send_next(&mut self, most: usize) -> bool {
-        if is_over(self.deadline) {
+        if self.call.deadline().is_over() {
             let Some(item) = self.next_item() else { return false };
             self.fail(vec![item], Error::Timeout { sent: false, at: At::new("commit", "") });
             return true;
@@ -184,7 +185,6 @@ impl<'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'a, I> {
         }
         match self.submit(transaction) {
             Ok(pending) => {
-                self.client.wait_when_full();
                 items.iter().for_each(|item| self.nodes.add(item.node));
                 self.in_flight.push_back(Sent { items, pending });
             }
@@ -201,16 +201,18 @@ impl<'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'a, I> {
         })
     }
 
-    fn submit(&self, transaction: EncodedTransaction) -> Result<Pending<Vec<OpResult>>> {
-        let Some(deadline) = self.deadline else { return self.client.submit(transaction) };
-        let left = deadline.saturating_duration_since(Instant::now());
-        self.client.with_timeout(left).submit(transaction)
+    fn submit(&self, mut transaction: EncodedTransaction) -> Result<Pending<Vec<OpResult>>> {
+        let call = self.call.until(self.call.deadline().min(self.client.call_deadline()));
+        call.submit_pending(self.client, &mut transaction).map(|(pending, _)| pending)
     }
 
     /// Waits for the reply to a transaction.
-    fn settle(&mut self, sent: Sent<'a>) {
+    fn receive(&mut self, sent: Sent<'a>) {
         let Sent { mut items, pending } = sent;
         let result = pending.wait();
+        if !result.as_ref().is_err_and(|error| error.applied() == Applied::No) {
+            self.call.note_applied();
+        }
         items.iter().for_each(|item| self.nodes.remove(item.node));
         let refused = match result {
             Ok(results) => {
@@ -252,7 +254,7 @@ impl<'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'a, I> {
     }
 }
 
-impl<'a, I: Iterator<Item = TransactionOp<'a>>> Iterator for BulkWrite<'a, I> {
+impl<'a, I: Iterator<Item = TransactionOp<'a>>> Iterator for BulkWrite<'_, 'a, I> {
     type Item = (usize, Result<OpResult>);
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -267,7 +269,7 @@ impl<'a, I: Iterator<Item = TransactionOp<'a>>> Iterator for BulkWrite<'a, I> {
             };
             while self.in_flight.len() < window && self.send_next(self.pace.operations()) {}
             match self.in_flight.pop_front() {
-                Some(sent) => self.settle(sent),
+                Some(sent) => self.receive(sent),
                 None if self.done.is_empty() => return None,
                 None => {}
             }

@@ -19,7 +19,8 @@ struct Known {
 }
 
 impl KnownServer {
-    /// Returns the principal that the server was last accepted or tried with, or else resolves `name`.
+    /// Returns the principal that the server was last accepted or tried with, or else resolves
+    /// `name`.
     pub(super) fn principal(
         &self,
         name: impl FnOnce() -> Result<Name, GssError>,
@@ -45,8 +46,8 @@ impl KnownServer {
         self.0.lock().has_rejected = false;
     }
 
-    /// Notes a rejection. Returns whether it is final. The first one is not: the server may have a new key, or
-    /// the host name may stand for another server now.
+    /// Notes a rejection. Returns whether it is final. The first one is not: the server may have a
+    /// new key, or the host name may stand for another server now.
     pub(super) fn rejected(&self, cache: Option<&str>) -> bool {
         let next =
             Known { name: None, has_rejected: true, rejected_cache: cache.map(str::to_owned) };

@@ -1,8 +1,8 @@
 //! The system's Kerberos library, loaded when it is first needed.
 //!
-//! Programs without Kerberos do not need it, and building this crate needs no C headers. Only a few of its
-//! functions are used; their types are those of `gssapi/gssapi.h`, `gssapi/gssapi_ext.h` and `krb5/krb5.h` of MIT
-//! Kerberos.
+//! Programs without Kerberos do not need it, and building this crate needs no C headers. Only a few
+//! of its functions are used; their types are those of `gssapi/gssapi.h`, `gssapi/gssapi_ext.h` and
+//! `krb5/krb5.h` of MIT Kerberos.
 //!
 //! This is the only module of the crate with `unsafe` code.
 #![allow(unsafe_code)]
@@ -166,8 +166,8 @@ struct Owned {
     release: fn(&Api, *mut Handle),
 }
 
-// SAFETY: the library allows any thread to use an object, as long as only one does at a time. That holds
-// because this type is not `Sync`.
+// SAFETY: the library allows any thread to use an object, as long as only one does at a time. That
+// holds because this type is not `Sync`.
 unsafe impl Send for Owned {}
 
 impl Drop for Owned {
@@ -255,8 +255,8 @@ impl Api {
         self.check(major, minor).map(|()| name)
     }
 
-    /// Returns the credentials of `client`, or of the default principal. `store` says where they are: `ccache`
-    /// and `client_keytab`.
+    /// Returns the credentials of `client`, or of the default principal. `store` says where they
+    /// are: `ccache` and `client_keytab`.
     ///
     /// This may ask the KDC, and wait for it for a minute.
     pub(super) fn credentials(
@@ -322,8 +322,8 @@ impl Api {
         if major & ERRORS == 0 {
             return Ok(());
         }
-        // The mechanism's own text says more, if there is one. The library may replace its code 0 by another
-        // number.
+        // The mechanism's own text says more, if there is one. The library may replace its code 0
+        // by another number.
         let text = self.text(minor, MECHANISM_CODE);
         let text = text.filter(|text| minor != 0 && !matches!(text.as_str(), "" | "Success"));
         let text = text.or_else(|| self.text(major, GSS_CODE)).unwrap_or_default();
@@ -358,8 +358,8 @@ impl Api {
 }
 
 impl Name {
-    /// Returns the Kerberos principal of this name. For a service, this may ask the name server, which each use
-    /// of the name would otherwise do. A result of this function is only copied.
+    /// Returns the Kerberos principal of this name. For a service, this may ask the name server,
+    /// which each use of the name would otherwise do. A result of this function is only copied.
     pub(super) fn resolve(&self) -> Result<Self, GssError> {
         let (api, mechanism) = (self.0.api, oid(KERBEROS));
         let (mut minor, mut handle) = (0, null_mut());

@@ -31,13 +31,13 @@ use crate::proto::code::Code;
 use crate::secret::Secret;
 use crate::session::sasl::{Mechanism, Step, unavailable};
 
-/// Kerberos credentials for [`ClientBuilder::sasl`](crate::ClientBuilder::sasl). Requires the feature
-/// `gssapi`.
+/// Kerberos credentials for [`ClientBuilder::sasl`](crate::ClientBuilder::sasl). Requires the
+/// feature `gssapi`.
 ///
 /// By default, the client uses the tickets of the user who runs the program, as fetched by `kinit`.
-/// It keeps the principal of its first ticket, and refuses the tickets of a later `kinit` for another one.
-/// For a service, use a [keytab](Self::keytab): then the client fetches the tickets itself,
-/// whenever a new connection needs one.
+/// It keeps the principal of its first ticket, and refuses the tickets of a later `kinit` for
+/// another one. For a service, use a [keytab](Self::keytab): then the client fetches the tickets
+/// itself, whenever a new connection needs one.
 ///
 /// ```no_run
 /// use zookeeper_blocking::{Client, Sasl};
@@ -49,16 +49,19 @@ use crate::session::sasl::{Mechanism, Step, unavailable};
 ///
 /// The client loads the system's Kerberos library, `libgssapi_krb5.so.2` of MIT Kerberos 1.11 or
 /// later, when it connects. The library reads `krb5.conf`, and respects the environment variables
-/// `KRB5_CONFIG` and `KRB5CCNAME`. It reads that file on the client's IO thread too, so keep it on a local disk.
+/// `KRB5_CONFIG` and `KRB5CCNAME`. It reads that file on the client's IO thread too, so keep it on
+/// a local disk.
 ///
-/// Only new connections need a valid ticket. A connection continues after its ticket has expired. So a
-/// reconnect needs the KDC if the ticket has expired or was rejected, or if the server was not used before. MIT
-/// Kerberos 1.22 waits for a silent KDC without a limit, unless `krb5.conf` sets `request_timeout`.
+/// Only new connections need a valid ticket. A connection continues after its ticket has expired.
+/// So a reconnect needs the KDC if the ticket has expired or was rejected, or if the server was not
+/// used before. MIT Kerberos 1.22 waits for a silent KDC without a limit, unless `krb5.conf` sets
+/// `request_timeout`.
 ///
 /// # At exit
-/// If the program exits while the client is fetching a ticket, the exit waits for up to 2.5 s. The library
-/// would otherwise abort the process. For the same reason, an OpenSSL that the library uses is not cleaned up at
-/// the exit (`OPENSSL_INIT_NO_ATEXIT`). A small risk remains if a KDC answers right after that time.
+/// If the program exits while the client is fetching a ticket, the exit waits for up to 2.5 s. The
+/// library would otherwise abort the process. For the same reason, an OpenSSL that the library uses
+/// is not cleaned up at the exit (`OPENSSL_INIT_NO_ATEXIT`). A small risk remains if a KDC answers
+/// right after that time.
 #[derive(Clone, Debug)]
 #[must_use = "credentials do nothing until they are passed to `ClientBuilder::sasl`"]
 pub struct Kerberos {
@@ -89,17 +92,17 @@ impl Kerberos {
 
     /// Fetches tickets for the principal `client` with the key in this file.
     ///
-    /// Each client keeps its tickets in memory, and destroys them when it ends. If the KDC rejects the key,
-    /// the client does not try it again until the file has changed or 30 s have passed, since the KDC may lock
-    /// the account. That pause doubles, up to 10 minutes.
+    /// Each client keeps its tickets in memory, and destroys them when it ends. If the KDC rejects
+    /// the key, the client does not try it again until the file has changed or 30 s have passed,
+    /// since the KDC may lock the account. That pause doubles, up to 10 minutes.
     #[doc(alias("keyTab", "useKeyTab"))]
     pub fn keytab(mut self, client: impl Into<String>, file: impl AsRef<Path>) -> Self {
         self.keytab = Some((client.into(), file.as_ref().to_owned()));
         self
     }
 
-    /// Uses the tickets in this cache, a file or `TYPE:name`, and not in the default one. Has no effect
-    /// with a [keytab](Self::keytab).
+    /// Uses the tickets in this cache, a file or `TYPE:name`, and not in the default one. Has no
+    /// effect with a [keytab](Self::keytab).
     #[doc(alias("ticketCache", "KRB5CCNAME"))]
     pub fn ticket_cache(mut self, name: impl Into<String>) -> Self {
         self.cache = Some(name.into());
@@ -113,10 +116,11 @@ impl Kerberos {
         self
     }
 
-    /// Sets the host name in the principal of each server. Defaults to the name in the connect string, to which
-    /// `krb5.conf` applies (`dns_canonicalize_hostname`, `rdns`). The client keeps the result until the server
-    /// rejects a ticket, so a reconnect needs no name server. For the other host names of the connect string, it
-    /// asks in the background, one every 10 s. All addresses of one host name must have the same principal.
+    /// Sets the host name in the principal of each server. Defaults to the name in the connect
+    /// string, to which `krb5.conf` applies (`dns_canonicalize_hostname`, `rdns`). The client keeps
+    /// the result until the server rejects a ticket, so a reconnect needs no name server. For the
+    /// other host names of the connect string, it asks in the background, one every 10 s. All
+    /// addresses of one host name must have the same principal.
     pub fn host(mut self, name: impl Into<String>) -> Self {
         self.host = Some(name.into());
         self

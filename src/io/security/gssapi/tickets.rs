@@ -7,6 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 
+use crate::backoff::Backoff;
 use crate::error::{ConnectFailure, Reason};
 use crate::io::random;
 use crate::io::security::gssapi::known_server::KnownServer;
@@ -14,23 +15,25 @@ use crate::io::security::gssapi::library::{self, Api, Context, GssError, Name, N
 use crate::io::security::gssapi::{GssApi, Kerberos, Stage};
 use crate::session::hosts::Host;
 
-/// A client's options, and what it remembers between its connections. Each connection attempt uses this on a
-/// thread of its own.
+/// A client's options, and what it remembers between its connections. Each connection attempt uses
+/// this on a thread of its own.
 #[derive(Debug)]
 pub(crate) struct Tickets {
     pub(crate) options: Kerberos,
     servers: Mutex<HashMap<Host, Arc<KnownServer>>>,
-    /// The owner of the first ticket from the user's cache. Later, that may hold the ticket of another user.
+    /// The owner of the first ticket from the user's cache. Later, that may hold the ticket of
+    /// another user.
     owner: Mutex<Option<Name>>,
     /// The last cache that was filled.
     cache: Mutex<Option<Arc<Cache>>>,
-    /// Locked while the key is shown to the KDC, so that the attempts for several hosts show it once.
+    /// Locked while the key is shown to the KDC, so that the attempts for several hosts show it
+    /// once.
     turn: Mutex<()>,
     wrong_key: Mutex<Option<WrongKey>>,
 }
 
-/// The tickets that were fetched with a keytab. They are in the memory of the library, and are destroyed when
-/// this is dropped.
+/// The tickets that were fetched with a keytab. They are in the memory of the library, and are
+/// destroyed when this is dropped.
 pub(super) struct Cache {
     api: &'static Api,
     pub(super) name: String,
@@ -107,8 +110,8 @@ impl Tickets {
 
     /// Uses the tickets that the client has. Returns `None` if it needs new ones.
     ///
-    /// With the keytab, the library would ask the KDC once half of a ticket's life is over, and wait for a silent
-    /// one longer than a session lasts.
+    /// With the keytab, the library would ask the KDC once half of a ticket's life is over, and
+    /// wait for a silent one longer than a session lasts.
     fn fetch_without_key(&self, host: &Host) -> Option<Result<GssApi, Reason>> {
         let cache = self.cache.lock().clone();
         let cache = cache.filter(|cache| !self.server(host).has_rejected(&cache.name))?;
@@ -162,8 +165,8 @@ impl Tickets {
         Ok(GssApi { context, server, stage: Stage::Ticket(ticket), known, cache: None })
     }
 
-    /// Resolves the principal of a server that the client has not needed so far. If that fails, the attempt to
-    /// connect reports it.
+    /// Resolves the principal of a server that the client has not needed so far. If that fails, the
+    /// attempt to connect reports it.
     pub(crate) fn resolve_ahead(&self, host: &Host) {
         if let Ok(api) = Api::get() {
             let _ = self.principal(api, host);
@@ -250,7 +253,8 @@ impl WrongKey {
         at: Instant,
     ) -> Self {
         let last = last.filter(|last| last.modified == modified);
-        let pause = last.map_or(FIRST_PAUSE, |last| (last.pause * 2).min(LAST_PAUSE));
+        let pause = Backoff::new(FIRST_PAUSE, LAST_PAUSE)
+            .after(last.map_or(Duration::ZERO, |last| last.pause));
         Self { reason, modified, at, pause }
     }
 
@@ -278,7 +282,8 @@ const LAST_PAUSE: Duration = Duration::from_secs(600);
 const KDC_UNREACHABLE: u32 = -1_765_328_228_i32 as u32;
 const REALM_CANT_RESOLVE: u32 = -1_765_328_164_i32 as u32;
 
-/// `KRB5KDC_ERR_S_PRINCIPAL_UNKNOWN`, `KRB5KDC_ERR_CLIENT_REVOKED` and `KRB5KDC_ERR_PREAUTH_FAILED`.
+/// `KRB5KDC_ERR_S_PRINCIPAL_UNKNOWN`, `KRB5KDC_ERR_CLIENT_REVOKED` and
+/// `KRB5KDC_ERR_PREAUTH_FAILED`.
 const SERVER_UNKNOWN: u32 = -1_765_328_377_i32 as u32;
 const CLIENT_REVOKED: u32 = -1_765_328_366_i32 as u32;
 const PREAUTH_FAILED: u32 = -1_765_328_360_i32 as u32;

@@ -1,5 +1,6 @@
 //! The checks of a server's certificate that rustls does not have: pinned certificates, and
-//! certificates for any name. By default rustls itself verifies the name; see [`source`](super::source).
+//! certificates for any name. By default rustls itself verifies the name; see
+//! [`source`](super::source).
 
 use std::sync::Arc;
 

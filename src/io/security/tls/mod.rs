@@ -1,8 +1,8 @@
 //! TLS, by rustls.
 //!
 //! rustls verifies the server's certificate and the name in it; [`source`] configures that. If the
-//! settings say so, [`custom_verifiers`] accepts a pinned certificate, or a certificate for any name, instead.
-//! [`failure`] turns a refused certificate into an error that says what to do.
+//! settings say so, [`custom_verifiers`] accepts a pinned certificate, or a certificate for any
+//! name, instead. [`failure`] turns a refused certificate into an error that says what to do.
 //!
 //! ```text
 //! Tls (settings) ─▶ Source (reads the files again when they have changed) ─▶ one session per connection

@@ -196,7 +196,8 @@ impl Tls {
         self.identity.is_some()
     }
 
-    /// Whether there are settings that a configuration of the program's own would leave without effect.
+    /// Whether there are settings that a configuration of the program's own would leave without
+    /// effect.
     pub(super) fn has_others(&self) -> bool {
         let Self { trust, identity, verify, crl_file, versions, ciphers, config: _ } = self;
         !matches!(trust, Trust::System)

@@ -55,8 +55,8 @@ impl Source {
         self.settings.files().next().is_some()
     }
 
-    /// Starts a session with `host`, with the files as they are now. `new` is the constructor of one of
-    /// rustls' types for a session.
+    /// Starts a session with `host`, with the files as they are now. `new` is the constructor of
+    /// one of rustls' types for a session.
     pub(crate) fn session<S>(
         &self,
         host: &Host,
@@ -73,8 +73,8 @@ impl Source {
         new(config, name).map_err(|error| Reason::new(ConnectFailure::Tls, error.to_string()))
     }
 
-    /// Returns the configuration, made anew if a file has changed. As long as nothing changes it is the same
-    /// one, so that sessions are resumed.
+    /// Returns the configuration, made anew if a file has changed. As long as nothing changes it is
+    /// the same one, so that sessions are resumed.
     fn config(&self) -> Arc<ClientConfig> {
         // The files are looked at without the lock, which the IO thread may wait for.
         let seen = stamps(&self.settings);
@@ -182,7 +182,8 @@ fn provider(settings: &Tls) -> Result<CryptoProvider, String> {
 }
 
 /// Returns the provider that the program has installed for all of rustls, or ring.
-// It is deprecated because it has no post-quantum key exchange. ZooKeeper's servers have none either.
+// It is deprecated because it has no post-quantum key exchange. ZooKeeper's servers have none
+// either.
 #[allow(deprecated)]
 fn default_provider() -> CryptoProvider {
     match CryptoProvider::get_default() {
@@ -236,7 +237,8 @@ fn trusted(trust: &Trust) -> Result<RootCertStore, String> {
     };
     let mut roots = RootCertStore::empty();
     let (added, ignored) = roots.add_parsable_certificates(certificates);
-    // The system's list may contain certificates that rustls cannot use. Those of the user must be usable.
+    // The system's list may contain certificates that rustls cannot use. Those of the user must be
+    // usable.
     if added == 0 || ignored > 0 && !matches!(trust, Trust::System) {
         return Err(format!("{whose}: {ignored} of {} CAs cannot be used", added + ignored));
     }

@@ -1,9 +1,9 @@
 //! A TLS session over a non-blocking socket.
 //!
-//! The session decrypts and encrypts in the buffers of this module. rustls' `ClientConnection` first copies
-//! each record to the start of a buffer of its own. On AMD's Zen 3, the next copy from there took 6 µs for 16
-//! KiB instead of 0.3, because of the distance between the two addresses. With replies of 512 KiB, that was
-//! half of the client's CPU time.
+//! The session decrypts and encrypts in the buffers of this module. rustls' `ClientConnection`
+//! first copies each record to the start of a buffer of its own. On AMD's Zen 3, the next copy from
+//! there took 6 µs for 16 KiB instead of 0.3, because of the distance between the two addresses.
+//! With replies of 512 KiB, that was half of the client's CPU time.
 
 use std::fmt;
 use std::io::{self, ErrorKind, Read, Write};
@@ -72,8 +72,8 @@ impl Stream {
         }
     }
 
-    /// Reads like a socket. If the result is smaller than `into`, nothing is left, neither in the socket nor in
-    /// the session.
+    /// Reads like a socket. If the result is smaller than `into`, nothing is left, neither in the
+    /// socket nor in the session.
     pub(crate) fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let mut read = self.decrypted.pop(into);
         // Something may have arrived since the last call. The poll does not report it again.
@@ -90,12 +90,13 @@ impl Stream {
                     continue;
                 }
                 Ok(None) => {}
-                // What has arrived comes first. The error or the end shows again with the next read.
+                // What has arrived comes first. The error or the end shows again with the next
+                // read.
                 Err(_) if read > 0 => return Ok(read),
                 Err(error) => return Err(error),
             }
-            // A record may carry no data: a ticket, a new key. So the socket counts as empty only once it has
-            // given some.
+            // A record may carry no data: a ticket, a new key. So the socket counts as empty only
+            // once it has given some.
             if self.at_end || read > 0 && !self.may_have_more {
                 return Ok(read);
             }
@@ -114,9 +115,10 @@ impl Stream {
         }
     }
 
-    /// Takes bytes to send, and adds their number to `taken`, also before an error: the server may have
-    /// received them. Some of them may remain in the session; see [`is_behind`](Self::is_behind). Like a
-    /// socket, it takes all of them unless the socket is full.
+    /// Takes bytes to send, and adds their number to `taken`, also before an error: the server may
+    /// have received them. Some of them may remain in the session; see
+    /// [`is_behind`](Self::is_behind). Like a socket, it takes all of them unless the socket is
+    /// full.
     pub(crate) fn write(&mut self, bytes: &[u8], taken: &mut usize) -> io::Result<()> {
         self.flush()?;
         for piece in bytes.chunks(PIECE) {
@@ -135,8 +137,9 @@ impl Stream {
         !self.outgoing.is_empty()
     }
 
-    /// Whether the session's keys can soon encrypt no more, so that the next write would fail. TLS 1.3 replaces
-    /// them by itself. With TLS 1.2 and most ciphers, they serve for 16 million records.
+    /// Whether the session's keys can soon encrypt no more, so that the next write would fail. TLS
+    /// 1.3 replaces them by itself. With TLS 1.2 and most ciphers, they serve for 16 million
+    /// records.
     pub(crate) fn is_worn_out(&self) -> bool {
         match self.session.negotiated_cipher_suite() {
             Some(SupportedCipherSuite::Tls12(suite)) => {
@@ -197,8 +200,9 @@ impl Stream {
         Ok(n > 0)
     }
 
-    /// Processes what has arrived, up to the next data. Returns how many bytes of the data are in `into`; the
-    /// others are in `decrypted`. `None` means that the session needs more from the socket.
+    /// Processes what has arrived, up to the next data. Returns how many bytes of the data are in
+    /// `into`; the others are in `decrypted`. `None` means that the session needs more from the
+    /// socket.
     fn process(&mut self, into: &mut [u8]) -> io::Result<Option<usize>> {
         if self.incoming.is_empty() && !self.session.is_handshaking() && self.failure.is_none() {
             return Ok(None);
@@ -273,7 +277,8 @@ impl Queue {
         self.bytes.get_mut(self.start..self.end).unwrap_or_default()
     }
 
-    /// Returns space for at least `room` bytes. Call [`add`](Self::add) with the number of bytes written.
+    /// Returns space for at least `room` bytes. Call [`add`](Self::add) with the number of bytes
+    /// written.
     fn space(&mut self, room: usize) -> &mut [u8] {
         if self.is_empty() || self.bytes.len() - self.end < room {
             self.bytes.copy_within(self.start..self.end, 0);

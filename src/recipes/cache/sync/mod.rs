@@ -25,16 +25,15 @@ mod unreadable;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::thread;
 use std::time::Instant;
 
-use crossbeam_channel::{Receiver, Sender, at, bounded, never, select};
-
 use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::wait::UNREPORTED;
 use crate::client::session::Session;
+use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::io::handoff::watch_events::WatchEvents;
-use crate::io::shared::ServerFeature;
 use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
@@ -42,9 +41,9 @@ use crate::proto::event::EventKind;
 use crate::proto::stat::Stat;
 use crate::recipes::cache::nodes::Known;
 use crate::recipes::cache::pattern::Pattern;
-use crate::recipes::common::call::{Call, UNREPORTED};
 use crate::recipes::common::monitor::Monitor;
-use crate::recipes::common::target::Target;
+use crate::recipes::common::worker::Worker;
+use crate::session::features::ServerFeature;
 use one_shot_watches::OneShotWatches;
 use persistent_watch::PersistentWatch;
 use unreadable::Unreadable;
@@ -64,8 +63,6 @@ pub(crate) struct TreeSync {
     /// Whether the root has been refused since everything was read; `None` before that.
     refused: Cell<Option<bool>>,
     unreadable: RefCell<Unreadable>,
-    /// Disconnects when the last handle is dropped.
-    stop: Receiver<()>,
 }
 
 enum Watches {
@@ -91,33 +88,35 @@ impl Report {
 }
 
 impl TreeSync {
-    /// Starts the thread, which fills `tree`. It ends when the returned sender is dropped.
+    /// Starts the thread, which fills `tree`. It ends when the returned value is dropped.
     pub(crate) fn start(
         client: &Client,
         root: &str,
         tree: Arc<Monitor<Tree>>,
         pattern: Option<Arc<Pattern>>,
-    ) -> Result<Arc<Sender<()>>> {
-        let (alive, stop) = bounded(0);
-        let (client, root) = (client.non_owning(), root.into());
-        let (seen, unreadable) = (Cell::new(0), RefCell::default());
-        let refused = Cell::new(None);
-        let sync = Self { tree, client, root, pattern, seen, refused, unreadable, stop };
-        thread::Builder::new()
-            .name("zk-cache".into())
-            .spawn(move || sync.run())
-            .map_err(|source| Error::Start { source: Arc::new(source) })?;
-        Ok(Arc::new(alive))
+    ) -> Result<Arc<Worker>> {
+        let (clean_ups, client) = (&client.shared().clean_ups, client.non_owning());
+        let (seen, refused, unreadable) = Default::default();
+        let sync = Self { tree, client, root: root.into(), pattern, seen, refused, unreadable };
+        let worker = Worker::start("zk-cache", clean_ups, move |work| {
+            let ended = work.until_closed(&sync.client, "cache", &sync.root, |call| sync.run(call));
+            ended.inspect_err(|error| {
+                // Those who only read the cache would not notice.
+                if !work.is_closed() && !error.is_terminal() {
+                    log::warn!("the cache of {} gets no more updates: {error}", sync.root);
+                }
+                sync.tree.change(|tree| tree.end(error.clone()));
+            })
+        });
+        worker.map(Arc::new)
     }
 
-    fn run(&self) {
-        let is_stopped =
-            || self.stop.try_recv() == Err(crossbeam_channel::TryRecvError::Disconnected);
-        let call = Call::of_thread(&is_stopped, "cache", &self.root);
+    /// Returns only with an error.
+    fn run(&self, call: &Call<'_>) -> Result<()> {
         loop {
-            match self.follow_session(&call) {
+            match self.follow_session(call) {
                 Ok(()) => {}
-                Err(Error::SessionExpired { .. }) if self.may_renew() => {}
+                Err(error) if self.client.scope().is_renewed_after(&error) => {}
                 // What could be read before may be allowed again, and nobody would start over.
                 Err(error)
                     if error.code() == Some(Code::NoAuth) && self.refused.get().is_some() =>
@@ -125,22 +124,12 @@ impl TreeSync {
                     if self.refused.replace(Some(true)) == Some(false) {
                         log::warn!("the cache of {} gets no updates now: {error}", self.root);
                     }
-                    let _ = self.stop.recv_timeout(UNREPORTED);
+                    call.pause(UNREPORTED)?;
                 }
-                Err(error) => {
-                    // Those who only read the cache would not notice.
-                    if !is_stopped() && !error.is_terminal() {
-                        log::warn!("the cache of {} gets no more updates: {error}", self.root);
-                    }
-                    return self.tree.change(|tree| tree.end(error));
-                }
+                Err(error) => return Err(error),
             }
             self.tree.change(Tree::session_ended);
         }
-    }
-
-    fn may_renew(&self) -> bool {
-        self.client.scope().pin.is_none()
     }
 
     /// Whether the node is to be read.
@@ -231,17 +220,15 @@ impl TreeSync {
     fn follow_session(&self, call: &Call<'_>) -> Result<()> {
         call.check()?;
         self.seen.set(0);
-        let mut watches = {
-            let target = Target::of(self.client.clone(), self.root.clone(), [].into());
-            self.begin(&target.session(call)?, call)?
-        };
-        self.tree.change(|tree| tree.queue = Some(watches.queue()));
+        let mut watches = self.begin(&call.session(&self.client)?, call)?;
+        self.tree.change(|tree| tree.queue = Some(watches.events().clone()));
         let mut has_read = false;
         loop {
             // The events of all transactions up to this one are in the queue already.
             let seen = self.seen.get();
             let connection = watches.connection(&self.client);
-            // Under one lock: a change that was announced is in the queue, or the tree is not fresh.
+            // Under one lock: a change that was announced is in the queue, or the tree is not
+            // fresh.
             let mut report = self.tree.change(|tree| {
                 let report = watches.report();
                 tree.is_fresh &= report.is_empty();
@@ -258,7 +245,9 @@ impl TreeSync {
             if report.is_empty() && skipped.is_empty() {
                 self.tree.change(|tree| tree.fresh(seen, connection));
                 self.refused.set(Some(false));
-                self.wait(&watches);
+                // Until an event, or the time to try skipped nodes again.
+                let (events, again) = (watches.events(), Deadline(self.unreadable.borrow().at));
+                call.sleep(&[events.waiters()], again, || events.has_news().then_some(()))?;
                 call.check()?;
                 continue;
             }
@@ -278,7 +267,7 @@ impl TreeSync {
                 }
                 Watches::OneShot(watches) => watches.visit(self, &session, report.changed, call)?,
             }
-            self.tree.change(|tree| tree.settled(seen));
+            self.tree.change(|tree| tree.complete_up_to(seen));
             // Only the second pass settles what the first one has read.
             if std::mem::replace(&mut has_read, true) {
                 self.tree.change(Tree::filled);
@@ -300,7 +289,7 @@ impl TreeSync {
     fn begin(&self, session: &Session, call: &Call<'_>) -> Result<Watches> {
         // Or nodes that the server does not have yet would be reported as deleted.
         if self.pattern.is_some() || self.tree.lock().nodes.len() > 0 {
-            call.catch_up(session, &self.root)?;
+            call.catch_up(session)?;
         }
         if session.knows(ServerFeature::PersistentWatches) {
             match PersistentWatch::set(&self.root, session, call) {
@@ -308,30 +297,13 @@ impl TreeSync {
                     watch.compare_all(self, session, call)?;
                     return Ok(Watches::Persistent(watch));
                 }
-                Err(error) if error.code() == Some(Code::Unimplemented) => {
-                    session.note_without(ServerFeature::PersistentWatches);
-                }
+                Err(error) if error.code() == Some(Code::Unimplemented) => {}
                 Err(error) => return Err(error),
             }
         }
         let mut watches = OneShotWatches::new(session);
         watches.visit_all(self, session, call)?;
         Ok(Watches::OneShot(watches))
-    }
-
-    /// Waits for an event, for the time to try skipped nodes again, or for the last handle's drop.
-    fn wait(&self, watches: &Watches) {
-        let (bell, rung) = bounded(0);
-        match watches {
-            Watches::Persistent(watch) => watch.ring(bell),
-            Watches::OneShot(watches) => watches.ring(bell),
-        }
-        let again = self.unreadable.borrow().at.map_or_else(never, at);
-        select! {
-            recv(rung) -> _ => {}
-            recv(again) -> _ => {}
-            recv(self.stop) -> _ => {}
-        }
     }
 }
 
@@ -345,10 +317,10 @@ impl Watches {
         }
     }
 
-    fn queue(&self) -> WatchEvents {
+    fn events(&self) -> &WatchEvents {
         match self {
-            Self::OneShot(watches) => watches.queue(),
-            Self::Persistent(watch) => watch.queue(),
+            Self::OneShot(watches) => watches.events(),
+            Self::Persistent(watch) => watch.events(),
         }
     }
 

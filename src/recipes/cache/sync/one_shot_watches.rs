@@ -12,10 +12,9 @@
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
-use crossbeam_channel::Sender;
-
 use super::{TreeSync, WINDOW};
 use crate::client::Pending;
+use crate::client::call::Call;
 use crate::client::chroot::Chroot;
 use crate::client::op;
 use crate::client::session::Session;
@@ -27,7 +26,6 @@ use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::event::EventKind;
 use crate::proto::stat::Stat;
-use crate::recipes::common::call::Call;
 use crate::session::event::WatchedEvent;
 
 pub(super) struct OneShotWatches {
@@ -46,12 +44,12 @@ struct Armed {
 /// The requests for one node.
 struct Visit {
     path: Arc<str>,
-    data: Option<Asked<(Vec<u8>, Stat)>>,
-    children: Option<Asked<(ChildNames, Stat)>>,
+    data: Option<Submitted<(Vec<u8>, Stat)>>,
+    children: Option<Submitted<(ChildNames, Stat)>>,
 }
 
 /// A read, and the watch that it sets.
-type Asked<T> = (Pending<T>, Option<ArmedWatch>);
+type Submitted<T> = (Pending<T>, Option<ArmedWatch>);
 
 /// The answer to one of the two reads of a node.
 enum Found<T> {
@@ -85,13 +83,8 @@ impl OneShotWatches {
         Some(event)
     }
 
-    pub(super) fn queue(&self) -> WatchEvents {
-        self.watch_queue.queue()
-    }
-
-    /// Drops `bell` as soon as there is an event.
-    pub(super) fn ring(&self, bell: Sender<()>) {
-        self.watch_queue.ring(bell);
+    pub(super) fn events(&self) -> &WatchEvents {
+        self.watch_queue.events()
     }
 
     /// Reads the root and everything below it.
@@ -115,14 +108,14 @@ impl OneShotWatches {
         call: &Call<'_>,
     ) -> Result<()> {
         let mut waiting = VecDeque::from_iter(paths);
-        let mut asked = VecDeque::new();
+        let mut submitted = VecDeque::new();
         let mut gone = BTreeSet::new();
         loop {
-            while asked.len() < WINDOW {
+            while submitted.len() < WINDOW {
                 let Some(path) = waiting.pop_front() else { break };
-                asked.push_back(self.ask(path, sync, session, call)?);
+                submitted.push_back(self.submit(path, sync, session, call)?);
             }
-            let Some(Visit { path, data, children }) = asked.pop_front() else { break };
+            let Some(Visit { path, data, children }) = submitted.pop_front() else { break };
             let (data, data_watch) = answer(data, call)?;
             let (children, children_watch) = answer(children, call)?;
             if let (Found::Refused(error), _) | (_, Found::Refused(error)) = (&data, &children) {
@@ -175,7 +168,7 @@ impl OneShotWatches {
     }
 
     /// Sends the reads of a node that are not watched.
-    fn ask(
+    fn submit(
         &self,
         path: Arc<str>,
         sync: &TreeSync,
@@ -187,14 +180,12 @@ impl OneShotWatches {
         let path = &*visit.path;
         if armed.is_none_or(|armed| armed.data.is_none()) {
             let read = |watcher| op::GetData::new(path.to_owned()).watcher(watcher);
-            let data =
-                call.send(session, |limits| self.watch_queue.submit(session, read, limits))?;
+            let data = call.submit_queued(session, &self.watch_queue, read)?;
             visit.data = Some(data);
         }
         if sync.leads(path) && armed.is_none_or(|armed| armed.children.is_none()) {
             let list = |watcher| op::GetChildrenWithStat::new(path.to_owned()).watcher(watcher);
-            let names =
-                call.send(session, |limits| self.watch_queue.submit(session, list, limits))?;
+            let names = call.submit_queued(session, &self.watch_queue, list)?;
             visit.children = Some(names);
         }
         Ok(visit)
@@ -205,9 +196,8 @@ impl OneShotWatches {
         loop {
             call.check()?;
             let exists = |watcher| op::Exists::new(sync.root.to_string()).watcher(watcher);
-            let asked =
-                call.send(session, |limits| self.watch_queue.submit(session, exists, limits))?;
-            let (found, watch) = answer(Some(asked), call)?;
+            let submitted = call.submit_queued(session, &self.watch_queue, exists)?;
+            let (found, watch) = answer(Some(submitted), call)?;
             match found {
                 Found::Answer(None) => {
                     let armed = Armed { data: watch, children: None };
@@ -222,11 +212,14 @@ impl OneShotWatches {
 }
 
 /// Waits for the answer. Returns the watch if the server has set it.
-fn answer<T>(asked: Option<Asked<T>>, call: &Call<'_>) -> Result<(Found<T>, Option<ArmedWatch>)> {
-    let Some((pending, watch)) = asked else { return Ok((Found::Watched, None)) };
-    match call.wait(pending)? {
+fn answer<T>(
+    submitted: Option<Submitted<T>>,
+    call: &Call<'_>,
+) -> Result<(Found<T>, Option<ArmedWatch>)> {
+    let Some((pending, watch)) = submitted else { return Ok((Found::Watched, None)) };
+    match call.wait(pending) {
         Ok(reply) => Ok((Found::Answer(reply), watch)),
-        Err(error) if error.code() == Some(Code::NoNode) => Ok((Found::NoNode, None)),
+        Err(error) if error.is_no_node() => Ok((Found::NoNode, None)),
         Err(error) if error.code() == Some(Code::NoAuth) => Ok((Found::Refused(error), None)),
         Err(error) if error.is_transient() => Ok((Found::Unknown, None)),
         Err(error) => Err::<_, Error>(error),

@@ -1,19 +1,18 @@
 //! One recursive watch for all nodes.
 //!
 //! After a reconnect the server does not report what happened in the meantime, so
-//! [`PersistentWatch::compare_all`] compares every node with the server. Most are read, since hundreds
-//! of reads fit into one request, and the stat tells whether there are children to list. A node that is
-//! known to have much data is listed: that small answer has the stat too, and the data is read only if
-//! it has changed.
+//! [`PersistentWatch::compare_all`] compares every node with the server. Most are read, since
+//! hundreds of reads fit into one request, and the stat tells whether there are children to list. A
+//! node that is known to have much data is listed: that small answer has the stat too, and the data
+//! is read only if it has changed.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::iter::successors;
 use std::sync::Arc;
 
-use crossbeam_channel::Sender;
-
 use super::{Tree, TreeSync, WINDOW};
 use crate::client::PendingAll;
+use crate::client::call::Call;
 use crate::client::op::{self, WatchMode};
 use crate::client::session::Session;
 use crate::client::watch::Watch;
@@ -24,8 +23,6 @@ use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::cache::nodes::CachedNode;
-use crate::recipes::common::call::Call;
-use crate::recipes::common::target::look;
 use crate::session::event::WatchedEvent;
 
 pub(super) struct PersistentWatch {
@@ -35,20 +32,15 @@ pub(super) struct PersistentWatch {
 impl PersistentWatch {
     pub(super) fn set(root: &str, session: &Session, call: &Call<'_>) -> Result<Self> {
         let add = |watcher| op::AddWatch::with(root, WatchMode::Recursive, watcher);
-        look(session, call, add).map(|((), watch)| Self { watch })
+        call.watch(session, add).map(|((), watch)| Self { watch })
     }
 
     pub(super) fn try_recv(&self) -> Option<WatchedEvent> {
         self.watch.try_recv().ok()
     }
 
-    pub(super) fn queue(&self) -> WatchEvents {
-        self.watch.queue()
-    }
-
-    /// Drops `bell` as soon as there is an event.
-    pub(super) fn ring(&self, bell: Sender<()>) {
-        self.watch.ring(bell);
+    pub(super) fn events(&self) -> &WatchEvents {
+        self.watch.events()
     }
 
     /// Compares the root and everything below it with the tree in memory, and brings that up to
@@ -84,8 +76,9 @@ impl PersistentWatch {
             level = self.list(listed, sync, session, call)?;
             let mut parents = Vec::new();
             read_each(read, sync, call, data, |tree, answers| {
-                // Before the tree changes. That is soon enough, because the answers are in the order of
-                // the transactions: what one of them removes, a later one shows as new or not at all.
+                // Before the tree changes. That is soon enough, because the answers are in the
+                // order of the transactions: what one of them removes, a later one shows as new or
+                // not at all.
                 let known = tree.nodes.known(answers.iter().map(|(path, _)| &**path));
                 for ((path, answer), known) in answers.into_iter().zip(known) {
                     let Some((data, stat)) = answer else {
@@ -218,30 +211,30 @@ impl PersistentWatch {
     }
 }
 
-/// Reads each of these nodes with `ask`, [`WINDOW`] at a time, and calls `take` for each batch with
-/// the tree in memory, the paths and their answers: `None` if the node does not exist or has to be
-/// skipped.
+/// Reads each of these nodes with `submit`, [`WINDOW`] at a time, and calls `take` for each batch
+/// with the tree in memory, the paths and their answers: `None` if the node does not exist or has
+/// to be skipped.
 fn read_each<R>(
     paths: Vec<Arc<str>>,
     sync: &TreeSync,
     call: &Call<'_>,
-    ask: impl Fn(&[Arc<str>]) -> Result<PendingAll<R>>,
+    submit: impl Fn(&[Arc<str>]) -> Result<PendingAll<R>>,
     mut take: impl FnMut(&mut Tree, Vec<(Arc<str>, Option<R>)>),
 ) -> Result<()> {
     let mut waiting = VecDeque::from(paths);
-    let mut asked = VecDeque::new();
+    let mut in_flight = VecDeque::new();
     loop {
-        while asked.len() < WINDOW / BATCH && !waiting.is_empty() {
+        while in_flight.len() < WINDOW / BATCH && !waiting.is_empty() {
             let batch: Vec<_> = waiting.drain(..BATCH.min(waiting.len())).collect();
-            let pending = ask(&batch)?;
-            asked.push_back((batch, pending));
+            let pending = submit(&batch)?;
+            in_flight.push_back((batch, pending));
         }
-        let Some((batch, pending)) = asked.pop_front() else { return Ok(()) };
+        let Some((batch, pending)) = in_flight.pop_front() else { return Ok(()) };
         let mut answers = Vec::with_capacity(batch.len());
         for (path, reply) in batch.into_iter().zip(call.wait_all(pending)?) {
             match reply {
                 Ok(reply) => answers.push((path, Some(reply))),
-                Err(error) if error.code() == Some(Code::NoNode) => {
+                Err(error) if error.is_no_node() => {
                     sync.was_skipped(&path);
                     answers.push((path, None));
                 }

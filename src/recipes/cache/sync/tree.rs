@@ -6,13 +6,13 @@ use std::sync::Arc;
 use crossbeam_channel::Sender;
 
 use crate::client::Client;
+use crate::client::call::Call;
 use crate::error::{Error, Result};
 use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::child_names::ChildNames;
 use crate::proto::stat::Stat;
 use crate::recipes::cache::history::History;
 use crate::recipes::cache::nodes::{CachedNode, Nodes};
-use crate::recipes::common::call::Call;
 use crate::recipes::common::monitor::Monitor;
 use crate::recipes::watch::snapshot::NodeData;
 
@@ -48,7 +48,8 @@ pub enum CacheEvent {
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
     pub(crate) nodes: Nodes,
-    /// Everything was read once. A tree that changes all the time gets this far, but is never fresh.
+    /// Everything was read once. A tree that changes all the time gets this far, but is never
+    /// fresh.
     pub(crate) is_filled: bool,
     /// Every node was read that was named by an event which is no longer in the queue.
     pub(crate) is_fresh: bool,
@@ -136,9 +137,9 @@ impl Tree {
     }
 
     /// Notes that all nodes changed by transactions up to `zxid` have been read.
-    pub(super) fn settled(&mut self, zxid: i64) {
+    pub(super) fn complete_up_to(&mut self, zxid: i64) {
         if let Some(history) = &mut self.history {
-            history.settled(zxid);
+            history.complete_up_to(zxid);
         }
     }
 
@@ -154,7 +155,7 @@ impl Tree {
     pub(super) fn session_ended(&mut self) {
         self.is_fresh = false;
         if let Some(history) = &mut self.history {
-            history.unsettled();
+            history.incomplete();
         }
     }
 
@@ -163,6 +164,16 @@ impl Tree {
         self.is_fresh = false;
         self.listeners.clear();
         self.ended = Some(error);
+    }
+
+    /// Returns what `find` returns, or else why the tree gets no more updates.
+    pub(crate) fn result<T>(
+        &mut self,
+        call: &Call<'_>,
+        find: impl FnOnce(&mut Self) -> Option<T>,
+    ) -> Option<Result<T>> {
+        let found = find(self).map(Ok);
+        found.or_else(|| self.ended.clone().map(|error| Err(error.moved_to(call.at()))))
     }
 
     /// Whether every change announced so far has been read, and `client` is connected.
@@ -177,7 +188,7 @@ impl Tree {
     /// Notes that every node was read that an event has named, up to those of this connection.
     pub(super) fn fresh(&mut self, zxid: i64, connection: u64) {
         (self.is_fresh, self.connection) = (true, connection);
-        self.settled(zxid);
+        self.complete_up_to(zxid);
         self.filled();
     }
 }
@@ -189,9 +200,6 @@ impl Monitor<Tree> {
         call: &Call<'_>,
         mut find: impl FnMut(&mut Tree) -> Option<T>,
     ) -> Result<T> {
-        self.wait(call, |tree| {
-            let found = find(tree).map(Ok);
-            found.or_else(|| tree.ended.clone().map(|error| Err(error.moved_to(call.at()))))
-        })?
+        self.wait(call, |tree| tree.result(call, &mut find))?
     }
 }

@@ -9,6 +9,7 @@ use std::iter::successors;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::client::call::wait::UNREADABLE;
 use crate::path;
 
 #[derive(Default)]
@@ -24,7 +25,7 @@ impl Unreadable {
     pub(super) fn add(&mut self, path: &Arc<str>) -> bool {
         let is_new = self.paths.insert(path.clone());
         if is_new || self.at.is_none() {
-            self.pause = if is_new { FIRST_PAUSE } else { self.pause };
+            self.pause = if is_new { UNREADABLE.first } else { self.pause };
             // A new node must not put off the others.
             let at = Instant::now().checked_add(self.pause);
             self.at = self.at.into_iter().chain(at).min();
@@ -49,14 +50,11 @@ impl Unreadable {
         if self.at.is_none_or(|at| now < at) {
             return Vec::new();
         }
-        self.pause = (self.pause * 2).min(LAST_PAUSE);
+        self.pause = UNREADABLE.after(self.pause);
         self.at = if self.paths.is_empty() { None } else { now.checked_add(self.pause) };
         self.paths.iter().cloned().collect()
     }
 }
-
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LAST_PAUSE: Duration = Duration::from_secs(30);
 
 #[cfg(test)]
 mod tests {

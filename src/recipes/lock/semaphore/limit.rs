@@ -9,7 +9,6 @@
 use std::sync::Arc;
 
 use crate::error::{Error, RecipeError, Result};
-use crate::recipes::common::call::Call;
 
 /// The maximum, as one handle knows it.
 #[derive(Clone, Debug)]
@@ -54,10 +53,10 @@ impl Limit {
     }
 
     /// Reads the maximum from the node's data.
-    pub(super) fn read(&self, data: &[u8], call: &Call<'_>) -> Result<u32> {
+    pub(super) fn read(&self, data: &[u8]) -> Result<u32, RecipeError> {
         match &self.kept {
             Kept::SharedCount(_) => {
-                let bytes = data.try_into().map_err(|_| call.error(RecipeError::Unreadable))?;
+                let bytes = data.try_into().map_err(|_| RecipeError::Unreadable)?;
                 // With a negative count nobody gets a lease.
                 Ok(u32::try_from(i32::from_be_bytes(bytes)).unwrap_or(0))
             }
@@ -65,7 +64,7 @@ impl Limit {
             _ => match (number(data), &self.kept) {
                 (Some(stored), Kept::OnNodeFollowed) => Ok(u32::try_from(stored).unwrap_or(0)),
                 (Some(stored), _) if stored != i64::from(self.own) => {
-                    Err(call.error(RecipeError::LimitMismatch { stored, own: self.own }))
+                    Err(RecipeError::LimitMismatch { stored, own: self.own })
                 }
                 _ => Ok(self.own),
             },

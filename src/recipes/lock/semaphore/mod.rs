@@ -9,21 +9,22 @@ mod limit;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::client::op::{self, CreateMode, Operation};
+use crate::client::bulk::tree::Missing;
+use crate::client::call::Call;
+use crate::client::call::read::Read;
+use crate::client::call::repeat::Repeat;
+use crate::client::op::{self, CreateMode};
 use crate::client::watch::{Watch, Watcher};
 use crate::client::{Client, Pending};
+use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
-use crate::proto::code::Code;
-use crate::recipes::common::call::Call;
 use crate::recipes::common::children;
 use crate::recipes::common::name_style::NameStyle;
-use crate::recipes::common::protected_node::{
-    NodeOptions, ProtectedNode, ensure_node, ensure_parent,
-};
+use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode};
 use crate::recipes::common::target::{Target, check_path};
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::queue::{Contender, LockQueue};
@@ -173,7 +174,7 @@ impl Semaphore {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn acquire_timeout(&self, timeout: Duration) -> Result<SemaphoreGuard> {
-        let deadline = Instant::now().checked_add(timeout);
+        let deadline = Deadline::after(timeout);
         self.acquire_until(1, deadline, "acquire_timeout").and_then(|leases| self.only(leases))
     }
 
@@ -206,7 +207,7 @@ impl Semaphore {
         count: u32,
         timeout: Duration,
     ) -> Result<Vec<SemaphoreGuard>> {
-        self.acquire_until(count, Instant::now().checked_add(timeout), "acquire_many_timeout")
+        self.acquire_until(count, Deadline::after(timeout), "acquire_many_timeout")
     }
 
     /// Acquires `count` leases if that many are free; otherwise acquires none and returns `None`.
@@ -248,9 +249,9 @@ impl Semaphore {
     pub fn get_max(&self) -> Result<u32> {
         self.run("get_max", |call| {
             let Some(node) = self.limit.node(self.path()) else { return Ok(self.limit.own) };
-            match self.target.ask(call, || op::GetData::new(node)) {
-                Err(error) if error.code() == Some(Code::NoNode) => Ok(self.limit.own),
-                data => self.limit.read(&data?.0, call),
+            match call.read(&self.target.client, op::GetData::new(node)) {
+                Err(error) if error.is_no_node() => Ok(self.limit.own),
+                data => self.limit.read(&data?.0).map_err(|why| call.error(why)),
             }
         })
     }
@@ -270,11 +271,11 @@ impl Semaphore {
         };
         self.run("set_max", |call| {
             let bytes = self.limit.bytes(max);
-            let client = &self.target.client;
             loop {
-                match call.write(client, || op::SetData::new(node, &bytes)) {
-                    Err(error) if error.code() == Some(Code::NoNode) => {
-                        ensure_node(client, node, &bytes, &self.target.acl, call)?;
+                let set = op::SetData::new(node, &bytes);
+                match call.write(&self.target.client, set, Repeat::Idempotent) {
+                    Err(error) if error.is_no_node() => {
+                        self.limit_node(&bytes).create(call, &self.target.client, node)?;
                     }
                     set => return set.map(drop),
                 }
@@ -290,7 +291,7 @@ impl Semaphore {
     fn acquire_until(
         &self,
         count: u32,
-        deadline: Option<Instant>,
+        deadline: Deadline,
         op: &'static str,
     ) -> Result<Vec<SemaphoreGuard>> {
         self.check_count(count, op)?;
@@ -301,27 +302,32 @@ impl Semaphore {
         if self.style == NameStyle::Curator && matches!(self.limit.kept, Kept::OnNodeFollowed) {
             // Or the node would be created empty, as one above the lock and the leases.
             let Target { client, path, acl, .. } = &self.target;
-            if self.target.ask(call, || op::Exists::new(&**path))?.is_none() {
-                ensure_parent(client, path, &self.limit.bytes(self.limit.own), acl, call)?;
+            if call.read(&self.target.client, op::Exists::new(&**path))?.is_none() {
+                let data = &self.limit.bytes(self.limit.own);
+                Missing { data, ..Missing::parents(acl) }.create(
+                    &call.auxiliary(),
+                    client,
+                    path,
+                )?;
             }
         }
         if call.only_tries() {
             // Before it takes the lock too: its node there would hold up others for nothing.
             let view = call.in_a_session(&self.target.client, |session| {
-                let look = || self.look(session, call, false);
-                self.target.find(call, |view| view.has_free(count), look)
+                let read = || self.read_leases(session, call, false);
+                call.find(session, |view| view.has_free(count), read)
             })?;
             if !view.has_free(count) {
                 call.check_may_wait()?;
             }
         }
         self.lock().while_held(call, |lock| {
-            // The first look sets no watches: mostly there are free leases.
-            let mut view = self.look(lock.session(), call, false)?;
+            // The first read sets no watches: mostly there are free leases.
+            let mut view = self.read_leases(lock.session(), call, false)?;
             while !view.has_free(count) {
                 call.check_may_wait()?;
-                call.wait_for_change(&view.watches.iter().collect::<Vec<_>>())?;
-                view = self.look(lock.session(), call, true)?;
+                call.wait_for(&view.watches.iter().collect::<Vec<_>>())?;
+                view = self.read_leases(lock.session(), call, true)?;
             }
             let leases = (0..count).map(|_| self.take_lease(&lock, call));
             let leases: Option<Vec<_>> = leases.collect::<Result<_>>()?;
@@ -346,7 +352,10 @@ impl Semaphore {
             acl: &self.target.acl,
         };
         let own_node = ProtectedNode::create_under(lock.own_node(), &options, call)?;
-        Ok(own_node.map(|own_node| SemaphoreGuard(Hold::new(own_node.refreshed()))))
+        Ok(own_node.map(Hold::new).map(|mut hold| {
+            hold.refresh();
+            SemaphoreGuard(hold)
+        }))
     }
 
     fn only(&self, leases: Vec<SemaphoreGuard>) -> Result<SemaphoreGuard> {
@@ -355,50 +364,56 @@ impl Semaphore {
     }
 
     /// Counts the leases and reads the maximum, in one round trip. Sets watches if `armed`.
-    fn look(&self, client: &Client, call: &Call<'_>, armed: bool) -> Result<View> {
-        let leases_path = self.leases_path();
-        let node = self.limit.node(self.path());
-        loop {
-            call.check()?;
-            let list = |watcher| match watcher {
-                Some(watcher) => op::GetChildren::new(&*leases_path).watcher(watcher),
-                None => op::GetChildren::new(&*leases_path),
-            };
+    fn read_leases(&self, client: &Client, call: &Call<'_>, armed: bool) -> Result<View> {
+        let (leases_path, node) = (self.leases_path(), self.limit.node(self.path()));
+        let list = |watcher| match watcher {
+            Some(watcher) => op::GetChildren::new(&*leases_path).watcher(watcher),
+            None => op::GetChildren::new(&*leases_path),
+        };
+        let read = |node| {
+            submit(client, call, armed && self.limit.is_followed(), move |watcher| match watcher {
+                Some(watcher) => op::GetData::new(node).watcher(watcher),
+                None => op::GetData::new(node),
+            })
+        };
+        // Returns `None` if it had to create a node.
+        let attempt = |client: &Client| {
             let (children, leases) = submit(client, call, armed, list)?;
-            let follow = armed && self.limit.is_followed();
-            let read = |node| {
-                submit(client, call, follow, move |watcher| match watcher {
-                    Some(watcher) => op::GetData::new(node).watcher(watcher),
-                    None => op::GetData::new(node),
-                })
-            };
             let data = node.map(read).transpose()?;
-            let children = match call.wait(children)? {
-                Err(error) if error.is_transient() => continue,
-                Err(error) if error.code() == Some(Code::NoNode) => {
-                    let acl = &self.target.acl;
-                    ensure_parent(client, &leases_path, &self.leases_data(), acl, call)?;
-                    continue;
+            let children = match call.wait(children) {
+                Err(error) if error.is_no_node() => {
+                    let (data, acl) = (&self.leases_data(), &self.target.acl);
+                    let parent = Missing { data, ..Missing::parents(acl) };
+                    return parent.create(&call.auxiliary(), client, &leases_path).map(|()| None);
                 }
                 children => children?,
             };
             let leased = self.leases(&children).count();
-            let mut view = View { max: self.limit.own, leased, watches: Vec::new() };
-            view.watches.extend(leases);
+            let mut view = View { max: self.limit.own, leased, watches: Vec::from_iter(leases) };
             if let (Some((data, watch)), Some(node)) = (data, node) {
-                match call.wait(data)? {
-                    Err(error) if error.is_transient() => continue,
-                    Err(error) if error.code() == Some(Code::NoNode) => {
+                match call.wait(data) {
+                    Err(error) if error.is_no_node() => {
                         let bytes = self.limit.bytes(self.limit.own);
-                        ensure_node(client, node, &bytes, &self.target.acl, call)?;
-                        continue;
+                        let created =
+                            self.limit_node(&bytes).create(&call.auxiliary(), client, node);
+                        return created.map(|()| None);
                     }
-                    data => view.max = self.limit.read(&data?.0, call)?,
+                    data => view.max = self.limit.read(&data?.0).map_err(|why| call.error(why))?,
                 }
                 view.watches.extend(watch);
             }
-            return Ok(view);
+            Ok(Some(view))
+        };
+        loop {
+            if let Some(view) = call.repeat(client, Repeat::Read, attempt)? {
+                return Ok(view);
+            }
         }
+    }
+
+    /// Describes the node that stores the maximum. It is never a container.
+    fn limit_node<'a>(&'a self, data: &'a [u8]) -> Missing<'a> {
+        Missing { mode: Some(CreateMode::Persistent), data, ..Missing::parents(&self.target.acl) }
     }
 
     /// The lock under which leases are taken.
@@ -446,7 +461,7 @@ impl Semaphore {
 }
 
 /// Sends a read, which sets a watch if `armed`.
-fn submit<O: Operation>(
+fn submit<O: Read>(
     client: &Client,
     call: &Call<'_>,
     armed: bool,

@@ -1,7 +1,8 @@
 //! Keeps threads out of the Kerberos library while the process exits.
 //!
-//! At the exit, the library destroys its locks. If another thread uses one of them afterwards, the library
-//! aborts the process. A thread that fetches a ticket cannot be stopped, and may outlast its client.
+//! At the exit, the library destroys its locks. If another thread uses one of them afterwards, the
+//! library aborts the process. A thread that fetches a ticket cannot be stopped, and may outlast
+//! its client.
 
 use std::ffi::{c_int, c_void};
 use std::ptr::null;
@@ -25,7 +26,8 @@ unsafe extern "C" {
     safe fn atexit(function: extern "C" fn()) -> c_int;
 }
 
-/// Makes the exit of the process wait for calls of the library. Call this before starting a thread for them.
+/// Makes the exit of the process wait for calls of the library. Call this before starting a thread
+/// for them.
 pub(crate) fn guard_exit() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -33,8 +35,8 @@ pub(crate) fn guard_exit() {
     });
 }
 
-/// Some builds of the library use OpenSSL, which frees its memory in an exit handler of its own. That one is
-/// registered later, and would run first.
+/// Some builds of the library use OpenSSL, which frees its memory in an exit handler of its own.
+/// That one is registered later, and would run first.
 pub(super) fn guard_openssl(library: &Library) {
     type Init = unsafe extern "C" fn(u64, *const c_void) -> c_int;
     const NO_ATEXIT: u64 = 0x0008_0000;
@@ -60,7 +62,8 @@ pub(super) fn call(function: impl FnOnce() -> Status) -> Status {
     let status = (!IS_EXITING.load(SeqCst)).then(function);
     // Another thread of a forked child may have reset it meanwhile.
     let _ = CALLS.fetch_update(SeqCst, SeqCst, |calls| calls.checked_sub(1));
-    // The exit was waiting for this call. The library takes a lock when a thread ends, so this one must not.
+    // The exit was waiting for this call. The library takes a lock when a thread ends, so this one
+    // must not.
     while status.is_some() && IS_EXITING.load(SeqCst) {
         thread::park();
     }
@@ -78,6 +81,6 @@ extern "C" fn wait_for_calls() {
     }
 }
 
-/// A call that takes longer is waiting for a silent KDC. The library wakes up after whole seconds, to try the next
-/// one, and must not do so just as the exit continues.
+/// A call that takes longer is waiting for a silent KDC. The library wakes up after whole seconds,
+/// to try the next one, and must not do so just as the exit continues.
 const MOST: Duration = Duration::from_millis(2_500);

@@ -1,19 +1,22 @@
 //! Writes with a definite outcome: creates that find their own node after a lost reply, and deletes
 //! that are repeated in the background.
+//!
+//! After a lost reply, a node may exist or not. A second create could make a second node, and the
+//! first one might hold a lock that nobody knows of. So the node has a unique name, and its
+//! parent's children are searched for it before the create is sent again. A `sync` goes first,
+//! because the server that answers now may not have seen the create yet.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
 
 use crate::client::Client;
-use crate::client::bulk::tree::is_over;
-use crate::client::call::Limits;
+use crate::client::call::Call;
 use crate::client::call::background::Background;
-use crate::client::op::{self, Created, Operation, Version};
-use crate::client::refusal_pause::RefusalPause;
-use crate::client::unique_create::{Ask, UniqueCreate};
-use crate::error::{At, Error, Result};
+use crate::client::call::repeat::Repeat;
+use crate::client::op::{self, Created, Version};
+use crate::error::{Applied, Error, Result};
 use crate::io::random;
 use crate::path;
+use crate::proto::stat::Stat;
 
 impl Client {
     /// Creates a node with a unique name, so that it can be found again if the reply is lost. This
@@ -45,8 +48,8 @@ impl Client {
     ///
     /// # Errors
     /// * Those of [`op::Create`]. The node does not exist, unless [`Error::applied`] returns
-    ///   [`Applied::Unknown`](crate::Applied::Unknown): then a reply was lost, and the client has no
-    ///   permission to list the parent's children and search for the node.
+    ///   [`Applied::Unknown`](crate::Applied::Unknown): then a reply was lost, and the client has
+    ///   no permission to list the parent's children and search for the node.
     /// * [`Error::Timeout`] or [`Error::ConnectionLoss`], but only at the deadline.
     /// * [`Error::Closed`] and the other errors of an ended client.
     ///
@@ -55,56 +58,46 @@ impl Client {
     /// trip, or four after a lost reply.
     #[doc(alias("withProtection"))]
     pub fn create_protected(&self, create: op::Create<'_>) -> Result<Created> {
-        let deadline = self.deadline(Instant::now());
         create.check()?;
         let (parent, name) = create.path_ref().rsplit_once('/').unwrap_or_default();
-        let (parent, name) = (if parent.is_empty() { "/" } else { parent }, name.to_owned());
-        let parent = parent.to_owned();
-        // If a session ended, its node is about to be deleted, so use a new name.
-        loop {
-            let unique = curator_name("");
-            let create = create.clone().at(path::join(&parent, &format!("{unique}{name}")));
-            match self.create_as(&create, &parent, &unique, deadline)? {
-                Some(created) => return Ok(created),
-                None if is_over(deadline) => {
-                    let at = At::new("create_protected", create.path_ref());
-                    return Err(Error::Timeout { sent: false, at });
+        let parent = if parent.is_empty() { "/" } else { parent };
+        // Unless the node is ephemeral, it outlives a session that this handle is bound to.
+        let outlives = self.scope().pin.is_some() && !create.is_ephemeral();
+        let unbound = outlives.then(|| self.scoped(|scope| scope.pin = None));
+        self.new_call("create_protected", create.path_ref()).patient().run(|call| {
+            loop {
+                let unique = curator_name("");
+                let create = create.clone().at(path::join(parent, &format!("{unique}{name}")));
+                let attempts =
+                    UniqueCreate::begin(unbound.as_ref().unwrap_or(self), parent, &unique);
+                if let Some(created) = self.create_as(&create, attempts, call)? {
+                    return Ok(created);
                 }
-                None => {}
+                // A session has ended, and its node is about to be deleted. Use a new name.
+                call.resolved();
             }
-        }
+        })
     }
 
     /// Returns `None` if there is a node with that name from another session.
     fn create_as(
         &self,
         create: &op::Create<'_>,
-        parent: &str,
-        unique: &str,
-        deadline: Option<Instant>,
+        mut attempts: UniqueCreate<'_>,
+        call: &Call<'_>,
     ) -> Result<Option<Created>> {
-        // Unless the node is ephemeral, it outlives a session that this handle is bound to.
-        let outlives = self.scope().pin.is_some() && !create.is_ephemeral();
-        let unbound = outlives.then(|| self.scoped(|scope| scope.pin = None));
-        let cleaner = unbound.as_ref().unwrap_or(self);
-        let mut attempts = UniqueCreate::begin(cleaner, parent, unique);
-        let requests = Requests { client: self, deadline, refusal_pause: RefusalPause::default() };
-        loop {
-            let created = match requests.send(create.clone()) {
-                Ok(created) => Some(created),
-                Err(error) => {
-                    let found = attempts.recover(error, &requests);
-                    let found =
-                        found.map_err(|error| error.after_write(attempts.unsure.clone()))?;
-                    let Some((path, stat)) = found else { continue };
-                    let is_own = stat.ephemeral_owner == self.session_id();
-                    let created = Created { path, zxid: stat.czxid, stat: Some(stat) };
-                    (is_own || !create.is_ephemeral()).then_some(created)
-                }
+        let created = loop {
+            let error = match call.write(self, create.clone(), Repeat::IfNotApplied) {
+                Ok(created) => break Some(created),
+                Err(error) => error,
             };
-            attempts.finish();
-            return Ok(created);
-        }
+            if let Some((path, stat)) = attempts.recover(error, self, call)? {
+                let is_own = stat.ephemeral_owner == self.session_id() || !create.is_ephemeral();
+                break is_own.then_some(Created { path, zxid: stat.czxid, stat: Some(stat) });
+            }
+        };
+        attempts.finish();
+        Ok(created)
     }
 
     /// Deletes a node. If no reply arrives, this call returns the error, but repeats the deletion
@@ -133,47 +126,75 @@ impl Client {
             if !self.scope().goes_on(&error) {
                 return error;
             }
-            Background::of(self).delete(path.to_owned(), version);
+            Background::of(self).delete_guaranteed(path.to_owned(), version);
             // The node will be deleted, even if this request was not sent.
             error.unsure()
         })
     }
 }
 
-/// The requests of one call, which end at its deadline.
-struct Requests<'a> {
+/// The attempts to create one node, until it is certain whether it exists. If that never becomes
+/// certain, dropping this finds and deletes the node in the background.
+pub(crate) struct UniqueCreate<'a> {
+    /// The handle for the clean-up.
     client: &'a Client,
-    deadline: Option<Instant>,
-    refusal_pause: RefusalPause,
+    parent: &'a str,
+    unique: &'a str,
+    /// The node may exist, or may still be created.
+    is_open: bool,
+    /// An attempt has lost its reply.
+    is_unsure: bool,
 }
 
-impl Requests<'_> {
-    /// Makes a request, after the pause that earlier refusals require.
-    fn send<O: Operation>(&self, op: O) -> Result<O::Reply> {
-        if let Some(pause) = self.refusal_pause.next_pause() {
-            pause.wait(self.client, self.deadline);
-        }
-        let limits = Limits::of_recipe(self.deadline, &|| false);
-        let asked = self.client.submit_until(op, limits);
-        let answer = asked.and_then(|pending| pending.wait_or_give_up(self.deadline));
-        self.refusal_pause.note(&answer);
-        answer
+impl<'a> UniqueCreate<'a> {
+    /// `unique` is the prefix of the node's name; no other node has it.
+    pub(crate) fn begin(client: &'a Client, parent: &'a str, unique: &'a str) -> Self {
+        Self { client, parent, unique, is_open: true, is_unsure: false }
     }
-}
 
-impl Ask for Requests<'_> {
-    fn ask<O: Operation>(&self, op: impl Fn() -> O) -> Result<O::Reply> {
-        loop {
-            match self.send(op()) {
-                Err(error) => self.go_on_after(error)?,
-                answer => return answer,
+    /// Ends the attempts: the node exists, and the caller has it.
+    pub(crate) fn finish(mut self) {
+        self.is_open = false;
+    }
+
+    /// Handles the `error` of an attempt. Returns the node if it was created all the same, and
+    /// `None` if the create has to be sent again.
+    pub(crate) fn recover(
+        &mut self,
+        error: Error,
+        client: &Client,
+        call: &Call<'_>,
+    ) -> Result<Option<(String, Stat)>> {
+        // The attempt whose reply was lost has created the node after the search for it.
+        let exists = self.is_unsure && error.is_node_exists();
+        self.is_unsure |= error.applied() == Applied::Unknown;
+        let goes_on =
+            if exists || client.scope().goes_on(&error) { call.check() } else { Err(error) };
+        goes_on.inspect_err(|_| self.is_open = self.is_unsure)?;
+        if !self.is_unsure {
+            return Ok(None);
+        }
+        call.sync(client)?;
+        let names = match call.read(client, op::GetChildren::new(self.parent)) {
+            Err(error) if error.is_no_node() => return Ok(None),
+            names => names?,
+        };
+        for name in names.iter().filter(|name| name.starts_with(self.unique)) {
+            let path = path::join(self.parent, name);
+            if let Some(stat) = call.read(client, op::Exists::new(path.as_str()))? {
+                return Ok(Some((path, stat)));
             }
         }
+        Ok(None)
     }
+}
 
-    fn go_on_after(&self, error: Error) -> Result<()> {
-        let goes_on = self.client.scope().goes_on(&error) && !is_over(self.deadline);
-        if goes_on { Ok(()) } else { Err(error) }
+impl Drop for UniqueCreate<'_> {
+    fn drop(&mut self) {
+        if self.is_open {
+            Background::of(self.client)
+                .delete_named(self.parent.to_owned(), self.unique.to_owned());
+        }
     }
 }
 

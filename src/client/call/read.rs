@@ -1,0 +1,175 @@
+//! The reads of a call.
+//!
+//! A server may lag behind the leader, and not have a node that another client has just created.
+//! So a recipe's read reports a missing node only if the call has sent a `sync` or a write before.
+//! Otherwise it reads once more, behind a `sync`.
+
+use crate::client::Client;
+use crate::client::call::Call;
+use crate::client::call::pending::Pending;
+use crate::client::call::repeat::Repeat;
+use crate::client::op::{self, Operation};
+use crate::client::watch::queue::WatchQueue;
+use crate::client::watch::{ArmedWatch, Watch, Watcher};
+use crate::error::{Error, Result};
+use crate::proto::code::Code;
+use crate::session::state::SessionState;
+
+/// An operation that changes no node, so that it can always be repeated.
+pub(crate) trait Read: Operation {
+    /// Whether the reply says that the node does not exist.
+    fn is_absent(reply: &Result<Self::Reply>) -> bool {
+        reply.as_ref().is_err_and(Error::is_no_node)
+    }
+}
+
+impl Read for op::AddWatch<'_> {}
+impl Read for op::GetAcl<'_> {}
+impl Read for op::GetChildren<'_> {}
+impl Read for op::GetChildrenWithStat<'_> {}
+impl Read for op::GetData<'_> {}
+impl Read for op::Exists<'_> {
+    fn is_absent(reply: &Result<Self::Reply>) -> bool {
+        matches!(reply, Ok(None))
+    }
+}
+
+impl Call<'_> {
+    /// Performs a read.
+    pub(crate) fn read<O: Read>(&self, client: &Client, mut op: O) -> Result<O::Reply> {
+        self.confirm(client, O::is_absent, || self.request(client, &mut op))
+    }
+
+    /// Performs a read that sets a watch.
+    pub(crate) fn watch<O: Read>(
+        &self,
+        client: &Client,
+        read: impl Fn(Watcher) -> O,
+    ) -> Result<(O::Reply, Watch)> {
+        let attempt = |client: &Client| {
+            let (pending, watch) = self.submit_watched(client, &read)?;
+            Ok((self.wait(pending)?, watch))
+        };
+        // A watch on a missing node needs no confirmation: it reports when the server catches up.
+        let is_absent = |read: &Result<_>| read.as_ref().is_err_and(Error::is_no_node);
+        self.confirm(client, is_absent, || self.repeat(client, Repeat::Read, attempt))
+    }
+
+    /// Calls `read`, which only reads. If the caller does not want the result, that is confirmed as
+    /// a missing node is. For a decision such as "the queue is empty" or "the lock is taken".
+    pub(crate) fn find<T>(
+        &self,
+        client: &Client,
+        is_wanted: impl Fn(&T) -> bool,
+        mut read: impl FnMut() -> Result<T>,
+    ) -> Result<T> {
+        let found = read()?;
+        if is_wanted(&found) || self.is_synced(client) {
+            Ok(found)
+        } else {
+            self.up_to_date(client, read)
+        }
+    }
+
+    /// Calls `read`, which only reads, once the server has applied all earlier transactions. Costs
+    /// no further round trip.
+    pub(crate) fn up_to_date<T>(
+        &self,
+        client: &Client,
+        mut read: impl FnMut() -> Result<T>,
+    ) -> Result<T> {
+        self.repeat(client, Repeat::Read, |client| {
+            let (epoch, _) = client.shared().epoch_and_state();
+            // The server replies in order.
+            let synced = self.submit_auxiliary(client, op::Sync::new("/"))?;
+            let found = read();
+            self.wait(synced)?;
+            // The read may have been repeated in the next session, on another server.
+            if client.scope.pin.is_none() && client.shared().epoch_and_state().0 != epoch {
+                return Err(Error::SessionExpired { sent: false, at: self.at() });
+            }
+            Ok(found)
+        })?
+    }
+
+    /// Waits until the server has applied all earlier transactions.
+    pub(crate) fn sync(&self, client: &Client) -> Result<()> {
+        self.up_to_date(client, || Ok(()))
+    }
+
+    /// Like [`sync`](Self::sync), but a server that refuses, such as one without a quorum, is used
+    /// as it is.
+    pub(crate) fn catch_up(&self, client: &Client) -> Result<()> {
+        self.repeat(client, Repeat::Read, |client| {
+            match self.wait(self.submit_auxiliary(client, op::Sync::new("/"))?) {
+                Err(error) if error.code() == Some(Code::NotReadOnly) => Ok(()),
+                Err(error @ Error::Refused { .. }) if !error.is_transient() => Ok(()),
+                synced => synced.map(drop),
+            }
+        })
+    }
+
+    /// Sends a read once, without waiting for its reply.
+    pub(crate) fn submit<O: Read>(&self, client: &Client, mut op: O) -> Result<Pending<O::Reply>> {
+        self.submit_pending(client, &mut op).map(|(pending, _)| pending)
+    }
+
+    /// Like [`submit`](Self::submit), for a read that sets a watch. The watch has no use if the
+    /// read fails.
+    pub(crate) fn submit_watched<O: Read>(
+        &self,
+        client: &Client,
+        read: impl FnOnce(Watcher) -> O,
+    ) -> Result<(Pending<O::Reply>, Watch)> {
+        let (watcher, events) = Watcher::handle();
+        let (pending, armed) = self.submit_pending(client, &mut read(watcher))?;
+        Ok((pending, client.watch_of(O::NAME, "", events, armed)?))
+    }
+
+    /// Like [`submit_watched`](Self::submit_watched), but the event goes to a queue that several
+    /// watches share.
+    pub(crate) fn submit_queued<O: Read>(
+        &self,
+        client: &Client,
+        queue: &WatchQueue,
+        read: impl FnOnce(Watcher) -> O,
+    ) -> Result<(Pending<O::Reply>, Option<ArmedWatch>)> {
+        let (pending, armed) = self.submit_pending(client, &mut read(queue.watcher()))?;
+        Ok((pending, armed.map(|(path, id)| ArmedWatch::new(path, id, client.shared().clone()))))
+    }
+
+    /// Records that the call's later requests follow one that goes through the leader. A reply that
+    /// is lost, or a temporary refusal, takes that back.
+    pub(super) fn note_synced(&self, client: &Client) {
+        self.progress.synced_in.set(Some(session_of(client)));
+    }
+
+    fn is_synced(&self, client: &Client) -> bool {
+        self.progress.synced_in.get() == Some(session_of(client))
+    }
+
+    fn request<O: Read>(&self, client: &Client, op: &mut O) -> Result<O::Reply> {
+        let attempt = |client: &Client| self.attempt(client, op, Repeat::Read);
+        self.repeat(client, Repeat::Read, attempt).map(|(reply, _)| reply)
+    }
+
+    fn confirm<T>(
+        &self,
+        client: &Client,
+        is_absent: impl Fn(&Result<T>) -> bool,
+        mut read: impl FnMut() -> Result<T>,
+    ) -> Result<T> {
+        let found = read();
+        // A server without a quorum cannot confirm anything, and is used as it is.
+        let is_doubtful = self.is_patient()
+            && is_absent(&found)
+            && !self.is_synced(client)
+            && client.state() != SessionState::ReadOnly;
+        if is_doubtful { self.up_to_date(client, read) } else { found }
+    }
+}
+
+/// Identifies the current session. The locks of a `MultiLock` may have different clients.
+fn session_of(client: &Client) -> (usize, u64) {
+    (std::sync::Arc::as_ptr(client.shared()).addr(), client.shared().epoch_and_state().0)
+}

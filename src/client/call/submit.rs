@@ -1,0 +1,279 @@
+//! How a request travels from an operation value to the IO thread.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::client::call::pending::{Pending, decode};
+use crate::client::call::{Call, Progress};
+use crate::client::op::{Encoded, Operation};
+use crate::client::scope::WhenFull;
+use crate::client::short_path::ShortPath;
+use crate::client::{Armed, Client, Scope};
+use crate::error::{At, Error, Result};
+use crate::io::command::{Command, Sink, Submit};
+use crate::io::handoff::completion::Completion;
+use crate::io::handoff::event::{Event, WatchCallback};
+use crate::io::handoff::slot::{Slot, Waits};
+use crate::io::handoff::waiters::Registration;
+use crate::io::shared::Ended;
+use crate::proto::body::Body;
+use crate::proto::buffer::Buffer;
+use crate::proto::multi;
+use crate::session::watches::WatchId;
+use crate::session::{Arming, Change, Outcome, Reply, Request};
+
+impl Client {
+    /// Sends `op` and returns a [`Pending`] reply without waiting for it. This lets one thread send
+    /// many requests in one round trip. The server performs them in the order of submission. If the
+    /// connection is lost, later requests may be performed although earlier ones were not; see
+    /// [`pipeline`](Self::pipeline).
+    ///
+    /// # Errors
+    /// [`Error::Invalid`], [`Error::Busy`], [`Error::Closed`] and similar errors. Nothing was sent.
+    ///
+    /// # Blocking
+    /// Only while too many requests are in flight; see
+    /// [`max_in_flight`](crate::ClientBuilder::max_in_flight).
+    #[doc(alias("get_async", "create_async"))]
+    pub fn submit<O: Operation>(&self, op: O) -> Result<Pending<O::Reply>> {
+        let (progress, mut op) = (Progress::default(), op);
+        let call = self.new_call(O::NAME, "").resume(&progress);
+        call.submit_pending(self, &mut op).map(|(pending, _)| pending)
+    }
+
+    /// Sends `op`, and calls `done` with the result on the event thread, in order with watch
+    /// events. `done` is called exactly once. If no reply arrives, it is called at the call's
+    /// deadline, or up to 50 ms later.
+    ///
+    /// If your callbacks are slower than the server, replies accumulate in memory:
+    /// [`max_in_flight`](crate::ClientBuilder::max_in_flight) counts only requests without a reply.
+    /// So submit no more requests than your callbacks can handle.
+    ///
+    /// # Errors
+    /// See [`submit`](Self::submit). After an error `done` is dropped without being called.
+    ///
+    /// # Blocking
+    /// Only while too many requests are in flight.
+    #[doc(alias("inBackground", "rawlink", "AsyncCallback"))]
+    pub fn submit_with<O: Operation>(
+        &self,
+        mut op: O,
+        done: impl FnOnce(Result<O::Reply>) + Send + 'static,
+    ) -> Result<()> {
+        let progress = Progress::default();
+        let call = self.new_call(O::NAME, "").resume(&progress);
+        // Nobody waits for this reply, so nobody would notice the fork later.
+        if self.shared().is_forked_at(call.settings.started) {
+            return Err(Error::Forked { at: At::new(O::NAME, op.path()) });
+        }
+        let (mut frame, scope) = (Buffer::default(), &self.scope);
+        let (encoded, decode_state) = op.encode(&scope.chroot, &mut frame)?;
+        let run = decoding::<O>(scope.clone(), op.path(), decode_state, done);
+        let token = Completion::callback(run, call.deadline().0, scope.shared.events.clone());
+        call.enqueue(self, frame, encoded, token, O::NAME, op.path()).map(drop)
+    }
+}
+
+impl Call<'_> {
+    /// Sends `op` once, without waiting for its reply. Also returns the watch that it sets.
+    pub(in crate::client) fn submit_pending<O: Operation>(
+        &self,
+        client: &Client,
+        op: &mut O,
+    ) -> Result<(Pending<O::Reply>, Armed)> {
+        let mut frame = Buffer::default();
+        let (encoded, decode_state) = op.encode(&client.scope.chroot, &mut frame)?;
+        let mut slot = Slot::take();
+        let token = Completion::slot(&slot);
+        let armed = self.enqueue(client, frame, encoded, token, O::NAME, op.path())?;
+        // A recipe has a handle of the watch, which removes it when dropped. The program has none.
+        slot.stays = armed.is_some() && !self.is_patient();
+        Ok((Pending::new(op, decode_state, slot, self.deadline(), client.scope.clone()), armed))
+    }
+
+    /// Queues one request, after all checks that need no server.
+    #[inline]
+    pub(super) fn enqueue(
+        &self,
+        client: &Client,
+        frame: Buffer,
+        encoded: Encoded,
+        mut token: Completion,
+        op: &'static str,
+        path: &str,
+    ) -> Result<Armed> {
+        let scope = &*client.scope;
+        let admit = || {
+            if encoded.is_empty {
+                return scope.check_session(op, path);
+            }
+            // In a forked child, nobody would release the lock of the event queue.
+            if encoded.callback.is_some() {
+                client.check_fork(op, path)?;
+            }
+            check_len(frame.len().saturating_sub(4), scope.max_request, op, path)?;
+            self.admit(client, 1, frame.len(), op, path)
+        };
+        // A callback is not called for a request that was never queued.
+        let epoch = admit().inspect_err(|_| token.defuse())?;
+        let queued = if encoded.is_empty {
+            // The IO thread replies, because it ends before the thread that calls the callbacks.
+            scope.shared.in_flight_limit.force(0);
+            let body = Body::borrowed(multi::EMPTY);
+            let outcome = Outcome::Reply(Reply { op: encoded.op, code: 0, zxid: 0, body });
+            scope.shared.command(Command::Reply(token, outcome)).map(|()| None)
+        } else {
+            scope.queue(frame, 1, encoded, token, epoch, Entry::Admitted(self.settings.waits))
+        };
+        queued.map_err(|_| scope.ended(op, path))
+    }
+
+    /// Reserves places for `count` requests with `bytes` bytes in total; `count` must not exceed
+    /// the limit. Returns the epoch of the session that the requests belong to.
+    #[inline]
+    pub(in crate::client) fn admit(
+        &self,
+        client: &Client,
+        count: usize,
+        bytes: usize,
+        op: &'static str,
+        path: &str,
+    ) -> Result<u64> {
+        if self.settings.waits != Waits::AsConfigured {
+            self.throttle(client)?;
+        }
+        let epoch = client.check_session(op, path)?;
+        if !client.shared().in_flight_limit.try_enter(count, bytes) {
+            self.wait_for_places(client, count, bytes, op, path)?;
+        }
+        self.progress.has_submitted.set(true);
+        Ok(epoch)
+    }
+
+    fn wait_for_places(
+        &self,
+        client: &Client,
+        count: usize,
+        bytes: usize,
+        op: &'static str,
+        path: &str,
+    ) -> Result<()> {
+        let shared = client.shared();
+        let waits = match self.settings.waits {
+            Waits::AsConfigured => false,
+            Waits::ForOwnRequests => self.progress.has_submitted.get(),
+            Waits::Always => true,
+        };
+        if !waits && client.scope.when_full == WhenFull::Fail {
+            let (limit, bytes) = shared.in_flight_limit.bound(count);
+            return Err(Error::Busy { limit, bytes, at: At::new(op, path) });
+        }
+        // In a forked child, nobody would release the lock of the waiting callers.
+        client.check_fork(op, path)?;
+        let _registration = Registration::new(self.cancel_sources().chain([&shared.waiters]));
+        let give_up = || client.check_session(op, path).is_err() || self.is_cancelled();
+        if shared.in_flight_limit.enter(count, bytes, self.deadline().0, give_up) {
+            return Ok(());
+        }
+        client.check_session(op, path)?;
+        // The servers have kept the call waiting, and not other clients.
+        self.progress.replies.is_silent.set(true);
+        if self.is_cancelled() {
+            self.check()?;
+        }
+        Err(Error::Timeout { sent: false, at: At::new(op, path) })
+    }
+
+    pub(in crate::client) fn waits(&self) -> Waits {
+        self.settings.waits
+    }
+}
+
+/// How a request gets its place among those in flight.
+#[derive(Clone, Copy)]
+pub(in crate::client) enum Entry {
+    /// It has one already.
+    Admitted(Waits),
+    /// It takes one after this pause, whatever the limit, and always waits for a connection.
+    Background(Duration),
+}
+
+impl Scope {
+    /// Passes a frame with `count` requests to the IO thread. Returns the watch that it sets.
+    #[inline]
+    pub(in crate::client) fn queue(
+        &self,
+        frame: Buffer,
+        count: u32,
+        encoded: Encoded,
+        mut token: Completion,
+        epoch: u64,
+        entry: Entry,
+    ) -> Result<Armed, Ended> {
+        let Encoded { op, mut change, callback, is_absolute, .. } = encoded;
+        let armed = match change.as_deref_mut() {
+            Some(Change::Arm(arming)) => Some(self.arm(arming, callback, is_absolute)),
+            _ => None,
+        };
+        let waits = if let Entry::Admitted(waits) = entry { waits } else { Waits::Always };
+        // A recipe repeats a lost request, and its own rules keep the order.
+        let pipeline = self.pipeline.as_ref().filter(|_| waits != Waits::Always).cloned();
+        token.set_waits(waits, pipeline.is_some());
+        let submit =
+            Submit { request: Request { frame, count, op, change, token }, epoch, pipeline };
+        self.shared.command(match entry {
+            Entry::Admitted(_) => Command::Submit(submit),
+            Entry::Background(pause) => submit.after(pause, &self.shared.in_flight_limit),
+        })?;
+        Ok(armed)
+    }
+
+    /// Assigns an id to a watch and passes its callback to the event thread. This happens before
+    /// the request is queued, so that no event can arrive first.
+    fn arm(
+        &self,
+        arming: &mut Arming<Sink>,
+        callback: Option<WatchCallback>,
+        is_absolute: bool,
+    ) -> (Arc<str>, WatchId) {
+        arming.id = WatchId(self.shared.next_id());
+        if let Some(callback) = callback {
+            let callback = if is_absolute { callback } else { self.chrooted(callback) };
+            // If the event thread has ended, the request will be refused too.
+            let _ = self.shared.events.send(Event::Watch(arming.id, callback));
+        }
+        (arming.path.clone(), arming.id)
+    }
+
+    /// Wraps a callback so that it gets paths relative to this handle's chroot.
+    fn chrooted(&self, mut callback: WatchCallback) -> WatchCallback {
+        if self.chroot.prefix().is_empty() {
+            return callback;
+        }
+        let chroot = self.chroot.clone();
+        Box::new(move |mut event| {
+            event.path = chroot.up(event.path);
+            callback(event);
+        })
+    }
+}
+
+/// Returns a callback that decodes an outcome, and passes the result to `done`.
+pub(super) fn decoding<O: Operation>(
+    scope: Arc<Scope>,
+    path: &str,
+    decode_state: O::DecodeState,
+    done: impl FnOnce(Result<O::Reply>) + Send + 'static,
+) -> impl FnOnce(Outcome) + Send + 'static {
+    let path = ShortPath::from(path);
+    move |outcome| done(decode::<O>(outcome, decode_state, &scope, || At::new(O::NAME, path)))
+}
+
+/// Refuses a request that is too large, because the server would close the connection.
+pub(crate) fn check_len(len: usize, limit: usize, op: &'static str, path: &str) -> Result<()> {
+    if len > limit {
+        let why = format!("the request has {len} bytes; the servers accept at most {limit}");
+        return Err(Error::invalid(op, path, why));
+    }
+    Ok(())
+}

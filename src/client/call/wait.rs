@@ -1,0 +1,255 @@
+//! The waits of a call: for replies, for a session, for other clients and for other threads.
+//!
+//! None of them polls. [`Call::sleep`] parks the thread until something that it waits for changes,
+//! the call is cancelled, or its deadline passes.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::backoff::Backoff;
+use crate::client::call::Call;
+use crate::client::call::background::Background;
+use crate::client::call::pending::{self, Pending, Waited, give_up};
+use crate::client::session::Session;
+use crate::client::watch::Watch;
+use crate::client::{Client, Scope};
+use crate::deadline::Deadline;
+use crate::error::{Error, RecipeError, Result};
+use crate::io::handoff::slot::Slot;
+use crate::io::handoff::waiters::{self, Waiters};
+use crate::session::{Failure, Outcome};
+
+/// Something that happens once, and that a call can wait for.
+pub(crate) trait Signal {
+    fn is_set(&self) -> bool;
+
+    /// Returns the list that is woken when it happens.
+    fn waiters(&self) -> &Waiters;
+}
+
+/// The watch has an event, or has ended.
+impl Signal for Watch {
+    fn is_set(&self) -> bool {
+        self.has_news()
+    }
+
+    fn waiters(&self) -> &Waiters {
+        self.events().waiters()
+    }
+}
+
+/// The session is lost.
+impl Signal for Session {
+    fn is_set(&self) -> bool {
+        self.wait_lost(Duration::ZERO).is_some()
+    }
+
+    fn waiters(&self) -> &Waiters {
+        self.loss_waiters()
+    }
+}
+
+/// Why a wait for watches has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Woken {
+    /// A watch has an event, or there was no watch.
+    Event,
+    /// The given time has come.
+    Time,
+    /// There was no event for [`CHECK_AFTER`]. The caller must read the nodes again.
+    Check,
+}
+
+impl Call<'_> {
+    /// Waits until one of the watches has an event, or the nodes must be read again without one.
+    pub(crate) fn wait_for(&self, watches: &[&Watch]) -> Result<Woken> {
+        self.wait_for_until(watches, Deadline::NEVER)
+    }
+
+    /// Like [`wait_for`](Self::wait_for), but at most until the time `until`.
+    pub(crate) fn wait_for_until(&self, watches: &[&Watch], until: Deadline) -> Result<Woken> {
+        let lists: Vec<_> = watches.iter().map(|watch| watch.waiters()).collect();
+        let has_event = || watches.is_empty() || watches.iter().any(|watch| watch.is_set());
+        let end = until.min(Deadline::after(CHECK_AFTER));
+        Ok(match self.sleep(&lists, end, || has_event().then_some(()))? {
+            Some(()) => Woken::Event,
+            None if until.is_over() => Woken::Time,
+            None => Woken::Check,
+        })
+    }
+
+    /// Sleeps for `time`, or until the client has ended.
+    pub(crate) fn pause(&self, time: Duration) -> Result<()> {
+        let list = &self.settings.client.shared().waiters;
+        self.sleep(&[list], Deadline::after(time), || self.has_ended().then_some(())).map(drop)
+    }
+
+    /// Does `work` in the current session, and again in the next one if the session expires
+    /// meanwhile. A handle that is bound to a session has no next one.
+    pub(crate) fn in_a_session<T>(
+        &self,
+        client: &Client,
+        mut work: impl FnMut(&Session) -> Result<T>,
+    ) -> Result<T> {
+        loop {
+            match work(&self.session(client)?) {
+                Err(error) if client.scope.is_renewed_after(&error) => self.check()?,
+                done => return done,
+            }
+        }
+    }
+
+    /// Returns the current session. Waits for one while there is none.
+    pub(crate) fn session(&self, client: &Client) -> Result<Session> {
+        self.wait_until(&[&client.shared().waiters], || match client.session() {
+            Err(error) if client.scope.is_renewed_after(&error) => None,
+            session => Some(session),
+        })?
+    }
+
+    /// Waits for the reply to a request that was sent without waiting. If the call ends first, the
+    /// request is abandoned.
+    pub(crate) fn wait<T>(&self, pending: Pending<T>) -> Result<T> {
+        let sent = Instant::now();
+        let result =
+            pending.wait_by(|scope, slot| self.wait_for_reply(scope, slot, sent, false))?;
+        self.note_reply(&result, sent);
+        result
+    }
+
+    /// Waits for the outcome in `slot`. `is_result` says that it belongs to a write which is the
+    /// result of the call.
+    #[inline]
+    pub(in crate::client) fn wait_for_reply(
+        &self,
+        scope: &Arc<Scope>,
+        slot: &Slot,
+        sent: Instant,
+        is_result: bool,
+    ) -> Result<Waited> {
+        if !self.is_patient() {
+            // Nothing but the deadline ends it, so many callers can be woken together.
+            return Ok(pending::wait(slot, self.deadline().0, sent, &scope.shared));
+        }
+        match self.wait_until(&[], || slot.poll()) {
+            Ok(outcome) => Ok(Waited::Outcome(outcome)),
+            Err(Error::Forked { .. }) => Ok(Waited::Forked),
+            Err(over) if is_result => self.wait_after_end(scope, slot, sent, over),
+            Err(over) => self.abandon(scope, slot, sent, over),
+        }
+    }
+
+    /// Continues to wait for the reply to a write, while there is a connection, after the call has
+    /// ended with `over`.
+    ///
+    /// The reply may take [`WRITE_TIME`] even if the time for other clients is over. Otherwise an
+    /// item would be lost that is taken out of a queue just at the deadline.
+    fn wait_after_end(
+        &self,
+        scope: &Scope,
+        slot: &Slot,
+        sent: Instant,
+        over: Error,
+    ) -> Result<Waited> {
+        let least = if self.settings.task.awaited.is_some() { sent + WRITE_TIME } else { sent };
+        let until = self.deadline().0.map(|deadline| deadline.max(least));
+        let is_cut = || !scope.shared.epoch_and_state().1.is_connected();
+        let reply = || slot.poll().map(Some).or_else(|| is_cut().then_some(None));
+        if let Some(Some(outcome)) = waiters::sleep([&scope.shared.waiters], until, reply) {
+            return Ok(Waited::Outcome(outcome));
+        }
+        let is_cancelled =
+            over.recipe() == Some(&RecipeError::Cancelled) && !self.deadline().is_over();
+        Ok(Waited::Outcome(match give_up(slot, &scope.shared) {
+            Err(outcome) => outcome,
+            Ok(false) if is_cancelled => return Err(over),
+            Ok(true) if is_cancelled => Outcome::Failed(Failure::ConnectionLoss { sent: true }),
+            Ok(sent) => Outcome::Failed(Failure::Timeout { sent }),
+        }))
+    }
+
+    /// Abandons a request after the call has ended with `over`.
+    fn abandon(
+        &self,
+        scope: &Arc<Scope>,
+        slot: &Slot,
+        sent: Instant,
+        over: Error,
+    ) -> Result<Waited> {
+        let was_sent = match give_up(slot, &scope.shared) {
+            Ok(was_sent) => was_sent,
+            Err(outcome) => return Ok(Waited::Outcome(outcome)),
+        };
+        if was_sent {
+            Background::of_scope(scope.clone()).count_left_behind();
+        }
+        // The silence decides which error the deadline is.
+        self.progress.replies.note_none(sent.elapsed());
+        Err(self.check().err().unwrap_or(over).with_unsure(was_sent))
+    }
+
+    /// Sleeps until `ready` returns something. Each change that `ready` looks for must wake one of
+    /// the `lists`.
+    pub(crate) fn wait_until<T>(
+        &self,
+        lists: &[&Waiters],
+        mut ready: impl FnMut() -> Option<T>,
+    ) -> Result<T> {
+        loop {
+            if let Some(found) = self.sleep(lists, Deadline::NEVER, &mut ready)? {
+                return Ok(found);
+            }
+        }
+    }
+
+    /// Like [`wait_until`](Self::wait_until), but returns `None` at the time `until`.
+    pub(crate) fn sleep<T>(
+        &self,
+        lists: &[&Waiters],
+        until: Deadline,
+        mut ready: impl FnMut() -> Option<T>,
+    ) -> Result<Option<T>> {
+        if let Some(found) = ready() {
+            return Ok(Some(found));
+        }
+        // In a forked child, nobody would wake this thread.
+        self.settings.client.check_fork(self.settings.task.op, self.settings.path)?;
+        let lists = lists.iter().copied().chain(self.cancel_sources());
+        let ready = || ready().map(Some).or_else(|| self.is_cancelled().then_some(None));
+        match waiters::sleep(lists, until.min(self.deadline()).0, ready) {
+            Some(Some(found)) => Ok(Some(found)),
+            _ => self.check().map(|()| None),
+        }
+    }
+
+    /// Returns the lists whose changes can cancel the call. A `cancel` itself unparks the thread.
+    pub(super) fn cancel_sources(&self) -> impl Iterator<Item = &Waiters> {
+        let state = self.defers_cancel.then(|| &self.settings.client.shared().waiters);
+        self.interrupt.map(Signal::waiters).into_iter().chain(state)
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.settings.client.state().is_terminal()
+    }
+}
+
+/// How long the reply to a write may take, however soon the deadline of the call is.
+const WRITE_TIME: Duration = Duration::from_secs(1);
+
+/// After how long a node that this client may not read is checked again.
+///
+/// Servers since 3.8.4 and 3.9.2 do not report what happens to such a node, not even that it was
+/// created or deleted (CVE-2024-23944).
+pub(crate) const UNREPORTED: Duration = Duration::from_secs(2);
+
+/// After how long a node is read again although its watch has reported nothing.
+///
+/// Those servers report nothing of a node that this client may not read at that moment, and forget
+/// the watch all the same. If the node may be read again later, its watch would stay silent for
+/// ever.
+pub(crate) const CHECK_AFTER: Duration = Duration::from_secs(20);
+
+/// The pauses between attempts to read a node that this client may not read. No event reports a new
+/// ACL.
+pub(crate) const UNREADABLE: Backoff =
+    Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
