@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a24_what_goes_down_comes_up_the_same() {
+    fn what_goes_down_comes_up_the_same() {
         for prefix in ["", "/", "/app", "/a/b"] {
             let chroot = Chroot::new(prefix);
             for path in ["/", "/x", "/x/y", "/app", "/zookeeper/config"] {
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a24_a_path_outside_stays_as_it_is() {
+    fn a_path_outside_stays_as_it_is() {
         let chroot = Chroot::new("/app");
         for path in ["/zookeeper/config", "/application", "/ap"] {
             assert_eq!(chroot.up(path.to_owned()), path);
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a24_a_chroot_holds_no_path_that_merely_begins_alike() {
+    fn a_chroot_holds_no_path_that_merely_begins_alike() {
         let chroot = Chroot::new("/app");
         assert!(chroot.holds("/app") && chroot.holds("/app/a"));
         assert!(!chroot.holds("/application") && !chroot.holds("/"));

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a3_request_that_may_have_been_applied_is_repeated_only_if_declared_idempotent() {
+    fn request_that_may_have_been_applied_is_repeated_only_if_declared_idempotent() {
         let policy = RetryPolicy::default();
         let mut errors = all_after(true);
         for code in [Code::OperationTimeout, Code::ConnectionLoss, Code::RequestTimeout] {
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn a26_retry_delay_never_overflows() {
+    fn retry_delay_never_overflows() {
         let now = Instant::now();
         let error = Error::Busy { limit: 1, bytes: false, at: at() };
         let rng = &mut Rng::with_seed(1);

@@ -499,7 +499,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn c11_a_bad_path_among_good_ones_is_named() {
+    fn a_bad_path_among_good_ones_is_named() {
         let mut bad = Transaction::new().create("/a", "").delete("/b/../c", Version::Any);
         let error = bad.encode(&Chroot::new(""), &mut Buffer::default()).unwrap_err();
         assert!(error.to_string().starts_with("delete /b/../c: "), "{error}");

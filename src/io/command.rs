@@ -191,7 +191,7 @@ mod tests {
         let submit = || {
             let (frame, token) = (Buffer::default(), Completion::slot(&Slot::take()));
             let request = Request { frame, count: 1, op: OpCode::Delete, change: None, token };
-            Submit { request, epoch: 1, patient: true, pipeline: None }
+            Submit { request, epoch: 1, pipeline: None }
         };
         let pause = Duration::from_secs(5);
         let from = Instant::now();

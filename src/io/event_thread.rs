@@ -112,13 +112,11 @@ mod tests {
     use super::*;
     use crate::session::event::WatchedEvent;
     use crate::session::state::SessionState;
-    use std::collections::HashSet;
-    use std::hash::BuildHasher;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
-    use crate::io::handoff::event_queue::{EventSender, event_queue};
     use crate::proto::event::EventKind;
+    use crossbeam_channel::{Sender, unbounded};
 
     /// Counts its drops, and panics like a user's value might.
     struct Bomb(Arc<AtomicUsize>);
@@ -144,13 +142,13 @@ mod tests {
         Event::Fire { id: WatchId(id), event, last }
     }
 
-    fn send(queue: &EventSender<Event>, events: impl IntoIterator<Item = Event>) {
+    fn send(queue: &Sender<Event>, events: impl IntoIterator<Item = Event>) {
         events.into_iter().for_each(|event| queue.send(event).unwrap());
     }
 
     #[test]
     fn callbacks_are_called_until_their_last_event_or_until_they_are_forgotten() {
-        let (queue, events) = event_queue();
+        let (queue, events) = unbounded();
         let called: [Arc<AtomicUsize>; 3] = Default::default();
         for (id, called) in (0..).zip(&called) {
             let called = called.clone();
@@ -165,7 +163,7 @@ mod tests {
 
     #[test]
     fn listeners_get_states_until_they_are_removed_each_by_its_id() {
-        let (queue, events) = event_queue();
+        let (queue, events) = unbounded();
         let heard: [Arc<AtomicUsize>; 2] = Default::default();
         for (id, heard) in (0..).zip(&heard) {
             let heard = heard.clone();
@@ -180,7 +178,7 @@ mod tests {
 
     #[test]
     fn no_value_that_panics_as_it_is_dropped_ends_the_thread_or_outlives_it() {
-        let (queue, events) = event_queue();
+        let (queue, events) = unbounded();
         let dropped = Arc::new(AtomicUsize::new(0));
         let bomb = |id| {
             let bomb = Bomb(dropped.clone());
@@ -200,12 +198,11 @@ mod tests {
     fn tasks_are_repeated_at_intervals_until_they_end_however_many_are_added() {
         const EVERY: Duration = Duration::from_millis(20);
         for is_busy in [false, true] {
-            let (queue, events) = event_queue();
+            let (queue, events) = unbounded();
             let thread = std::thread::spawn(move || run_repeating(&events, EVERY));
             // The first interval starts with the first task.
             std::thread::sleep(2 * EVERY);
-            let (start, (sender, calls), mut left) =
-                (Instant::now(), crossbeam_channel::unbounded(), 3);
+            let (start, (sender, calls), mut left) = (Instant::now(), unbounded(), 3);
             let task = move || {
                 sender.send(start.elapsed()).unwrap();
                 left -= 1;
@@ -226,20 +223,6 @@ mod tests {
             assert!((1..).zip(&times).all(|(n, time)| *time >= n * EVERY), "{times:?}");
             send(&queue, [Event::Last]);
             thread.join().unwrap();
-        }
-    }
-
-    #[test]
-    fn ids_that_follow_each_other_spread_over_both_ends_of_the_hash() {
-        let hasher = BuildHasherDefault::<CountHasher>::default();
-        for (first, step) in [(1, 1), (1 << 20, 1), (1, 2), (5, 64)] {
-            let hashes: Vec<u64> =
-                (0..4096).map(|n| hasher.hash_one(WatchId(first + n * step))).collect();
-            let low: HashSet<u64> = hashes.iter().map(|hash| hash % 4096).collect();
-            let high: HashSet<u64> = hashes.iter().map(|hash| hash >> 57).collect();
-            // At random, 63 of 100 places would be used.
-            assert!(low.len() > 2400, "{} of 4096 places from {first} by {step}", low.len());
-            assert_eq!(high.len(), 128, "from {first} by {step}");
         }
     }
 }

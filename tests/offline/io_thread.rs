@@ -221,7 +221,11 @@ fn answers_that_came_before_a_reset_are_read() {
         let (answer, may_answer) = channel::<()>();
         let (arrived, has_arrived) = channel();
         let script = Mutex::new((arrived, may_answer));
-        let server = Scripted::start(move |_, peer| {
+        let server = Scripted::start(move |number, peer| {
+            // The client may reconnect before the test has ended.
+            if number > 0 {
+                return;
+            }
             peer.handshake();
             let set = peer.expect(op::SET_DATA);
             let script = script.lock().expect("one connection");

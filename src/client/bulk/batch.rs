@@ -426,6 +426,7 @@ mod tests {
 
     use super::*;
     use crate::WhenFull;
+    use crate::deadline::Deadline;
 
     /// Returns a client with two places for requests, and its server, which never answers.
     fn unanswered() -> (Client, TcpListener) {
@@ -462,9 +463,9 @@ mod tests {
     #[test]
     fn long_call_waits_only_for_the_places_that_it_has_taken_itself() {
         let (client, _server) = unanswered();
-        let limits = Limits::of_long_call(Some(Instant::now()));
-        let first = client.submit_all_within(reads(3), limits).unwrap();
-        let second = client.submit_all_within(reads(3), limits);
+        let call = client.new_call("test", "").bulk().until(Deadline::after(Duration::ZERO));
+        let submit = || call.run(|call| call.submit_all(&client, reads(3)));
+        let (first, second) = (submit().unwrap(), submit());
         assert!(matches!(second, Err(Error::Busy { .. })), "{second:?}");
         let last = first.last();
         assert!(matches!(last, Some(Err(Error::Timeout { sent: false, .. }))), "{last:?}");
@@ -472,33 +473,20 @@ mod tests {
 
     #[test]
     fn batch_that_is_never_sent_ends_the_pipeline_unless_it_is_of_a_recipe() {
-        let ends_pipeline = |count, limits: Limits<'_>| {
+        let ends_pipeline = |count, submit: fn(&Client, usize) -> PendingAll<_>| {
             let (client, _server) = unanswered();
             let pipeline = client.pipeline();
-            let _pending = pipeline.submit_all_within(reads(count), limits).unwrap();
+            let _pending = submit(&pipeline, count);
             let _ = client.close();
             !pipeline.scope.pipeline.as_ref().unwrap().may_use(Some(1))
         };
-        assert!(ends_pipeline(2, Limits::of_call(None)));
+        assert!(ends_pipeline(2, |zk, count| zk.submit_all(reads(count)).unwrap()));
         // Two are queued, and the third finds no place.
-        assert!(!ends_pipeline(3, Limits::of_recipe(Some(Instant::now()), &|| false)));
-    }
-
-    #[test]
-    fn next_reply_is_here_only_when_its_batch_has_ended() {
-        let (client, _server) = unanswered();
-        let mut pending = client.submit_all(reads(2)).unwrap();
-        assert!(!pending.is_next_here(Instant::now()));
-        let _ = client.close();
-        assert!(pending.is_next_here(Instant::now() + Duration::from_secs(60)));
-        assert_eq!(pending.count(), 2);
-    }
-
-    #[test]
-    fn deadline_of_pending_replies_can_be_replaced() {
-        let (client, _server) = unanswered();
-        let deadline = Some(Instant::now());
-        assert_eq!(client.submit_all(reads(2)).unwrap().until(deadline).deadline, deadline);
+        assert!(!ends_pipeline(3, |zk, count| {
+            let call =
+                zk.new_call("test", "").patient().until(Deadline::after(Duration::from_secs(1)));
+            call.run(|call| call.submit_all(zk, reads(count))).unwrap()
+        }));
     }
 
     #[test]

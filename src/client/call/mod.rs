@@ -316,3 +316,23 @@ const BUSY: RecipeError = RecipeError::TimedOut { awaited: "others" };
 
 /// A server that has replied before is not called silent after a shorter wait.
 const LEAST_SILENCE: Duration = Duration::from_millis(50);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deadline_between_a_request_and_its_answer_is_no_silence() {
+        let ms = Duration::from_millis;
+        let answers = Replies::default();
+        answers.note_none(ms(1));
+        assert!(answers.is_silent.get(), "nobody has answered at all");
+        answers.note(ms(80), true);
+        for (waited, is_silent) in [(20, false), (80, false), (200, true), (30, false)] {
+            answers.note_none(ms(waited));
+            assert_eq!(answers.is_silent.get(), is_silent, "{waited} ms");
+        }
+        answers.note(ms(1), false);
+        assert!(answers.is_silent.get(), "a refusal for now is no answer");
+    }
+}

@@ -258,3 +258,33 @@ const REFUSED: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_
 /// Callers that try again and again for less than a round trip never wait for a reply. Without a
 /// limit they would send more and more requests, each to a server that is further behind.
 const MOST_LEFT_BEHIND: usize = 16;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refused(code: Code) -> Result<()> {
+        Err(Error::Refused { code, at: At::new("delete", "/a") })
+    }
+
+    #[test]
+    fn pause_grows_with_each_refusal_that_passes_until_an_answer_comes() {
+        let refusal_pause = RefusalPause::default();
+        assert!(refusal_pause.next_pause().is_none());
+        let mut last = Duration::ZERO;
+        for _ in 0..12 {
+            // Refusals of one burst count once.
+            (0..100).for_each(|_| refusal_pause.note(&refused(Code::ThrottledOp)));
+            assert!(refusal_pause.next_pause().is_some());
+            assert!(refusal_pause.next_pause().is_none(), "waited out already");
+            assert!(refusal_pause.pause.get() > last || last == REFUSED.longest);
+            last = refusal_pause.pause.get();
+        }
+        assert_eq!(last, REFUSED.longest);
+        refusal_pause.note(&refused(Code::NoNode));
+        assert!(refusal_pause.next_pause().is_none(), "a final answer asks for no pause");
+        refusal_pause.note(&refused(Code::ThrottledOp));
+        refusal_pause.next_pause();
+        assert_eq!(refusal_pause.pause.get(), REFUSED.first);
+    }
+}

@@ -249,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn c14_a_time_to_live_out_of_range_is_refused_here() {
+    fn a_time_to_live_out_of_range_is_refused_here() {
         let create = |ttl| Create::new("/a").ttl(ttl).check();
         assert!(create(Duration::ZERO).is_err());
         assert!(create(Duration::from_micros(999)).is_err());

@@ -228,7 +228,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn e8_version_minus_one_is_not_sent_as_a_condition() {
+    fn version_minus_one_is_not_sent_as_a_condition() {
         assert!(Version::Exactly(-1).wire("set_data", "/a").is_err());
         assert_eq!(Version::Exactly(-2).wire("set_data", "/a").unwrap(), -2);
         assert_eq!(Version::Any.wire("set_data", "/a").unwrap(), -1);

@@ -155,33 +155,33 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::io::handoff::event_queue::event_queue;
+    use crossbeam_channel::unbounded;
 
     #[test]
     fn callback_of_a_refused_request_is_dropped_at_once_and_not_called() {
-        let (events, queue) = event_queue();
+        let (events, queue) = unbounded();
         let captured = Arc::new(());
         let of_callback = captured.clone();
         let mut refused = Completion::callback(move |_| drop(of_callback), None, events.clone());
         refused.defuse();
         assert_eq!(Arc::strong_count(&captured), 1, "the callback holds nothing any more");
         drop(refused);
-        assert!(queue.drain().is_empty());
+        assert!(queue.is_empty());
         drop(Completion::callback(|_| (), None, events));
-        assert_eq!(queue.drain().len(), 1, "one that was lost on the way is");
+        assert_eq!(queue.len(), 1, "one that was lost on the way is");
     }
 
     #[test]
     fn callback_times_out_at_its_deadline_and_once() {
-        let (events, queue) = event_queue();
+        let (events, queue) = unbounded();
         let deadline = Instant::now();
         let mut completion = Completion::callback(|_| (), Some(deadline), events);
         assert_eq!(completion.watched_deadline(), Some(deadline));
         assert!(!completion.expire(deadline - Duration::from_nanos(1)));
-        assert!(queue.drain().is_empty());
+        assert!(queue.is_empty());
         assert!(completion.expire(deadline));
         assert!(!completion.expire(deadline) && completion.is_given_up());
         drop(completion);
-        assert_eq!(queue.drain().len(), 1);
+        assert_eq!(queue.len(), 1);
     }
 }

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn d5_nobody_in_the_crowd_misses_a_call() {
+    fn nobody_in_the_crowd_misses_a_call() {
         let group = Arc::new(GroupWait::default());
         let turn = Arc::new(AtomicUsize::new(0));
         let callers: Vec<_> = (0..8)

@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn d14_a_late_reply_never_reaches_the_next_call_of_the_thread() {
+    fn a_late_reply_never_reaches_the_next_call_of_the_thread() {
         let group = GroupWait::default();
         let slot = Slot::take();
         let late = Completion::slot(&slot);
@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn d15_a_completion_that_is_dropped_answers() {
+    fn a_completion_that_is_dropped_answers() {
         let group = GroupWait::default();
         let slot = Slot::take();
         let completion = Completion::slot(&slot);

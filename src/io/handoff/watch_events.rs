@@ -165,6 +165,7 @@ impl Inside {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::io::handoff::waiters::sleep;
     use crate::proto::event::EventKind;
     use crate::session::state::SessionState;
     use std::thread;
@@ -286,24 +287,24 @@ mod tests {
     }
 
     #[test]
-    fn the_bell_rings_for_what_is_there_what_comes_and_the_end() {
-        use crossbeam_channel::TryRecvError::{Disconnected, Empty};
-        let (sender, watch_events) = watch_events();
-        let ring = || {
-            let (bell, rung) = crossbeam_channel::bounded(0);
-            watch_events.ring(bell);
-            rung
+    fn waiters_are_woken_by_an_event_and_by_the_end() {
+        let (sender, events) = watch_events();
+        let events = &events;
+        let is_woken_by = |news: &dyn Fn()| {
+            let deadline = in_time();
+            thread::scope(|scope| {
+                let has_news = || events.has_news().then_some(());
+                scope.spawn(move || sleep([events.waiters()], deadline, has_news));
+                while events.waiters().is_empty() {
+                    thread::yield_now();
+                }
+                news();
+            });
+            Some(Instant::now()) < deadline
         };
-        let first = ring();
-        assert_eq!(first.try_recv(), Err(Empty));
-        put(&sender, 1);
-        assert_eq!(first.try_recv(), Err(Disconnected));
-        assert_eq!(ring().try_recv(), Err(Disconnected), "it is still there");
-        watch_events.try_take().unwrap();
-        let last = ring();
-        assert_eq!(last.try_recv(), Err(Empty));
-        drop(sender);
-        assert_eq!(last.try_recv(), Err(Disconnected));
-        assert_eq!(ring().try_recv(), Err(Disconnected));
+        assert!(is_woken_by(&|| put(&sender, 1)));
+        events.try_take().unwrap();
+        let last = std::cell::Cell::new(Some(sender));
+        assert!(is_woken_by(&|| drop(last.take())));
     }
 }

@@ -152,7 +152,6 @@ mod tests {
     use crossbeam_channel::{never, unbounded};
 
     use super::*;
-    use crate::io::handoff::event_queue::event_queue;
     use crate::io::handoff::in_flight_limit::InFlightLimit;
     use crate::io::handoff::slot::Slot;
     use crate::io::handoff::watch_events::watch_events;
@@ -166,7 +165,7 @@ mod tests {
         let poll = mio::Poll::new().unwrap();
         let waker = mio::Waker::new(poll.registry(), mio::Token(0)).unwrap();
         let limit = InFlightLimit::new(1, FEW_BYTES);
-        let ends = (unbounded().0, event_queue().0);
+        let ends = (unbounded().0, unbounded().0);
         let shared = Arc::new(Shared::new(
             ends.0,
             ends.1,

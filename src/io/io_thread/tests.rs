@@ -5,13 +5,11 @@ use crossbeam_channel::{never, unbounded};
 
 use super::*;
 use crate::io::handoff::event::Event;
-use crate::io::handoff::event_queue::{EventReceiver, event_queue};
 use crate::io::handoff::in_flight_limit::InFlightLimit;
-use crate::io::handoff::slot::Slot;
+use crate::io::handoff::slot::{Slot, Waits};
 use crate::io::handoff::watch_events::watch_events;
 use crate::io::security::Security;
 use crate::io::session_lease::Loss;
-use crate::io::shared::ServerFeature;
 use crate::proto::buffer::Buffer;
 use crate::proto::connect::ConnectResponse;
 use crate::proto::event::EventKind;
@@ -19,8 +17,10 @@ use crate::proto::frame::{self, Piece};
 use crate::proto::header::{XID_AUTH, XID_NOTIFICATION};
 use crate::proto::jute::Writer;
 use crate::proto::opcode::OpCode;
+use crate::session::features::ServerFeature;
 use crate::session::watches::{WatchId, WatchKind};
 use crate::session::{Arming, Change, Failure, Outcome, Request};
+use crossbeam_channel::Receiver;
 
 mod ending;
 mod publishing;
@@ -29,7 +29,7 @@ mod socket;
 struct Bench {
     io: IoThread,
     shared: Arc<Shared>,
-    events: EventReceiver<Event>,
+    events: Receiver<Event>,
     now: Instant,
 }
 
@@ -73,7 +73,7 @@ impl Bench {
         change(&mut setup);
         let poll = Poll::new().unwrap();
         let waker = mio::Waker::new(poll.registry(), IoThread::WAKER).unwrap();
-        let ((requests, queue), (heard, events)) = (unbounded(), event_queue());
+        let ((requests, queue), (heard, events)) = (unbounded(), unbounded());
         let limit = InFlightLimit::new(setup.in_flight, setup.unsent_bytes);
         let shared = Arc::new(Shared::new(
             requests,
@@ -168,7 +168,7 @@ impl Bench {
         assert!(self.shared.in_flight_limit.try_enter(1, frame.len()), "there is a place");
         let (op, change) = (OpCode::GetData, change.map(Box::new));
         let request = Request { frame, count: 1, op, change, token };
-        Submit { request, epoch: self.io.machine.epoch(), patient: false, pipeline: None }
+        Submit { request, epoch: self.io.machine.epoch(), pipeline: None }
     }
 
     /// Queues a request of `len` bytes as a caller does.
@@ -183,7 +183,7 @@ impl Bench {
     fn patient(&self) -> Slot {
         let slot = Slot::take();
         let submit = self.submit_of(Completion::slot(&slot), 5, None);
-        self.shared.command(Command::Submit(Submit { patient: true, ..submit })).unwrap();
+        self.shared.command(Command::Submit(waiting_always(submit))).unwrap();
         slot
     }
 
@@ -218,7 +218,7 @@ impl Bench {
     /// The watches whose callbacks were dropped without an event.
     fn forgotten(&self) -> Vec<u64> {
         let forgotten = |event| if let Event::Forget(id) = event { Some(id.0) } else { None };
-        self.events.drain().into_iter().filter_map(forgotten).collect()
+        self.events.try_iter().filter_map(forgotten).collect()
     }
 }
 
@@ -232,17 +232,10 @@ fn failure(slot: &Slot) -> Option<Failure> {
 #[test]
 fn missing_feature_is_known_for_one_session() {
     let bench = Bench::new();
-    bench.shared.note_without(ServerFeature::CreateWithStat, 3);
+    bench.shared.publish_missing(3, ServerFeature::CreateWithStat as u8);
     assert!(bench.shared.is_without(ServerFeature::CreateWithStat, 3));
     assert!(!bench.shared.is_without(ServerFeature::CreateWithStat, 4));
     assert!(!bench.shared.is_without(ServerFeature::PersistentWatches, 3));
-}
-
-#[test]
-fn pause_lasts_as_long_as_it_says_while_the_client_lives() {
-    let (bench, from) = (Bench::new(), Instant::now());
-    bench.shared.pause(ms(20));
-    assert!(from.elapsed() >= ms(20));
 }
 
 #[test]
@@ -333,7 +326,7 @@ fn watch_hears_of_the_connection_and_then_of_its_end_alone() {
     bench.connect(7, false);
     bench.lose();
     bench.connect(0, false);
-    let heard = bench.events.drain().into_iter().filter_map(|event| match event {
+    let heard = bench.events.try_iter().filter_map(|event| match event {
         Event::Fire { event, last, .. } => Some((event.kind, event.state, last)),
         _ => None,
     });
@@ -416,11 +409,16 @@ fn no_call_overtakes_those_that_wait_for_a_full_socket() {
     assert!(first.is_done() && !second.is_done());
 }
 
+fn waiting_always(mut submit: Submit) -> Submit {
+    submit.request.token.set_waits(Waits::Always, false);
+    submit
+}
+
 /// Queues a background request that is to be sent after `pause`.
 fn postpone(bench: &Bench, pause: Duration) -> Slot {
     let slot = Slot::take();
     let submit = bench.submit_of(Completion::slot(&slot), 5, None);
-    let submit = Submit { patient: true, ..submit };
+    let submit = waiting_always(submit);
     bench.shared.in_flight_limit.leave(1, submit.request.frame.len());
     bench.shared.command(Command::Postpone(bench.now + pause, submit)).unwrap();
     slot
@@ -468,7 +466,7 @@ fn postponed_request_is_sent_at_once_to_a_server_that_accepts_writes_and_before_
 fn callback_is_called_at_its_deadline_and_then_the_thread_sleeps() {
     let mut bench = Bench::connected();
     let ended = |bench: &Bench| {
-        let events = bench.events.drain().into_iter();
+        let events = bench.events.try_iter();
         events.filter(|event| matches!(event, Event::Complete { .. })).count()
     };
     let callback = |bench: &Bench, after: u64| {

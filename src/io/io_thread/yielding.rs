@@ -133,7 +133,7 @@ mod tests {
 
     /// Returns how many of `turns` included a check. Each turn ends in a sleep unless a check
     /// succeeds.
-    fn looks(yielding: &mut Yielding, turns: usize, pays: bool) -> usize {
+    fn reads(yielding: &mut Yielding, turns: usize, pays: bool) -> usize {
         let mut taken = 0;
         for _ in 0..turns {
             if yielding.is_read_due() {
@@ -161,24 +161,24 @@ mod tests {
     }
 
     #[test]
-    fn looks_that_do_not_pay_become_rare() {
+    fn reads_that_do_not_pay_become_rare() {
         let mut yielding = Yielding::new();
-        assert!(looks(&mut yielding, 100, false) < 12);
-        assert!(looks(&mut yielding, 6_400, false) <= 100);
+        assert!(reads(&mut yielding, 100, false) < 12);
+        assert!(reads(&mut yielding, 6_400, false) <= 100);
     }
 
     #[test]
-    fn looks_are_taken_while_they_pay_and_the_poll_has_its_turns() {
+    fn reads_are_taken_while_they_pay_and_the_poll_has_its_turns() {
         let mut yielding = Yielding::new();
-        looks(&mut yielding, 1_000, false);
+        reads(&mut yielding, 1_000, false);
         // After the next attempt, every turn except those of the poll includes a check.
-        assert!(looks(&mut yielding, 1_700, true) >= 1_500);
+        assert!(reads(&mut yielding, 1_700, true) >= 1_500);
         let mut in_a_row = 0;
         while yielding.is_read_due() {
             yielding.after_read(true);
             in_a_row += 1;
         }
-        assert!(in_a_row <= usize::from(LOOKS_A_POLL));
+        assert!(in_a_row <= usize::from(READS_A_POLL));
     }
 
     #[test]
@@ -196,7 +196,7 @@ mod tests {
         let (slice, moment) = (Duration::from_millis(4), Duration::from_micros(3));
         assert!(yields(&mut yielding, 1_000, slice) <= 3);
         assert!(yields(&mut yielding, 100_000, slice) <= 10);
-        assert_eq!(looks(&mut yielding, 100, true), 0, "a look needs a yield before it");
+        assert_eq!(reads(&mut yielding, 100, true), 0, "a look needs a yield before it");
         let kept_for = yielding.kept_for;
         yielding.after_wakes(|| 1);
         assert_eq!(yielding.kept_for, kept_for - 1, "nor does it yield after it has woken callers");

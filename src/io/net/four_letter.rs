@@ -150,8 +150,8 @@ mod tests {
                 stream.write_all(answer).unwrap();
             })
         };
-        assert_eq!(ask_any(&[reads_half(b"rw")], "isro", in_time(), plain()).unwrap(), "rw");
-        let error = ask_any(&[reads_half(b"")], "isro", in_time(), plain()).unwrap_err();
+        assert_eq!(query_any(&[reads_half(b"rw")], "isro", in_time(), plain()).unwrap(), "rw");
+        let error = query_any(&[reads_half(b"")], "isro", in_time(), plain()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionReset, "no answer at all");
     }
 
@@ -166,7 +166,7 @@ mod tests {
             stream.shutdown(std::net::Shutdown::Write).unwrap();
             stream.read_to_end(&mut Vec::new()).unwrap();
         });
-        assert_eq!(ask_address(&slow, "isro", begin_by, in_time(), plain()).unwrap(), "rw");
+        assert_eq!(query_address(&slow, "isro", begin_by, in_time(), plain()).unwrap(), "rw");
     }
 
     #[test]
@@ -176,9 +176,9 @@ mod tests {
             let _ = stream.read_to_end(&mut Vec::new());
         });
         let deadline = Instant::now() + Duration::from_millis(200);
-        let error = ask_any(&[holds], "isro", deadline, plain()).unwrap_err();
+        let error = query_any(&[holds], "isro", deadline, plain()).unwrap_err();
         assert_eq!(error.to_string(), "timed out");
-        let error = ask_any(&[holds], "isro", Instant::now(), plain()).unwrap_err();
+        let error = query_any(&[holds], "isro", Instant::now(), plain()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }
 
@@ -193,7 +193,8 @@ mod tests {
             stream.read_exact(&mut word).unwrap();
             stream.write_all(b"rw").unwrap();
         });
-        let answer = ask_any(&addresses, "isro", Instant::now() + Duration::from_secs(2), plain());
+        let answer =
+            query_any(&addresses, "isro", Instant::now() + Duration::from_secs(2), plain());
         assert_eq!(answer.unwrap(), "rw");
         server.join().unwrap();
     }

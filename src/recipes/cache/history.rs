@@ -297,10 +297,10 @@ mod tests {
         table.put("/a/y", 7, 7);
         table.put("/a", 1, 6);
         assert_eq!(table.next(0), None, "none of it is settled");
-        table.history.settled(6);
+        table.history.complete_up_to(6);
         assert_eq!(table.next(0), news(5, &["+/a/x"]));
         assert_eq!(table.next(5), None, "7 is not settled");
-        table.history.settled(7);
+        table.history.complete_up_to(7);
         assert_eq!(table.next(5), news(7, &["+/a/y", "=/a/z"]));
         assert_eq!(table.next(7), None);
         assert_eq!(table.next(2), news(5, &["+/a/x"]));
@@ -314,13 +314,13 @@ mod tests {
         assert_eq!(table.next(5), None);
         // Set again before it is settled, each time.
         table.put("/a/x", 1, 20);
-        table.history.settled(10);
+        table.history.complete_up_to(10);
         assert_eq!(table.next(5), news(10, &["=/a/x"]));
         assert_eq!(table.next(10), None);
         table.put("/a/x", 1, 30);
-        table.history.settled(20);
+        table.history.complete_up_to(20);
         assert_eq!(table.next(10), news(20, &["=/a/x"]));
-        table.history.settled(30);
+        table.history.complete_up_to(30);
         assert_eq!(table.next(20), news(30, &["=/a/x"]));
         assert_eq!(table.next(30), None);
     }
@@ -332,7 +332,7 @@ mod tests {
         assert_eq!(table.next(5), None);
         table.put("/a/x", 1, 20);
         table.put("/a/y", 1, 8);
-        table.history.settled(10);
+        table.history.complete_up_to(10);
         assert_eq!(table.next(5), news(8, &["=/a/y"]));
         assert_eq!(table.next(8), news(10, &["=/a/x"]));
     }
@@ -342,14 +342,14 @@ mod tests {
         let mut table = Table::new();
         table.put("/a/x", 1, 10);
         table.put("/a/y", 1, 11);
-        table.history.settled(11);
+        table.history.complete_up_to(11);
         table.remove("/a/x");
         assert_eq!(table.next(5), news(5, &["-/a/x"]));
         assert_eq!(table.next(5), news(11, &["=/a/y"]));
         // One that was made again meanwhile is not gone.
         table.remove("/a/y");
         table.put("/a/y", 14, 14);
-        table.history.settled(14);
+        table.history.complete_up_to(14);
         assert_eq!(table.next(11), news(14, &["+/a/y"]));
     }
 
@@ -374,10 +374,10 @@ mod tests {
         table.history.listed(&"/a".into(), &stat(2, 9));
         table.history.listed(&"/a/x".into(), &stat(3, 9));
         table.put("/a/x", 3, 8);
-        table.history.settled(9);
+        table.history.complete_up_to(9);
         table.history.filled();
         table.history.listed(&"/a".into(), &stat(2, 12));
-        table.history.settled(12);
+        table.history.complete_up_to(12);
         assert_eq!(table.next(0), news(8, &["+/a/x"]));
         assert_eq!(table.next(8), None, "who knew nothing misses nothing");
         assert_eq!(table.next(4), news(8, &["=/a/x"]));
@@ -394,26 +394,26 @@ mod tests {
         table.history.listed(&"/a/x".into(), &stat(8, 9));
         table.put("/a/x", 8, 8);
         table.put("/a/x/y", 9, 9);
-        table.history.settled(9);
+        table.history.complete_up_to(9);
         table.history.filled();
         assert_eq!(table.next(5), news(8, &["+/a/x", "?/a"]));
         assert_eq!(table.next(8), news(9, &["+/a/x/y"]));
         // Somebody who comes with 8 from elsewhere may have known other children of it.
         let mut other = Table::new();
         other.history.listed(&"/a".into(), &stat(8, 9));
-        other.history.settled(9);
+        other.history.complete_up_to(9);
         assert_eq!(other.next(8), news(9, &["?/a"]));
     }
 
     #[test]
     fn nothing_is_settled_in_a_new_session() {
         let mut table = Table::new();
-        table.history.settled(20);
-        table.history.unsettled();
+        table.history.complete_up_to(20);
+        table.history.incomplete();
         table.put("/a/x", 1, 10);
         assert_eq!(table.next(5), None);
         assert_eq!(table.history.known(), 20);
-        table.history.settled(10);
+        table.history.complete_up_to(10);
         assert_eq!(table.next(5), news(10, &["=/a/x"]));
     }
 }

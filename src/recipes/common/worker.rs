@@ -217,8 +217,8 @@ mod tests {
         });
         let worker = worker.expect("a thread");
         let pauses: Vec<_> = receiver.iter().collect();
-        assert_eq!(pauses, [FIRST_PAUSE, FIRST_PAUSE * 2, Duration::ZERO]);
-        worker.wait_end(None, "nobody", "/").expect("nothing is wrong");
+        assert_eq!(pauses, [FAILED.first, FAILED.first * 2, Duration::ZERO]);
+        worker.wait_end(Deadline::NEVER, "nobody", "/").expect("nothing is wrong");
         assert!(worker.failure().is_none());
     }
 
@@ -226,7 +226,7 @@ mod tests {
     fn close_ends_a_pause_and_the_end_of_the_client_ends_the_thread() {
         let (sender, receiver) = channel();
         let worker = Worker::start("zk-test", &Arc::default(), move |work| {
-            work.progress.lock().pause = LAST_PAUSE;
+            work.progress.lock().pause = FAILED.longest;
             sender.send(()).expect("the test waits");
             work.after_round(Err(refused()), true)?;
             assert!(work.is_closed());
@@ -239,8 +239,8 @@ mod tests {
         }
         assert!(worker.is_running());
         worker.close();
-        let deadline = Instant::now() + LAST_PAUSE / 2;
-        let ended = worker.wait_end(Some(deadline), "nobody", "/");
+        let deadline = Deadline::after(FAILED.longest / 2);
+        let ended = worker.wait_end(deadline, "nobody", "/");
         assert!(matches!(ended, Err(Error::Closed { .. })), "{ended:?}");
     }
 }

@@ -380,7 +380,7 @@ fn first_attempt_comes_at_once_and_the_next_ones_spread() {
     let mut first = Vec::new();
     let mut sixth = Vec::new();
     for _ in 0..500 {
-        let mut backoff = Backoff::default();
+        let mut backoff = ReconnectDelay::default();
         let waits: Vec<_> = (0..7).map(|_| backoff.next(1, &mut rng)).collect();
         assert_eq!(waits[0], Duration::ZERO);
         for (n, full_ms) in [(1, 50), (2, 100), (3, 200), (4, 400), (5, 800), (6, 1_000)] {
@@ -398,13 +398,13 @@ fn first_attempt_comes_at_once_and_the_next_ones_spread() {
 #[test]
 fn backoff_never_overflows() {
     let mut rng = Rng::with_seed(1);
-    let mut backoff = Backoff::default();
+    let mut backoff = ReconnectDelay::default();
     for n in 0..1_000_000 {
         let wait = backoff.next(1, &mut rng);
         assert!(wait <= MAX_DELAY && (n < 6 || wait >= MAX_DELAY / 2), "wait {n} is {wait:?}");
     }
     for attempts in [31, 32, 33, 64, u32::MAX - 1, u32::MAX] {
-        let wait = Backoff { attempts }.next(1, &mut rng);
+        let wait = ReconnectDelay { attempts }.next(1, &mut rng);
         assert!(wait >= MAX_DELAY / 2 && wait <= MAX_DELAY, "{attempts}: {wait:?}");
     }
     backoff.reset();

@@ -258,21 +258,6 @@ mod tests {
     }
 
     #[test]
-    fn server_is_asked_until_it_says_no_or_hangs_up_twice_and_again_after_an_hour() {
-        let host = |port| Host { name: "h".into(), port };
-        let (mut old, now) = (OldServers::default(), Instant::now());
-        old.add(&host(1), true, now);
-        old.add(&host(2), false, now);
-        assert!(!old.contains(&host(1), now) && old.contains(&host(2), now));
-        old.add(&host(1), true, now);
-        assert!(old.contains(&host(1), now) && !old.contains(&host(1), now + RECHECK_AFTER));
-        old.add(&host(3), true, now);
-        old.remove(&host(3));
-        old.add(&host(3), true, now);
-        assert!(!old.contains(&host(3), now));
-    }
-
-    #[test]
     fn node_that_has_grown_is_no_longer_small() {
         let mut policy = MergePolicy::new();
         policy.learn();

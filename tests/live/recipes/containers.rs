@@ -109,7 +109,7 @@ fn parents_are_persistent_where_containers_are_unknown() {
     assert!(guard.is_held());
     guard.release().expect("held");
     let asked = proxy.counts().to_server.ops;
-    // Some more than the nodes: what met the end of a connection is asked again.
-    assert!(asked[&ops::CREATE_CONTAINER] >= 2 && asked[&ops::CREATE] >= 2, "{asked:?}");
+    // The client remembers that this session has no containers.
+    assert!(asked[&ops::CREATE_CONTAINER] == 1 && asked[&ops::CREATE] >= 2, "{asked:?}");
     assert_eq!(children(&env, "/app"), ["lock"]);
 }

@@ -18,6 +18,7 @@ mod barriers;
 mod between_sessions;
 mod between_steps;
 pub(crate) mod cache;
+mod calls;
 mod chroots;
 mod containers;
 mod deadlines;

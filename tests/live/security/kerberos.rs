@@ -72,7 +72,7 @@ fn silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
         proxy.cut();
         await_state(&states, SessionState::Disconnected);
         let start = Instant::now();
-        let _ = client.clone().close();
+        let _ = client.close();
         in_time(start.elapsed(), Duration::from_secs(3));
         kdc.resume();
     });

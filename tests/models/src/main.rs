@@ -9,7 +9,6 @@
 //! The checker is exhaustive up to a number of preemptions, given beside each model: more find
 //! more, and take longer.
 
-mod event_queue;
 mod group_wait;
 mod in_flight_limit;
 mod slots;
@@ -57,14 +56,8 @@ fn main() {
     let wanted = arguments.next().unwrap_or_default();
     // A second argument bounds the preemptions, for a quick look.
     let most = arguments.next().map_or(usize::MAX, |most| most.parse().expect("a number"));
-    let models = [
-        slots::MODELS,
-        event_queue::MODELS,
-        group_wait::MODELS,
-        in_flight_limit::MODELS,
-        wake_flag::MODELS,
-    ]
-    .concat();
+    let models =
+        [slots::MODELS, group_wait::MODELS, in_flight_limit::MODELS, wake_flag::MODELS].concat();
     for (name, preemptions, model) in models {
         if !name.contains(&wanted) {
             continue;

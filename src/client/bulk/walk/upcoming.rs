@@ -351,8 +351,8 @@ mod tests {
         }
     }
 
-    /// Walks with three rounds in flight. Each `again`th read has to be repeated. Returns the paths,
-    /// the most reads that were in flight and the most bytes that were held.
+    /// Walks with three rounds in flight. Each `again`th read has to be repeated. Returns the
+    /// paths, the most reads that were in flight and the most bytes that were held.
     fn walk(
         tree: &Tree,
         mut upcoming: Upcoming,

@@ -137,5 +137,5 @@ fn callback_of_a_request_that_comes_after_the_end_is_not_called() {
     let submit = bench.submit_of(token, 5, None);
     drop(bench.io);
     assert!(bench.shared.command(Command::Submit(submit)).is_err());
-    assert!(bench.events.drain().is_empty(), "its caller has the error already");
+    assert!(bench.events.is_empty(), "its caller has the error already");
 }

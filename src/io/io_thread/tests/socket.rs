@@ -116,7 +116,8 @@ fn server_is_left_at_once_or_after_a_second_without_the_replies() {
     assert_eq!(failure(&slot), Some(Failure::ConnectionLoss { sent: true }));
 }
 
-/// A client whose first attempt has been prepared. The test holds the result back, as a disk that hangs would.
+/// A client whose first attempt has been prepared. The test holds the result back, as a disk that
+/// hangs would.
 #[cfg(feature = "tls")]
 fn preparing(listener: &TcpListener) -> (Bench, Command) {
     use crate::io::security::tls::settings::{Tls, Verify};

@@ -351,7 +351,7 @@ mod tests {
         -----END CERTIFICATE-----";
 
     #[test]
-    fn s13_names_are_those_of_certificates() {
+    fn names_are_those_of_certificates() {
         assert_eq!(name("fe80::1%eth0").as_deref(), Ok("fe80::1"));
         assert_eq!(name("::1").as_deref(), Ok("::1"));
         assert_eq!(name("10.0.0.1").as_deref(), Ok("10.0.0.1"));

@@ -64,7 +64,7 @@ mod tests {
     fn unreadable_nodes_are_due_after_pauses_that_grow_and_begin_anew_with_a_new_one() {
         let mut nodes = Unreadable::default();
         let (one, other) = (Arc::from("/a"), Arc::from("/b"));
-        assert!(nodes.due(Instant::now() + LAST_PAUSE).is_empty());
+        assert!(nodes.due(Instant::now() + UNREADABLE.longest).is_empty());
         assert!(nodes.add(&one) && !nodes.add(&one));
         assert!(nodes.due(Instant::now()).is_empty());
         let mut now = Instant::now();
@@ -75,9 +75,9 @@ mod tests {
             nodes.add(&one);
         }
         assert!(nodes.add(&other));
-        assert_eq!(nodes.due(Instant::now() + FIRST_PAUSE).len(), 2);
+        assert_eq!(nodes.due(Instant::now() + UNREADABLE.first).len(), 2);
         assert!(nodes.remove("/a") && nodes.remove("/b") && !nodes.remove("/b"));
-        assert!(nodes.due(now + LAST_PAUSE * 2).is_empty());
+        assert!(nodes.due(now + UNREADABLE.longest * 2).is_empty());
         assert_eq!(nodes.at, None);
     }
 }

@@ -91,7 +91,7 @@ mod tests {
 
     fn read(kept: Kept, data: &[u8]) -> Result<u32> {
         let limit = Limit { own: 3, kept };
-        limit.read(data, &Call::of_thread(&|| false, "acquire", "/sem"))
+        limit.read(data).map_err(|why| Error::Recipe { why, at: crate::At::new("acquire", "/sem") })
     }
 
     fn why(result: Result<u32>) -> RecipeError {

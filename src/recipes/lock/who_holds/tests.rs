@@ -76,7 +76,7 @@ fn first_holds_and_each_other_waits_for_the_one_before() {
 }
 
 #[test]
-fn e7_used_up_parent_waits_for_sound_contenders_and_gives_up_for_strangers() {
+fn used_up_parent_waits_for_sound_contenders_and_gives_up_for_strangers() {
     let sound = [lock("a", 7), lock("b", i32::MAX - 1), lock("c", i32::MAX), lock("d", -5)];
     assert_eq!(rest(&sound), Rest::Valid(&sound[1]));
     assert_eq!(rest(&sound[2..]), Rest::Exhausted);
@@ -107,9 +107,9 @@ fn names_of_all_clients_are_read() {
 }
 
 // Every way to take the wrong part of the name for the order: a session id or GUID that sorts
-// the other way (ZOOKEEPER-2931), a longer prefix, digits before the pattern.
+// the other way, a longer prefix, digits before the pattern.
 #[test]
-fn e6_order_is_by_sequence_whatever_stands_before_it() {
+fn order_is_by_sequence_whatever_stands_before_it() {
     let names = children(&[
         "_c_ffffffff-lock-0000000004",
         "0000000000__lock__0000000005",
@@ -131,7 +131,7 @@ fn e6_order_is_by_sequence_whatever_stands_before_it() {
 }
 
 #[test]
-fn e6_go_lock_is_predecessor_of_kazoo_lock() {
+fn go_lock_is_predecessor_of_kazoo_lock() {
     // Kazoo's own vectors, `test_lock.py:TestSequence`.
     let go = "_c_8eb33557-3c2f-4a3c-8eb3-35573c2f4a3c-lock-0000000031";
     let kazoo = "514e5a831836450cb1a56c741e990fd8__lock__0000000032";
@@ -143,7 +143,7 @@ fn e6_go_lock_is_predecessor_of_kazoo_lock() {
 }
 
 #[test]
-fn e6_junk_is_ignored() {
+fn junk_is_ignored() {
     for junk in [
         "",
         "config",
@@ -234,7 +234,7 @@ fn as_many_hold_as_there_are_leases() {
 }
 
 #[test]
-fn e7_exhausted_number_never_claims() {
+fn exhausted_number_never_claims() {
     // As a 3.8.0 server gives them out at its end: the same number to all, or the wrap.
     for sequence in [i32::MAX, i32::MIN, i32::MIN + 1, -1_000_000_000, -999_999_999, -1] {
         for style in [
@@ -260,7 +260,7 @@ fn e7_exhausted_number_never_claims() {
 // The pattern tells the sign from a dash: `-1234567890` after `__lock__` is negative, after
 // `-lock` it is not.
 #[test]
-fn e7_minus_sign_is_distinguished_from_the_dash_of_the_pattern() {
+fn minus_sign_is_distinguished_from_the_dash_of_the_pattern() {
     for (name, sequence) in [
         ("x__lock__1234567890", 1_234_567_890),
         ("x__lock__-1234567890", -1_234_567_890),
@@ -277,7 +277,7 @@ fn e7_minus_sign_is_distinguished_from_the_dash_of_the_pattern() {
 }
 
 #[test]
-fn e7_sound_contender_does_not_wait_for_exhausted_ones() {
+fn sound_contender_does_not_wait_for_exhausted_ones() {
     let sound = lock("z", i32::MAX - 1);
     let worn: Vec<_> = [i32::MAX, i32::MAX, i32::MIN, -1]
         .iter()
@@ -297,7 +297,7 @@ fn e7_sound_contender_does_not_wait_for_exhausted_ones() {
 }
 
 #[test]
-fn e7_order_agrees_with_the_circle_over_any_half_of_it_that_starts_sound() {
+fn order_agrees_with_the_circle_over_any_half_of_it_that_starts_sound() {
     let step = 1 << 27;
     for start in (0..i32::MAX - step).step_by(1 << 27) {
         for ahead in [1, 2, step, i32::MAX] {
@@ -339,7 +339,7 @@ fn junk() -> impl Strategy<Value = Vec<String>> {
 
 proptest! {
     #[test]
-    fn e7_never_two_holders(names in group()) {
+    fn never_two_holders(names in group()) {
         let holding = holders(&names, 1);
         if holding.iter().any(|holder| holder.kind == Kind::Exclusive) {
             prop_assert_eq!(holding.len(), 1, "{:?}", holding);
@@ -413,7 +413,7 @@ proptest! {
     }
 
     #[test]
-    fn e6_junk_never_matters(names in group(), junk in junk(), at in any::<Index>()) {
+    fn junk_never_matters(names in group(), junk in junk(), at in any::<Index>()) {
         let mut mixed = names.clone();
         let at = at.index(names.len() + 1);
         mixed.splice(at..at, junk);

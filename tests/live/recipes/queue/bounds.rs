@@ -312,7 +312,8 @@ fn those_who_wait_for_room_ask_only_when_something_changed() {
     const WAITING: usize = 4;
     let env = TestEnv::new();
     let proxy = env.proxy();
-    let client = env.through(&proxy).connect().expect("serves");
+    // Equal reads that are merged would count as one.
+    let client = env.through(&proxy).merge_reads(false).connect().expect("serves");
     let ours = queue(&client, 1);
     ours.put("x").expect("room");
     proxy.reset_counts();

@@ -5,14 +5,14 @@
 pub(crate) mod completion;
 #[path = "../../../../../src/io/handoff/event.rs"]
 pub(crate) mod event;
-#[path = "../../../../../src/io/handoff/event_queue.rs"]
-pub(crate) mod event_queue;
 #[path = "../../../../../src/io/handoff/group_wait.rs"]
 pub(crate) mod group_wait;
 #[path = "../../../../../src/io/handoff/in_flight_limit.rs"]
 pub(crate) mod in_flight_limit;
 #[path = "../../../../../src/io/handoff/slot.rs"]
 pub(crate) mod slot;
+#[path = "../../../../../src/io/handoff/waiters.rs"]
+pub(crate) mod waiters;
 #[path = "../../../../../src/io/handoff/wake_flag.rs"]
 pub(crate) mod wake_flag;
 

@@ -19,24 +19,58 @@ macro_rules! of_threads {
 pub(crate) use of_threads as thread_local;
 
 pub(crate) mod thread {
+    use std::sync::{Arc, Mutex};
     use std::time::Duration;
 
-    pub(crate) use loom::thread::{Thread, current};
+    /// The checker's `unpark` also ends a wait for a lock, wrongly. So it is called only for a thread
+    /// that is parked; any other gets a token. The checker does not switch threads inside the lock.
+    #[derive(Clone, Debug)]
+    pub(crate) struct Thread(loom::thread::Thread, Arc<Mutex<Parking>>);
+
+    #[derive(Debug, Default)]
+    struct Parking {
+        has_token: bool,
+        is_parked: bool,
+    }
+
+    loom::thread_local! {
+        static CURRENT: Thread = Thread(loom::thread::current(), Arc::default());
+    }
+
+    pub(crate) fn current() -> Thread {
+        CURRENT.with(Thread::clone)
+    }
+
+    impl Thread {
+        pub(crate) fn id(&self) -> loom::thread::ThreadId {
+            self.0.id()
+        }
+
+        pub(crate) fn unpark(&self) {
+            self.1.lock().unwrap().has_token = true;
+            if std::mem::take(&mut self.1.lock().unwrap().is_parked) {
+                self.0.unpark();
+            }
+        }
+    }
 
     /// Ends by an unpark or by the clock.
     pub(crate) fn park_timeout(limit: Duration) {
-        let until = super::clock::Instant::now() + limit;
-        super::clock::unpark_at_ticks(&current());
-        if super::clock::Instant::now() < until && !super::clock::is_running() {
+        let (until, Thread(thread, parking)) = (super::clock::Instant::now() + limit, current());
+        super::clock::unpark_at_ticks(&thread);
+        let is_early = super::clock::Instant::now() < until && !super::clock::is_running();
+        if is_early && !parking.lock().unwrap().has_token {
+            parking.lock().unwrap().is_parked = true;
             loom::thread::park();
         }
-        super::clock::forget(&current());
+        *parking.lock().unwrap() = Parking::default();
+        super::clock::forget(&thread);
     }
 }
 
 /// A clock that stands still until a model lets time pass.
 pub(crate) mod clock {
-    use std::ops::{Add, Sub};
+    use std::ops::Add;
     use std::sync::Mutex;
     use std::time::Duration;
 
@@ -63,15 +97,6 @@ pub(crate) mod clock {
 
         fn add(self, more: Duration) -> Self {
             Self(self.0 + more.as_millis() as usize)
-        }
-    }
-
-    /// For scripts/mistakes, which puts it in place of the sum.
-    impl Sub<Duration> for Instant {
-        type Output = Self;
-
-        fn sub(self, less: Duration) -> Self {
-            Self(self.0.saturating_sub(less.as_millis() as usize))
         }
     }
 

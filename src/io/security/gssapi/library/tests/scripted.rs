@@ -12,8 +12,8 @@ pub(crate) enum Verdict {
     Proved,
     NotProved,
     NeedsMore,
-    /// With this code of the mechanism: 0 is none, 1 has a text, 2 has an empty one, 3 stands for 0,
-    /// and all others are unknown.
+    /// With this code of the mechanism: 0 is none, 1 has a text, 2 has an empty one, 3 stands for
+    /// 0, and all others are unknown.
     Fails(u32),
 }
 

@@ -1,0 +1,74 @@
+//! What all recipes get from the one way in which they read, wait and clean up.
+
+use std::time::Duration;
+use std::{fs, thread};
+
+use zookeeper_blocking::recipes::{Cache, Counter, Lock, Party};
+use zookeeper_blocking::{Acl, Permissions, Version};
+
+use crate::fixtures::clients::patience;
+use crate::fixtures::locks::TestEnv;
+use crate::fixtures::nodes::{await_children, await_watchers};
+use crate::support::proxy::{Act, Kind, Pick, Way};
+use crate::support::wire::{code, op};
+
+#[test]
+fn clean_up_continues_after_a_refusal() {
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).connect().expect("serves");
+    let guard = Lock::new(&client, "/lock").expect("legal").acquire().expect("free");
+    let member = Party::new(&client, "/party").expect("legal").join().expect("joins");
+    let refuse = || proxy.once(Way::ToServer, Pick::Op(op::DELETE), 1, Act::Refuse(code::NO_AUTH));
+    (0..2).for_each(|_| refuse());
+    drop(guard);
+    await_children(&env, "/lock", 0);
+    (0..2).for_each(|_| refuse());
+    drop(member);
+    await_children(&env, "/party", 0);
+    assert_eq!(proxy.caught().len(), 4);
+}
+
+#[test]
+fn missing_node_is_confirmed_by_a_sync() {
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).merge_reads(false).connect().expect("serves");
+    let counter = Counter::<i64>::new(&client, "/count").expect("legal");
+    counter.set(7).expect("written");
+    proxy.reset_counts();
+    // As a server that lags replies.
+    proxy.once(Way::ToServer, Pick::Op(op::GET_DATA), 1, Act::Refuse(code::NO_NODE));
+    assert_eq!(counter.get().expect("read"), 7);
+    assert!(proxy.seen().iter().any(|seen| seen.kind == Kind::Op(op::SYNC)));
+}
+
+#[test]
+fn waiter_gets_the_lock_although_the_server_hides_the_release() {
+    let env = TestEnv::new();
+    let (holder, waiter) = (env.client(), env.client());
+    let guard = Lock::new(&holder, "/lock").expect("legal").acquire().expect("free");
+    let lock = Lock::new(&waiter, "/lock").expect("legal");
+    let waiting = thread::spawn(move || lock.acquire_timeout(Duration::from_secs(30) + patience()));
+    await_watchers(&env, guard.path(), 1);
+    let unreadable = Acl::world(Permissions::ADMIN);
+    holder.set_acl(guard.path(), [unreadable], Version::Any).expect("allowed");
+    guard.release().expect("released");
+    waiting.join().expect("no panic").expect("it reads the node again");
+}
+
+#[test]
+fn idle_wait_does_not_poll() {
+    let sleeps = || {
+        let status = fs::read_to_string("/proc/thread-self/status").expect("Linux");
+        let count = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
+        count.expect("listed").trim().parse::<u64>().expect("a number")
+    };
+    let env = TestEnv::new();
+    let client = env.client();
+    let cache = Cache::open(&client, "/idle").expect("opens");
+    let (events, before) = (cache.subscribe(), sleeps());
+    events.recv_timeout(Duration::from_secs(3)).expect_err("nothing changes");
+    let slept = sleeps() - before;
+    assert!(slept < 20, "{slept} sleeps");
+}
