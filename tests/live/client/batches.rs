@@ -169,7 +169,7 @@ fn a_batch_keeps_its_deadline_and_its_place_among_other_calls() {
 #[test]
 fn ten_thousand_creates_in_one_batch() {
     // One deadline covers all of them, and the server may be busy.
-    let zk = client(&fresh_chroot()).with_timeout(std::time::Duration::from_secs(300));
+    let zk = client(&fresh_chroot()).with_timeout(Duration::from_secs(300));
     let batch = zk.submit_all((0..10_000).map(|n| op::Create::new(name(n)))).expect("sound");
     assert_eq!(batch.len(), 10_000);
     for (n, created) in batch.enumerate() {

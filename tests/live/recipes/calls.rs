@@ -54,7 +54,7 @@ fn waiter_gets_the_lock_although_the_server_hides_the_release() {
     let unreadable = Acl::world(Permissions::ADMIN);
     holder.set_acl(guard.path(), [unreadable], Version::Any).expect("allowed");
     guard.release().expect("released");
-    waiting.join().expect("no panic").expect("it reads the node again");
+    drop(waiting.join().expect("no panic").expect("it reads the node again"));
 }
 
 #[test]
