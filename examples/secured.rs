@@ -1,8 +1,6 @@
-//! Connects by TLS with a client certificate, logs in with a password, and creates a node for
-//! itself.
+//! Connects by TLS with a client certificate, logs in with a password, and creates a node for itself.
 //!
-//! Run it:
-//! `cargo run --features tls,sasl --example secured -- "$(scripts/zk-server start --mtls --sasl)"`
+//! Run it: `cargo run --features tls,sasl --example secured -- "$(scripts/zk-server start --mtls --sasl)"`
 
 use zookeeper_blocking::{Acl, Client, CreateMode, Result, Sasl, Tls, op};
 

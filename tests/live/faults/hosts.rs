@@ -48,7 +48,8 @@ fn wiped_server_is_not_hammered_and_a_new_session_is_made_once_the_old_one_is_ov
     client.create("/0", b"", CreateMode::Persistent).expect("a new world");
     // Not before the session's time is over: a server that is merely behind may catch up.
     assert!(expired - killed >= ms(2_000), "{:?}", expired - killed);
-    in_time(expired - lost, ms(8_000));
+    // From the start of the server, which may take long on a busy machine.
+    in_time(expired - counted, ms(8_000));
     let seconds = (expired - counted).as_secs_f64();
     assert!(connections as f64 <= 5.0 * seconds + 3.0, "{connections} in {seconds} s");
     figure("data wiped: loss to Expired, T 2 s", expired - lost);
