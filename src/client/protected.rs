@@ -91,7 +91,7 @@ impl Client {
                 Ok(created) => break Some(created),
                 Err(error) => error,
             };
-            if let Some((path, stat)) = attempts.recover(error, self, call)? {
+            if let Some((path, stat)) = attempts.recover(error, |_| true, self, call)? {
                 let is_own = stat.ephemeral_owner == self.session_id() || !create.is_ephemeral();
                 break is_own.then_some(Created { path, zxid: stat.czxid, stat: Some(stat) });
             }
@@ -158,10 +158,11 @@ impl<'a> UniqueCreate<'a> {
     }
 
     /// Handles the `error` of an attempt. Returns the node if it was created all the same, and
-    /// `None` if the create has to be sent again.
+    /// `None` if the create has to be sent again. Only a node that `is_own` accepts is found.
     pub(crate) fn recover(
         &mut self,
         error: Error,
+        is_own: impl Fn(&Stat) -> bool,
         client: &Client,
         call: &Call<'_>,
     ) -> Result<Option<(String, Stat)>> {
@@ -181,7 +182,7 @@ impl<'a> UniqueCreate<'a> {
         };
         for name in names.iter().filter(|name| name.starts_with(self.unique)) {
             let path = path::join(self.parent, name);
-            if let Some(stat) = call.read(client, op::Exists::new(path.as_str()))? {
+            if let Some(stat) = call.read(client, op::Exists::new(path.as_str()))?.filter(&is_own) {
                 return Ok(Some((path, stat)));
             }
         }

@@ -157,7 +157,8 @@ impl ProtectedNode {
             parent.create(&call.auxiliary(), session, options.parent)?;
             return Ok(None);
         }
-        let found = attempts.recover(error, session, call)?;
+        let is_own = |stat: &Stat| stat.ephemeral_owner == session.id();
+        let found = attempts.recover(error, is_own, session, call)?;
         found.map(|(path, stat)| Self::of(session, path, &stat, call)).transpose()
     }
 
