@@ -54,9 +54,11 @@ pub(crate) mod thread {
         }
     }
 
-    /// Ends by an unpark or by the clock.
+    /// Ends by an unpark or by the clock. The limit counts from the time that the thread has read
+    /// last, because no more time passes after a tick.
     pub(crate) fn park_timeout(limit: Duration) {
-        let (until, Thread(thread, parking)) = (super::clock::Instant::now() + limit, current());
+        let (until, Thread(thread, parking)) =
+            (super::clock::Instant::last_read() + limit, current());
         super::clock::unpark_at_ticks(&thread);
         let is_early = super::clock::Instant::now() < until && !super::clock::is_running();
         if is_early && !parking.lock().unwrap().has_token {
@@ -70,6 +72,7 @@ pub(crate) mod thread {
 
 /// A clock that stands still until a model lets time pass.
 pub(crate) mod clock {
+    use std::cell::Cell;
     use std::ops::Add;
     use std::sync::Mutex;
     use std::time::Duration;
@@ -84,7 +87,14 @@ pub(crate) mod clock {
     impl Instant {
         pub(crate) fn now() -> Self {
             // Each look sees the present: the clocks of a machine do not run apart.
-            Self(NOW.fetch_add(0, Ordering::AcqRel))
+            let now = Self(NOW.fetch_add(0, Ordering::AcqRel));
+            LAST_READ.with(|last| last.set(now));
+            now
+        }
+
+        /// Returns the time that this thread has read last.
+        pub(crate) fn last_read() -> Self {
+            LAST_READ.with(Cell::get)
         }
 
         pub(crate) fn saturating_duration_since(self, earlier: Self) -> Duration {
@@ -98,6 +108,10 @@ pub(crate) mod clock {
         fn add(self, more: Duration) -> Self {
             Self(self.0 + more.as_millis() as usize)
         }
+    }
+
+    loom::thread_local! {
+        static LAST_READ: Cell<Instant> = Cell::new(Instant(0));
     }
 
     loom::lazy_static! {
