@@ -32,6 +32,8 @@ use crate::client::session::Session;
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
+#[cfg(doc)]
+use crate::error::RecipeError;
 use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::acl::Acl;
