@@ -16,7 +16,6 @@
 //! | `partition.wait_change(timeout)` | [`wait_change`](membership::Partition::wait_change)`(&PartitionState::Acquired, timeout)`, which returns `None` if nothing has changed |
 //! | `item.priority` as an `i32` | an `Option<i32>`. `None` replaces `i32::MIN` in Curator's layout, and 0 in a simple queue |
 //! | `queue.put(&data)` with a `&Vec<u8>`, a `&String`, an `Arc<[u8]>` or another `AsRef<[u8]>`; also `put_timeout` and `try_put` | `queue.put(&data[..])`, or pass a `Vec<u8>` or a `String` by value |
-//! | `&lock` for `DelayedLock::new` and the methods of `MultiLock`; `&cache` for the constructors of `Picker` | `lock.clone()`, `cache.clone()` |
 //! | another crate's byte type for `auth`, `add_auth` or `SessionCredentials::new` | `Vec::from(bytes)` |
 //! | `configuration.on_change(f)` where a `()` is expected | `let _ = configuration.on_change(f);` after a deprecated constructor. After `open`, keep the result |
 //! | `GlobChange::Deleted { path, before }` | `Deleted { path, stat }`. Keep the data yourself if you need it |
@@ -27,15 +26,13 @@
 //!
 //! ```no_run
 //! use std::time::Duration;
-//! use zookeeper_blocking::recipes::{DataWatch, DelayedLock, Lease, Lock, Queue};
+//! use zookeeper_blocking::recipes::{DataWatch, Lease, Queue};
 //! use zookeeper_blocking::{Client, op};
 //!
 //! let zk = Client::connect("localhost:2181")?;
 //! let minute = Duration::from_secs(60);
 //! let lease = Lease::new(&zk, "/app/lease", minute)?.identifier("worker 7");
 //! let subscription = DataWatch::new(&zk, "/app/colour")?.on_change(|node| println!("{node:?}"))?;
-//! let lock = Lock::new(&zk, "/app/lock")?;
-//! let delayed = DelayedLock::new(lock.clone(), minute);
 //! let job = String::from("resize 7.png");
 //! Queue::new(&zk, "/app/jobs")?.put(&job[..])?;
 //! let names: Vec<String> = Vec::from(zk.call(op::GetChildren::new("/app"))?);

@@ -1,5 +1,6 @@
 //! `Picker`: which instance of a service to ask.
 
+use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -47,20 +48,20 @@ enum Strategy {
 
 impl Picker {
     /// Picks a random instance each time.
-    pub fn random(cache: ServiceCache) -> Self {
-        Self::of(cache, Strategy::Random)
+    pub fn random(cache: impl Borrow<ServiceCache>) -> Self {
+        Self::of(cache.borrow().clone(), Strategy::Random)
     }
 
     /// Picks one instance after the other, in the order of their ids.
-    pub fn round_robin(cache: ServiceCache) -> Self {
+    pub fn round_robin(cache: impl Borrow<ServiceCache>) -> Self {
         // Programs that start together must not all begin with the same one.
         let first = AtomicUsize::new(fastrand::usize(..));
-        Self::of(cache, Strategy::RoundRobin(first))
+        Self::of(cache.borrow().clone(), Strategy::RoundRobin(first))
     }
 
     /// Picks a random instance, and the same one again while it is registered and not down.
-    pub fn sticky(cache: ServiceCache) -> Self {
-        Self::of(cache, Strategy::Sticky(Mutex::default()))
+    pub fn sticky(cache: impl Borrow<ServiceCache>) -> Self {
+        Self::of(cache.borrow().clone(), Strategy::Sticky(Mutex::default()))
     }
 
     fn of(cache: ServiceCache, strategy: Strategy) -> Self {

@@ -10,6 +10,7 @@
 //! the holder creates before it acts, and deletes in the same transaction that releases the lock.
 //! The next holder knows from a marker that is still there that the one before it failed.
 
+use std::borrow::Borrow;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -100,8 +101,8 @@ impl DelayedLock {
     /// this handle. The delay is rounded down to whole milliseconds.
     ///
     /// [`cancel`](Self::cancel) on this handle does not affect clones of `lock`.
-    pub fn new(lock: Lock, delay: Duration) -> Self {
-        let queue = lock.queue();
+    pub fn new(lock: impl Borrow<Lock>, delay: Duration) -> Self {
+        let queue = lock.borrow().clone().queue();
         let queue = LockQueue { target: queue.target.apart(), ..queue };
         Self { queue, delay, found: Arc::default() }
     }

@@ -1,5 +1,6 @@
 //! Several locks acquired together or not at all.
 
+use std::borrow::Borrow;
 use std::fmt;
 use std::time::{Duration, Instant};
 
@@ -53,18 +54,18 @@ impl MultiLock {
     }
 
     /// Adds a lock.
-    pub fn lock(self, lock: Lock) -> Self {
-        self.with(lock.queue())
+    pub fn lock(self, lock: impl Borrow<Lock>) -> Self {
+        self.with(lock.borrow().clone().queue())
     }
 
     /// Adds a read lock.
-    pub fn read_lock(self, lock: ReadLock) -> Self {
-        self.with(lock.queue())
+    pub fn read_lock(self, lock: impl Borrow<ReadLock>) -> Self {
+        self.with(lock.borrow().clone().queue())
     }
 
     /// Adds a write lock.
-    pub fn write_lock(self, lock: WriteLock) -> Self {
-        self.with(lock.queue())
+    pub fn write_lock(self, lock: impl Borrow<WriteLock>) -> Self {
+        self.with(lock.borrow().clone().queue())
     }
 
     fn with(mut self, queue: LockQueue) -> Self {
