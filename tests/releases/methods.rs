@@ -122,3 +122,23 @@ fn discovery_exposes_its_node_and_its_cache() -> Result<()> {
     assert!(discovery.cache("web")?.nodes().get("/services/web/one").is_some());
     Ok(())
 }
+
+#[test]
+fn locks_and_caches_are_taken_by_reference() -> Result<()> {
+    use zookeeper_blocking::recipes::{DelayedLock, MultiLock, Picker, ReadLock, WriteLock};
+
+    let chroot = fresh_chroot();
+    let zk = connect(&chroot);
+    let (lock, read, write) =
+        (Lock::new(&zk, "/a")?, ReadLock::new(&zk, "/b")?, WriteLock::new(&zk, "/c")?);
+    let all = MultiLock::new().lock(&lock).read_lock(&read).write_lock(&write).acquire()?;
+    assert_eq!((read.contenders()?.len(), write.contenders()?.len()), (1, 1));
+    assert!(DelayedLock::new(&lock, LONG).try_acquire()?.is_none());
+    all.release()?;
+    assert!(lock.contenders()?.is_empty());
+    let cache = Discovery::new(&zk, "/services")?.cache("mail")?;
+    for picker in [Picker::random(&cache), Picker::round_robin(&cache), Picker::sticky(&cache)] {
+        assert!(picker.pick().is_none());
+    }
+    Ok(())
+}
