@@ -11,12 +11,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::background::Background;
+use crate::client::call::read::Existence;
 use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, Created, Version};
 use crate::error::{Applied, Error, Result};
 use crate::io::random;
 use crate::path;
-use crate::proto::stat::Stat;
 
 impl Client {
     /// Creates a node with a unique name, so that it can be found again if the reply is lost. This
@@ -27,7 +27,8 @@ impl Client {
     /// contains the full path. After a lost reply, the client searches the parent's children for
     /// that name (after a `sync`) and creates the node again only if it is missing. So the node is
     /// created once or not at all. (An ephemeral node of an earlier session does not count, because
-    /// it is about to be deleted.)
+    /// it is about to be deleted.) If the client finds a node that it may not read, ZooKeeper since
+    /// 3.8.4 and 3.9.2 returns no stat. Then [`Created::zxid`] may be that of a later transaction.
     ///
     /// **Do not use it for nodes that other clients delete**, such as the items of a queue: a node
     /// that was deleted before the search is missing too, and is created a second time. A
@@ -91,9 +92,15 @@ impl Client {
                 Ok(created) => break Some(created),
                 Err(error) => error,
             };
-            if let Some((path, stat)) = attempts.recover(error, |_| true, self, call)? {
-                let is_own = stat.ephemeral_owner == self.session_id() || !create.is_ephemeral();
-                break is_own.then_some(Created { path, zxid: stat.czxid, stat: Some(stat) });
+            if let Some((path, found)) = attempts.recover(error, |_| true, self, call)? {
+                let stat = found.stat();
+                let is_own = match stat {
+                    _ if !create.is_ephemeral() => true,
+                    Some(stat) => stat.ephemeral_owner == self.session_id(),
+                    None => call.owns(self, &path)?,
+                };
+                let zxid = stat.map_or_else(|| self.last_zxid(), |stat| stat.czxid);
+                break is_own.then_some(Created { path, stat, zxid });
             }
         };
         attempts.finish();
@@ -162,10 +169,10 @@ impl<'a> UniqueCreate<'a> {
     pub(crate) fn recover(
         &mut self,
         error: Error,
-        is_own: impl Fn(&Stat) -> bool,
+        is_own: impl Fn(Existence) -> bool,
         client: &Client,
         call: &Call<'_>,
-    ) -> Result<Option<(String, Stat)>> {
+    ) -> Result<Option<(String, Existence)>> {
         // The attempt whose reply was lost has created the node after the search for it.
         let exists = self.is_unsure && error.is_node_exists();
         self.is_unsure |= error.applied() == Applied::Unknown;
@@ -182,8 +189,9 @@ impl<'a> UniqueCreate<'a> {
         };
         for name in names.iter().filter(|name| name.starts_with(self.unique)) {
             let path = path::join(self.parent, name);
-            if let Some(stat) = call.read(client, op::Exists::new(path.as_str()))?.filter(&is_own) {
-                return Ok(Some((path, stat)));
+            let found = call.exists(client, &path)?;
+            if found.exists() && is_own(found) {
+                return Ok(Some((path, found)));
             }
         }
         Ok(None)

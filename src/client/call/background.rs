@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use crate::backoff::{Backoff, jittered};
 use crate::client::call::pending::decode;
-use crate::client::call::read::Read;
+use crate::client::call::read::{Existence, Read};
 use crate::client::call::repeat::{Repeat, pause_after};
 use crate::client::call::submit::{Entry, decoding};
 use crate::client::op::{self, Operation, Version};
@@ -93,14 +93,55 @@ impl Background {
     /// Like [`delete_if_own`](Self::delete_if_own), for a node that is certainly there. `is_own`
     /// decides only about further attempts: by then another client may have the name.
     pub(crate) fn delete_own(&self, path: Arc<str>, is_own: IsOwn) {
-        let delete = op::Delete::new(path.to_string());
-        self.send(delete, Repeat::IfNotApplied, Duration::ZERO, move |background, deleted| {
-            let again = |again: &Self| again.delete_if_own(path, is_own);
-            match deleted {
+        self.delete_once(&path.clone(), move |again| again.delete_if_own(path, is_own));
+    }
+
+    /// Deletes a node if it is an ephemeral one of the session that the handle is bound to, even if
+    /// this client may not read it.
+    pub(crate) fn delete_ephemeral(&self, path: Arc<str>) {
+        let delete = |background: &Self, path: Arc<str>, is_own: Result<bool>| match is_own {
+            Ok(true) => {
+                let again = path.clone();
+                background.delete_once(&path, |background| background.delete_ephemeral(again));
+            }
+            is_own => background.continue_after(is_own, |again| again.delete_ephemeral(path)),
+        };
+        self.exists(path.to_string(), move |background, found| {
+            if matches!(found, Ok(Existence::Hidden)) {
+                let list = op::GetEphemerals::new(path.to_string());
+                return background.send(
+                    list,
+                    Repeat::Read,
+                    Duration::ZERO,
+                    move |background, own| {
+                        let is_own = own.map(|own| own.iter().any(|own| **own == *path));
+                        delete(background, path, is_own);
+                    },
+                );
+            }
+            let owner = background.scope.shared.session_id();
+            let stat = found.map(Existence::stat);
+            delete(
+                background,
+                path,
+                stat.map(|it| it.is_some_and(|it| it.ephemeral_owner == owner)),
+            );
+        });
+    }
+
+    /// Deletes a node whose name others may use too. After a lost reply or a refusal, `again` has to
+    /// find out whose node is there.
+    fn delete_once(&self, path: &str, again: impl FnOnce(&Self) + Send + 'static) {
+        let delete = op::Delete::new(path.to_owned());
+        self.send(
+            delete,
+            Repeat::IfNotApplied,
+            Duration::ZERO,
+            |background, deleted| match deleted {
                 Err(error) if error.applied() == Applied::Unknown => again(background),
                 deleted => background.continue_after(deleted, again),
-            }
-        });
+            },
+        );
     }
 
     /// Deletes a node for the program. Unlike a clean-up, this ends at a refusal: the node of that
@@ -116,6 +157,24 @@ impl Background {
     /// The read is sent only after the reply to the `sync`. From then on, this client cannot
     /// connect to a server that is behind it.
     pub(crate) fn read<O: Read + 'static>(
+        &self,
+        op: O,
+        then: impl FnOnce(&Self, Result<O::Reply>) + Send + 'static,
+    ) {
+        self.send_synced(op, then);
+    }
+
+    /// Finds out whether a node exists, behind a `sync` like [`read`](Self::read).
+    pub(crate) fn exists(
+        &self,
+        path: String,
+        then: impl FnOnce(&Self, Result<Existence>) + Send + 'static,
+    ) {
+        let exists = op::Exists::new(path);
+        self.send_synced(exists, |background, found| then(background, Existence::of(found)));
+    }
+
+    fn send_synced<O: Operation + 'static>(
         &self,
         op: O,
         then: impl FnOnce(&Self, Result<O::Reply>) + Send + 'static,

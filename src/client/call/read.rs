@@ -3,6 +3,9 @@
 //! A server may lag behind the leader, and not have a node that another client has just created.
 //! So a recipe's read reports a missing node only if the call has sent a `sync` or a write before.
 //! Otherwise it reads once more, behind a `sync`.
+//!
+//! Since ZooKeeper 3.8.4 and 3.9.2, `exists` needs the permission READ. A refusal says that the
+//! node exists, so a call asks with [`Call::exists`], which returns that as an [`Existence`].
 
 use crate::client::Client;
 use crate::client::call::Call;
@@ -12,7 +15,9 @@ use crate::client::op::{self, Operation};
 use crate::client::watch::queue::WatchQueue;
 use crate::client::watch::{ArmedWatch, Watch, Watcher};
 use crate::error::{Error, Result};
+use crate::path;
 use crate::proto::code::Code;
+use crate::proto::stat::Stat;
 use crate::session::state::SessionState;
 
 /// An operation that changes no node, so that it can always be repeated.
@@ -28,13 +33,117 @@ impl Read for op::GetAcl<'_> {}
 impl Read for op::GetChildren<'_> {}
 impl Read for op::GetChildrenWithStat<'_> {}
 impl Read for op::GetData<'_> {}
+impl Read for op::GetEphemerals<'_> {}
 impl Read for op::Exists<'_> {
     fn is_absent(reply: &Result<Self::Reply>) -> bool {
         matches!(reply, Ok(None))
     }
 }
 
+/// Whether a node exists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Existence {
+    Absent,
+    /// It exists, but this client may not read it. The server has returned no stat, and has set no
+    /// watch.
+    Hidden,
+    Present(Stat),
+}
+
+impl Existence {
+    /// Interprets the reply to an `exists`.
+    pub(crate) fn of(reply: Result<Option<Stat>>) -> Result<Self> {
+        match reply {
+            Err(error) if error.code() == Some(Code::NoAuth) => Ok(Self::Hidden),
+            reply => Ok(reply?.map_or(Self::Absent, Self::Present)),
+        }
+    }
+
+    pub(crate) fn exists(self) -> bool {
+        self != Self::Absent
+    }
+
+    /// Returns the stat of a node that exists and is not hidden.
+    pub(crate) fn stat(self) -> Option<Stat> {
+        match self {
+            Self::Present(stat) => Some(stat),
+            Self::Absent | Self::Hidden => None,
+        }
+    }
+
+    /// Whether it may be the node that the transaction `czxid` has created.
+    pub(crate) fn may_be(self, czxid: i64) -> bool {
+        self.exists() && self.stat().is_none_or(|stat| [stat.czxid, UNKNOWN_CZXID].contains(&czxid))
+    }
+}
+
+/// Stands for the czxid of a hidden node if no reply to its create has arrived.
+pub(crate) const UNKNOWN_CZXID: i64 = 0;
+
+/// An `exists` that was sent without waiting.
+pub(crate) struct PendingExists(Pending<Option<Stat>>, Option<Watch>);
+
 impl Call<'_> {
+    /// Finds out whether a node exists.
+    pub(crate) fn exists(&self, client: &Client, path: &str) -> Result<Existence> {
+        let read = || Existence::of(self.request(client, &mut op::Exists::new(path)));
+        self.confirm(client, |found| matches!(found, Ok(Existence::Absent)), read)
+    }
+
+    /// Finds out whether a node exists, and sets a watch that reports its creation or deletion. For
+    /// a hidden node, that is a watch on its parent's children, or none if this client may not read
+    /// those either.
+    pub(crate) fn watch_exists(
+        &self,
+        client: &Client,
+        path: &str,
+    ) -> Result<(Existence, Option<Watch>)> {
+        let attempt = |client: &Client| self.wait_exists(self.submit_exists(client, path, true)?);
+        loop {
+            let found = self.repeat(client, Repeat::Read, attempt)?;
+            let (Existence::Hidden, Some(parent)) = (found.0, path::parent(path)) else {
+                return Ok(found);
+            };
+            match self.watch(client, |watcher| op::GetChildren::new(parent).watcher(watcher)) {
+                Ok((names, watch)) if names.contains(path::name(path)) => {
+                    return Ok((Existence::Hidden, Some(watch)));
+                }
+                Err(error) if error.code() == Some(Code::NoAuth) => return Ok(found),
+                Err(error) if !error.is_no_node() => return Err(error),
+                // It was deleted in between.
+                _ => {}
+            }
+        }
+    }
+
+    /// Sends an `exists` once, without waiting for its reply.
+    pub(crate) fn submit_exists(
+        &self,
+        client: &Client,
+        path: &str,
+        sets_watch: bool,
+    ) -> Result<PendingExists> {
+        let mut exists = op::Exists::new(path);
+        if !sets_watch {
+            return Ok(PendingExists(self.submit_pending(client, &mut exists)?.0, None));
+        }
+        let (watcher, events) = Watcher::handle();
+        let (pending, armed) = self.submit_pending(client, &mut exists.watcher(watcher))?;
+        Ok(PendingExists(pending, Some(client.watch_of("exists", path, events, armed)?)))
+    }
+
+    /// Waits for the reply to [`submit_exists`](Self::submit_exists). A hidden node has no watch.
+    pub(crate) fn wait_exists(&self, exists: PendingExists) -> Result<(Existence, Option<Watch>)> {
+        let found = Existence::of(self.wait(exists.0))?;
+        Ok((found, exists.1.filter(|_| found != Existence::Hidden)))
+    }
+
+    /// Whether the node is an ephemeral one of the client's session. This needs no permission, but
+    /// ZooKeeper 3.6, so it is for hidden nodes.
+    pub(crate) fn owns(&self, client: &Client, path: &str) -> Result<bool> {
+        Ok(self.read(client, op::GetEphemerals::new(path))?.iter().any(|own| own == path))
+    }
+
     /// Performs a read.
     pub(crate) fn read<O: Read>(&self, client: &Client, mut op: O) -> Result<O::Reply> {
         self.confirm(client, O::is_absent, || self.request(client, &mut op))
@@ -148,7 +257,7 @@ impl Call<'_> {
         self.progress.synced_in.get() == Some(session_of(client))
     }
 
-    fn request<O: Read>(&self, client: &Client, op: &mut O) -> Result<O::Reply> {
+    fn request<O: Operation>(&self, client: &Client, op: &mut O) -> Result<O::Reply> {
         let attempt = |client: &Client| self.attempt(client, op, Repeat::Read);
         self.repeat(client, Repeat::Read, attempt).map(|(reply, _)| reply)
     }

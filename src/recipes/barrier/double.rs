@@ -25,6 +25,7 @@ use std::time::Duration;
 use crate::backoff::Backoff;
 use crate::client::Client;
 use crate::client::call::Call;
+use crate::client::call::read::{Existence, UNKNOWN_CZXID};
 use crate::client::call::repeat::Repeat;
 use crate::client::call::wait::{CHECK_AFTER, UNREPORTED, Woken};
 use crate::client::op::{self, CreateMode, Version};
@@ -153,9 +154,9 @@ impl DoubleBarrier {
         self.target.run(self.target.deadline(), "try_enter", |call| {
             call.in_a_session(&self.target.client, |session| {
                 let mut own = self.arrive(session, call)?;
-                let passed = match self.status(&own, call)? {
+                let passed = match self.status(&own, false, call)? {
                     Status::Pass(ready) => Some(ready),
-                    Status::Wait(_) | Status::Lost => self.withdraw(&mut own, call)?,
+                    Status::Wait(..) | Status::Lost => self.withdraw(&mut own, call)?,
                 };
                 Ok(passed.map(|ready| self.inside(own, ready)))
             })
@@ -203,16 +204,19 @@ impl DoubleBarrier {
     /// Waits until the barrier is complete. Returns the transaction that created `ready`, or `None`
     /// if the own node was deleted.
     fn wait_complete(&self, own: &Hold, call: &Call<'_>) -> Result<Option<i64>> {
-        let (mut was_made, mut own_watch) = (false, None);
+        let (mut was_absent, mut was_made, mut own_watch) = (false, false, None);
         let mut pause = UNREPORTED;
         loop {
-            let watch = match self.status(own, call)? {
+            let watch = match self.status(own, was_absent, call)? {
                 Status::Pass(ready) => return Ok(Some(ready)),
                 Status::Lost => return Ok(None),
                 // It was created after the last look, so after the own node, and is deleted
                 // already: the first members have left.
-                Status::Wait(_) if was_made => return Ok(Some(own.session().last_zxid())),
-                Status::Wait(watch) => watch,
+                Status::Wait(..) if was_made => return Ok(Some(own.session().last_zxid())),
+                Status::Wait(ready, watch) => {
+                    was_absent |= !ready.exists();
+                    watch
+                }
             };
             // If somebody deletes the own node, the other members no longer count it.
             let armed = own_watch.take().filter(|watch: &Watch| watch.try_iter().next().is_none());
@@ -229,31 +233,38 @@ impl DoubleBarrier {
             };
             // Another member may have created `ready` for itself alone: no event reports that. A
             // long wait looks seldom, since each member lists all others.
-            if call.wait_for_until(&[&watch, own_watch], Deadline::after(pause))? != Woken::Event {
+            let watches: Vec<_> = watch.iter().chain([&*own_watch]).collect();
+            if call.wait_for_until(&watches, Deadline::after(pause))? != Woken::Event {
                 pause = Backoff::new(UNREPORTED, CHECK_AFTER).after(pause);
             }
-            was_made = watch.try_iter().any(|event| event.kind == EventKind::Created);
+            was_made = watch
+                .iter()
+                .flat_map(Watch::try_iter)
+                .any(|event| event.kind == EventKind::Created);
         }
     }
 
-    /// Looks whether the barrier is complete, and creates `ready` if it is.
-    fn status(&self, own: &Hold, call: &Call<'_>) -> Result<Status> {
+    /// Looks whether the barrier is complete, and creates `ready` if it is. `was_absent` says that
+    /// an earlier look of this member found no `ready`.
+    fn status(&self, own: &Hold, was_absent: bool, call: &Call<'_>) -> Result<Status> {
         let (session, ready) = (own.session(), self.target.below(READY));
         loop {
             let read = call.repeat(session, Repeat::Read, |session| {
                 // Read first: a member that completes the barrier after this changes the version.
                 let node = call.submit(session, op::GetData::new(&*self.target.path))?;
-                let exists = |watcher| op::Exists::new(ready.as_str()).watcher(watcher);
-                let (stat, watch) = call.submit_watched(session, exists)?;
+                let ready = call.submit_exists(session, &ready, true)?;
                 let names = call.submit(session, op::GetChildren::new(&*self.target.path))?;
-                Ok((call.wait(node)?, call.wait(stat)?, call.wait(names)?, watch))
+                Ok((call.wait(node)?, call.wait_exists(ready)?, call.wait(names)?))
             });
-            let (node, stat, names, watch) = match read {
+            let (node, (ready, watch), names) = match read {
                 Err(error) if error.is_no_node() => return Ok(Status::Lost),
                 read => read?,
             };
-            if let Some(ready) = stat.map(|stat| stat.czxid).filter(|ready| *ready > own.fence()) {
+            if let Some(ready) = created(ready, &node.1).filter(|ready| *ready > own.fence()) {
                 return Ok(Status::Pass(ready));
+            }
+            if was_absent && ready == Existence::Hidden {
+                return Ok(Status::Pass(session.last_zxid()));
             }
             let own_name = path::name(own.path());
             if !names.contains(own_name) {
@@ -261,9 +272,9 @@ impl DoubleBarrier {
             }
             let others: Vec<&str> = members(&names).filter(|name| *name != own_name).collect();
             if others.len() + 1 < self.count {
-                return Ok(Status::Wait(watch));
+                return Ok(Status::Wait(ready, watch));
             }
-            let made = self.make_ready(session, &node, &others, stat.is_some(), call)?;
+            let made = self.make_ready(session, &node, &others, ready.exists(), call)?;
             if let Some(ready) = made {
                 return Ok(Status::Pass(ready));
             }
@@ -334,13 +345,12 @@ impl DoubleBarrier {
         loop {
             let node = &*self.target.path;
             let (stat, ready) = call.repeat(&session, Repeat::Read, |session| {
-                let stat = call.submit(session, op::Exists::new(node))?;
-                let ready = call.submit(session, op::Exists::new(ready.as_str()))?;
-                Ok((call.wait(stat)?, call.wait(ready)?))
+                let stat = call.submit_exists(session, node, false)?;
+                let ready = call.submit_exists(session, &ready, false)?;
+                Ok((call.wait_exists(stat)?.0.stat(), call.wait_exists(ready)?.0))
             })?;
-            let made = ready.map(|ready| ready.czxid).filter(|ready| *ready > own.fence());
-            let is_there = || call.read(&session, op::Exists::new(own.path()));
-            if made.is_some() && (!is_unsure || is_there()?.is_some()) {
+            let made = stat.and_then(|stat| created(ready, &stat)).filter(|at| *at > own.fence());
+            if made.is_some() && (!is_unsure || call.exists(&session, own.path())?.exists()) {
                 return Ok(made);
             }
             let version = stat.map_or(Version::Any, |stat| stat.version.into());
@@ -365,8 +375,15 @@ enum Status {
     Lost,
     /// The barrier is complete, since this transaction.
     Pass(i64),
-    /// There are too few members. The watch is on `ready`.
-    Wait(Watch),
+    /// There are too few members. Contains what was found of `ready`, and the watch on it.
+    Wait(Existence, Option<Watch>),
+}
+
+/// Returns the transaction that created `ready`. If that node is hidden, the barrier's `node` tells:
+/// the same transaction has changed its data and its children.
+fn created(ready: Existence, node: &Stat) -> Option<i64> {
+    let hidden = || node.mzxid.min(node.pzxid);
+    ready.exists().then(|| ready.stat().map_or_else(hidden, |stat| stat.czxid))
 }
 
 /// A member inside a [`DoubleBarrier`]. Its state (`is_held`, `lost`, …) is documented at [`Hold`].
@@ -414,12 +431,17 @@ impl Inside {
             let own = path::name(self.hold.path()).to_owned();
             // Members that arrived for the next round. They may be waiting for this one to leave.
             let mut later: Vec<String> = Vec::new();
+            // The members when this one was listed last.
+            let mut company = ChildNames::default();
             loop {
                 let list = op::GetChildrenWithStat::new(&*target.path);
                 let (names, node) = match call.read(&session, list) {
                     Err(error) if error.is_no_node() => return Ok(()),
                     listed => listed?,
                 };
+                if names.contains(&own) {
+                    company.clone_from(&names);
+                }
                 let mut members: Vec<&str> =
                     members(&names).filter(|name| !later.iter().any(|l| l == name)).collect();
                 members.sort_unstable();
@@ -436,10 +458,15 @@ impl Inside {
                 }
                 match watch_other(&session, &target.path, awaited, call)? {
                     None => {}
-                    Some((_, stat, _)) if stat.czxid > self.ready => {
+                    Some((other, _)) if other.stat.czxid > self.ready => {
                         later.push(awaited.to_owned());
                     }
-                    Some((_, _, watch)) => {
+                    Some((other, _))
+                        if other.stat.czxid == UNKNOWN_CZXID && !company.contains(awaited) =>
+                    {
+                        later.push(awaited.to_owned());
+                    }
+                    Some((_, watch)) => {
                         if lowest != own && members.contains(&own.as_str()) {
                             self.hold.leave(call)?;
                         }

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::call::Call;
+use crate::client::call::read::Existence;
 use crate::client::call::repeat::Repeat;
 use crate::client::call::wait::UNREPORTED;
 use crate::client::op;
 use crate::deadline::Deadline;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
-use crate::proto::stat::Stat;
 use crate::recipes::common::target::Target;
 
 /// A barrier that blocks all processes that wait for it, until somebody removes it.
@@ -53,7 +53,7 @@ impl Barrier {
     /// Creates a handle for the barrier at `path`. Sends nothing, so the barrier stays open.
     ///
     /// # Errors
-    /// [`Error::Invalid`](crate::Error::Invalid) if `path` is not a legal path, or is "/".
+    /// [`Error::Invalid`] if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str) -> Result<Self> {
         Ok(Self { target: Target::new(client, "barrier", path)? })
     }
@@ -73,7 +73,7 @@ impl Barrier {
     /// Closes the barrier if it is open.
     ///
     /// # Errors
-    /// Only the errors that every call can return; see [`Error`](crate::Error). If
+    /// Only the errors that every call can return; see [`Error`]. If
     /// [`applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown), the barrier
     /// may have been closed, and opened again since.
     pub fn create(&self) -> Result<()> {
@@ -82,12 +82,12 @@ impl Barrier {
 
     fn create_by(&self, call: &Call<'_>) -> Result<()> {
         let Target { client, path, acl, .. } = &self.target;
-        let find = |path: &str| call.read(client, op::Exists::new(path));
+        let find = |path: &str| call.exists(client, path);
         let parent = path::parent(path).unwrap_or("/");
         // Differs as soon as a child was created or deleted.
-        let state = |parent: Option<Stat>| parent.map(|parent| (parent.czxid, parent.pzxid));
+        let state = |parent: Existence| parent.stat().map(|parent| (parent.czxid, parent.pzxid));
         loop {
-            let before = state(find(parent)?);
+            let before = find(parent)?;
             let create = op::Create::new(&**path).acl(acl.iter().cloned());
             match call.write(client, create, Repeat::IfNotApplied) {
                 Err(error) if error.is_node_exists() => return Ok(()),
@@ -95,15 +95,15 @@ impl Barrier {
                     self.target.ensure_above(call, path)?;
                 }
                 // The server looks at the parent's ACL before it looks for the node.
-                Err(error) if error.code() == Some(Code::NoAuth) && find(path)?.is_some() => {
+                Err(error) if error.code() == Some(Code::NoAuth) && find(path)?.exists() => {
                     return Ok(());
                 }
                 Err(error) if client.scope().goes_on(&error) => {
-                    if call.up_to_date(client, || find(path))?.is_some() {
+                    if call.up_to_date(client, || find(path))?.exists() {
                         return Ok(());
                     }
                     // Somebody may have opened it, and it must not be closed again.
-                    if state(find(parent)?) != before {
+                    if before == Existence::Hidden || state(find(parent)?) != state(before) {
                         return Err(error);
                     }
                 }
@@ -115,25 +115,31 @@ impl Barrier {
     /// Opens the barrier. Returns whether it was closed.
     ///
     /// # Errors
-    /// Only the errors that every call can return; see [`Error`](crate::Error).
+    /// Only the errors that every call can return; see [`Error`].
     pub fn remove(&self) -> Result<bool> {
         self.target.run(self.target.deadline(), "remove", |call| self.remove_by(call))
     }
 
     fn remove_by(&self, call: &Call<'_>) -> Result<bool> {
         let Target { client, path, .. } = &self.target;
-        let mut removed = None;
-        let find = || call.read(client, op::Exists::new(&**path));
+        // The node that was to be deleted when the reply was lost, and the error.
+        let mut lost: Option<(Existence, Error)> = None;
         loop {
             // Somebody may have closed it just now, or after a lost answer, opened it.
-            let there = call.up_to_date(client, find)?;
-            // After a lost answer, another node is the barrier of the next round.
-            let own = there.filter(|stat| removed.is_none_or(|own| own == stat.czxid));
-            let Some(own) = own else { return Ok(removed.is_some()) };
-            removed = Some(own.czxid);
+            let found = call.up_to_date(client, || call.exists(client, path))?;
+            if !found.exists() {
+                return Ok(lost.is_some());
+            }
+            if let Some((before, error)) = lost.take() {
+                // Another node is the barrier of the next round, and a hidden one may be.
+                let (before, now) = before.stat().zip(found.stat()).ok_or(error)?;
+                if before.czxid != now.czxid {
+                    return Ok(true);
+                }
+            }
             match call.write(client, op::Delete::new(&**path), Repeat::IfNotApplied) {
                 Err(error) if error.is_no_node() => return Ok(true),
-                Err(error) if client.scope().goes_on(&error) => {}
+                Err(error) if client.scope().goes_on(&error) => lost = Some((found, error)),
                 done => return done.map(|()| true),
             }
         }
@@ -145,7 +151,7 @@ impl Barrier {
     /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if it is still closed at the
     ///   deadline.
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
-    /// * The errors that every call can return; see [`Error`](crate::Error).
+    /// * The errors that every call can return; see [`Error`].
     pub fn wait(&self) -> Result<()> {
         self.wait_until(self.target.deadline(), "wait")
     }
@@ -161,11 +167,11 @@ impl Barrier {
     /// Whether the barrier is open now.
     ///
     /// # Errors
-    /// Only the errors that every call can return; see [`Error`](crate::Error).
+    /// Only the errors that every call can return; see [`Error`].
     pub fn try_wait(&self) -> Result<bool> {
         self.target.run(self.target.deadline(), "try_wait", |call| {
-            let exists = || call.read(&self.target.client, op::Exists::new(&*self.target.path));
-            Ok(call.up_to_date(&self.target.client, exists)?.is_none())
+            let exists = || call.exists(&self.target.client, &self.target.path);
+            Ok(!call.up_to_date(&self.target.client, exists)?.exists())
         })
     }
 
@@ -186,9 +192,12 @@ impl Barrier {
                     Err(error) if error.is_no_node() => return Ok(()),
                     // This client may not read the barrier, but has to wait for it all the same.
                     Err(error) if error.code() == Some(Code::NoAuth) => {
-                        let exists = |watcher| op::Exists::new(&**path).watcher(watcher);
-                        if let (Some(_), watch) = call.watch(client, exists)? {
-                            call.wait_for_until(&[&watch], Deadline::after(UNREPORTED))?;
+                        match call.watch_exists(client, path)? {
+                            (Existence::Absent, _) => {}
+                            (_, Some(watch)) => {
+                                call.wait_for_until(&[&watch], Deadline::after(UNREPORTED))?;
+                            }
+                            (_, None) => call.pause(UNREPORTED)?,
                         }
                     }
                     Err(error) => return Err(error),

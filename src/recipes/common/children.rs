@@ -1,6 +1,7 @@
 //! Reads the children of a recipe's node, with their data.
 
 use crate::client::call::Call;
+use crate::client::call::read::Existence;
 use crate::client::op;
 use crate::error::{Error, Result};
 use crate::path;
@@ -13,9 +14,22 @@ pub(crate) struct Child {
     pub(crate) name: String,
     /// Empty if this client may not read them.
     pub(crate) data: Vec<u8>,
+    /// All zero if the node is [hidden](Existence::Hidden).
     pub(crate) stat: Stat,
     /// Why the data may not be read.
     pub(crate) refused: Option<Error>,
+}
+
+impl Child {
+    pub(super) fn read(name: &str, (data, stat): (Vec<u8>, Stat)) -> Self {
+        Self { name: name.to_owned(), data, stat, refused: None }
+    }
+
+    /// A child whose data this client may not read, if it was `found` afterwards.
+    pub(super) fn refused(name: &str, error: Error, found: Existence) -> Option<Self> {
+        let (name, stat) = (name.to_owned(), found.stat().unwrap_or_default());
+        found.exists().then(|| Self { name, data: Vec::new(), stat, refused: Some(error) })
+    }
 }
 
 /// The child called `name`. `Invalid` if that is not a legal name of a node.
@@ -83,17 +97,14 @@ fn child_of(
     name: &str,
     answer: Result<(Vec<u8>, Stat)>,
 ) -> Result<Option<Child>> {
-    let name = name.to_owned();
     match answer {
-        Ok((data, stat)) => Ok(Some(Child { name, data, stat, refused: None })),
+        Ok(read) => Ok(Some(Child::read(name, read))),
         // Deleted since they were listed.
         Err(error) if error.is_no_node() => Ok(None),
         // Anybody who may create a child can keep its data to themselves. But its existence is no
         // secret, and it must not hide the others.
         Err(error) if error.code() == Some(Code::NoAuth) => {
-            let stat = call.read(&target.client, op::Exists::new(target.below(&name)))?;
-            let refused = Some(error);
-            Ok(stat.map(|stat| Child { name, data: Vec::new(), stat, refused }))
+            Ok(Child::refused(name, error, call.exists(&target.client, &target.below(name))?))
         }
         Err(error) => Err(error),
     }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use crate::client::call::Call;
 use crate::client::call::background::Background;
+use crate::client::call::read::Existence;
 use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, CreateMode};
 use crate::client::session::Session;
@@ -180,7 +181,7 @@ impl Drop for NamedNode {
 
 /// Returns the id of the session, to be called once its node has been found. A session that began
 /// on a server without a quorum has no id before, and neither has the owner of a persistent node.
-pub(crate) fn session_id(client: &Client) -> impl Fn() -> i64 + Send + use<> {
+fn session_id(client: &Client) -> impl Fn() -> i64 + Send + use<> {
     // Does not keep the client alive.
     let scope = client.scope().clone();
     move || scope.shared.session_id()
@@ -191,7 +192,7 @@ pub(crate) fn session_id(client: &Client) -> impl Fn() -> i64 + Send + use<> {
 pub(crate) fn remove(
     session: &Session,
     path: &str,
-    is_own: impl Fn(&Stat) -> bool,
+    is_own: impl Fn(Existence) -> Result<bool>,
     call: &Call<'_>,
 ) -> Result<()> {
     let not_held = || call.error(RecipeError::NotHeld);
@@ -199,14 +200,18 @@ pub(crate) fn remove(
     // Another client may take the name as soon as the node is gone. So after a lost reply it is
     // read again, and not deleted again blindly.
     loop {
-        let found = call.up_to_date(session, || call.read(session, op::Exists::new(path)));
+        let found = call.up_to_date(session, || call.exists(session, path));
         let found = found.map_err(|error| if own.is_some() { error.unsure() } else { error })?;
-        match (own, found) {
-            (None, Some(stat)) if is_own(&stat) => own = Some(stat.czxid),
-            (None, _) => return Err(not_held()),
-            (Some(own), Some(stat)) if stat.czxid == own => {}
+        let czxid = found.stat().map(|stat| stat.czxid);
+        let is_same = match own.flatten().zip(czxid) {
+            Some((own, czxid)) => own == czxid,
+            None => found.exists() && is_own(found)?,
+        };
+        match (own, is_same) {
+            (_, true) => own = Some(czxid),
+            (None, false) => return Err(not_held()),
             // The delete whose reply was lost had been done.
-            (Some(_), _) => return Ok(()),
+            (Some(_), false) => return Ok(()),
         }
         match call.auxiliary().write(session, op::Delete::new(path), Repeat::IfNotApplied) {
             Err(error) if error.is_no_node() => return Err(not_held()),

@@ -8,6 +8,7 @@ use crate::client::Client;
 use crate::client::bulk::tree::Missing;
 use crate::client::call::Call;
 use crate::client::call::background::Background;
+use crate::client::call::read::Existence;
 use crate::client::call::repeat::Repeat;
 use crate::client::call::wait::Woken;
 use crate::client::op::{self, CreateMode, Created, Version};
@@ -21,6 +22,7 @@ use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
+use crate::recipes::common::children::Child;
 use crate::session::features::ServerFeature;
 
 /// A node of this process.
@@ -92,8 +94,9 @@ impl ProtectedNode {
                 }
                 Ok(Created { path, stat: None, .. }) => {
                     // A server before 3.5 does not return it with the create.
-                    if let Some(stat) = call.read(session, op::Exists::new(path.as_str()))? {
-                        break (Self::of(session, path, &stat, call)?, None);
+                    let found = call.exists(session, &path)?;
+                    if let Some(own) = Self::found(session, path, found, call)? {
+                        break (own, None);
                     }
                 }
                 Err(error) if with_stat && error.code() == Some(Code::Unimplemented) => {}
@@ -157,9 +160,30 @@ impl ProtectedNode {
             parent.create(&call.auxiliary(), session, options.parent)?;
             return Ok(None);
         }
-        let is_own = |stat: &Stat| stat.ephemeral_owner == session.id();
+        let is_own =
+            |found: Existence| found.stat().is_none_or(|stat| stat.ephemeral_owner == session.id());
         let found = attempts.recover(error, is_own, session, call)?;
-        found.map(|(path, stat)| Self::of(session, path, &stat, call)).transpose()
+        found.map_or(Ok(None), |(path, found)| Self::found(session, path, found, call))
+    }
+
+    /// The node that was `found` at `path`, or `None` if the create is to be repeated.
+    fn found(
+        session: &Session,
+        path: String,
+        found: Existence,
+        call: &Call<'_>,
+    ) -> Result<Option<Self>> {
+        match found {
+            Existence::Present(stat) => Self::of(session, path, &stat, call).map(Some),
+            Existence::Absent => Ok(None),
+            // Only the reply to another create can tell the fence.
+            Existence::Hidden => {
+                match call.auxiliary().write(session, op::Delete::new(path), Repeat::Idempotent) {
+                    Err(error) if !error.is_no_node() => Err(error),
+                    _ => Ok(None),
+                }
+            }
+        }
     }
 
     /// The node at `path`, if it belongs to `session`. It does not if the session began on a server
@@ -197,26 +221,25 @@ impl ProtectedNode {
     }
 }
 
-/// Reads and watches a node of another client. Returns `None` if the node is gone. The data is
-/// empty if this client may not read it.
+/// Reads and watches a node of another client. Returns `None` if the node is gone.
 pub(crate) fn watch_other(
     client: &Client,
     parent: &str,
     name: &str,
     call: &Call<'_>,
-) -> Result<Option<(Vec<u8>, Stat, Watch)>> {
+) -> Result<Option<(Child, Watch)>> {
     let node = path::join(parent, name);
     let read = call.watch(client, |watcher| op::GetData::new(node.as_str()).watcher(watcher));
     let watched = match read {
-        Ok(((data, stat), watch)) => Ok(Some((data, stat, watch))),
+        Ok((read, watch)) => Ok(Some((Child::read(name, read), watch))),
         // The other client may forbid this one to read its node. Then there are no events of the
         // node, but there are of its parent.
         Err(error) if error.code() == Some(Code::NoAuth) => {
             let listed =
                 call.watch(client, |watcher| op::GetChildren::new(parent).watcher(watcher));
             listed.and_then(|(_, watch)| {
-                let stat = call.read(client, op::Exists::new(node.as_str()))?;
-                Ok(stat.map(|stat| (Vec::new(), stat, watch)))
+                let child = Child::refused(name, error, call.exists(client, &node)?);
+                Ok(child.map(|child| (child, watch)))
             })
         }
         Err(error) => Err(error),
@@ -231,7 +254,7 @@ pub(crate) fn wait_for_other(
     name: &str,
     call: &Call<'_>,
 ) -> Result<()> {
-    while let Some((_, _, watch)) = watch_other(client, parent, name, call)? {
+    while let Some((_, watch)) = watch_other(client, parent, name, call)? {
         if call.wait_for(&[&watch])? == Woken::Event {
             break;
         }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use crate::client::call::Call;
 use crate::client::call::wait::CHECK_AFTER;
-use crate::client::op;
 use crate::client::session::Session;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
@@ -242,12 +241,10 @@ fn wait_until_lost(leadership: &Leadership, call: &Call<'_>) -> Result<()> {
     // The session may be lost while no server replies. So that has to end the read too.
     let while_sure = call.interrupted_by(session);
     while while_sure.check().is_ok() {
-        let _ = match while_sure.watch(session, |watcher| op::Exists::new(node).watcher(watcher)) {
-            Ok((Some(stat), watch)) if stat.czxid == leadership.fence() => {
-                while_sure.wait_for(&[&watch]).map(drop)
-            }
-            Ok(_) => return Ok(()),
-            Err(_) => while_sure.sleep(&[], Deadline::after(CHECK_AFTER), || None::<()>).map(drop),
+        let _ = match while_sure.watch_exists(session, node) {
+            Ok((found, _)) if !found.may_be(leadership.fence()) => return Ok(()),
+            Ok((_, Some(watch))) => while_sure.wait_for(&[&watch]).map(drop),
+            _ => while_sure.sleep(&[], Deadline::after(CHECK_AFTER), || None::<()>).map(drop),
         };
     }
     call.check()

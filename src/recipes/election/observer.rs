@@ -139,8 +139,8 @@ fn watch_leader(
     let path = queue.path();
     let children = match call.read(session, op::GetChildren::new(path)) {
         Err(error) if error.is_no_node() => {
-            let made = call.watch(session, |w| op::Exists::new(path).watcher(w));
-            return without_leader(made.map(|(stat, watch)| (stat.is_none(), watch)));
+            let (found, watch) = call.watch_exists(session, path)?;
+            return Ok(watch.filter(|_| !found.exists()).map(|watch| (None, watch)));
         }
         children => children?,
     };
@@ -152,8 +152,7 @@ fn watch_leader(
     };
     // No later candidate can come before the leader, so its own node is all that has to be watched.
     let watched = watch_other(session, path, name, call)?;
-    Ok(watched
-        .map(|(data, stat, watch)| (Some(Contender::new(name.to_owned(), data, &stat)), watch)))
+    Ok(watched.map(|(leader, watch)| (Some(Contender::of(leader)), watch)))
 }
 
 /// No leader, if that was still so (`true`) when the watch was set.

@@ -91,7 +91,10 @@ impl HeldLease {
     fn delete(&self, lock: &Hold, call: &Call<'_>) -> Result<bool> {
         let node = self.lease.node();
         let session = lock.session();
-        let stat: Option<Stat> = call.read(session, op::Exists::new(node.as_str()))?;
+        let stat: Option<Stat> = match call.read(session, op::GetData::new(node.as_str())) {
+            Err(error) if error.is_no_node() => None,
+            read => Some(read?.1),
+        };
         let Some(stat) = stat.filter(|stat| stat.czxid == self.fence) else { return Ok(false) };
         let delete =
             Transaction::new().check(lock.path(), Version::Any).delete(node.as_str(), stat.version);

@@ -18,7 +18,6 @@ use crate::error::{Error, RecipeError, Result};
 use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
-use crate::proto::stat::Stat;
 use crate::recipes::common::children::{self, Child};
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode, wait_for_other};
@@ -37,11 +36,12 @@ pub struct Contender {
     pub node: String,
     /// The identifier that the client has chosen. Empty without permission to read it.
     pub identifier: Vec<u8>,
-    /// The session that the node belongs to.
+    /// The session that the node belongs to. 0 without permission to read the node, since ZooKeeper
+    /// 3.8.4 and 3.9.2.
     pub session_id: i64,
     /// The [fence](crate::recipes::lock::Hold::fence) that the client has, or will have once it
     /// holds the lock. (After a [`downgrade`](crate::recipes::WriteLock::downgrade) the actual
-    /// fence is smaller: it is still that of the write lock.)
+    /// fence is smaller: it is still that of the write lock.) 0 if the session is not known.
     pub fence: i64,
 }
 
@@ -53,11 +53,7 @@ impl Contender {
 
     /// The contender to which this node belongs.
     pub(crate) fn of(Child { name, data, stat, .. }: Child) -> Self {
-        Self::new(name, data, &stat)
-    }
-
-    pub(crate) fn new(node: String, identifier: Vec<u8>, stat: &Stat) -> Self {
-        Self { node, identifier, session_id: stat.ephemeral_owner, fence: stat.czxid }
+        Self { node: name, identifier: data, session_id: stat.ephemeral_owner, fence: stat.czxid }
     }
 }
 
@@ -196,8 +192,7 @@ impl LockQueue {
                 }
                 Decision::Wait { predecessor } if call.only_tries() => {
                     // It may have left since the list was made.
-                    let exists = op::Exists::new(self.target.below(predecessor));
-                    if call.read(&session, exists)?.is_some() {
+                    if call.exists(&session, &self.target.below(predecessor))?.exists() {
                         hold.leave(call)?;
                         call.check_may_wait()?;
                     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::call::Call;
+use crate::client::call::read::{Existence, UNKNOWN_CZXID};
 use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, CreateMode, Version};
 use crate::client::transaction::{OpResult, Transaction};
@@ -256,8 +257,11 @@ impl WriteLock {
         match call.auxiliary().write(session, swap, Repeat::Idempotent) {
             Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
                 // The swap whose reply was lost had been done, or the writer's node is lost.
-                let made = call.read(session, op::Exists::new(reader.path()))?;
-                made.map(|stat| stat.czxid).ok_or_else(|| call.error(RecipeError::NotHeld))
+                match call.exists(session, reader.path())? {
+                    Existence::Present(stat) => Ok(stat.czxid),
+                    Existence::Hidden => Ok(UNKNOWN_CZXID),
+                    Existence::Absent => Err(call.error(RecipeError::NotHeld)),
+                }
             }
             results => {
                 let created = results?.iter().find_map(OpResult::created).map(|made| made.zxid);

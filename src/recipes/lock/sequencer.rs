@@ -10,7 +10,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use crate::client::Client;
-use crate::client::op::{self, Version};
+use crate::client::op::Version;
 use crate::client::transaction::ClientTransaction;
 use crate::error::{Error, Result};
 use crate::path;
@@ -51,6 +51,8 @@ use crate::recipes::common::target::Target;
 ///   on its way.
 /// * To be a secret. Any client that can list the lock's nodes can create one. A sequencer
 ///   distinguishes current holders from former ones, not honest clients from dishonest ones.
+///   Without permission to read the holder's node, `check` may compare only its unique name, and not
+///   the fence.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Sequencer {
     fence: i64,
@@ -96,10 +98,11 @@ impl Sequencer {
         let path = self.seen_by(client)?;
         let target = Target::of(client.clone(), path.into(), [].into());
         target.run(target.deadline(), "check", |call| {
-            let exists = || call.read(client, op::Exists::new(&*target.path));
+            let exists = || call.exists(client, &target.path);
             // A server that lags behind could still show the node of a former holder.
-            let stat = call.up_to_date(&target.client, exists)?;
-            Ok(stat.is_some_and(|stat| stat.czxid == self.czxid))
+            let found = call.up_to_date(&target.client, exists)?;
+            // The name of a holder's node is unique, so that of a hidden one is proof enough.
+            Ok(found.exists() && found.stat().is_none_or(|stat| stat.czxid == self.czxid))
         })
     }
 

@@ -18,6 +18,7 @@ use std::time::Duration;
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::background::Background;
+use crate::client::call::read::{Existence, UNKNOWN_CZXID};
 use crate::client::call::repeat::Repeat;
 use crate::client::call::wait::{CHECK_AFTER, Signal, UNREPORTED};
 use crate::client::op::{self, CreateMode};
@@ -59,6 +60,8 @@ pub(crate) struct PersistentRecord {
     path: Arc<str>,
     /// The transaction that created it. `None` if that is not known, because the answer is missing.
     czxid: Option<i64>,
+    /// Whether it was [hidden](Existence::Hidden) when the keeper looked last.
+    is_hidden: bool,
 }
 
 impl PersistentRecord {
@@ -74,14 +77,16 @@ impl Leftover {
     pub(crate) fn remove(&self, call: &Call<'_>) -> Result<()> {
         let (client, node) = match self {
             Self::Ephemeral { session, path } => {
-                let is_own = |stat: &Stat| stat.ephemeral_owner == session.id();
+                let is_own = |found| is_of_session(found, session, path, call);
                 return named_node::remove(session, path, is_own, call);
             }
             Self::Persistent { client, node } => (client, node),
         };
         let mut is_repeated = false;
+        let is_own =
+            |found: Existence| Ok(found.stat().map_or(node.is_hidden, |stat| node.is(&stat)));
         call.in_a_session(client, |session| {
-            match named_node::remove(session, &node.path, |stat| node.is(stat), call) {
+            match named_node::remove(session, &node.path, is_own, call) {
                 // The delete whose reply was lost with the session had been done.
                 Err(Error::Recipe { why: RecipeError::NotHeld, .. }) if is_repeated => Ok(()),
                 removed => {
@@ -107,11 +112,7 @@ impl Leftover {
 
     pub(crate) fn remove_behind(self) {
         match self {
-            Self::Ephemeral { session, path } => {
-                let owner = named_node::session_id(&session);
-                let is_own = move |_: &[u8], stat: &Stat| stat.ephemeral_owner == owner();
-                Background::of(&session).delete_if_own(path, Box::new(is_own));
-            }
+            Self::Ephemeral { session, path } => Background::of(&session).delete_ephemeral(path),
             Self::Persistent { client, node } => {
                 let path = node.path.clone();
                 Background::of(&client).delete_if_own(path, Box::new(move |_, stat| node.is(stat)));
@@ -154,6 +155,8 @@ pub(crate) struct State {
     pub(crate) made: u64,
     /// The node that was created last, by its czxid.
     pub(crate) last_made: Option<i64>,
+    /// Whether that node is [hidden](Existence::Hidden).
+    pub(crate) is_hidden: bool,
     /// Another session has the name.
     pub(crate) is_taken: bool,
     /// Why the last attempt to create the node failed.
@@ -189,6 +192,7 @@ impl Kept {
                 is_own: false,
                 made: 0,
                 last_made: None,
+                is_hidden: false,
                 is_taken: false,
                 failed: None,
                 is_dropped: false,
@@ -211,7 +215,7 @@ impl Kept {
                 Kind::Ephemeral => session.map(|session| Leftover::Ephemeral { session, path }),
                 Kind::Persistent if !may_be_own => None,
                 Kind::Persistent if outlives || session.is_some() => {
-                    let node = PersistentRecord { path, czxid };
+                    let node = PersistentRecord { path, czxid, is_hidden: state.is_hidden };
                     Some(Leftover::Persistent { client: client.clone(), node })
                 }
                 Kind::Persistent | Kind::Ttl(_) => None,
@@ -272,10 +276,10 @@ struct Plan {
 /// The result of an attempt to create the node.
 enum Made {
     /// The node exists; the watch reports when it changes.
-    Exists(Stat, Watch),
+    Exists { czxid: i64, is_hidden: bool, watch: Option<Watch> },
     /// Another session has the name; the watch reports when it is free. `false` if it may not,
     /// because this client may not read the node.
-    Taken(Watch, bool),
+    Taken(Option<Watch>, bool),
     /// It was deleted right away: try again.
     Again,
 }
@@ -333,12 +337,13 @@ impl NodeKeeper {
                 kept.state.change(|state| (state.is_taken, state.lost_write) = (true, None));
                 (watch, if is_reported { CHECK_AFTER } else { UNREPORTED })
             }
-            Made::Exists(stat, watch) => {
-                let node = Node { session: session.clone(), czxid: stat.czxid };
+            Made::Exists { czxid, is_hidden, watch } => {
+                let node = Node { session: session.clone(), czxid };
                 kept.state.change(|state| {
                     // A persistent node is still the same in the next session.
-                    let last_made = state.last_made.replace(stat.czxid);
-                    state.made += u64::from(last_made != Some(stat.czxid));
+                    let last_made = state.last_made.replace(czxid);
+                    state.made += u64::from(last_made != Some(czxid));
+                    state.is_hidden = is_hidden;
                     state.is_own |= state.lost_write.is_some();
                     (state.node, state.lost_write, state.outlives) = (Some(node), None, true);
                     (state.is_taken, state.failed) = (false, None);
@@ -351,38 +356,45 @@ impl NodeKeeper {
                 (watch, pause)
             }
         };
-        let has_news = || watch.is_set() || kept.state.lock().given != plan.given;
-        let lists = [watch.waiters(), &kept.state.waiters];
+        let pause = if watch.is_some() { pause } else { pause.min(UNREPORTED) };
+        let has_news = || watch.iter().any(Watch::is_set) || kept.state.lock().given != plan.given;
+        let lists: Vec<_> = watch.iter().map(Watch::waiters).chain([&kept.state.waiters]).collect();
         let woken = call.sleep(&lists, Deadline::after(pause), || has_news().then_some(()));
-        let changed_only = watch.try_iter().all(|event| event.kind == EventKind::DataChanged);
-        if !changed_only {
+        // The watch of a hidden node is on its parent's children.
+        let may_remain = |kind| matches!(kind, EventKind::DataChanged | EventKind::ChildrenChanged);
+        if !watch.iter().flat_map(Watch::try_iter).all(|event| may_remain(event.kind)) {
             kept.state.change(|state| state.node = None);
         }
         woken.map(drop)
     }
 
     fn make(&self, session: &Session, plan: &Plan, call: &Call<'_>) -> Result<Made> {
-        let mut is_written = plan.is_written;
+        let mut created = None;
         if plan.known.is_none() {
             // If the keeper is closed here, it has sent nothing. It may only be awake because the
             // node was deleted with its handle.
             call.throttle(session)?;
-            is_written |= self.create(session, &plan.data, call)?;
+            created = self.create(session, &plan.data, call)?;
         }
-        let (stat, watch) = self.watch(session, call)?;
-        let Some(stat) = stat else {
+        let (found, watch) = call.watch_exists(session, &self.kept.path)?;
+        if !found.exists() {
             self.kept.state.change(|state| (state.node, state.lost_write) = (None, None));
             return Ok(Made::Again);
+        }
+        let made = |found: Existence, watch| {
+            let last = || created.or(self.kept.state.lock().last_made).unwrap_or(UNKNOWN_CZXID);
+            let czxid = found.stat().map_or_else(last, |stat| stat.czxid);
+            Made::Exists { czxid, is_hidden: found == Existence::Hidden, watch }
         };
         let is_taken = match self.kept.kind {
-            Kind::Ephemeral => stat.ephemeral_owner != session.id(),
-            Kind::Persistent | Kind::Ttl(_) => stat.is_ephemeral(),
+            Kind::Ephemeral => !is_of_session(found, session, &self.kept.path, call)?,
+            Kind::Persistent | Kind::Ttl(_) => found.stat().is_some_and(|stat| stat.is_ephemeral()),
         };
         if is_taken {
             self.kept.state.change(|state| state.node = None);
             let read = |watcher| op::GetData::new(&*self.kept.path).watcher(watcher);
             return match call.watch(session, read) {
-                Ok((_, watch)) => Ok(Made::Taken(watch, true)),
+                Ok((_, watch)) => Ok(Made::Taken(Some(watch), true)),
                 Err(error) if error.is_no_node() => Ok(Made::Again),
                 Err(error) if error.code() == Some(Code::NoAuth) => Ok(Made::Taken(watch, false)),
                 Err(error) => Err(error),
@@ -391,8 +403,8 @@ impl NodeKeeper {
         if let Kind::Ttl(ttl) = self.kept.kind {
             self.touch(session, ttl, call)?;
         }
-        if is_written {
-            return Ok(Made::Exists(stat, watch));
+        if plan.is_written || created.is_some() {
+            return Ok(made(found, watch));
         }
         drop(watch);
         match call.write(
@@ -403,18 +415,18 @@ impl NodeKeeper {
             Err(error) if error.is_no_node() => return Ok(Made::Again),
             set => set?,
         };
-        let (stat, watch) = self.watch(session, call)?;
-        Ok(stat.map_or(Made::Again, |stat| Made::Exists(stat, watch)))
+        let (found, watch) = call.watch_exists(session, &self.kept.path)?;
+        Ok(if found.exists() { made(found, watch) } else { Made::Again })
     }
 
-    /// Returns whether the node was created now; `false` if there is one of this name.
-    fn create(&self, session: &Session, data: &[u8], call: &Call<'_>) -> Result<bool> {
+    /// Returns the transaction that created the node; `None` if there is one of this name.
+    fn create(&self, session: &Session, data: &[u8], call: &Call<'_>) -> Result<Option<i64>> {
         // A persistent node that exists already is taken over. If that fails, it must not be
         // deleted. So look first: after a create without an answer, nobody knows whose node it is.
         if self.kept.kind == Kind::Persistent {
-            let exists = || call.read(session, op::Exists::new(&*self.kept.path));
-            if call.up_to_date(session, exists)?.is_some() {
-                return Ok(false);
+            let exists = || call.exists(session, &self.kept.path);
+            if call.up_to_date(session, exists)?.exists() {
+                return Ok(None);
             }
         }
         self.kept.state.change(|state| state.lost_write = Some(session.clone()));
@@ -425,7 +437,12 @@ impl NodeKeeper {
         created
     }
 
-    fn request_create(&self, session: &Session, data: &[u8], call: &Call<'_>) -> Result<bool> {
+    fn request_create(
+        &self,
+        session: &Session,
+        data: &[u8],
+        call: &Call<'_>,
+    ) -> Result<Option<i64>> {
         let mode = match self.kept.kind {
             Kind::Ephemeral => CreateMode::Ephemeral,
             Kind::Persistent => CreateMode::Persistent,
@@ -435,14 +452,14 @@ impl NodeKeeper {
             let create = op::Create::new(&*self.kept.path).mode(mode).data(data);
             let create = create.acl(self.kept.acl.iter().cloned());
             match call.write(session, create, Repeat::Idempotent) {
-                Ok(_) => return Ok(true),
+                Ok(created) => return Ok(Some(created.zxid)),
                 Err(error) if error.is_node_exists() => {
                     // If an answer was lost, the node may be ours. Otherwise another client has
                     // created it since the look.
                     if self.kept.kind == Kind::Persistent && error.applied() == Applied::No {
                         self.kept.state.change(|state| state.lost_write = None);
                     }
-                    return Ok(false);
+                    return Ok(None);
                 }
                 Err(error) if error.is_no_node() => {
                     self.target.ensure_above(call, &self.kept.path)?;
@@ -450,10 +467,6 @@ impl NodeKeeper {
                 Err(error) => return Err(error),
             }
         }
-    }
-
-    fn watch(&self, session: &Session, call: &Call<'_>) -> Result<(Option<Stat>, Watch)> {
-        call.watch(session, |watcher| op::Exists::new(&*self.kept.path).watcher(watcher))
     }
 
     /// Writes to the child with the TTL, which keeps the container alive.
@@ -477,6 +490,14 @@ impl NodeKeeper {
                 created => return created.map(drop),
             }
         }
+    }
+}
+
+/// Whether the node that was `found` at `path` is an ephemeral one of `session`.
+fn is_of_session(found: Existence, session: &Session, path: &str, call: &Call<'_>) -> Result<bool> {
+    match found.stat() {
+        Some(stat) => Ok(stat.ephemeral_owner == session.id()),
+        None => call.owns(session, path),
     }
 }
 

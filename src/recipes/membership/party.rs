@@ -121,7 +121,8 @@ pub struct Member {
     /// The data of the member's node. In a [`Party`], that is the identifier. Empty if this client
     /// has no permission to read it.
     pub data: Vec<u8>,
-    /// The session that holds the node.
+    /// The session that holds the node. 0 without permission to read the node, since ZooKeeper
+    /// 3.8.4 and 3.9.2.
     pub session_id: i64,
 }
 

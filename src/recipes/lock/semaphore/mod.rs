@@ -302,7 +302,7 @@ impl Semaphore {
         if self.style == NameStyle::Curator && matches!(self.limit.kept, Kept::OnNodeFollowed) {
             // Or the node would be created empty, as one above the lock and the leases.
             let Target { client, path, acl, .. } = &self.target;
-            if call.read(&self.target.client, op::Exists::new(&**path))?.is_none() {
+            if !call.exists(client, path)?.exists() {
                 let data = &self.limit.bytes(self.limit.own);
                 Missing { data, ..Missing::parents(acl) }.create(
                     &call.auxiliary(),
