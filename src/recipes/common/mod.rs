@@ -7,6 +7,7 @@
 //! | [`named_node`] | the same, with a given name |
 //! | [`name_style`] | node names in the styles of Kazoo and Curator |
 //! | [`children`] | reading a node's children with their data |
+//! | [`renewal`] | replacing a node whose sequence numbers are used up |
 //! | [`worker`] | a background thread that belongs to a handle |
 //! | [`monitor`] | a value that threads share, and whose changes they can wait for |
 //! | [`clock`], [`json`] | the time of day; the JSON of Kazoo's and Curator's records |
@@ -32,5 +33,6 @@ pub(crate) mod monitor;
 pub(crate) mod name_style;
 pub(crate) mod named_node;
 pub(crate) mod protected_node;
+pub(crate) mod renewal;
 pub(crate) mod target;
 pub(crate) mod worker;

@@ -8,8 +8,8 @@
 use crate::client::Client;
 use crate::client::call::background::Background;
 use crate::client::op;
-use crate::client::transaction::Transaction;
 use crate::path;
+use crate::recipes::common::renewal::NodeCopy;
 
 /// Replaces the node of a queue if it is due, after the item `removed` was removed. Works in the
 /// background, because the caller has its item already.
@@ -18,17 +18,14 @@ pub(crate) fn renew_if_due(client: &Client, removed: &str) {
     let Some(queue) = path::parent(removed).filter(|_| number >= Some(RENEWED_FROM)) else {
         return;
     };
-    let (queue, mode) = (queue.to_owned(), client.scope().parents);
+    let queue = queue.to_owned();
     Background::of(client).read(op::GetData::new(queue.clone()), move |background, found| {
-        let Some((data, stat)) = found.ok().filter(|(_, stat)| stat.num_children == 0) else {
-            return;
-        };
+        let Some(node) = found.ok().filter(|(_, stat)| stat.num_children == 0) else { return };
         background.read(op::GetAcl::new(queue.clone()), move |background, read| {
-            let Ok((acl, _)) = read else { return };
-            let create = op::Create::new(queue.clone()).data(data).acl(acl).mode(mode);
-            // Fails if there is an item again. The next consumer tries it too.
-            let renew = Transaction::new().delete(queue, stat.version).op(create);
-            background.commit(renew, |_, _| {});
+            if let Some(copy) = read.ok().and_then(|(acl, _)| NodeCopy::new(queue, node, acl)) {
+                // Fails if there is an item again. The next consumer tries it too.
+                background.commit(copy.replace(None), |_, _| {});
+            }
         });
     });
 }

@@ -1,0 +1,40 @@
+//! Replaces a node whose sequence numbers are used up with a copy, below which they start at 0.
+//!
+//! The copy has the data and the ACL of the original: a recipe changes no ACL that it did not set.
+
+use crate::client::op;
+use crate::client::transaction::Transaction;
+use crate::proto::acl::Acl;
+use crate::proto::stat::Stat;
+
+/// What is needed to create a node again.
+pub(crate) struct NodeCopy {
+    path: String,
+    data: Vec<u8>,
+    version: i32,
+    acl: Vec<Acl>,
+}
+
+impl NodeCopy {
+    /// Takes the replies to `getData` and `getACL`. Returns `None` if the ACL is incomplete: without
+    /// the permission ADMIN, the hash of each password reads `x`. A copy would lock everybody out.
+    pub(crate) fn new(path: String, (data, stat): (Vec<u8>, Stat), acl: Vec<Acl>) -> Option<Self> {
+        let is_hidden = |entry: &Acl| entry.scheme == "digest" && entry.id.ends_with(":x");
+        (!acl.iter().any(is_hidden)).then_some(Self { path, data, version: stat.version, acl })
+    }
+
+    /// Returns the transaction that deletes the node and creates it again, and does the same with
+    /// `child`. It fails if there are other children.
+    ///
+    /// The copies are persistent. A stat does not show whether the original is a container, and the
+    /// server would delete a container together with its ACL.
+    pub(crate) fn replace(self, child: Option<Self>) -> Transaction<'static> {
+        let nodes: Vec<_> = [self].into_iter().chain(child).collect();
+        let deletes = nodes.iter().rev();
+        let deletes = deletes
+            .fold(Transaction::new(), |all, node| all.delete(node.path.clone(), node.version));
+        nodes.into_iter().fold(deletes, |all, Self { path, data, acl, .. }| {
+            all.op(op::Create::new(path).data(data).acl(acl))
+        })
+    }
+}
