@@ -7,6 +7,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
+use zookeeper_blocking::recipes::lock::Hold;
 use zookeeper_blocking::recipes::value::{ConfigurationProblem, from_text};
 use zookeeper_blocking::recipes::{
     Barrier, Cache, Configuration, DataWatch, Discovery, DoubleBarrier, Election, GroupMember,
@@ -32,6 +33,14 @@ fn semaphore(client: &Client) -> Semaphore {
 
 fn barrier(client: &Client) -> DoubleBarrier {
     DoubleBarrier::new(client, "/round", 2).expect("legal")
+}
+
+/// The fence that `client` can see of a private node. Since 3.8.4 and 3.9.2 it gets no stat.
+fn visible_fence(client: &Client, hold: &Hold) -> i64 {
+    match client.exists(hold.path()) {
+        Err(error) if error.code() == Some(Code::NoAuth) => 0,
+        _ => hold.fence(),
+    }
 }
 
 /// Comes to the barrier in a thread, and waits there.
@@ -177,7 +186,7 @@ fn lock_is_waited_for_though_its_holder_keeps_its_node_to_itself() {
     let held = private.identifier("secret").acquire().expect("free");
     let contenders = other.contenders().expect("listed");
     assert_eq!((contenders.len(), &*contenders[0].identifier), (1, &b""[..]));
-    assert_eq!(contenders[0].fence, held.fence());
+    assert_eq!(contenders[0].fence, visible_fence(&client, &held));
     let waiting = thread::spawn(move || other.acquire());
     await_watching(&client, 1);
     held.release().expect("held");
@@ -292,7 +301,10 @@ fn leader_that_keeps_its_node_to_itself_is_seen() {
     let leads = office.campaign().expect("free");
     let outside = Election::new(&client, "/office").expect("legal");
     let seen = outside.leader().expect("answered").expect("one leads");
-    assert_eq!((seen.fence, seen.identifier.as_slice()), (leads.fence(), &b""[..]));
+    assert_eq!(
+        (seen.fence, seen.identifier.as_slice()),
+        (visible_fence(&client, &leads), &b""[..])
+    );
     let observer = outside.observe();
     assert_eq!(observer.recv().expect("answered"), Some(seen));
     leads.resign().expect("held");

@@ -8,6 +8,7 @@
 //! | its session ends between two of its steps | `between_sessions.rs` |
 //! | another client acts between two of its steps | `between_steps.rs` |
 //! | other clients delete, overwrite or protect its nodes | `interference.rs` |
+//! | `exists` is refused for a node that it may not read | `hidden_nodes.rs` |
 //! | the server refuses temporarily | `refusals.rs` |
 //! | its deadline passes while a request is in flight | `deadlines.rs` |
 //! | it is cancelled, closed or dropped | `handles.rs` |
@@ -27,6 +28,7 @@ mod docs;
 mod each_step;
 mod election;
 mod handles;
+mod hidden_nodes;
 mod interference;
 mod leases;
 mod limits;
