@@ -67,26 +67,9 @@ impl Stat {
 
     /// Whether the node is ephemeral: it is deleted when the session that owns it ends.
     pub fn is_ephemeral(&self) -> bool {
-        self.ephemeral_owner != 0 && !self.is_container() && self.ttl().is_none()
-    }
-
-    /// Whether the server marks the node as a container, which is deleted some time after its last
-    /// child.
-    ///
-    /// ZooKeeper hides the mark from clients (`DataNode.getClientEphemeralOwner`), so `false` is
-    /// not conclusive.
-    pub(crate) fn is_container(&self) -> bool {
-        self.ephemeral_owner == CONTAINER_OWNER
-    }
-
-    /// Returns the node's TTL, if the server reports it.
-    ///
-    /// ZooKeeper hides it from clients (`DataNode.getClientEphemeralOwner`) unless it runs without
-    /// `zookeeper.extendedTypesEnabled`, so `None` is not conclusive. Nodes created by a 3.5.3
-    /// server have a mark that looks like a session id; they are never recognised.
-    pub(crate) fn ttl(&self) -> Option<Duration> {
-        let owner = self.ephemeral_owner as u64;
-        (owner & TTL_MASK == TTL_MARK).then(|| Duration::from_millis(owner & !TTL_MASK))
+        // Servers keep the marks of containers and TTLs in this field, but send 0 for both:
+        // `DataNode.getClientEphemeralOwner`.
+        self.ephemeral_owner != 0
     }
 
     pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -138,14 +121,6 @@ fn since_epoch(ms: i64) -> SystemTime {
     time.unwrap_or(UNIX_EPOCH)
 }
 
-/// The owner of every container, `CONTAINER_EPHEMERAL_OWNER` in `EphemeralType.java`.
-const CONTAINER_OWNER: i64 = i64::MIN;
-/// The owner of a node with a TTL consists of the mark 0xff, the feature number 0 in two bytes, and
-/// the milliseconds in five bytes. A session id of server 255 starts with the same mark, but not
-/// with the zeros.
-const TTL_MARK: u64 = 0xff << 56;
-const TTL_MASK: u64 = 0xff_ffff << 40;
-
 #[cfg(test)]
 pub(crate) mod tests {
     use proptest::prelude::*;
@@ -175,32 +150,16 @@ pub(crate) mod tests {
     #[test]
     fn node_of_no_one_is_persistent() {
         let stat = owned_by(0);
-        assert!(!stat.is_ephemeral() && !stat.is_container() && stat.ttl().is_none());
+        assert!(!stat.is_ephemeral());
     }
 
     #[test]
     fn node_of_a_session_is_ephemeral() {
-        // Server 1, server 128 (a negative number), server 255 with a clock in its id.
-        for owner in [0x0100_0014_bcaf_0002, 0x8000_0014_bcaf_0002, 0xff00_8014_bcaf_0002] {
+        // Server 1, server 128 (a negative number), and server 255, whose id looks like a TTL.
+        for owner in [0x0100_0014_bcaf_0002, 0x8000_0014_bcaf_0002, 0xff00_000b_0455_0000] {
             let stat = owned_by(owner);
-            assert!(stat.is_ephemeral() && !stat.is_container() && stat.ttl().is_none());
+            assert!(stat.is_ephemeral());
         }
-    }
-
-    #[test]
-    fn container_has_the_smallest_owner() {
-        let stat = owned_by(1 << 63);
-        assert!(stat.is_container() && !stat.is_ephemeral() && stat.ttl().is_none());
-    }
-
-    #[test]
-    fn time_to_live_is_the_low_five_bytes_of_the_owner() {
-        for ms in [1, 1_000, 0xff_ffff_ffff] {
-            let stat = owned_by(0xff << 56 | ms);
-            assert_eq!(stat.ttl(), Some(Duration::from_millis(ms)));
-            assert!(!stat.is_ephemeral() && !stat.is_container());
-        }
-        assert_eq!(owned_by(0xff00_0100_0000_03e8).ttl(), None);
     }
 
     #[test]
@@ -229,10 +188,8 @@ pub(crate) mod tests {
 
         #[test]
         fn any_stat_can_be_asked_anything(stat in any_stat()) {
-            let _ = (stat.created(), stat.modified(), stat.ttl());
-            let kinds = [stat.is_ephemeral(), stat.is_container(), stat.ttl().is_some()];
-            let none = stat.ephemeral_owner == 0;
-            prop_assert_eq!(kinds.iter().filter(|kind| **kind).count(), usize::from(!none));
+            let _ = (stat.created(), stat.modified());
+            prop_assert_eq!(stat.is_ephemeral(), stat.ephemeral_owner != 0);
         }
     }
 }
