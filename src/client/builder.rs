@@ -74,6 +74,7 @@ pub struct ClientBuilder {
     max_reply: usize,
     max_request: usize,
     merge_reads: bool,
+    sync_heartbeats: bool,
     auths: Vec<(String, Secret)>,
     #[cfg(feature = "tls")]
     tls: Option<Tls>,
@@ -124,6 +125,7 @@ impl ClientBuilder {
             max_reply: 64 * 1024 * 1024,
             max_request: 0xf_ffff,
             merge_reads: true,
+            sync_heartbeats: true,
             auths: Vec::new(),
             #[cfg(feature = "tls")]
             tls: None,
@@ -251,7 +253,7 @@ impl ClientBuilder {
 
     /// Sets whether the client merges reads into one request. Defaults to true.
     ///
-    /// A server needs about as long for a hundred merged reads as for two single ones. So a client
+    /// A server needs about as long for 30 merged reads as for two single ones. So a client
     /// with many threads, or with many [submitted](Client::submit) reads, gets many times more
     /// done. The client merges [`get_data`](Client::get_data) and
     /// [`get_children`](Client::get_children) if they have no watch and follow each other. Nothing
@@ -259,11 +261,34 @@ impl ClientBuilder {
     /// its own result. While a request is in flight, further reads may wait a moment for others
     /// to join them. A client that makes one call at a time is not affected.
     ///
+    /// Any node may have grown to 1 MB, so a request has at most 31 reads, and at most 7 unless
+    /// replies have been small in the last 10 ms. In the worst case a server needs about 60 MB more
+    /// than for single reads while it builds a reply. Nodes that the client reads several times at
+    /// once cost it up to 32 more copies, for all requests together.
+    ///
     /// In their metrics and logs, servers count merged reads as one request of the type
-    /// `multiRead`. Servers before 3.6 do not support it. The client finds that out when it
-    /// connects: an old server closes the connection, and then gets single reads.
+    /// `multiRead`, and Envoy's ZooKeeper filter counts them as decoder errors. Servers before 3.6
+    /// do not support it. The client finds that out when it connects: an old server closes the
+    /// connection, and then gets single reads.
     pub fn merge_reads(mut self, merge: bool) -> Self {
         self.merge_reads = merge;
+        self
+    }
+
+    /// Sets whether the heartbeat is a `sync` while the program holds or waits for something: a
+    /// lock, a leadership, a membership, a queue's item, or a [`Session`](crate::Session). Defaults
+    /// to true. At other times it is a ping.
+    ///
+    /// Only the leader can answer a `sync`. So a guard reports its loss in time even if its server
+    /// is cut off from the leader and still answers pings, and the client moves to another server.
+    /// With false, there can be two holders until that server notices, which takes `syncLimit`
+    /// ticks.
+    ///
+    /// A heartbeat is sent eight times per session timeout, and at least every 10 s. A `sync` writes
+    /// nothing to the log, but the client's later requests wait for its reply. The
+    /// [guide](crate::guide::performance) has its cost for the leader.
+    pub fn sync_heartbeats(mut self, sync: bool) -> Self {
+        self.sync_heartbeats = sync;
         self
     }
 
@@ -457,6 +482,7 @@ impl ClientBuilder {
             hosts: HostList::new(parsed.hosts, self.shuffle, random::generator()),
             renew: self.expiry == ExpiryPolicy::Renew,
             merge_reads: self.merge_reads,
+            sync_heartbeats: self.sync_heartbeats,
             when_disconnected: self.when_disconnected,
             in_flight: self.in_flight,
             unsent_bytes: self.unsent_bytes,

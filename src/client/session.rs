@@ -109,11 +109,13 @@ pub struct Session {
     client: Client,
     id: i64,
     lease: Arc<SessionLease>,
+    /// While this exists, the lease rests on replies of the leader.
+    _lease_user: Arc<()>,
 }
 
 impl Session {
     pub(crate) fn new(client: Client, id: i64, lease: Arc<SessionLease>) -> Self {
-        Self { client, id, lease }
+        Self { _lease_user: client.shared().lease_users.clone(), client, id, lease }
     }
 
     /// Returns the session id, which is also the [`Stat::ephemeral_owner`](crate::Stat) of its
@@ -146,14 +148,15 @@ impl Session {
 
     /// Returns the time until which this process may rely on the session if no further reply
     /// arrives: the time at which the last answered request was sent, plus the session timeout,
-    /// minus a margin of a quarter of the timeout. Each reply extends it. Returns `None` if the
-    /// session is considered lost.
+    /// minus a margin of a quarter of the timeout. Returns `None` if the session is considered lost.
+    ///
+    /// While a `Session` exists, only replies that come from the leader extend this time: those to
+    /// writes and to the [heartbeats](crate::ClientBuilder::sync_heartbeats). Earlier, any reply
+    /// did. So rely on a new handle once it has created its node.
     ///
     /// The margin is for a server that fails after it has replied to this client, but before it has
     /// told the leader that the client is alive. It is sufficient for session timeouts of at least
-    /// two ticks, which is the servers' default minimum. It does not cover a server that is cut off
-    /// from the leader, does not know it yet, and still answers reads and pings; no client can
-    /// detect that. A successful write proves that the session was valid at that time.
+    /// two ticks, which is the servers' default minimum.
     pub fn deadline(&self) -> Option<Instant> {
         if self.loss_so_far().is_some() || !self.is_alive() {
             return None;
@@ -232,7 +235,7 @@ impl Session {
         if !self.is_alive() {
             lease = Arc::new(SessionLease::over(Loss::Expired));
         }
-        Self { client: self.client.clone(), id: self.id, lease }
+        Self::new(self.client.clone(), self.id, lease)
     }
 }
 

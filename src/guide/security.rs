@@ -49,9 +49,14 @@
 //! | no TLS version or cipher in common | see [`Tls::versions`], and `ssl.enabledProtocols` of the server |
 //! | rejected the user `…` or the password | the server's JAAS file does not have this user, or has another password |
 //! | has no SASL configured | the server cannot authenticate the client, so the client does not use this server |
-//! | requires authentication | the server has `sessionRequireClientSASLAuth=true` |
+//! | requires authentication | the server has `sessionRequireClientSASLAuth` or `enforce.auth.enabled`, and the client's login is of another scheme |
 //! | no Kerberos ticket: … | run `kinit`, or see [`Kerberos::keytab`] |
 //! | … not found in Kerberos database | the connect string contains an IP address, but Kerberos knows the server only by its name |
+//!
+//! A client without any credentials connects to a server that requires a login, because
+//! [`add_auth`](crate::Client::add_auth) may follow. If another call comes first, it fails with
+//! [`Code::SessionClosedRequireSaslAuth`](crate::Code::SessionClosedRequireSaslAuth), and the
+//! client ends.
 //!
 //! After a lost connection, the client keeps trying, because certificates and tickets can be
 //! renewed while it runs. It logs a warning with the reasons after 10 s, 20 s, 40 s and so on. It

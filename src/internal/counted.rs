@@ -130,7 +130,7 @@ impl Session {
     /// Marks the whole output as written, and returns its length.
     pub fn wrote(&mut self) -> usize {
         let len = self.machine.output().len();
-        self.machine.wrote(len, self.now);
+        self.machine.wrote(len);
         len
     }
 

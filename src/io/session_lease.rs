@@ -7,9 +7,11 @@
 //! earlier by a margin, so that it precedes the moment at which a server can give anything to
 //! another client.
 //!
-//! No client can detect one case: a follower that is cut off from its leader keeps answering reads
-//! and pings until it notices (`syncLimit` ticks), while the leader expires the session. Only
-//! decisions of the leader itself protect against that: fences and transactions.
+//! A follower that is cut off from its leader keeps answering reads and pings until it notices
+//! (`syncLimit` ticks), while the leader expires the session. So while anybody uses the lease, only
+//! replies that come from the leader extend it, and the heartbeat is a `sync`. A leader that is cut
+//! off answers a `sync` too, but its followers need as long to give up on it as it needs to step
+//! down, and the next leader starts each session's timeout again.
 //!
 //! An ended lease never becomes valid again. If the session turns out to have survived, it gets a
 //! new lease, and everything that depended on the old one remains lost.
@@ -32,8 +34,9 @@ pub enum Loss {
     /// The process was forked. The session belongs to the parent process.
     #[error("the process was forked, and the session belongs to its parent")]
     Forked,
-    /// No server has replied for the session timeout, minus a margin. The servers may have expired
-    /// the session, and this client cannot know.
+    /// No server has confirmed the session for its timeout, minus a margin: none replied, or the
+    /// one that did was cut off from the leader. The servers may have expired the session, and this
+    /// client cannot know.
     #[error("no server replied within the session timeout")]
     Silence,
 }

@@ -63,6 +63,8 @@ pub(crate) struct Shared {
     server: Mutex<Option<Server>>,
     /// The lease of the current session; it has ended while there is no session.
     lease: Mutex<Arc<SessionLease>>,
+    /// Whoever relies on the lease holds a copy of this.
+    pub(crate) lease_users: Arc<()>,
     /// Disconnected when the thread has ended.
     io_done: Receiver<()>,
     event_done: Receiver<()>,
@@ -116,6 +118,7 @@ impl Shared {
             connection: AtomicU64::new(0),
             server: Mutex::new(None),
             lease: Mutex::new(Arc::new(SessionLease::over(Loss::Silence))),
+            lease_users: Arc::default(),
             io_done,
             event_done,
         }
@@ -238,6 +241,11 @@ impl Shared {
 
     pub(crate) fn lease(&self) -> Arc<SessionLease> {
         self.lease.lock().clone()
+    }
+
+    /// Whether a guard, or another handle of a session, exists.
+    pub(crate) fn is_lease_in_use(&self) -> bool {
+        Arc::strong_count(&self.lease_users) > 1
     }
 
     pub(crate) fn publish_session_ended(&self) {

@@ -59,7 +59,7 @@ pub(crate) struct ConnectResponse {
     pub(crate) session_id: i64,
     /// The password of the session.
     pub(crate) password: Vec<u8>,
-    /// Whether the server is read-only; `None` if it is too old to report this.
+    /// Whether the server is read-only; `None` from ClickHouse Keeper, and before 3.4.0.
     pub(crate) read_only: Option<bool>,
 }
 
@@ -67,7 +67,9 @@ impl ConnectResponse {
     /// Decodes the body of the first frame. Bytes after the read-only byte are ignored.
     pub(crate) fn decode(body: &[u8]) -> Result<Self, DecodeError> {
         let mut r = Reader::new(body);
-        let _protocol_version = r.i32()?;
+        if r.i32()? == KEEPER_REFUSAL {
+            return Err(Reader::new(body).error("ClickHouse Keeper has no leader or is not ready"));
+        }
         Ok(Self {
             timeout_ms: r.i32()?,
             session_id: r.i64()?,
@@ -102,6 +104,9 @@ impl fmt::Debug for ConnectResponse {
 
 /// The only version of the protocol so far.
 const PROTOCOL_VERSION: i32 = 0;
+
+/// The version with which ClickHouse Keeper refuses a connection. The other fields mean nothing.
+const KEEPER_REFUSAL: i32 = 42;
 
 #[cfg(test)]
 mod tests {

@@ -89,41 +89,47 @@ fn op_of(frame: &[u8]) -> Option<OpCode> {
 pub(crate) struct Results<'a>(Reader<'a>);
 
 impl<'a> Results<'a> {
-    pub(crate) fn new(body: &'a [u8]) -> Self {
-        Self(Reader::new(body))
+    /// Checks that `body` consists of `count` results, so that none is used from a broken reply.
+    pub(crate) fn new(body: &'a [u8], count: usize) -> Result<Self, DecodeError> {
+        let mut rest = Self(Reader::new(body));
+        for _ in 0..count {
+            rest.next_of(|_| true)?;
+        }
+        let header = rest.0.clone();
+        rest.0.i32()?;
+        match rest.0.bool()? {
+            true => Ok(Self(Reader::new(body))),
+            false => Err(header.error("more results than reads")),
+        }
     }
 
     /// Returns the error code and the body of the next result, which belongs to a read of the kind
     /// `op`.
     pub(crate) fn next(&mut self, op: OpCode) -> Result<(i32, &'a [u8]), DecodeError> {
-        let r = &mut self.0;
-        let header = r.clone();
-        let kind = r.i32()?;
-        let done = r.bool()?;
-        r.i32()?;
-        if kind == NO_OP && !done {
-            return Ok((r.i32()?, &[]));
-        }
-        if kind != op.raw() || done {
-            return Err(header.error("another result than that of the read"));
-        }
-        let body = r.rest();
-        if op == OpCode::GetData {
-            r.buffer()?;
-            r.bytes(Stat::LEN)?;
-        } else {
-            for _ in 0..r.length()?.unwrap_or(0) {
-                r.buffer()?;
-            }
-        }
-        Ok((0, body.get(..body.len() - r.remaining()).unwrap_or_default()))
+        self.next_of(|kind| kind == op)
     }
 
-    /// Checks that there is no further result.
-    pub(crate) fn end(mut self) -> Result<(), DecodeError> {
-        let header = self.0.clone();
-        self.0.i32()?;
-        if self.0.bool()? { Ok(()) } else { Err(header.error("more results than reads")) }
+    fn next_of(&mut self, fits: impl Fn(OpCode) -> bool) -> Result<(i32, &'a [u8]), DecodeError> {
+        let r = &mut self.0;
+        let header = r.clone();
+        let (kind, done, err) = (r.i32()?, r.bool()?, r.i32()?);
+        let body = r.rest();
+        match OpCode::from_raw(kind).filter(|op| !done && fits(*op)) {
+            None if kind == NO_OP && !done => return Ok((r.i32()?, &[])),
+            // As ClickHouse Keeper reports a failed read.
+            Some(OpCode::GetData | OpCode::GetChildren) if err != 0 => return Ok((err, &[])),
+            Some(OpCode::GetData) => {
+                r.buffer()?;
+                r.bytes(Stat::LEN)?;
+            }
+            Some(OpCode::GetChildren) => {
+                for _ in 0..r.length()?.unwrap_or(0) {
+                    r.buffer()?;
+                }
+            }
+            _ => return Err(header.error("another result than that of the read")),
+        }
+        Ok((0, body.get(..body.len() - r.remaining()).unwrap_or_default()))
     }
 }
 
@@ -191,7 +197,7 @@ mod tests {
         ) {
             let mut body = multi::tests::encode(&results, OpCode::Create2);
             body.extend_from_slice(&tail);
-            let mut given = Results::new(&body);
+            let mut given = Results::new(&body, results.len())?;
             for result in results {
                 match result {
                     MultiResult::Data(data, stat) => {
@@ -212,14 +218,13 @@ mod tests {
                     _ => unreachable!(),
                 }
             }
-            given.end()?;
         }
 
         #[test]
-        fn any_bytes_are_results_or_an_error(body: Vec<u8>) {
-            let mut results = Results::new(&body);
-            while results.next(OpCode::GetChildren).is_ok() {}
-            let _ = results.end();
+        fn any_bytes_are_results_or_an_error(body: Vec<u8>, count in 0..3_usize) {
+            if let Ok(mut results) = Results::new(&body, count) {
+                while results.next(OpCode::GetChildren).is_ok() {}
+            }
             separate(&body).count();
         }
     }
@@ -228,14 +233,9 @@ mod tests {
     fn results_of_other_reads_too_few_and_too_many_are_errors() {
         let one = MultiResult::Children(vec!["a".into()]);
         let body = multi::tests::encode(&[one.clone(), one], OpCode::Create2);
-        assert!(Results::new(&body).next(OpCode::GetData).is_err());
-        let mut results = Results::new(&body);
-        results.next(OpCode::GetChildren).unwrap();
-        results.next(OpCode::GetChildren).unwrap();
-        assert!(results.next(OpCode::GetChildren).is_err());
-        let mut results = Results::new(&body);
-        results.next(OpCode::GetChildren).unwrap();
-        assert!(results.end().is_err());
+        assert!(Results::new(&body, 2).unwrap().next(OpCode::GetData).is_err());
+        assert!(Results::new(&body, 3).is_err());
+        assert!(Results::new(&body, 1).is_err());
     }
 
     #[test]
@@ -251,10 +251,10 @@ mod tests {
     fn header_that_does_not_fit_is_an_error_although_the_rest_can_be_read() {
         let encode = |result| multi::tests::encode(&[result], OpCode::Create2);
         let mut data = encode(MultiResult::Data(Some(Vec::new()), Stat::default()));
-        assert!(Results::new(&data).next(OpCode::GetChildren).is_err());
+        assert!(Results::new(&data, 1).unwrap().next(OpCode::GetChildren).is_err());
         // The flag that ends the list.
         data[4] = 1;
-        assert!(Results::new(&data).next(OpCode::GetData).is_err());
-        assert!(Results::new(&encode(MultiResult::Error(-101))).end().is_err());
+        assert!(Results::new(&data, 1).is_err());
+        assert!(Results::new(&encode(MultiResult::Error(-101)), 0).is_err());
     }
 }

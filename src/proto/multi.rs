@@ -7,7 +7,9 @@
 //!
 //! The reply to a failed transaction has a header without an error, and one error code per
 //! operation: 0 before the failed one, then its code, and -2 after it. Replies to batches of reads
-//! have the same form, but there each operation succeeds or fails independently.
+//! have the same form, but there each operation succeeds or fails independently. ClickHouse
+//! Keeper reports a failed read in another way: the header keeps the opcode and has the code, and
+//! no result follows.
 //!
 //! Source: `MultiHeader` in `zookeeper.jute`; `MultiOperationRecord.java`, `MultiResponse.java`.
 
@@ -71,12 +73,13 @@ pub(crate) fn results(body: &[u8]) -> Result<Vec<MultiResult>, DecodeError> {
         let start = r.clone();
         let op = r.i32()?;
         let done = r.bool()?;
-        let _err = r.i32()?;
+        let err = r.i32()?;
         if done {
             return Ok(results);
         }
         results.push(match OpCode::from_raw(op) {
             None if op == NO_OP => MultiResult::Error(r.i32()?),
+            Some(OpCode::GetChildren | OpCode::GetData) if err != 0 => MultiResult::Error(err),
             Some(OpCode::Create) => MultiResult::Create { path: r.string()?, stat: None },
             Some(OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl) => {
                 MultiResult::Create { path: r.string()?, stat: Some(Stat::decode(&mut r)?) }

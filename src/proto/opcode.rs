@@ -63,6 +63,20 @@ opcodes! {
     WhoAmI               = 107, "3.7.0";
 }
 
+impl OpCode {
+    /// Whether a server passes the request to the leader, and replies only after the leader has.
+    pub(crate) const fn reaches_leader(self) -> bool {
+        use OpCode::*;
+        let creates = matches!(self, Create | Create2 | CreateContainer | CreateTtl);
+        creates || matches!(self, Delete | SetData | SetAcl | Multi | Reconfig | Sync)
+    }
+
+    /// Whether servers before 3.5 lack it.
+    pub(crate) const fn is_after_3_4(self) -> bool {
+        matches!(self.raw(), 15..=22 | 103..)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,5 +1,9 @@
 //! What the servers lack. An old server refuses a request that it does not know, and closes the
 //! connection. So the client remembers the refusal.
+//!
+//! ClickHouse Keeper closes the connection without a reply instead, and cannot continue a session.
+//! So there the client does not try any [`ServerFeature`] by itself. It recognises Keeper by the
+//! reply to the handshake, which lacks the read-only byte that ZooKeeper has sent since 3.4.
 
 use std::time::{Duration, Instant};
 
@@ -26,6 +30,8 @@ pub(crate) struct MissingFeatures {
     pub(crate) in_session: u8,
     /// multi_read is tried in each handshake, so it is remembered for each host.
     pub(crate) multi_read: OldServers,
+    /// The requests at which Keeper has closed the connection, and until when they are not sent.
+    unanswered: Vec<(OpCode, Instant)>,
 }
 
 impl MissingFeatures {
@@ -38,6 +44,24 @@ impl MissingFeatures {
             OpCode::RemoveWatches => ServerFeature::RemoveWatches,
             _ => return,
         } as u8;
+    }
+
+    /// Records that this session is on Keeper.
+    pub(crate) fn note_keeper(&mut self) {
+        self.in_session = u8::MAX;
+    }
+
+    /// Records that Keeper has closed the connection when it was the turn of `op`. That may have
+    /// had another cause, so it is soon forgotten.
+    pub(crate) fn note_unanswered(&mut self, op: OpCode, now: Instant) {
+        self.unanswered.retain(|(of, _)| *of != op);
+        self.unanswered.push((op, now + UNANSWERED_FOR));
+    }
+
+    /// Whether `op` would probably cost the session.
+    #[inline]
+    pub(crate) fn is_unanswered(&self, op: OpCode, now: Instant) -> bool {
+        self.unanswered.iter().any(|(of, until)| *of == op && now < *until)
     }
 
     pub(crate) fn contains(&self, feature: ServerFeature) -> bool {
@@ -80,6 +104,7 @@ impl OldServers {
     }
 }
 
+const UNANSWERED_FOR: Duration = Duration::from_secs(60);
 const RECHECK_AFTER: Duration = Duration::from_secs(3600);
 
 #[cfg(test)]

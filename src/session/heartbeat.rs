@@ -1,9 +1,10 @@
 //! When to send a ping, when to give up on a silent server, and how long the session is certainly
 //! valid.
 //!
-//! T is the negotiated session timeout. A ping is sent after T/8 without a write: the
-//! [margin](crate::io::session_lease::margin) of the lease depends on that. The connection counts
-//! as dead after 2T/3 without a received byte, busy or idle. The last third is left to reach
+//! T is the negotiated session timeout. A heartbeat is sent every T/8: the
+//! [margin](crate::io::session_lease::margin) of the lease depends on that. Other requests do not
+//! replace it, because ClickHouse Keeper does not count reads as signs of life. The connection
+//! counts as dead after 2T/3 without a received byte, busy or idle. The last third is left to reach
 //! another server before the session expires.
 
 use std::collections::VecDeque;
@@ -17,7 +18,7 @@ pub(crate) struct Heartbeat {
     dead_after: Duration,
     broken_after: Duration,
     last_read: Instant,
-    last_write: Instant,
+    next_ping: Instant,
     /// The time at which a whole frame, or a large part of one, last arrived, and the number of
     /// bytes since then.
     last_progress: Instant,
@@ -30,12 +31,13 @@ pub(crate) struct Heartbeat {
 
 impl Heartbeat {
     pub(crate) fn new(timeout: Duration, now: Instant) -> Self {
+        let ping_after = MAX_PAUSE.min(timeout / 8);
         Self {
-            ping_after: timeout / 8,
+            ping_after,
             dead_after: timeout * 2 / 3,
             broken_after: timeout * 2,
             last_read: now,
-            last_write: now,
+            next_ping: now + ping_after,
             last_progress: now,
             unfinished: 0,
             pings: VecDeque::new(),
@@ -60,17 +62,18 @@ impl Heartbeat {
         self.unfinished = 0;
     }
 
-    pub(crate) fn wrote(&mut self, now: Instant) {
-        self.last_write = now;
+    /// Lets the pause before the next heartbeat begin at `from`.
+    pub(crate) fn count_from(&mut self, from: Instant) {
+        self.next_ping = from + self.ping_after;
     }
 
     pub(crate) fn ping_due(&self, now: Instant) -> bool {
-        now >= self.next_ping()
+        now >= self.next_ping
     }
 
     pub(crate) fn pinged(&mut self, now: Instant) {
         self.pings.push_back(now);
-        self.last_write = now;
+        self.count_from(now);
     }
 
     /// Returns the time at which the answered ping, the oldest one, was written, or `None` if no
@@ -85,17 +88,16 @@ impl Heartbeat {
 
     /// Returns the next time at which the timers must be checked.
     pub(crate) fn deadline(&self) -> Instant {
-        self.dead_at().min(self.next_ping())
-    }
-
-    fn next_ping(&self) -> Instant {
-        self.last_write + self.ping_after
+        self.dead_at().min(self.next_ping)
     }
 
     fn dead_at(&self) -> Instant {
         (self.last_read + self.dead_after).min(self.last_progress + self.broken_after)
     }
 }
+
+/// The longest pause between heartbeats. Firewalls silently drop connections that stay idle.
+const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// A connection that receives this many bytes of a frame within two session timeouts is slow; with
 /// fewer bytes it is broken.
@@ -130,7 +132,7 @@ mod tests {
         let start = Instant::now();
         let mut beat = Heartbeat::new(T, start);
         for at in (0..2_000).step_by(10) {
-            beat.wrote(start + ms(at));
+            beat.pinged(start + ms(at));
         }
         assert!(beat.dead(start + ms(2_000)), "writes are no sign of life of the server");
     }
@@ -187,12 +189,10 @@ mod tests {
     }
 
     #[test]
-    fn a_write_puts_the_next_ping_off() {
+    fn long_session_is_not_idle_for_long() {
         let start = Instant::now();
-        let mut beat = Heartbeat::new(T, start);
-        beat.wrote(start + ms(900));
-        assert!(!beat.ping_due(start + ms(1_274)));
-        assert!(beat.ping_due(start + ms(1_275)));
+        let beat = Heartbeat::new(Duration::from_secs(86_400), start);
+        assert_eq!(beat.deadline(), start + ms(10_000));
     }
 
     #[test]

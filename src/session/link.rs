@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use crate::proto::frame;
 use crate::proto::header::ReplyHeader;
 use crate::proto::merged;
 use crate::proto::opcode::OpCode;
@@ -26,8 +27,12 @@ pub(crate) enum Owner<T> {
     User(T),
     /// SetWatches. If it is refused, watches are missing on the server.
     SetWatches,
-    /// removeWatches and similar requests, whose replies do not matter.
+    /// removeWatches and heartbeats, whose replies change nothing but the lease.
     Housekeeping,
+    /// The `sync` that precedes the requests of a renewed session.
+    CatchUp,
+    /// The question how large the paths of the session's ephemeral nodes are.
+    Ephemerals,
     CloseSession,
     /// A token of the SASL exchange.
     Sasl,
@@ -47,7 +52,7 @@ pub(crate) struct Sent<T> {
     pub(crate) ends_batch: bool,
     kind: Kind,
     /// Identifies a plain read while reads are merged.
-    pub(crate) read: ReadId,
+    read: ReadId,
 }
 
 /// A request that was answered.
@@ -124,9 +129,10 @@ pub(crate) struct Link<T, W> {
     pub(crate) read_only: bool,
     /// The indices of the machine's credentials that were sent and are not acknowledged yet.
     pub(crate) auth_in_flight: VecDeque<usize>,
-    /// The bytes of credentials that are not written yet. Credentials do not keep the session
-    /// alive, so they do not postpone a ping.
-    unwritten_auth: usize,
+    /// Whether the server has accepted credentials or a SASL exchange.
+    pub(crate) is_logged_in: bool,
+    /// Whether the server looks like ClickHouse Keeper; see [`features`](super::features).
+    pub(crate) is_keeper: bool,
     next_xid: i32,
     in_flight: VecDeque<Option<Sent<T>>>,
     /// The changes to watches by the requests in flight, oldest first. Most requests have none.
@@ -196,7 +202,8 @@ impl<T, W> Link<T, W> {
             probe: Probe::Answered,
             read_only: false,
             auth_in_flight: VecDeque::new(),
-            unwritten_auth: 0,
+            is_logged_in: false,
+            is_keeper: false,
             next_xid: first_xid,
             in_flight: VecDeque::new(),
             changes: VecDeque::new(),
@@ -217,12 +224,8 @@ impl<T, W> Link<T, W> {
         self.out.pending(self.merge_policy.holds(frames))
     }
 
-    pub(crate) fn wrote(&mut self, n: usize, now: Instant) {
+    pub(crate) fn wrote(&mut self, n: usize) {
         self.out.wrote(n);
-        if n > self.unwritten_auth {
-            self.beat.wrote(now);
-        }
-        self.unwritten_auth = self.unwritten_auth.saturating_sub(n);
     }
 
     /// See [`Outgoing::make_room_for_secret`].
@@ -233,13 +236,6 @@ impl<T, W> Link<T, W> {
     /// Appends bytes without an ordinary xid: handshake, ping, credentials.
     pub(crate) fn write_raw(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         self.out.write_raw(write);
-    }
-
-    /// Appends `len` bytes of credentials.
-    pub(crate) fn write_auth(&mut self, len: usize, write: impl FnOnce(&mut Vec<u8>)) {
-        self.make_room_for_secret(len);
-        self.write_raw(write);
-        self.unwritten_auth += len;
     }
 
     /// Assigns the next xid to `frame` and queues it. `change` is its effect on watches.
@@ -258,7 +254,7 @@ impl<T, W> Link<T, W> {
             self.out.push(frame, xid);
         } else if self.merge_policy.is_on() && merged::is_plain_read(sent.op, frame) {
             sent.read = ReadId::of(frame);
-            if self.send_read(frame, xid, sent.read) {
+            if self.send_read(frame, xid, sent.read, now) {
                 sent.kind = Kind::Repeats;
             }
         } else {
@@ -271,17 +267,30 @@ impl<T, W> Link<T, W> {
         }
     }
 
+    /// Queues a request of the client's own.
+    pub(crate) fn send_own(
+        &mut self,
+        owner: Owner<T>,
+        op: OpCode,
+        now: Instant,
+        body: impl FnOnce(&mut Vec<u8>),
+    ) {
+        let mut bytes = Vec::new();
+        frame::request(&mut bytes, op, body);
+        self.send(&bytes, Sent::new(owner, op), None, now);
+    }
+
     /// Queues a read that others can join, or lets it join those before it. Returns whether it
     /// [repeats](Kind::Repeats) the last one.
-    fn send_read(&mut self, frame: &[u8], xid: i32, read: ReadId) -> bool {
+    fn send_read(&mut self, frame: &[u8], xid: i32, read: ReadId, now: Instant) -> bool {
         // Only a faulty server answers what it has not received.
         if self.out.open_reads() > self.in_flight.len() {
             self.out.close();
         }
-        if !self.in_flight.is_empty() {
-            self.merge_policy.learn();
+        if self.out.open_reads() == 1 {
+            self.merge_policy.forget_old_replies(now);
         }
-        let (reads, repeats) = self.out.push_read(frame, xid, read, &self.merge_policy);
+        let (reads, repeats) = self.out.push_read(frame, xid, read, &mut self.merge_policy);
         match self.merged.back_mut() {
             _ if reads == 1 => return false,
             Some(merged) if reads > 2 => {
@@ -359,6 +368,11 @@ impl<T, W> Link<T, W> {
     pub(crate) fn split_merged(&mut self) -> usize {
         let Some(merged) = self.merged.pop_front() else { return 0 };
         self.joined -= merged.reads - 1;
+        for sent in self.in_flight.iter().take(merged.reads).flatten() {
+            if sent.kind != Kind::Repeats {
+                self.merge_policy.remove_record(sent.read);
+            }
+        }
         merged.records
     }
 

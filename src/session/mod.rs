@@ -13,7 +13,7 @@
 //!
 //! | question | file |
 //! |---|---|
-//! | when is a ping sent, and when does a server count as dead? | [`heartbeat`]; `tick` in [`machine`] sends it |
+//! | when is a heartbeat sent, and when does a server count as dead? | [`heartbeat`]; `tick` in [`machine`] sends it |
 //! | which server is tried next, and when? | [`search`]; its order is that of [`hosts`] |
 //! | which request does a reply answer? | `answer` in [`link`] |
 //! | where are reads merged into one request? | [`merge`] |
@@ -31,6 +31,7 @@
 pub(crate) mod batch;
 #[cfg(feature = "sasl")]
 pub(crate) mod digest_md5;
+mod ephemerals;
 pub(crate) mod event;
 pub(crate) mod features;
 pub(crate) mod heartbeat;
@@ -116,12 +117,27 @@ pub(crate) struct Reply {
 /// Why there is no reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
-    ConnectionLoss { sent: bool },
-    Timeout { sent: bool },
-    SessionExpired { sent: bool },
-    AuthFailed { sent: bool },
-    Closed { sent: bool },
-    TooLarge { len: usize, limit: usize },
+    ConnectionLoss {
+        sent: bool,
+    },
+    Timeout {
+        sent: bool,
+    },
+    SessionExpired {
+        sent: bool,
+    },
+    AuthFailed {
+        sent: bool,
+    },
+    Closed {
+        sent: bool,
+    },
+    TooLarge {
+        len: usize,
+        limit: usize,
+    },
+    /// It was not sent, because the server does not seem to know it.
+    Unimplemented,
 }
 
 /// What the IO thread has to do.
@@ -163,6 +179,9 @@ pub(crate) enum Disconnect {
     /// The server does not know multi_read, or cannot answer it. The next connection does not merge
     /// reads.
     NoMultiRead,
+    /// The server requires a login, which the program may still add. The next connection waits for
+    /// that.
+    AwaitsLogin,
     /// The server has confirmed the end of the session.
     Closed,
 }

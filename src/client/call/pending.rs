@@ -63,6 +63,7 @@ pub(crate) fn failed(failure: Failure, at: Box<At>) -> Error {
         Failure::AuthFailed { sent } => Error::auth_failed(sent, at),
         Failure::Closed { sent } => Error::Closed { sent, at },
         Failure::TooLarge { len, limit } => Error::TooLarge { len, limit, at },
+        Failure::Unimplemented => Error::Refused { code: Code::Unimplemented, at },
     }
 }
 

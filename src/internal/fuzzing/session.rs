@@ -247,7 +247,7 @@ impl Run<'_> {
         let n = taken.len();
         if n > 0 {
             connection.server.receive(taken);
-            self.machine.wrote(n, self.now);
+            self.machine.wrote(n);
         }
     }
 
@@ -282,12 +282,14 @@ impl Run<'_> {
             let Some(piece) = piece else { return Ok(()) };
             let (Piece::Frame(bytes) | Piece::Oversize { head: bytes, .. }) = piece;
             let zxid = self.machine.last_zxid();
+            // The reply to the `sync` of a renewed session is not for a caller.
+            let catches_up = self.machine.epoch() > 1 && !self.machine.is_serving();
 
             (self.allow)(BASE / 4 + 16 * bytes.len() + held);
             let done = self.machine.on_piece(piece, self.now, &mut self.model.effects);
             (self.allow)(usize::MAX);
 
-            let moved = self.machine.last_zxid() != zxid;
+            let moved = self.machine.last_zxid() != zxid && !catches_up;
             let expired = self.machine.state() == SessionState::Expired;
             assert!(!moved || expired || self.model.has_reply(), "only replies move the zxid");
             self.model.carry_out();
@@ -305,7 +307,9 @@ impl Run<'_> {
                 self.disconnect();
             }
             // A server may refuse any request with the code for missing SASL.
-            Disconnect::Unusable(_) | Disconnect::NoMultiRead => self.disconnect(),
+            Disconnect::Unusable(_) | Disconnect::AwaitsLogin | Disconnect::NoMultiRead => {
+                self.disconnect()
+            }
             Disconnect::Expired => {
                 self.disconnect();
                 self.expired();

@@ -1,5 +1,5 @@
 //! The requests that are not sent yet: they wait for a connection, for space in the outgoing
-//! buffer, or for the end of a pause.
+//! buffer, for the reply to merged reads, or for the end of a pause.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -48,7 +48,8 @@ impl IoThread {
     }
 
     pub(super) fn can_send(&self) -> bool {
-        self.machine.is_serving() && !self.is_leaving() && self.machine.output().len() < MAX_OUT
+        let has_room = self.machine.output().len() < MAX_OUT && !self.machine.is_saturated();
+        self.machine.is_serving() && !self.is_leaving() && has_room
     }
 
     pub(super) fn send_backlog(&mut self, now: Instant) {
@@ -64,6 +65,8 @@ impl IoThread {
     fn send(&mut self, submit: Submit, now: Instant) {
         if self.is_cut_off(&submit) {
             self.refuse(submit, Failure::ConnectionLoss { sent: false });
+        } else if self.machine.missing.is_unanswered(submit.request.op, now) {
+            self.refuse(submit, Failure::Unimplemented);
         } else if submit.request.token.claim() {
             if let Some(pipeline) = &submit.pipeline {
                 pipeline.uses(self.connections);

@@ -9,9 +9,9 @@ use crate::io::net::dial::Dialed;
 use crate::io::net::transport;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::proto::frame::FrameBuffer;
-use crate::session::Disconnect;
 use crate::session::search::Cause;
 use crate::session::state::SessionState;
+use crate::session::{Disconnect, sasl};
 
 impl IoThread {
     pub(super) fn greet(&mut self, dialed: Dialed, now: Instant) {
@@ -57,7 +57,7 @@ impl IoThread {
             let written = connection.transport.write(bytes, &mut taken);
             if written.is_ok() || taken > 0 {
                 // Also before an error: what the server may have received must not be sent again.
-                self.machine.wrote(taken, now);
+                self.machine.wrote(taken);
             }
             match written {
                 Ok(()) if taken == 0 && !is_behind => {
@@ -168,6 +168,10 @@ impl IoThread {
                 self.note_old_server(false, now);
                 self.lost(Cause::Again, "the server cannot answer multi_read", now);
             }
+            Disconnect::AwaitsLogin => {
+                log::info!("the server requires authentication, and the client has none yet");
+                self.lost(Cause::Again, sasl::required(), now);
+            }
             Disconnect::Expired => {
                 self.lost(Cause::Useless, "the server reports that the session has expired", now);
             }
@@ -215,6 +219,9 @@ impl IoThread {
             self.note_old_server(true, now);
         }
         let mut reason = why.into();
+        if let Some(op) = (cause == Cause::Cut).then(|| self.machine.hung_up(now)).flatten() {
+            reason.why += &format!("; ClickHouse Keeper does that if it does not know {op:?}");
+        }
         let why = &reason.why;
         let Some(Connection { host, leaving, .. }) = self.connection.take() else {
             return;

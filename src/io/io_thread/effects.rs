@@ -81,6 +81,12 @@ impl IoThread {
             let (id, granted) = (self.machine.session_id(), self.machine.timeout());
             if id != self.shared.session_id() && granted != self.requested_timeout {
                 let asked = self.requested_timeout;
+                if granted < asked && !self.was_announced {
+                    log::warn!(
+                        "the session timeout is {granted:?} instead of {asked:?}: the servers \
+                         allow no more than their maxSessionTimeout"
+                    );
+                }
                 log::info!("session 0x{id:x}: requested timeout {asked:?}, granted {granted:?}");
             }
             self.shared.publish_session(id, granted);

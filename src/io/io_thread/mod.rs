@@ -63,6 +63,7 @@ pub(crate) struct Setup {
     pub(crate) hosts: HostList,
     pub(crate) renew: bool,
     pub(crate) merge_reads: bool,
+    pub(crate) sync_heartbeats: bool,
     pub(crate) when_disconnected: WhenDisconnected,
     pub(crate) in_flight: usize,
     pub(crate) unsent_bytes: usize,
@@ -141,6 +142,7 @@ pub(crate) struct IoThread {
     renew: bool,
     when_disconnected: WhenDisconnected,
     merge_reads: bool,
+    sync_heartbeats: bool,
     /// Whether the log says why no server can be reached, since the last connection.
     has_said_why: bool,
     /// Whether the log says that a password was sent in clear text.
@@ -197,6 +199,7 @@ impl IoThread {
             renew: setup.renew,
             when_disconnected: setup.when_disconnected,
             merge_reads: setup.merge_reads,
+            sync_heartbeats: setup.sync_heartbeats,
             has_said_why: false,
             warned_of_password: false,
             requested_timeout,
@@ -263,7 +266,10 @@ impl IoThread {
 
     /// Reads from the socket, and carries out the effects.
     fn receive(&mut self, now: Instant) -> Arrived {
+        self.machine.needs_leader = self.sync_heartbeats && self.shared.is_lease_in_use();
         let arrived = self.read_socket(now);
+        // The replies may have made room for more merged reads.
+        self.send_backlog(now);
         self.apply_effects(now);
         if self.deliveries.woke_some() {
             // A caller that got a reply will probably send its next request at once. Let it do so

@@ -61,6 +61,7 @@ impl Bench {
             hosts: HostList::new(Vec::new(), false, fastrand::Rng::with_seed(1)),
             renew: true,
             merge_reads: false,
+            sync_heartbeats: true,
             when_disconnected: WhenDisconnected::Wait,
             in_flight: 100,
             unsent_bytes: 1 << 30,
@@ -150,7 +151,7 @@ impl Bench {
     fn wrote(&mut self) -> Vec<i32> {
         let bytes = self.io.machine.output().to_vec();
         if !bytes.is_empty() {
-            self.io.machine.wrote(bytes.len(), self.now);
+            self.io.machine.wrote(bytes.len());
         }
         let mut ops = Vec::new();
         let mut rest = &bytes[..];

@@ -67,9 +67,9 @@ fn the_bytes_come_out_in_the_order_of_the_requests() {
     send(&mut link, 0);
     send(&mut link, 1);
     assert_eq!(link.output().len(), 24);
-    link.wrote(10, Instant::now());
+    link.wrote(10);
     assert_eq!(link.output().len(), 14);
-    link.wrote(14, Instant::now());
+    link.wrote(14);
     assert!(link.output().is_empty());
 }
 

@@ -11,9 +11,15 @@
 //! Such a server accepts the session of a client without SASL, and refuses its first request.
 //! Servers before 3.6 do not know multi_read, and close the connection on which it is sent. So the
 //! client sends a first request that changes nothing (the probe), and waits for the reply before it
-//! reports itself as connected: an empty multi_read, or a ping to a server that is known to be old.
-//! That costs no round trip: the request goes out together with the handshake, or with the
+//! reports itself as connected: a multi_read of one node, or a ping to a server that is known to be
+//! old. That costs no round trip: the request goes out together with the handshake, or with the
 //! credentials, which some servers accept in place of SASL.
+//!
+//! If a server refuses the probe of a client without any credentials, the program may still add
+//! some. So the client connects again, without a probe: see [`Login`].
+//!
+//! In a renewed session, a `sync` precedes the probe, so that the client reads nothing older than
+//! what it has already seen.
 
 use std::time::{Duration, Instant};
 
@@ -23,14 +29,26 @@ use crate::proto::code::Code;
 use crate::proto::frame;
 use crate::proto::header::{self, ReplyHeader, XID_AUTH, XID_PING};
 use crate::proto::jute::{Reader, Writer};
-use crate::proto::multi;
+use crate::proto::multi::MultiWriter;
 use crate::proto::opcode::OpCode;
-use crate::proto::request::AuthRequest;
+use crate::proto::request::{AuthRequest, WatchedRead};
 use crate::secret::Secret;
 use crate::session::link::{Link, Owner, Phase, Probe, Sent};
 use crate::session::sasl::{self, Mechanism, Step};
 use crate::session::state::SessionState;
 use crate::session::{Disconnect, Effect, Outcome, Reply};
+
+/// Whether the program may still be about to log in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Login {
+    /// No server has answered yet.
+    Unknown,
+    /// A server requires a login, and the program has neither logged in nor made a request yet. The
+    /// client sends nothing of its own for half the session timeout, and a refusal does not end it.
+    Awaited,
+    /// The program uses the client as it is.
+    Settled,
+}
 
 impl<T, W: Clone> Machine<T, W> {
     /// Sets the SASL mechanism for the next connection.
@@ -48,7 +66,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.link.as_ref().is_some_and(|link| link.merge_policy.is_on())
     }
 
-    /// Whether the server has accepted the session, but has not answered the empty multi_read yet.
+    /// Whether the server has accepted the session, but has not answered the multi_read yet.
     pub(crate) fn awaits_multi_read(&self) -> bool {
         let awaits = Probe::Sent(OpCode::MultiRead);
         self.link.as_ref().is_some_and(|l| l.phase != Phase::Handshake && l.probe == awaits)
@@ -163,7 +181,7 @@ impl<T, W: Clone> Machine<T, W> {
         for index in 0..self.auths.len() {
             send_auth(link, &self.auths, index);
         }
-        send_probe(link, now);
+        send_probe(link, self.earlier_zxid > 0, now);
         self.establish_if_authenticated(now, fx);
     }
 
@@ -173,6 +191,7 @@ impl<T, W: Clone> Machine<T, W> {
             link.phase == Phase::Authenticating
                 && link.auth_in_flight.is_empty()
                 && link.probe == Probe::Answered
+                && !link.has_in_flight()
         };
         if self.link.as_ref().is_some_and(is_authenticated) {
             self.may_need_sasl = false;
@@ -200,6 +219,7 @@ impl<T, W: Clone> Machine<T, W> {
             Ok(Step::Send(token)) => send_token(link, &token, now),
             Ok(Step::Done) => {
                 link.sasl = None;
+                link.is_logged_in = true;
                 self.on_server_trusted(now, fx);
             }
             Err(reason) => return Err(Disconnect::Unusable(reason)),
@@ -220,12 +240,32 @@ impl<T, W: Clone> Machine<T, W> {
             link.probe = Probe::Answered;
             self.establish_if_authenticated(now, fx);
         } else if let Some(at) = link.beat.ponged() {
-            self.prolong_lease(at);
+            self.note_reply(OpCode::Ping, header.err, at);
         }
         Ok(())
     }
 
-    /// Handles the reply to an empty multi_read.
+    /// Handles the reply to the `sync` of a renewed session. A server without a quorum refuses it,
+    /// but tells how far it is.
+    pub(super) fn on_caught_up(
+        &mut self,
+        header: &ReplyHeader,
+        now: Instant,
+        fx: &mut Effects<T, W>,
+    ) -> Result<(), Disconnect> {
+        self.check_reply(OpCode::Sync, header.err, &[])?;
+        if header.err == 0 {
+            // From now on, the handshake keeps the client away from servers that are behind.
+            self.last_zxid = header.zxid.max(0);
+            self.earlier_zxid = 0;
+        } else if header.zxid < self.earlier_zxid {
+            return Err(protocol("the server is behind what this client has seen"));
+        }
+        self.establish_if_authenticated(now, fx);
+        Ok(())
+    }
+
+    /// Handles the reply to the multi_read that is the probe.
     pub(super) fn on_probe(
         &mut self,
         header: &ReplyHeader,
@@ -247,10 +287,17 @@ impl<T, W: Clone> Machine<T, W> {
         Ok(())
     }
 
-    /// Notes that the server requires a login that the client lacks. Later connections then probe
-    /// for this before they are reported as connected.
-    pub(super) fn sasl_required(&mut self) -> Disconnect {
+    /// Notes that the server requires a login that the client lacks. Unless the program may still
+    /// add one, later connections probe for this before they are reported as connected.
+    pub(super) fn login_required(&mut self) -> Disconnect {
         self.may_need_sasl = true;
+        let anonymous = self.link.as_ref().filter(|link| !link.is_logged_in);
+        if let Some(link) = anonymous.filter(|_| self.login != Login::Settled) {
+            self.login = Login::Awaited;
+            if link.phase == Phase::Authenticating {
+                return Disconnect::AwaitsLogin;
+            }
+        }
         Disconnect::Unusable(sasl::required())
     }
 
@@ -270,6 +317,11 @@ impl<T, W: Clone> Machine<T, W> {
             self.terminate(SessionState::AuthFailed, fx);
             return Err(Disconnect::AuthFailed);
         }
+        link.is_logged_in = true;
+        if self.login == Login::Awaited {
+            self.login = Login::Settled;
+            link.beat.count_from(link.handshake_at);
+        }
         let waiting = self.auths.get_mut(index).map(|auth| std::mem::take(&mut auth.tokens));
         for token in waiting.into_iter().flatten() {
             let reply =
@@ -282,15 +334,26 @@ impl<T, W: Clone> Machine<T, W> {
 }
 
 /// Sends the probe, unless it was already sent or there is none.
-pub(super) fn send_probe<T, W>(link: &mut Link<T, W>, now: Instant) {
+pub(super) fn send_probe<T, W>(link: &mut Link<T, W>, catches_up: bool, now: Instant) {
     let Probe::Due(op) = link.probe else { return };
     link.probe = Probe::Sent(op);
+    if catches_up {
+        send_sync(link, Owner::CatchUp, now);
+    }
     if op == OpCode::Ping {
         return send_ping(link);
     }
-    let mut frame = Vec::with_capacity(32);
-    frame::request(&mut frame, op, |out| out.extend_from_slice(multi::EMPTY));
-    link.send(&frame, Sent::new(Owner::Probe, op), None, now);
+    // An empty multi_read can crash ClickHouse Keeper.
+    link.send_own(Owner::Probe, op, now, |out| {
+        let mut reads = MultiWriter::new(out);
+        WatchedRead { path: OWN_PATH, watch: false }.encode(&mut reads.op(OpCode::GetData));
+        reads.finish();
+    });
+}
+
+/// Sends a `sync` of the client's own.
+pub(super) fn send_sync<T, W>(link: &mut Link<T, W>, owner: Owner<T>, now: Instant) {
+    link.send_own(owner, OpCode::Sync, now, |out| Writer::new(out).string(OWN_PATH));
 }
 
 /// Sends a ping.
@@ -305,7 +368,8 @@ pub(super) fn send_ping<T, W>(link: &mut Link<T, W>) {
 fn send_auth<T, W>(link: &mut Link<T, W>, auths: &[Auth<T>], index: usize) {
     let Some(auth) = auths.get(index) else { return };
     let request = AuthRequest { scheme: &auth.scheme, credential: auth.credential.expose() };
-    link.write_auth(request.len() + 4, |out| {
+    link.make_room_for_secret(request.len() + 4);
+    link.write_raw(|out| {
         let start = frame::begin_frame(out);
         header::request_header(out, XID_AUTH, OpCode::Auth);
         request.encode(&mut Writer::new(out));
@@ -322,6 +386,9 @@ fn send_token<T, W>(link: &mut Link<T, W>, token: &Secret, now: Instant) {
     link.make_room_for_secret(frame.len());
     link.send(&frame, Sent::new(Owner::Sasl, OpCode::Sasl), None, now);
 }
+
+/// The path in the client's own requests. It has no data, and need not exist or be readable.
+const OWN_PATH: &str = "/zookeeper";
 
 /// Servers raise a short session timeout to two of their ticks, which is 4 s by default. The time
 /// limit of a login follows a raised timeout only up to this value.

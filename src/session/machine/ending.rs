@@ -4,14 +4,23 @@ use std::time::Instant;
 
 use super::{Effects, Machine, ended_event, no_password};
 use crate::proto::buffer::Buffer;
-use crate::proto::frame;
 use crate::proto::opcode::OpCode;
-use crate::session::link::{LOST, Link, Lost, Owner, Phase, Sent};
+use crate::session::ephemerals::Ephemerals;
+use crate::session::link::{LOST, Link, Lost, Owner, Phase};
 use crate::session::state::SessionState;
 use crate::session::watches::Watches;
 use crate::session::{Change, Effect, Failure, Outcome, Request};
 
 impl<T, W: Clone> Machine<T, W> {
+    /// Notes that the server has closed the connection. If it is Keeper, returns the request that
+    /// it probably does not know.
+    pub(crate) fn hung_up(&mut self, now: Instant) -> Option<OpCode> {
+        let link = self.link.as_ref().filter(|link| link.is_keeper && self.is_serving())?;
+        let op = link.front_op().filter(|op| op.is_after_3_4())?;
+        self.missing.note_unanswered(op, now);
+        Some(op)
+    }
+
     /// Notes that the socket is closed, for any reason.
     pub(crate) fn disconnected(&mut self, fx: &mut Effects<T, W>) {
         let Some(mut link) = self.link.take() else {
@@ -112,9 +121,7 @@ impl<T, W: Clone> Machine<T, W> {
         if link.phase != Phase::Serving {
             return false;
         }
-        let mut bytes = Vec::with_capacity(12);
-        frame::request(&mut bytes, OpCode::CloseSession, |_| {});
-        link.send(&bytes, Sent::new(Owner::CloseSession, OpCode::CloseSession), None, now);
+        link.send_own(Owner::CloseSession, OpCode::CloseSession, now, |_| {});
         link.phase = Phase::Closing;
         // The server may end the session as soon as it reads this request, and the reply may never
         // arrive.
@@ -149,7 +156,8 @@ impl<T, W: Clone> Machine<T, W> {
         self.end_all_watches(self.state, fx);
         self.id = 0;
         self.password = no_password();
-        self.last_zxid = 0;
+        self.earlier_zxid = self.earlier_zxid.max(std::mem::take(&mut self.last_zxid));
+        self.ephemerals = Ephemerals::default();
         self.first_timeout = None;
         self.lease_from = None;
         self.failed_logins = None;
@@ -164,6 +172,7 @@ impl<T, W: Clone> Machine<T, W> {
     pub(crate) fn give_up_session(&mut self, fx: &mut Effects<T, W>) {
         if self.state == SessionState::Disconnected {
             self.expire(fx);
+            self.earlier_zxid = 0;
         }
     }
 

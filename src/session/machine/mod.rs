@@ -11,7 +11,7 @@ mod receive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use authenticate::{send_ping, send_probe};
+use authenticate::{Login, send_ping, send_probe, send_sync};
 
 use crate::proto::connect::ConnectRequest;
 use crate::proto::event::EventKind;
@@ -21,6 +21,7 @@ use crate::proto::opcode::OpCode;
 use crate::proto::request::RemoveWatchesRequest;
 use crate::proto::watcher_type::WatcherType;
 use crate::secret::Secret;
+use crate::session::ephemerals::Ephemerals;
 use crate::session::event::WatchedEvent;
 use crate::session::features::{MissingFeatures, ServerFeature};
 use crate::session::heartbeat::Heartbeat;
@@ -83,12 +84,17 @@ pub(crate) struct Machine<T, W> {
     /// Whether the user supplied the session, which is either re-attached or fails.
     attached: bool,
     last_zxid: i64,
+    /// The last transaction that earlier sessions have seen, until a server has caught up with it.
+    /// A new session may be local to a server that lags, and its handshake does not reveal that.
+    earlier_zxid: i64,
     negotiated: Duration,
     /// The timeout that the session was created with. The servers grant a longer one later, but
     /// only this one is in their log, and they return to it when they start again.
     first_timeout: Option<Duration>,
     /// The time at which the latest answered request was sent.
     lease_from: Option<Instant>,
+    /// Whether only replies of the leader extend the lease, and the heartbeat is a `sync`.
+    pub(crate) needs_leader: bool,
     /// Whether the session may have ended before its timeout: a server has reported that, or was
     /// asked to end it. Only an accepted handshake proves that the session is still valid.
     may_have_ended: bool,
@@ -97,12 +103,14 @@ pub(crate) struct Machine<T, W> {
     mechanism: Option<Box<dyn Mechanism>>,
     /// Whether a server may require a login that the client lacks.
     may_need_sasl: bool,
+    login: Login,
     /// The first and the last handshake of the current series of failed logins, and their number.
     failed_logins: Option<(Instant, Instant, u32)>,
     was_locked_out: bool,
     /// Whether reads are merged on the current connection, or on the next one.
     merge_reads: bool,
     watches: Watches<W>,
+    ephemerals: Ephemerals,
     /// The number of events so far, which is the id of the last one.
     events: u64,
     pub(crate) missing: MissingFeatures,
@@ -123,17 +131,21 @@ impl<T, W: Clone> Machine<T, W> {
             password: no_password(),
             attached: false,
             last_zxid: 0,
+            earlier_zxid: 0,
             negotiated: options.timeout,
             first_timeout: None,
             lease_from: None,
+            needs_leader: false,
             may_have_ended: false,
             auths: Vec::new(),
             mechanism: None,
             may_need_sasl: options.may_need_sasl,
+            login: Login::Unknown,
             failed_logins: None,
             was_locked_out: false,
             merge_reads: false,
             watches: Watches::new(),
+            ephemerals: Ephemerals::default(),
             events: 0,
             missing: MissingFeatures::default(),
             cut_short: (0, 0),
@@ -213,13 +225,18 @@ impl<T, W: Clone> Machine<T, W> {
         self.link.as_ref().is_some_and(|link| link.phase == Phase::Serving)
     }
 
+    /// Whether further requests should wait until merged reads are answered.
+    pub(crate) fn is_saturated(&self) -> bool {
+        self.link.as_ref().is_some_and(|link| link.merge_policy.is_saturated())
+    }
+
     pub(crate) fn output(&self) -> &[u8] {
         self.link.as_ref().map(Link::output).unwrap_or_default()
     }
 
-    pub(crate) fn wrote(&mut self, n: usize, now: Instant) {
+    pub(crate) fn wrote(&mut self, n: usize) {
         if let Some(link) = &mut self.link {
-            link.wrote(n, now);
+            link.wrote(n);
         }
     }
 
@@ -261,8 +278,15 @@ impl<T, W: Clone> Machine<T, W> {
         link.sasl = self.mechanism.take();
         link.merge_policy.limit_len(self.options.max_request);
         link.probe = match self.merge_reads {
+            _ if self.login == Login::Awaited && self.auths.is_empty() => {
+                // Servers that can require a login know multi_read.
+                if self.merge_reads {
+                    link.merge_policy.start();
+                }
+                Probe::Answered
+            }
             true => Probe::Due(OpCode::MultiRead),
-            false if self.may_need_sasl => Probe::Due(OpCode::Ping),
+            false if self.may_need_sasl || self.earlier_zxid > 0 => Probe::Due(OpCode::Ping),
             false => Probe::Answered,
         };
         let timeout = self.options.timeout.min(self.first_timeout.unwrap_or(Duration::MAX));
@@ -280,7 +304,7 @@ impl<T, W: Clone> Machine<T, W> {
             frame::end_frame(out, start);
         });
         if link.sasl.is_none() && self.auths.is_empty() {
-            send_probe(&mut link, now);
+            send_probe(&mut link, self.earlier_zxid > 0, now);
         }
         self.link = Some(link);
     }
@@ -296,15 +320,27 @@ impl<T, W: Clone> Machine<T, W> {
     /// Queues a request. Allowed only while [`is_serving`](Self::is_serving) is true.
     pub(crate) fn send(&mut self, request: Request<T, W>, now: Instant) {
         let Some(link) = &mut self.link else { return };
-        if request.count != 1 {
-            let Request { frame, count, op, token, .. } = request;
-            return link.send_batch(&frame, token, count, op, now);
+        let Request { mut frame, count, op, change, token } = request;
+        if self.login == Login::Awaited {
+            // The program goes on without a login.
+            self.login = Login::Settled;
+            link.beat.count_from(link.handshake_at);
         }
-        let Request { mut frame, op, change, token, .. } = request;
-        if let Some(change) = change.as_deref() {
-            self.watches.before_send(change, &mut frame);
+        let asks = self.ephemerals.count(op, &frame, self.options.max_request);
+        if count != 1 {
+            link.send_batch(&frame, token, count, op, now);
+        } else {
+            if let Some(change) = change.as_deref() {
+                self.watches.before_send(change, &mut frame);
+            }
+            link.send(&frame, Sent::new(Owner::User(token), op), change, now);
         }
-        link.send(&frame, Sent::new(Owner::User(token), op), change, now);
+        // A ZooKeeper that knows multi_read also knows this question.
+        if asks && link.merge_policy.is_on() && !link.is_keeper {
+            link.send_own(Owner::Ephemerals, OpCode::GetEphemerals, now, |out| {
+                Writer::new(out).string("/");
+            });
+        }
     }
 
     /// Removes a watch whose handle was dropped.
@@ -367,11 +403,15 @@ impl<T, W: Clone> Machine<T, W> {
             // No pings until the server knows who the client is.
             _ if link.sasl.is_some() => {}
             _ if link.beat.dead(now) => return Err("the server does not respond"),
-            _ if link.beat.ping_due(now) => {
+            _ if !link.beat.ping_due(now) => {}
+            Phase::Serving if self.needs_leader && !link.read_only => {
+                send_sync(link, Owner::Housekeeping, now);
+                link.beat.count_from(now);
+            }
+            _ => {
                 send_ping(link);
                 link.beat.pinged(now);
             }
-            _ => {}
         }
         Ok(())
     }
@@ -395,7 +435,13 @@ impl<T, W: Clone> Machine<T, W> {
         // A server without a quorum can neither release the session's locks nor end it.
         self.failed_logins = self.failed_logins.filter(|_| link.read_only);
         // A login does not renew the session, so the first ping counts from the handshake.
-        link.beat.wrote(link.handshake_at);
+        link.beat.count_from(link.handshake_at);
+        if self.login == Login::Awaited && !link.is_logged_in {
+            // That ping will cost the connection, but the next handshake keeps the session.
+            link.beat.count_from(link.handshake_at + self.negotiated * 3 / 8);
+        } else {
+            self.login = Login::Settled;
+        }
         let mut bytes = Vec::new();
         let max = SET_WATCHES_MAX_LEN.min(self.options.max_request);
         self.watches.batches(max, |batch| {
@@ -430,11 +476,9 @@ impl<T, W: Clone> Machine<T, W> {
         if link.phase != Phase::Serving {
             return;
         }
-        let mut bytes = Vec::new();
-        frame::request(&mut bytes, OpCode::RemoveWatches, |out| {
+        link.send_own(Owner::Housekeeping, OpCode::RemoveWatches, now, |out| {
             RemoveWatchesRequest { path, kind: watcher_type.raw() }.encode(&mut Writer::new(out));
         });
-        link.send(&bytes, Sent::new(Owner::Housekeeping, OpCode::RemoveWatches), None, now);
     }
 }
 

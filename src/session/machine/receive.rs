@@ -90,6 +90,10 @@ impl<T, W: Clone> Machine<T, W> {
             return Ok(());
         };
         link.read_only = read_only;
+        link.is_keeper = answer.read_only.is_none();
+        if link.is_keeper {
+            self.missing.note_keeper();
+        }
         link.beat = Heartbeat::new(granted, now);
         self.authenticate(now, fx);
         Ok(())
@@ -107,6 +111,14 @@ impl<T, W: Clone> Machine<T, W> {
     pub(super) fn prolong_lease(&mut self, sent: Instant) {
         if self.link.as_ref().is_some_and(|link| !link.read_only) {
             self.lease_from = self.lease_from.max(Some(sent));
+        }
+    }
+
+    /// Extends the lease after a reply, if the reply proves enough. A follower that is cut off from
+    /// the leader still answers reads and pings, and refuses some writes by itself.
+    pub(super) fn note_reply(&mut self, op: OpCode, code: i32, sent: Instant) {
+        if !self.needs_leader || code == 0 && op.reaches_leader() {
+            self.prolong_lease(sent);
         }
     }
 
@@ -217,9 +229,7 @@ impl<T, W: Clone> Machine<T, W> {
             Match::Found(answered) => {
                 let is_read = matches!(answered.sent.op, OpCode::GetData | OpCode::GetChildren);
                 if is_read && link.merge_policy.is_on() {
-                    link.merge_policy.note(answered.sent.read, body.len());
-                    link.merge_policy
-                        .replied(body.len(), || now.saturating_duration_since(answered.at));
+                    link.merge_policy.replied(body.len(), Some(answered.at), now);
                 }
                 self.on_answer(answered, header, body, now, fx)
             }
@@ -240,23 +250,22 @@ impl<T, W: Clone> Machine<T, W> {
         now: Instant,
         fx: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
-        if let Some(link) = &mut self.link {
-            let records = link.split_merged();
-            link.merge_policy.replied(body.len() / records.max(1), || Duration::MAX);
-        }
-        let mut results = Results::new(body);
+        let Some(link) = &mut self.link else { return Ok(()) };
+        let records = link.split_merged();
+        link.merge_policy.replied(body.len() / records.max(1), None, now);
+        let results = (header.err == 0).then(|| Results::new(body, records));
+        let mut results = results.transpose().map_err(|_| Disconnect::NoMultiRead)?;
         let mut of_one = *header;
         let mut body: &[u8] = &[];
         for _ in 0..reads {
             let Some(link) = &mut self.link else { return Ok(()) };
-            if header.err == 0 && !link.repeats_next() {
+            if let Some(results) = results.as_mut().filter(|_| !link.repeats_next()) {
                 let op = link.front_op().unwrap_or(OpCode::MultiRead);
                 (of_one.err, body) = results.next(op).map_err(|_| Disconnect::NoMultiRead)?;
             }
             let Match::Found(answered) = link.answer(&of_one) else {
                 return Err(protocol("a reply does not belong to any request"));
             };
-            link.merge_policy.note(answered.sent.read, body.len());
             let len = ReplyHeader::LEN + body.len();
             if len > self.options.max_reply.max(ReplyHeader::LEN) {
                 self.on_too_large(answered, &of_one, len, now, fx)?;
@@ -265,10 +274,7 @@ impl<T, W: Clone> Machine<T, W> {
             }
             of_one.xid = after(of_one.xid);
         }
-        if header.err != 0 {
-            return Ok(());
-        }
-        results.end().map_err(|_| Disconnect::NoMultiRead)
+        Ok(())
     }
 
     /// Handles the reply to the oldest request.
@@ -280,13 +286,11 @@ impl<T, W: Clone> Machine<T, W> {
         now: Instant,
         fx: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
-        if header.err != 0 && Code::from_raw(header.err) == Code::Unimplemented {
-            self.missing.note(sent.op);
-        }
+        let header = &ReplyHeader { err: self.note_missing(sent.op, header.err), ..*header };
         // A SASL token does not count as a sign of life of the session:
         // `ZooKeeperServer.processPacket`.
         if !matches!(sent.owner, Owner::Sasl) {
-            self.prolong_lease(at);
+            self.note_reply(sent.op, header.err, at);
         }
         if sent.is_in_batch() {
             self.record_zxid(header);
@@ -329,8 +333,8 @@ impl<T, W: Clone> Machine<T, W> {
             }
             Owner::SetWatches if header.err != 0 => {
                 if Code::from_raw(header.err) == Code::Unimplemented {
-                    // A server before 3.6 does not support persistent watches, so they end. The
-                    // others are restored on the next connection.
+                    // The server has no persistent watches, so they end. The others are restored
+                    // on the next connection.
                     self.end_persistent_watches(fx);
                 }
                 self.check_reply(sent.op, header.err, body)?;
@@ -340,6 +344,11 @@ impl<T, W: Clone> Machine<T, W> {
                 )))
             }
             Owner::Housekeeping => self.check_reply(sent.op, header.err, body),
+            Owner::CatchUp => self.on_caught_up(header, now, fx),
+            Owner::Ephemerals => {
+                self.ephemerals.listed(body.len(), self.options.max_request);
+                self.check_reply(sent.op, header.err, body)
+            }
             Owner::Sasl => self.on_sasl(header, body, now, fx),
             Owner::Probe => self.on_probe(header, now, fx),
             Owner::SetWatches => {
@@ -355,6 +364,24 @@ impl<T, W: Clone> Machine<T, W> {
                 Err(protocol(&format!("the server refused to close the session: {why}")))
             }
             Owner::CloseSession => Err(Disconnect::Closed),
+        }
+    }
+
+    /// Notes what a reply with this code says about the server's features. Returns the code, which
+    /// is `Unimplemented` for each way in which a server says that it lacks one.
+    #[inline]
+    fn note_missing(&mut self, op: OpCode, code: i32) -> i32 {
+        if code == 0 {
+            return 0;
+        }
+        match (op, Code::from_raw(code)) {
+            // `WatchManagerOptimized` throws an exception for a persistent watch.
+            (OpCode::AddWatch | OpCode::SetWatches2, Code::MarshallingError)
+            | (_, Code::Unimplemented) => {
+                self.missing.note(op);
+                Code::Unimplemented.raw()
+            }
+            _ => code,
         }
     }
 
@@ -375,7 +402,7 @@ impl<T, W: Clone> Machine<T, W> {
                 self.may_have_ended = true;
                 Err(protocol("the server reports that the session has expired"))
             }
-            Code::SessionClosedRequireSaslAuth => Err(self.sasl_required()),
+            Code::SessionClosedRequireSaslAuth => Err(self.login_required()),
             _ => Ok(()),
         }
     }
@@ -409,7 +436,7 @@ impl<T, W: Clone> Machine<T, W> {
         }
         // If the reply to merged reads is too large, so is at least one of them. Which one is
         // unknown.
-        link.merge_policy.replied(len, || Duration::MAX);
+        link.merge_policy.replied(len, None, now);
         let reads = link.merged_reads(header.xid);
         if reads.is_some() {
             link.split_merged();
@@ -436,8 +463,13 @@ impl<T, W: Clone> Machine<T, W> {
         now: Instant,
         fx: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
-        if matches!(sent.owner, Owner::User(_) | Owner::InBatch) {
-            self.prolong_lease(at);
+        match sent.owner {
+            Owner::User(_) | Owner::InBatch => self.note_reply(sent.op, header.err, at),
+            Owner::Ephemerals => {
+                self.ephemerals.listed(len, self.options.max_request);
+                return Ok(());
+            }
+            _ => {}
         }
         let failure = Failure::TooLarge { len, limit: self.options.max_reply };
         let Some(link) = &mut self.link else { return Ok(()) };

@@ -124,6 +124,13 @@ impl Bench {
         self.frame(&bytes)
     }
 
+    /// The server grants a renewed session, and answers its `sync` and its ping.
+    fn catch_up(&mut self, id: i64, zxid: i64) {
+        self.grant(id, 6_000, false).unwrap();
+        self.reply(1, zxid, 0, &[]).unwrap();
+        self.reply(XID_PING, zxid, 0, &[]).unwrap();
+    }
+
     /// Returns the reply of a server to a session that it does not know.
     fn refuse_session(&mut self) -> Result<(), Disconnect> {
         self.grant(0, 0, false)
@@ -246,7 +253,7 @@ impl Bench {
     fn wrote(&mut self) -> Vec<Wrote> {
         let bytes = self.machine.output().to_vec();
         if !bytes.is_empty() {
-            self.machine.wrote(bytes.len(), self.now);
+            self.machine.wrote(bytes.len());
         }
         frames(&bytes)
     }

@@ -12,7 +12,7 @@ use zeroize::Zeroize;
 
 use crate::proto::jute::Reader;
 use crate::proto::merged;
-use crate::session::merge::policy::{MAX_READS, MERGED_HEADERS, MergePolicy, ReadId};
+use crate::session::merge::policy::{MAX_RECORDS, MERGED_HEADERS, MergePolicy, ReadId};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -21,10 +21,6 @@ pub(crate) struct Outgoing {
     written: usize,
     /// The last frame, if reads can join it.
     open: Option<Open>,
-    /// The reads in it whose replies may be large.
-    unknown: Vec<ReadId>,
-    /// How often the last frame reads each of the other nodes. A few nodes share each counter.
-    copies: [u8; COUNTS],
     /// Whether the memory of `bytes` contains a secret.
     has_secret: bool,
 }
@@ -33,8 +29,8 @@ pub(crate) struct Outgoing {
 struct Open {
     start: usize,
     reads: usize,
-    /// The sum of the reads' weights. A read whose reply may be large counts several times.
-    weight: usize,
+    /// The reads without those that repeat the one before them.
+    records: usize,
     /// Whether further reads would be too many.
     full: bool,
     last: ReadId,
@@ -137,16 +133,12 @@ impl Outgoing {
     /// Appends a plain read, or merges it with those before it as far as `policy` allows. Returns
     /// how many reads its frame has now, and whether this one was left out because it is the same
     /// as the last. The frame has the xid of the first one.
-    ///
-    /// Reads of the same node are merged only if its last reply was small. Otherwise, when many
-    /// threads read a large node, one reply would contain it many times. Even for a small node
-    /// their number is limited, because it may have grown since.
     pub(crate) fn push_read(
         &mut self,
         frame: &[u8],
         xid: i32,
         read: ReadId,
-        policy: &MergePolicy,
+        policy: &mut MergePolicy,
     ) -> (usize, bool) {
         if let Some(open) = &mut self.open {
             // Compare the id first, because that is quick. Different reads seldom have the same id.
@@ -157,38 +149,31 @@ impl Outgoing {
                 return (open.reads, true);
             }
         }
-        let is_small = policy.is_small(read);
-        let weight = if is_small { 1 } else { policy.weight_of_unknown() };
-        let is_again = !is_small && self.unknown.contains(&read);
-        let is_too_often = is_small && self.copies.get(read.place() % COUNTS) >= Some(&MAX_COPIES);
-        let may_join = !is_again && !is_too_often;
         let room = policy.max_len().saturating_sub(frame.len());
         self.make_room(frame.len() + MERGED_HEADERS);
-        let reads = match &mut self.open {
-            Some(open) if !open.full && may_join && self.bytes.len() - open.start <= room => {
+        match &mut self.open {
+            Some(open)
+                if !open.full && policy.has_room() && self.bytes.len() - open.start <= room =>
+            {
                 merged::merge(&mut self.bytes, open.start, frame);
+                if open.records == 1 {
+                    policy.add_record(open.last);
+                }
+                policy.add_record(read);
                 open.reads += 1;
-                open.weight += weight;
+                open.records += 1;
                 open.last = read;
-                open.full = open.reads >= policy.max_reads() || open.weight >= MAX_READS;
-                open.reads
+                open.full = open.reads >= policy.max_reads() || open.records >= MAX_RECORDS;
+                (open.reads, false)
             }
             _ => {
-                self.unknown.clear();
-                self.copies = [0; COUNTS];
                 let full = policy.max_reads() <= 1;
                 self.open =
-                    Some(Open { start: self.bytes.len(), reads: 1, weight, full, last: read });
+                    Some(Open { start: self.bytes.len(), reads: 1, records: 1, full, last: read });
                 self.append(frame, xid);
-                1
+                (1, false)
             }
-        };
-        if !is_small {
-            self.unknown.push(read);
-        } else if let Some(copies) = self.copies.get_mut(read.place() % COUNTS) {
-            *copies += 1;
         }
-        (reads, false)
     }
 
     #[inline]
@@ -254,12 +239,6 @@ pub(crate) fn split_frame(frames: &[u8]) -> (&[u8], &[u8]) {
     len.and_then(|len| frames.split_at_checked(4 + len)).unwrap_or((frames, &[]))
 }
 
-/// How often one frame may read the same node. If the node has grown to 1 MB, the reply has 64 MB.
-const MAX_COPIES: u8 = 64;
-
-/// The number of counts. There are enough that different nodes do not reach the limit together.
-const COUNTS: usize = 32;
-
 /// The size of a ping.
 const PING: usize = 12;
 
@@ -271,8 +250,6 @@ const MIN_CAPACITY: usize = 256;
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::proto::frame;
     use crate::proto::jute::Writer;
@@ -288,7 +265,7 @@ mod tests {
     }
 
     /// Appends a read, and returns how many its frame has now.
-    fn read(out: &mut Outgoing, path: &str, policy: &MergePolicy) -> usize {
+    fn read(out: &mut Outgoing, path: &str, policy: &mut MergePolicy) -> usize {
         let get = get(path);
         out.push_read(&get, 1, ReadId::of(&get), policy).0
     }
@@ -334,9 +311,9 @@ mod tests {
         frame::request(&mut write, OpCode::SetData, |out| out.extend_from_slice(&vec![7; KEEP]));
         behind.push(&write, 1);
         for out in [&mut alone, &mut behind] {
-            read(out, "/a", &MergePolicy::new());
+            read(out, "/a", &mut MergePolicy::new());
             out.wrote(out.pending(true).len());
-            read(out, "/b", &MergePolicy::new());
+            read(out, "/b", &mut MergePolicy::new());
             assert_eq!(out.open_reads(), 2);
         }
         assert!(behind.bytes == alone.bytes);
@@ -347,13 +324,13 @@ mod tests {
         let appends: [fn(&mut Outgoing); 4] = [
             |out| out.make_room_for_secret(1),
             |out| out.push(&get("/b"), 2),
-            |out| _ = read(out, "/b", &MergePolicy::new()),
+            |out| _ = read(out, "/b", &mut MergePolicy::new()),
             ping,
         ];
         for (n, append) in appends.into_iter().enumerate() {
             let mut out = Outgoing::default();
             out.make_room_for_secret(1);
-            read(&mut out, "/a", &MergePolicy::new());
+            read(&mut out, "/a", &mut MergePolicy::new());
             out.bytes.shrink_to_fit();
             append(&mut out);
             // By itself, it would only have doubled.
@@ -372,33 +349,18 @@ mod tests {
 
     #[test]
     fn ping_ends_the_merging() {
-        let (mut out, policy) = (Outgoing::default(), MergePolicy::new());
-        read(&mut out, "/a", &policy);
+        let (mut out, mut policy) = (Outgoing::default(), MergePolicy::new());
+        read(&mut out, "/a", &mut policy);
         ping(&mut out);
-        assert_eq!(read(&mut out, "/b", &policy), 1);
+        assert_eq!(read(&mut out, "/b", &mut policy), 1);
     }
 
     #[test]
     fn frame_has_no_more_reads_than_the_policy_allows_also_if_they_repeat() {
         for last in [1, 100] {
-            let (mut out, policy) = (Outgoing::default(), MergePolicy::new());
-            let reads = (0..100).map(|n| read(&mut out, &format!("/{}", last.min(n)), &policy));
+            let (mut out, mut policy) = (Outgoing::default(), MergePolicy::new());
+            let reads = (0..100).map(|n| read(&mut out, &format!("/{}", last.min(n)), &mut policy));
             assert_eq!(reads.max(), Some(policy.max_reads()), "{last}");
-        }
-    }
-
-    #[test]
-    fn each_frame_reads_a_small_node_up_to_the_limit() {
-        let (mut out, mut policy) = (Outgoing::default(), MergePolicy::new());
-        policy.learn();
-        (0..100).for_each(|_| policy.replied(1, || Duration::MAX));
-        let paths = ["/a", "/b"];
-        for path in paths {
-            policy.note(ReadId::of(&get(path)), 1);
-        }
-        let max_reads = paths.len() * usize::from(MAX_COPIES);
-        for (n, path) in (0..2 * max_reads).zip(paths.into_iter().cycle()) {
-            assert_eq!(read(&mut out, path, &policy), n % max_reads + 1);
         }
     }
 

@@ -8,12 +8,19 @@
 //! If it answers as fast as one on the [same machine](SAME_HOST), only one frame is in flight: the
 //! wait is short, and the server may need the CPU of the callers.
 //!
-//! The server holds the whole reply in memory, up to three times, and sends nothing else meanwhile.
-//! A hundred merged reads of a node of 1 MB may exhaust it. As single requests they cost little,
-//! because the server shares one copy of the reply among them. So only nodes whose last reply was
-//! [small](SMALL) are merged in large numbers.
+//! Any node may have 1 MB by the time it is read, however small it was before. So the limits rest
+//! on that worst case, in which merged reads cost a server more memory than single ones in two ways:
+//!
+//! * It holds a whole reply up to three times while it builds it. So a frame has at most
+//!   [`MAX_RECORDS`] records.
+//! * Single reads of one node share a reply, but each record gets its own copy. So at most
+//!   [`MAX_COPIES`] records in flight read a node that another one reads too.
+//!
+//! Frames are smaller still, unless replies have just been small.
 
-use std::time::Duration;
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::time::{Duration, Instant};
 
 /// How the reads of one connection are merged.
 #[derive(Debug)]
@@ -22,20 +29,21 @@ pub(crate) struct MergePolicy {
     is_on: bool,
     /// The size of recent replies to one read. It rises at once and falls slowly.
     reply_len: usize,
+    /// The time of the last of these replies.
+    replied_at: Option<Instant>,
     /// How many frames may be in flight before reads wait for others to join them. It falls when a
     /// request is answered quickly.
     at_once: usize,
     /// The size of the largest frame of merged reads.
     max_len: usize,
-    /// The reads whose last reply was small, in a table indexed by their hash. Empty while there is
-    /// nothing to merge.
-    small: Vec<ReadId>,
-    /// How many replies in a row were small.
-    small_in_a_row: u32,
+    /// How many records of merged frames in flight have each read.
+    in_flight: HashMap<ReadId, usize>,
+    /// The number of these records.
+    records: usize,
 }
 
 /// A hash that identifies the read of a node. Collisions are rare.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct ReadId(u32);
 
 impl ReadId {
@@ -50,13 +58,7 @@ impl ReadId {
             // A multiplication spreads differences only to the upper bits.
             hash ^= hash >> 32;
         }
-        // 0 stands for none.
-        Self((hash.wrapping_mul(FACTOR) >> 32) as u32 | 1)
-    }
-
-    /// Returns a number below [`MAX_KNOWN`].
-    pub(crate) fn place(self) -> usize {
-        (self.0 / 2) as usize % MAX_KNOWN
+        Self((hash.wrapping_mul(FACTOR) >> 32) as u32)
     }
 }
 
@@ -65,10 +67,11 @@ impl MergePolicy {
         Self {
             is_on: false,
             reply_len: FIRST_REPLY,
+            replied_at: None,
             at_once: usize::MAX,
             max_len: MAX_LEN,
-            small: Vec::new(),
-            small_in_a_row: 0,
+            in_flight: HashMap::new(),
+            records: 0,
         }
     }
 
@@ -97,19 +100,6 @@ impl MergePolicy {
         (REPLY_MAX / self.reply_len.max(1)).clamp(1, MAX_READS)
     }
 
-    /// Whether the last reply to this read was small.
-    #[inline]
-    pub(crate) fn is_small(&self, read: ReadId) -> bool {
-        self.small.get(read.place()) == Some(&read)
-    }
-
-    /// Returns the weight of a read whose reply size is unknown. It is lower after many small
-    /// replies: a client that walks a tree of small nodes reads each for the first time.
-    #[inline]
-    pub(crate) fn weight_of_unknown(&self) -> usize {
-        if self.small_in_a_row >= MANY { UNKNOWN_WEIGHT / 2 } else { UNKNOWN_WEIGHT }
-    }
-
     /// Whether reads wait for others to join them while `frames` requests are in flight, their own
     /// included.
     #[inline]
@@ -117,35 +107,50 @@ impl MergePolicy {
         frames > self.at_once
     }
 
-    /// Prepares for merging: from now on, small replies are remembered.
-    pub(crate) fn learn(&mut self) {
-        if self.small.is_empty() {
-            self.small.resize(MAX_KNOWN, ReadId::default());
+    /// Whether further reads may be merged, as far as the copies in flight are concerned.
+    #[inline]
+    pub(crate) fn has_room(&self) -> bool {
+        self.records - self.in_flight.len() < MAX_COPIES
+    }
+
+    /// Whether further requests should wait for a reply, after which more reads may be merged. That
+    /// is quicker than sending them now, unless the server is distant.
+    #[inline]
+    pub(crate) fn is_saturated(&self) -> bool {
+        let is_busy = || !self.has_room() || self.records > ENOUGH_FRAMES * self.max_reads();
+        self.records > 0 && self.at_once <= AT_ONCE && is_busy()
+    }
+
+    /// Counts a record of a merged frame.
+    pub(crate) fn add_record(&mut self, read: ReadId) {
+        *self.in_flight.entry(read).or_default() += 1;
+        self.records += 1;
+    }
+
+    /// Notes that a record of a merged frame was answered.
+    pub(crate) fn remove_record(&mut self, read: ReadId) {
+        let Entry::Occupied(mut count) = self.in_flight.entry(read) else { return };
+        self.records -= 1;
+        *count.get_mut() -= 1;
+        if *count.get() == 0 {
+            count.remove();
         }
     }
 
-    /// Notes the size of the reply to this read.
-    #[inline]
-    pub(crate) fn note(&mut self, read: ReadId, len: usize) {
-        if let Some(known) = self.small.get_mut(read.place()) {
-            if len <= SMALL {
-                *known = read;
-                self.small_in_a_row = self.small_in_a_row.saturating_add(1);
-            } else {
-                self.small_in_a_row = 0;
-                if *known == read {
-                    *known = ReadId::default();
-                }
-            }
+    /// Expects larger replies again after a pause, in which the nodes may have grown.
+    pub(crate) fn forget_old_replies(&mut self, now: Instant) {
+        if self.replied_at.take_if(|at| now > *at + RECENT).is_some() {
+            self.reply_len = self.reply_len.max(FIRST_REPLY);
         }
     }
 
-    /// Notes the size of the reply to one read, and how long it took.
+    /// Notes the size of the reply to one read, and when it was sent if it was sent alone.
     #[inline]
-    pub(crate) fn replied(&mut self, len: usize, took: impl FnOnce() -> Duration) {
+    pub(crate) fn replied(&mut self, len: usize, sent: Option<Instant>, now: Instant) {
         self.reply_len = len.max(self.reply_len - self.reply_len / 8);
-        if self.at_once > 1 {
-            let took = took();
+        self.replied_at = Some(now);
+        if let Some(sent) = sent.filter(|_| self.at_once > 1) {
+            let took = now.saturating_duration_since(sent);
             if took < SAME_HOST {
                 self.at_once = 1;
             } else if took < NEAR {
@@ -168,26 +173,23 @@ const NEAR: Duration = Duration::from_millis(2);
 /// fewer.
 const SAME_HOST: Duration = Duration::from_micros(250);
 
-/// The most reads in one frame. A server is hardly faster with more than 128, but a large number of
-/// waiting threads is woken together only if most of them are answered together
+/// The most reads in one frame, with those that repeat the one before them and have no record. A
+/// large number of waiting threads is woken together only if most of them are answered together
 /// ([`GroupWait`](crate::io::handoff::group_wait::GroupWait)).
-pub(crate) const MAX_READS: usize = 512;
+const MAX_READS: usize = 512;
 
-/// The weight of a read whose reply size is unknown, since a node may hold up to 1 MB. It is halved
-/// after [`MANY`] small replies.
-const UNKNOWN_WEIGHT: usize = MAX_READS / 32;
+/// The most records in one frame. A server doubles its buffer as the reply grows, and 32 records of
+/// equal size need one step more.
+pub(crate) const MAX_RECORDS: usize = 31;
 
-/// After how many small replies in a row the next one is probably small too.
-const MANY: u32 = 1024;
+/// The most records in flight that read the same node as an earlier one.
+const MAX_COPIES: usize = 32;
 
-/// The size in bytes up to which a reply is small.
-const SMALL: usize = 2 * 1024;
+/// So many frames keep a near server busy.
+const ENOUGH_FRAMES: usize = 32;
 
 /// An odd number whose bits are well mixed: 2^64 divided by the golden ratio.
 const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
-
-/// How many small replies are remembered at most.
-const MAX_KNOWN: usize = 1024;
 
 /// The size in bytes of the largest frame, unless the servers accept less.
 const MAX_LEN: usize = 16 * 1024;
@@ -198,9 +200,12 @@ pub(crate) const MERGED_HEADERS: usize = 32;
 /// The size in bytes that the reply to merged reads should not exceed.
 const REPLY_MAX: usize = 256 * 1024;
 
-/// The expected size of a reply before the first one has arrived. So the first reads are merged in
-/// small numbers, and large replies do no harm.
-const FIRST_REPLY: usize = 16 * 1024;
+/// The expected size of a reply if there is no recent one. So the first reads are merged in sevens.
+const FIRST_REPLY: usize = REPLY_MAX / 7;
+
+/// For how long the size of a reply says something about the next ones. A server takes a few
+/// megabytes of writes in this time.
+const RECENT: Duration = Duration::from_millis(10);
 
 #[cfg(test)]
 mod tests {
@@ -209,61 +214,42 @@ mod tests {
     #[test]
     fn large_replies_are_asked_for_in_small_numbers_for_a_while() {
         let mut policy = MergePolicy::new();
-        let quick = || Duration::from_micros(100);
-        assert_eq!(policy.max_reads(), 16);
-        policy.replied(100_000, quick);
+        let now = Instant::now();
+        assert_eq!(policy.max_reads(), 7);
+        policy.replied(100_000, None, now);
         assert_eq!(policy.max_reads(), 2);
-        policy.replied(2_000_000, quick);
+        policy.replied(2_000_000, None, now);
         assert_eq!(policy.max_reads(), 1);
         let small = (0..).take_while(|_| {
-            policy.replied(100, quick);
+            policy.replied(100, None, now);
             policy.max_reads() < MAX_READS
         });
         assert!((20..200).contains(&small.count()));
+        policy.forget_old_replies(now + RECENT);
+        assert_eq!(policy.max_reads(), MAX_READS);
+        policy.forget_old_replies(now + RECENT * 2);
+        assert_eq!(policy.max_reads(), 7);
     }
 
     #[test]
-    fn unknown_replies_count_less_after_many_small_ones() {
-        let mut policy = MergePolicy::new();
-        policy.learn();
-        (0..MANY).for_each(|n| policy.note(ReadId(n), SMALL));
-        assert_eq!(policy.weight_of_unknown(), UNKNOWN_WEIGHT / 2);
-        policy.note(ReadId(1), SMALL + 1);
-        assert_eq!(policy.weight_of_unknown(), UNKNOWN_WEIGHT);
-    }
-
-    #[test]
-    fn reads_of_different_nodes_have_different_ids_and_places() {
+    fn reads_of_different_nodes_have_different_ids() {
         let id = |path: &str| ReadId::of(&[&[0; 12], path.as_bytes(), &[0]].concat());
         let mut ids: Vec<_> = (0..1_000).map(|n| id(&format!("/some/path/n{n:06}/x"))).collect();
-        let mut places: Vec<_> = ids.iter().map(|id| id.place()).collect();
         ids.sort_by_key(|id| id.0);
         ids.dedup();
-        places.sort_unstable();
-        places.dedup();
-        assert!(ids.len() == 1_000 && places.len() > 550, "{} in {}", ids.len(), places.len());
+        assert_eq!(ids.len(), 1_000);
     }
 
     #[test]
     fn reads_wait_only_for_a_server_that_is_near() {
-        let mut policy = MergePolicy::new();
-        policy.replied(100, || NEAR);
+        let (mut policy, sent) = (MergePolicy::new(), Instant::now());
+        policy.replied(100, Some(sent), sent + NEAR);
         assert!(!policy.holds(AT_ONCE + 1));
-        policy.replied(100, || NEAR / 2);
-        policy.replied(100, || NEAR * 2);
+        policy.replied(100, Some(sent), sent + NEAR / 2);
+        policy.replied(100, Some(sent), sent + NEAR * 2);
         assert!(policy.holds(AT_ONCE + 1) && !policy.holds(AT_ONCE));
-        policy.replied(100, || SAME_HOST / 2);
-        policy.replied(100, || NEAR / 2);
+        policy.replied(100, Some(sent), sent + SAME_HOST / 2);
+        policy.replied(100, Some(sent), sent + NEAR / 2);
         assert!(policy.holds(2) && !policy.holds(1));
-    }
-
-    #[test]
-    fn node_that_has_grown_is_no_longer_small() {
-        let mut policy = MergePolicy::new();
-        policy.learn();
-        policy.note(ReadId(1), SMALL);
-        assert!(policy.is_small(ReadId(1)));
-        policy.note(ReadId(1), SMALL + 1);
-        assert!(!policy.is_small(ReadId(1)));
     }
 }

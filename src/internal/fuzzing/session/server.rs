@@ -209,6 +209,8 @@ impl Server {
             }
             body.extend_from_slice(&result);
             self.is_valid &= is_of_request(code);
+            // The IO thread reads the probe's reply whatever the limit is, but this harness does not.
+            self.is_valid &= member.is_some() || code != 0 || max_reply > 1024;
             if let Some(member) = member {
                 let response = match HEADER + result.len() > max_reply {
                     true => Response::TooLarge,

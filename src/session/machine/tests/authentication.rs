@@ -119,16 +119,6 @@ fn first_ping_finds_out_whether_the_server_requires_sasl() {
     bench.grant(7, 6_000, false).unwrap();
     assert_eq!(bench.said(), []);
     let code = Code::SessionClosedRequireSaslAuth.raw();
-    match bench.reply(XID_PING, 0, code, &[]) {
-        Err(Disconnect::Unusable(reason)) => {
-            assert_eq!(reason.failure, ConnectFailure::SaslRequired)
-        }
-        other => panic!("{other:?}"),
-    }
-    bench.lose();
-    bench.connect();
-    bench.wrote();
-    bench.grant(7, 6_000, false).unwrap();
     bench.reply(XID_PING, 0, 0, &[]).unwrap();
     assert_eq!(bench.said(), [Said::Published(Connected), Said::Announced(Connected)]);
 
@@ -240,8 +230,34 @@ fn question_about_merged_reads_finds_out_too_whether_the_server_requires_sasl() 
     bench.machine.merge_reads(true);
     bench.serve();
     let code = Code::SessionClosedRequireSaslAuth.raw();
-    assert!(matches!(bench.reply(1, 0, code, &[]), Err(Disconnect::Unusable(_))));
+    assert_eq!(bench.reply(1, 0, code, &[]), Err(Disconnect::AwaitsLogin));
     assert_eq!(bench.said(), []);
+}
+
+#[test]
+fn client_without_credentials_sends_nothing_while_a_server_waits_for_them() {
+    let mut bench = Bench::with(Options { may_need_sasl: true, ..options() });
+    bench.serve();
+    let code = Code::SessionClosedRequireSaslAuth.raw();
+    assert_eq!(bench.reply(XID_PING, 0, code, &[]), Err(Disconnect::AwaitsLogin));
+    bench.lose();
+    bench.connect();
+    bench.grant(7, 6_000, false).unwrap();
+    assert_eq!((bench.wrote_ops(), bench.machine.state()), (vec![GREETING], Connected));
+    assert_eq!(bench.machine.deadline(), Some(bench.now + T / 2));
+    bench.machine.add_auth("digest".into(), b"a:b".into(), None);
+    bench.reply(XID_AUTH, 0, 0, &[]).unwrap();
+    assert_eq!(bench.machine.deadline(), Some(bench.now + T / 8));
+
+    // These credentials are not what the next server requires.
+    bench.lose();
+    bench.machine.merge_reads(true);
+    bench.serve();
+    bench.reply(XID_AUTH, 0, 0, &[]).unwrap();
+    match bench.reply(1, 0, code, &[]) {
+        Err(Disconnect::Unusable(why)) => assert_eq!(why.failure, ConnectFailure::SaslRequired),
+        other => panic!("{other:?}"),
+    }
 }
 
 /// A client with session 7, whose next connection has got as far as the first SASL token. Returns

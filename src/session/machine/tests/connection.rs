@@ -174,6 +174,31 @@ fn another_session_on_reconnect_is_an_expiry_and_is_not_taken_over() {
 }
 
 #[test]
+fn renewed_session_serves_only_on_a_server_that_has_what_the_client_has_seen() {
+    let mut bench = Bench::read_only();
+    bench.serve();
+    bench.get(1);
+    bench.reply(1, 55, 0, &[]).unwrap();
+    bench.lose();
+    bench.connect();
+    assert_eq!(bench.refuse_session(), Err(Disconnect::Expired));
+    bench.machine.renew(&mut bench.fx);
+    for (zxid, serves) in [(54, false), (55, true)] {
+        bench.connect();
+        assert_eq!(bench.wrote_ops(), [GREETING, OpCode::Sync.raw(), OpCode::Ping.raw()]);
+        bench.grant(9, 6_000, true).unwrap();
+        assert!(!bench.machine.is_serving());
+        assert_eq!(bench.reply(1, zxid, Code::NotReadOnly.raw(), &[]).is_ok(), serves);
+        bench.lose();
+    }
+    bench.connect();
+    bench.catch_up(8, 60);
+    bench.lose();
+    bench.connect();
+    assert_eq!(bench.greeted(), (60, 6_000, 8));
+}
+
+#[test]
 fn session_refused_is_typed_expired_and_forgets_everything_of_it() {
     let mut bench = Bench::serving();
     bench.get(1);
@@ -186,7 +211,7 @@ fn session_refused_is_typed_expired_and_forgets_everything_of_it() {
     bench.machine.renew(&mut bench.fx);
     bench.connect();
     assert_eq!(bench.greeted(), (0, 6_000, 0));
-    bench.grant(8, 6_000, false).unwrap();
+    bench.catch_up(8, 55);
     assert_eq!(
         bench.said(),
         [

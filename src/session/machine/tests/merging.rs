@@ -88,7 +88,7 @@ fn reads_wait_for_others_only_while_many_requests_are_in_flight() {
         bench.get(token);
         assert_eq!(bench.wrote().len(), 1, "{token}");
     }
-    for token in 8..20 {
+    for token in 8..13 {
         bench.get(token);
         assert_eq!(bench.wrote().len(), 0, "{token}");
     }
@@ -105,7 +105,7 @@ fn reads_wait_for_others_only_while_many_requests_are_in_flight() {
     for token in 22..=60 {
         bench.get(token);
     }
-    assert_eq!(bench.wrote_ops(), [22], "the first ones");
+    assert_eq!(bench.wrote_ops(), [22; 4], "the first ones");
 }
 
 #[test]
@@ -122,27 +122,12 @@ fn server_on_the_same_machine_gets_one_request_at_a_time() {
 }
 
 #[test]
-fn crowd_that_reads_a_large_node_does_not_get_it_many_times_in_one_reply() {
+fn no_result_of_a_broken_reply_is_used() {
     let mut bench = Bench::merging();
-    bench.read_first(1);
-    let mut reads = |len: usize, path| {
-        for token in 0..3 {
-            bench.get_at(path, token);
-        }
-        let wrote = bench.wrote();
-        bench.pass(1);
-        for frame in &wrote {
-            let mut body = Vec::new();
-            Writer::new(&mut body).buffer(Some(&vec![7; len]));
-            Stat::default().encode(&mut Writer::new(&mut body));
-            // The third read is the same as the second, and is not sent.
-            let body = if frame.op == OpCode::GetData.raw() { body } else { results(&[0; 2]) };
-            bench.reply(frame.xid, 1, 0, &body).unwrap();
-        }
-        wrote.len()
-    };
-    assert_eq!([reads(10, "/small"), reads(10, "/small")], [3, 1], "its size is known then");
-    assert_eq!([reads(5_000, "/large"), reads(5_000, "/large")], [3, 3]);
+    (1..=3).for_each(|token| bench.get(token));
+    bench.wrote();
+    assert_eq!(bench.reply(1, 9, 0, &results(&[0, 0])), Err(Disconnect::NoMultiRead));
+    assert_eq!(bench.said(), []);
 }
 
 #[test]
@@ -150,7 +135,6 @@ fn read_that_repeats_the_last_one_is_not_sent_and_gets_its_answer() {
     const PATHS: [&str; 6] = ["/a", "/a", "/a", "/b", "/b", "/a"];
     let mut bench = Bench::merging();
     bench.read_first(1);
-    // Their answers are known to be small.
     bench.get_at("/a", 0);
     bench.get_at("/b", 0);
     bench.wrote();
@@ -189,54 +173,36 @@ fn read_that_repeats_the_last_one_is_not_sent_and_gets_its_answer() {
 }
 
 #[test]
-fn crowd_that_reads_a_small_node_does_not_get_it_too_often_in_one_reply() {
+fn merged_reads_in_flight_are_bounded_however_small_their_nodes_were() {
     let mut bench = Bench::merging();
     bench.read_first(1);
-    // Each thread reads the common node, and then one of its own. All of them are known to be
-    // small.
-    let mut read_all = || {
+    // Returns the most records in one frame, and how many merged records read the common node.
+    let mut read_all = |with_common: bool| {
         for token in 0..200 {
-            bench.get_at("/common", token);
-            bench.get(token % 50);
+            if with_common {
+                bench.get_at("/common", token);
+            }
+            bench.get(token);
         }
-        let wrote = bench.wrote();
-        let copies = wrote.iter().map(|frame| {
-            if frame.op == OpCode::GetData.raw() {
+        assert!(bench.machine.is_saturated() || !with_common);
+        // The last reads wait for others.
+        bench.request(OpCode::SetData, 0, None);
+        let (mut most, mut copies) = (0, 0);
+        for frame in bench.wrote() {
+            if frame.op != OpCode::MultiRead.raw() {
                 bench.reply(frame.xid, 1, 0, &[0; 72]).unwrap();
-                return 1;
+                continue;
             }
             let reads: Vec<_> = merged::separate(&[&[0; 12], &*frame.body].concat()).collect();
             bench.reply(frame.xid, 1, 0, &results(&vec![0; reads.len()])).unwrap();
-            reads.iter().filter(|read| read.ends_with(b"/common\0")).count()
-        });
-        copies.max().unwrap()
+            most = most.max(reads.len());
+            copies += reads.iter().filter(|read| read.ends_with(b"/common\0")).count();
+        }
+        assert!(!bench.machine.is_saturated());
+        (most, copies)
     };
-    (0..5).for_each(|_| _ = read_all());
-    assert!((40..=64).contains(&read_all()));
-}
-
-#[test]
-fn nodes_that_may_be_large_are_read_in_smaller_numbers() {
-    let mut bench = Bench::merging();
-    // All replies so far were small.
-    for token in 0..100 {
-        bench.get(token);
-        let xid = bench.wrote()[0].xid;
-        bench.reply(xid, 1, 0, &[0; 72]).unwrap();
-    }
-    let mut read_all = || {
-        (0..200).for_each(|token| bench.get_at(&format!("/new/{token}"), token));
-        let wrote = bench.wrote();
-        let counts = wrote.iter().map(|frame| {
-            let reads = merged::separate(&[&[0; 12], &*frame.body].concat()).count();
-            bench.reply(frame.xid, 1, 0, &results(&vec![0; reads])).unwrap();
-            reads
-        });
-        counts.max().unwrap()
-    };
-    assert_eq!(read_all(), 32);
-    // Not all of them are remembered.
-    assert!(read_all() > 64);
+    (0..5).for_each(|_| _ = (read_all(false), read_all(true)));
+    assert_eq!([read_all(false), read_all(true)], [(31, 0), (31, 33)]);
 }
 
 #[test]
@@ -322,7 +288,7 @@ fn lost_connection_fails_all_merged_reads_that_were_sent() {
     bench.get(2);
     // The socket took all but the last byte.
     let written = bench.machine.output().len() - 1;
-    bench.machine.wrote(written, bench.now);
+    bench.machine.wrote(written);
     bench.get(3);
     bench.machine.disconnected(&mut bench.fx);
     let unsent = bench.said().into_iter().filter(|said| matches!(said, Said::Unsent(..)));
@@ -400,7 +366,8 @@ fn server_is_asked_with_the_handshake_whether_it_knows_merged_reads() {
         bench.machine.merge_reads(true);
         bench.connect();
         let wrote = bench.wrote();
-        assert_eq!((wrote.len(), wrote[1].op, &*wrote[1].body), (2, 22, multi::EMPTY));
+        let reads = merged::separate(&[&[0; 12], &*wrote[1].body].concat()).count();
+        assert_eq!((wrote.len(), wrote[1].op, reads), (2, 22, 1));
         bench.grant(7, 6_000, false).unwrap();
         assert!(bench.said().is_empty() && !bench.machine.is_serving());
         bench.reply(1, 1, err, &[]).unwrap();
@@ -638,7 +605,7 @@ proptest! {
                 Step::Write(most) => {
                     let bytes = bench.machine.output();
                     let bytes = bytes[..most.min(bytes.len())].to_vec();
-                    bench.machine.wrote(bytes.len(), bench.now);
+                    bench.machine.wrote(bytes.len());
                     server.receive(&bytes);
                 }
                 Step::Answer(most) => answer(&mut bench, &mut server, most),

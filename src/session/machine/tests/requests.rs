@@ -475,7 +475,7 @@ fn requests_that_the_socket_did_not_take_whole_come_back_as_they_were() {
     let (flag, op) = (sent[1].body.last(), sent[2].op);
     assert_eq!((flag, op), (Some(&0), OpCode::CheckWatches.raw()), "adapted");
     // All of the first and a part of the second.
-    bench.machine.wrote(4 + 15 + 7, bench.now);
+    bench.machine.wrote(4 + 15 + 7);
     bench.machine.disconnected(&mut bench.fx);
     let back = unsent(&mut bench);
     assert_eq!(back.iter().map(|(token, _)| *token).collect::<Vec<_>>(), [3, 4, 5, 6]);
@@ -490,7 +490,7 @@ fn a_batch_that_was_sent_in_part_does_not_come_back() {
     bench.batch(2, 1);
     bench.batch(2, 2);
     let first = frames(bench.machine.output())[0].body.len() + 12;
-    bench.machine.wrote(first, bench.now);
+    bench.machine.wrote(first);
     bench.machine.disconnected(&mut bench.fx);
     let lost = Err(Failure::ConnectionLoss { sent: true });
     let said = bench.said();
@@ -504,7 +504,7 @@ fn request_that_ends_each_connection_is_not_sent_for_ever() {
     let lose_in_the_middle = |bench: &mut Bench| {
         bench.request(OpCode::SetData, 1, None);
         bench.get(2);
-        bench.machine.wrote(10, bench.now);
+        bench.machine.wrote(10);
         bench.machine.disconnected(&mut bench.fx);
         let said = bench.said();
         bench.serve();
@@ -526,7 +526,7 @@ fn batch_that_ends_each_connection_is_not_sent_for_ever() {
     let lose_in_the_middle = |bench: &mut Bench| {
         bench.batch(2, 1);
         bench.batch(2, 2);
-        bench.machine.wrote(10, bench.now);
+        bench.machine.wrote(10);
         bench.machine.disconnected(&mut bench.fx);
         let said = bench.said();
         bench.serve();
@@ -547,7 +547,7 @@ fn different_requests_that_are_cut_short_are_all_sent_again() {
     let mut bench = Bench::serving();
     for path in ["/a", "/ab", "/abc", "/abcd"] {
         bench.get_at(path, 1);
-        bench.machine.wrote(10, bench.now);
+        bench.machine.wrote(10);
         bench.machine.disconnected(&mut bench.fx);
         assert!(bench.said().iter().any(|said| matches!(said, Said::Unsent(1, _))), "{path}");
         bench.serve();

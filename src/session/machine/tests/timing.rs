@@ -12,7 +12,7 @@ fn clocks_run_by_the_negotiated_timeout() {
         let granted = Duration::from_millis(granted as u64);
         assert_eq!(bench.machine.timeout(), granted);
         assert_eq!(bench.machine.lease_until(), Some(bench.now + granted));
-        assert_eq!(bench.machine.deadline(), Some(bench.now + granted / 8));
+        assert_eq!(bench.machine.deadline(), Some(bench.now + ms(10_000).min(granted / 8)));
     }
 }
 
@@ -57,15 +57,6 @@ fn credentials_put_no_ping_off_because_they_do_not_keep_the_session_alive() {
     bench.pass(100);
     bench.machine.tick(bench.now).unwrap();
     assert_eq!(bench.wrote_ops(), [OpCode::Ping.raw()]);
-    // A request does, also one that is written together with them.
-    bench.pass(500);
-    add(&mut bench);
-    bench.get(1);
-    assert_eq!(bench.wrote_ops(), [OpCode::Auth, OpCode::GetData].map(OpCode::raw));
-    bench.machine.received(1, bench.now);
-    bench.pass(749);
-    bench.machine.tick(bench.now).unwrap();
-    assert_eq!(bench.wrote(), []);
 }
 
 #[test]
@@ -257,16 +248,13 @@ fn timeout_of_the_next_session_is_the_one_that_was_asked_for() {
 }
 
 #[test]
-fn requests_put_the_next_ping_off() {
+fn requests_put_no_ping_off() {
     let mut bench = Bench::serving();
     bench.pass(650);
     bench.get(1);
     bench.wrote();
     bench.reply(1, 1, 0, &[]).unwrap();
-    bench.pass(749);
-    bench.machine.tick(bench.now).unwrap();
-    assert_eq!(bench.wrote(), []);
-    bench.pass(1);
+    bench.pass(100);
     bench.machine.tick(bench.now).unwrap();
     assert_eq!(bench.wrote_ops(), [OpCode::Ping.raw()]);
 }

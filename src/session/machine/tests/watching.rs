@@ -239,8 +239,8 @@ fn expiry_ends_every_watch_once_and_sets_none_again() {
     );
     bench.machine.renew(&mut bench.fx);
     bench.connect();
-    bench.grant(8, 6_000, false).unwrap();
-    assert_eq!(bench.wrote_ops(), [GREETING]);
+    bench.catch_up(8, 1);
+    assert_eq!(bench.wrote_ops(), [GREETING, OpCode::Sync.raw(), OpCode::Ping.raw()]);
     assert!(!bench.said().iter().any(|said| matches!(said, Said::Heard(..))));
 }
 
@@ -368,7 +368,9 @@ fn server_that_cannot_take_watches_back_is_asked_once_a_session() {
     bench.connect();
     bench.refuse_session().unwrap_err();
     bench.machine.renew(&mut bench.fx);
-    bench.serve();
+    bench.connect();
+    bench.wrote();
+    bench.catch_up(8, 1);
     assert_eq!(drop_one(&mut bench, 8).len(), 1);
 }
 
@@ -500,7 +502,7 @@ fn other_refusals_of_watches_end_none() {
     bench.lose();
     bench.serve();
     bench.said();
-    assert!(bench.reply(1, 1, -5, &[]).is_err());
+    assert!(bench.reply(1, 1, Code::ThrottledOp.raw(), &[]).is_err());
     assert_eq!((bench.said(), bench.machine.watch_count()), (vec![], 1));
 }
 

@@ -1,0 +1,88 @@
+//! Warns before a session has too many ephemeral nodes.
+//!
+//! Since 3.6, a server writes all ephemeral paths of a session into the log record that ends it. A
+//! server with a record above its `jute.maxbuffer` does not start again (ZOOKEEPER-4306).
+//!
+//! The client does not know which of its nodes still exist. So it only adds up the paths that it
+//! creates, and asks the server for the real size whenever that may have grown by an eighth of the
+//! limit.
+
+use crate::proto::frame::HEADER;
+use crate::proto::jute::{DecodeError, Reader};
+use crate::proto::opcode::OpCode;
+use crate::session::merge::outgoing::split_frame;
+
+/// The ephemeral paths of one session.
+#[derive(Debug, Default)]
+pub(crate) struct Ephemerals {
+    /// The bytes that were added since the last question.
+    added: usize,
+    has_warned: bool,
+}
+
+impl Ephemerals {
+    /// Counts requests of the kind `op`. Returns whether to ask the server after them.
+    #[inline]
+    pub(crate) fn count(&mut self, op: OpCode, mut frames: &[u8], limit: usize) -> bool {
+        if !matches!(op, OpCode::Create | OpCode::Create2 | OpCode::Multi) || self.has_warned {
+            return false;
+        }
+        while !frames.is_empty() {
+            let (frame, rest) = split_frame(frames);
+            frames = rest;
+            let mut body = Reader::new(frame.get(HEADER..).unwrap_or_default());
+            let added = if op == OpCode::Multi { in_multi(body) } else { in_create(&mut body) };
+            self.added += added.unwrap_or(0);
+        }
+        let is_due = self.added > limit / 8;
+        if is_due {
+            self.added = 0;
+        }
+        is_due
+    }
+
+    /// Handles the server's list of the paths, which has `len` bytes.
+    pub(crate) fn listed(&mut self, len: usize, limit: usize) {
+        if len > limit / 2 && !std::mem::replace(&mut self.has_warned, true) {
+            log::warn!(
+                "the paths of this session's ephemeral nodes have {len} bytes; if they exceed the \
+                 servers' jute.maxbuffer when the session ends, the servers cannot start again \
+                 (ZOOKEEPER-4306). Spread the nodes over several clients"
+            );
+        }
+    }
+}
+
+/// Reads a create, and returns how many bytes it adds.
+fn in_create(r: &mut Reader<'_>) -> Result<usize, DecodeError> {
+    let path = r.buffer()?.unwrap_or_default();
+    r.buffer()?;
+    for _ in 0..r.length()?.unwrap_or(0) {
+        _ = (r.i32()?, r.buffer()?, r.buffer()?);
+    }
+    Ok(match r.i32()? {
+        EPHEMERAL => 4 + path.len(),
+        EPHEMERAL_SEQUENTIAL => 14 + path.len(),
+        _ => 0,
+    })
+}
+
+fn in_multi(mut r: Reader<'_>) -> Result<usize, DecodeError> {
+    let mut added = 0;
+    loop {
+        let (op, _done, _err) = (r.i32()?, r.bool()?, r.i32()?);
+        match OpCode::from_raw(op) {
+            Some(OpCode::Create | OpCode::Create2 | OpCode::CreateContainer) => {
+                added += in_create(&mut r)?;
+            }
+            Some(OpCode::CreateTtl) => _ = (in_create(&mut r)?, r.i64()?),
+            Some(OpCode::SetData) => _ = (r.buffer()?, r.buffer()?, r.i32()?),
+            Some(OpCode::Check | OpCode::Delete) => _ = (r.buffer()?, r.i32()?),
+            _ => return Ok(added),
+        }
+    }
+}
+
+/// The flags of a create.
+const EPHEMERAL: i32 = 1;
+const EPHEMERAL_SEQUENTIAL: i32 = 3;
