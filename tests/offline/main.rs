@@ -15,6 +15,7 @@ mod fixtures;
 mod forks;
 mod handshake;
 mod io_thread;
+mod keeper;
 mod merging;
 mod old_servers;
 mod pipelines;

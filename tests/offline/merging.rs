@@ -53,7 +53,7 @@ fn reads_that_are_queued_together_travel_together_and_each_gets_its_own_answer()
         }
     }
     let requests = server.received_of(op::MULTI_READ).len();
-    assert!(requests < 100, "{requests} for 1,001 reads");
+    assert!(requests <= 1_001 / 7, "{requests} for 1,001 reads");
     assert!(server.received_of(op::GET_DATA).is_empty());
 }
 

@@ -72,12 +72,41 @@ fn session_that_is_being_closed_is_lost_before_a_server_can_end_it() {
     closer.join().expect("no panic").expect_err("nobody answered");
 }
 
-/// A client that keeps asking sends no pings, so it may get no other replies.
+#[test]
+fn only_replies_of_the_leader_extend_the_lease() {
+    let server = only_once(|request| match request.op {
+        op::DELETE => (7, code::NO_AUTH, Vec::new()),
+        _ => yes(request),
+    });
+    let zk = hurried(&server.connect_string()).session_timeout(Duration::from_secs(600));
+    let session = zk.connect().expect("connects").session().expect("connected");
+    let before = session.deadline();
+    session.get_data("/a").expect("answered");
+    session.delete("/a", Version::Any).expect_err("a follower may refuse by itself");
+    assert_eq!(session.deadline(), before);
+    session.set_data("/a", "x", Version::Any).expect("answered");
+    assert!(session.deadline() > before);
+}
+
+#[test]
+fn heartbeat_is_a_sync_only_while_a_session_handle_exists() {
+    let server = only_once(yes);
+    let zk = hurried(&server.connect_string()).session_timeout(Duration::from_secs(3));
+    let zk = zk.connect().expect("connects");
+    server.wait_for(op::PING, 2);
+    assert!(server.received_of(op::SYNC).is_empty());
+    let session = zk.session().expect("connected");
+    server.wait_for(op::SYNC, 2);
+    let pings = server.received_of(op::PING).len();
+    drop(session);
+    server.wait_for(op::PING, pings + 1);
+}
+
 #[test]
 fn reply_that_is_too_large_extends_the_lease() {
     let server = only_once(yes);
-    let client = hurried(&server.connect_string()).max_reply(20).connect().expect("connects");
-    let session = client.session().expect("connected");
+    let client = hurried(&server.connect_string()).max_reply(20).sync_heartbeats(false);
+    let session = client.connect().expect("connects").session().expect("connected");
     let before = session.deadline();
     let error = session.get_data("/a").expect_err("too large");
     assert!(matches!(error, Error::TooLarge { .. }), "{error}");

@@ -53,12 +53,13 @@ pub(crate) enum Kind {
     /// A request, or the reply to one, with the operation.
     Op(i32),
     /// A multi_read with the given numbers of reads, or its reply. It counts as its reads, because
-    /// timing decides which reads are merged. One without reads probes whether the server knows the
-    /// operation, and is not counted.
+    /// timing decides which reads are merged. The probe whether the server knows the operation
+    /// has none, and is not counted.
     Merged {
         data: usize,
         children: usize,
     },
+    /// A ping, or a `sync` that the client sends by itself.
     Ping,
     Notification,
     /// Not a frame: a four-letter word and its answer, garbage, or the truncated end of a

@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 
 use super::ports;
 use super::wait::{eventually, scaled};
-use super::wire::{ConnectRequest, ConnectResponse, In, Out, code, op, read_frame, xid};
+use super::wire::{ConnectRequest, ConnectResponse, In, Out, code, is_own, op, read_frame, xid};
 
 /// A frame that a client sent.
 #[derive(Clone, Debug)]
@@ -45,6 +45,11 @@ pub(crate) struct Request {
 }
 
 impl Request {
+    /// Whether it is a ping, or the `sync` that a client sends in its place.
+    pub(crate) fn is_heartbeat(&self) -> bool {
+        self.op == op::PING || self.op == op::SYNC && is_own(self.op, &self.body)
+    }
+
     /// The body's first field, for the many operations where it is the path.
     pub(crate) fn path(&self) -> String {
         In(&self.body).string()
@@ -226,9 +231,9 @@ pub(crate) struct Peer {
     stream: TcpStream,
     shared: Arc<Mutex<Shared>>,
     answer_pings: bool,
-    /// The answer to a request that came together with the connect request. It belongs to the
+    /// The answers to the requests that came together with the connect request. They belong to the
     /// handshake.
-    first_answer: Option<Vec<u8>>,
+    first_answers: Vec<u8>,
     resting: bool,
     last: Option<Request>,
 }
@@ -257,30 +262,38 @@ impl Peer {
         let Some(body) = self.read(Some(LIMIT)) else { self.left("the handshake") };
         let request = ConnectRequest::decode(&body);
         self.record(0, HANDSHAKE, body);
-        self.first_answer = self.take_first();
+        self.first_answers = self.take_first();
         request
     }
 
-    /// Reads the first request, which a client sends in one write with its connect request: a ping
-    /// or an empty multi_read. Returns the answer to it.
-    fn take_first(&mut self) -> Option<Vec<u8>> {
-        let mut next = [0; 21];
-        self.stream.set_nonblocking(true).expect("a socket");
-        let came = self.stream.peek(&mut next);
-        self.stream.set_nonblocking(false).expect("a socket");
-        let ping = Out::new().i32(8).i32(xid::PING).i32(op::PING).0;
-        let end = Out::new().i32(-1).bool(true).i32(-1).0;
-        let (first, answer) = match came {
-            Ok(12) if next[..12] == ping[..] => (12, Some(reply(xid::PING, 0, 0, &[]))),
-            Ok(21) if next[8..12] == op::MULTI_READ.to_be_bytes() && next[12..] == end[..] => {
-                let xid = In(&next[4..8]).i32();
-                let code = locked(&self.shared).merging;
-                (21, code.map(|code| reply(xid, 0, code, if code == 0 { &end } else { &[] })))
+    /// Reads the probe, which a client sends in one write with its connect request: a ping or a
+    /// multi_read of its own, in a renewed session behind a `sync`. Returns the answers, as frames.
+    fn take_first(&mut self) -> Vec<u8> {
+        let mut answers = Out::new();
+        loop {
+            let mut next = [0; 64];
+            self.stream.set_nonblocking(true).expect("a socket");
+            let came = self.stream.peek(&mut next).unwrap_or(0);
+            self.stream.set_nonblocking(false).expect("a socket");
+            let Ok(Some(frame)) = read_frame(&mut &next[..came]) else { return answers.0 };
+            let mut from = In(&frame);
+            let (xid, op) = (from.i32(), from.i32());
+            let answer = match op {
+                op::PING => Some(reply(xid, 0, 0, &[])),
+                op::SYNC if is_own(op, from.0) => Some(reply(xid, 0, 0, from.0)),
+                op::MULTI_READ if is_own(op, from.0) => {
+                    let missing = Out::new().i32(-1).bool(false).i32(code::NO_NODE);
+                    let results = missing.i32(code::NO_NODE).i32(-1).bool(true).i32(-1).0;
+                    let code = locked(&self.shared).merging;
+                    code.map(|code| reply(xid, 0, code, if code == 0 { &results } else { &[] }))
+                }
+                _ => return answers.0,
+            };
+            self.stream.read_exact(&mut next[..4 + frame.len()]).expect("it has arrived");
+            if let Some(answer) = answer {
+                answers = answers.buffer(&answer);
             }
-            _ => return None,
-        };
-        self.stream.read_exact(next.get_mut(..first)?).ok()?;
-        answer
+        }
     }
 
     /// Reads the four-letter word with which this connection begins; `None`, and nothing read, if
@@ -309,14 +322,11 @@ impl Peer {
 
     /// Sends a connect response of any content.
     pub(crate) fn grant_with(&mut self, content: &[u8]) {
-        let mut answer = Out::new().buffer(content);
-        if let Some(first) = self.first_answer.take() {
-            answer = answer.buffer(&first);
-        }
-        self.raw(&answer.0);
+        let first = std::mem::take(&mut self.first_answers);
+        self.raw(&Out::new().buffer(content).bytes(&first).0);
     }
 
-    /// Whether pings that arrive while the script reads are answered by themselves; they are at
+    /// Whether heartbeats that arrive while the script reads are answered by themselves; they are at
     /// first. An `expect(op::PING)` gets the ping either way.
     pub(crate) fn answer_pings(&mut self, yes: bool) {
         self.answer_pings = yes;
@@ -328,10 +338,10 @@ impl Peer {
             let Some(request) = self.next_unanswered() else {
                 self.left(&format!("a request of operation {op}"))
             };
-            if request.op == op {
+            if request.op == op && (op == op::PING || !request.is_heartbeat()) {
                 self.last = Some(request.clone());
                 return request;
-            } else if request.op == op::PING {
+            } else if request.is_heartbeat() {
                 self.pong_if_wanted(&request);
             } else if request.op == op::CLOSE_SESSION {
                 self.left(&format!("a request of operation {op}"));
@@ -343,11 +353,11 @@ impl Peer {
         }
     }
 
-    /// Reads the next request that is no ping; `None` when the client has closed.
+    /// Reads the next request that is no heartbeat; `None` when the client has closed.
     pub(crate) fn next(&mut self) -> Option<Request> {
         loop {
             let request = self.next_unanswered()?;
-            if request.op != op::PING {
+            if !request.is_heartbeat() {
                 self.last = Some(request.clone());
                 return Some(request);
             }
@@ -482,7 +492,7 @@ impl Peer {
 
     fn pong_if_wanted(&mut self, ping: &Request) {
         if self.answer_pings {
-            self.reply_with(ping.xid, 0, 0, &[]);
+            self.reply_with(ping.xid, 0, 0, &ping.body);
         }
     }
 
@@ -546,7 +556,7 @@ fn accept(
             stream,
             shared,
             answer_pings: true,
-            first_answer: None,
+            first_answers: Vec::new(),
             resting: false,
             last: None,
         };

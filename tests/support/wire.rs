@@ -320,3 +320,15 @@ pub(crate) fn read_frame(stream: &mut impl Read) -> io::Result<Option<Vec<u8>>> 
     stream.read_exact(&mut frame)?;
     Ok(Some(frame))
 }
+
+/// Whether a request is one that the library sends by itself: a `sync` as a heartbeat or in a
+/// renewed session, or the multi_read that finds out whether the server knows the operation.
+pub(crate) fn is_own(op: i32, body: &[u8]) -> bool {
+    let path = Out::new().string("/zookeeper").0;
+    let read = Out::new().i32(op::GET_DATA).bool(false).i32(-1).bytes(&path).bool(false);
+    match op {
+        op::SYNC => body == path,
+        op::MULTI_READ => body == read.i32(-1).bool(true).i32(-1).0,
+        _ => false,
+    }
+}

@@ -3,10 +3,10 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 
-use zookeeper_blocking::{Acl, Code, CreateMode, Permissions, Version, op};
+use zookeeper_blocking::{Acl, Client, Code, CreateMode, Permissions, Version, op};
 
 use crate::fixtures::clients::{builder, client};
-use crate::support::server::fresh_chroot;
+use crate::support::server::{Server, fresh_chroot};
 
 #[test]
 fn each_caller_in_a_crowd_reads_what_it_would_read_alone() {
@@ -79,4 +79,29 @@ fn nodes_that_are_large_beyond_expectation_arrive_together() {
     zk.create("/small", "s", CreateMode::Persistent).expect("empty");
     let both = strict.get_many(["/small", "/1", "/small"]).expect("sound");
     assert!(both[0].is_ok() && both[1].is_err() && both[2].is_ok(), "{both:?}");
+}
+
+/// The server has a heap of 256 MB, and survives each of these with single reads.
+#[test]
+fn server_survives_merged_reads_of_nodes_that_have_grown() {
+    for (nodes, times) in [(2, 64), (15, 64), (50, 1)] {
+        let server = Server::start();
+        let zk = Client::connect(&server.connect_string()).expect("serves");
+        let paths: Vec<_> = (0..nodes).map(|n| format!("/{n}")).collect();
+        let reads = || paths.iter().cycle().take(nodes * times);
+        for path in &paths {
+            zk.create(path, "x", CreateMode::Persistent).expect("an empty server");
+        }
+        for _ in 0..30 {
+            zk.get_many(reads()).expect("serves");
+        }
+        for path in &paths {
+            zk.set_data(path, vec![7; 1_000_000], Version::Any).expect("there");
+        }
+        let pending: Vec<_> = reads().map(|path| zk.submit(op::GetData::new(path))).collect();
+        for read in pending {
+            let read = read.expect("room").wait();
+            assert_eq!(read.map(|(data, _)| data.len()).ok(), Some(1_000_000), "{nodes} nodes");
+        }
+    }
 }

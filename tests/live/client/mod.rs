@@ -15,6 +15,7 @@ mod merging;
 mod operations;
 mod paths;
 mod protected_writes;
+mod settings;
 mod starting;
 mod trees;
 mod walks;

@@ -5,3 +5,4 @@ mod load;
 mod sessions;
 mod silence;
 mod watches;
+mod zones;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::Lock;
-use zookeeper_blocking::{Error, Sasl, SessionState};
+use zookeeper_blocking::{Code, Error, Sasl, SessionState};
 
 use super::{builder, builder_at, identities, reconnected, refused};
 use crate::fixtures::clients::{await_state, patience};
@@ -124,19 +124,19 @@ fn each_connection_has_an_exchange_of_its_own() {
 #[test]
 fn client_without_a_login_where_one_is_required_says_so_and_ends() {
     let server = Server::with(&Options::new().sasl().login_required());
-    let error = refused(builder(&server));
+    let error = refused(builder(&server).auth("digest", "alice:no use here"));
     assert!(auth_failed(&error).contains("the server requires authentication"), "{error}");
 
-    let client = builder(&server).start().expect("starts without a server");
+    // Without any credentials, the program may still add some, until its first call.
+    let client = builder(&server).connect().expect("the login may follow");
     let states = client.subscribe().expect("open");
-    let pending = client.exists("/").expect_err("refused");
-    assert!(matches!(pending, Error::AuthFailed { .. }), "{pending}");
+    let first = client.exists("/").expect_err("refused");
+    assert_eq!(first.code(), Some(Code::SessionClosedRequireSaslAuth), "{first}");
+    await_state(&states, SessionState::AuthFailed);
+    assert!(matches!(client.exists("/"), Err(Error::AuthFailed { .. })));
     let start = Instant::now();
     let _ = client.close();
     assert!(start.elapsed() < patience());
-    while let Ok(state) = states.recv_timeout(Duration::ZERO) {
-        assert_ne!(state, SessionState::Connected, "it never was");
-    }
 }
 
 #[test]

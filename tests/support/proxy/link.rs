@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::super::ports;
-use super::super::wire::{In, op, xid};
+use super::super::wire::{In, is_own, op, xid};
 use super::{Act, Deed, Errand, Hub, Kind, Pick, Seen, Shot, State, Way};
 
 /// A client's connection, and the proxy's connection to the server for it.
@@ -103,7 +103,7 @@ impl Link {
             seen.xid = from.i32();
             let op = from.i32();
             seen.kind = kind_of(op, from);
-            if seen.kind != Kind::Ping {
+            if seen.xid != xid::PING {
                 dialogue.open.push_back(Asked { xid: seen.xid, kind: seen.kind, refused: None });
             }
             if Pick::AnyOp.count(seen.kind) > 0 {
@@ -354,8 +354,11 @@ fn pass(
 
 /// What a request of this operation is, by its body.
 fn kind_of(op: i32, mut body: In<'_>) -> Kind {
-    if op != op::MULTI_READ {
-        return if op == op::PING { Kind::Ping } else { Kind::Op(op) };
+    match (op, is_own(op, body.0)) {
+        (op::PING, _) | (op::SYNC, true) => return Kind::Ping,
+        (op::MULTI_READ, true) => return Kind::Merged { data: 0, children: 0 },
+        (op::MULTI_READ, false) => {}
+        _ => return Kind::Op(op),
     }
     let (mut data, mut children) = (0, 0);
     // Each read has a header of 9 bytes, a path, and whether it sets a watch.

@@ -1,0 +1,94 @@
+//! Servers with the settings that operators use.
+
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::Duration;
+
+use zookeeper_blocking::{Client, Code, CreateMode, SessionState, WatchMode, op};
+
+use crate::fixtures::clients::await_state;
+use crate::support::log_lines::log_to;
+use crate::support::process::{alone, test_name};
+use crate::support::server::{Options, Server, fresh_chroot};
+
+#[test]
+fn credentials_can_follow_the_connect_on_a_server_that_enforces_them() {
+    let enforces = Options::new().config("enforce.auth.enabled=true");
+    let server = Server::with(&enforces.config("enforce.auth.schemes=digest"));
+    let builder = || Client::builder(&server.connect_string());
+    let log_in = |zk: &Client| {
+        zk.add_auth("digest", "alice:secret").expect("accepted");
+        assert!(zk.exists("/").expect("logged in").is_some());
+    };
+    for merge in [true, false] {
+        log_in(&builder().merge_reads(merge).connect().expect("the login may follow"));
+        for pause in 0..10 {
+            let zk = builder().merge_reads(merge).start().expect("legal");
+            thread::sleep(Duration::from_millis(pause));
+            log_in(&zk);
+        }
+    }
+
+    // As at a prompt: the first heartbeat comes earlier, and is refused.
+    let zk = builder().session_timeout(Duration::from_secs(6)).connect().expect("serves");
+    let (session, states) = (zk.session_id(), zk.subscribe().expect("open"));
+    await_state(&states, SessionState::Disconnected);
+    log_in(&zk);
+    assert_eq!(zk.session_id(), session);
+}
+
+#[test]
+fn optimized_watch_manager_is_known_to_lack_persistent_watches() {
+    let manager = "org.apache.zookeeper.server.watch.WatchManagerOptimized";
+    let flag = format!("-Dzookeeper.watchManagerName={manager}");
+    let server = Server::with(&Options::new().flag(&flag));
+    let zk = Client::connect(&server.connect_string()).expect("serves");
+    let refused = zk.add_watch("/", WatchMode::Recursive).expect_err("it has none");
+    assert_eq!(refused.code(), Some(Code::Unimplemented), "{refused}");
+}
+
+/// Returns the lines of the log from now on that contain `words`.
+fn lines_with(words: &'static str) -> Arc<Mutex<Vec<String>>> {
+    let lines = Arc::new(Mutex::new(Vec::new()));
+    let heard = lines.clone();
+    log_to(move |line| {
+        heard.lock().expect("no panic").extend(line.contains(words).then(|| line.to_owned()));
+    });
+    lines
+}
+
+#[test]
+fn many_ephemeral_nodes_in_one_session_are_warned_of_once() {
+    alone(test_name!("many_ephemeral_nodes_in_one_session_are_warned_of_once"), || {
+        let warnings = lines_with("ZOOKEEPER-4306");
+        let chroot = fresh_chroot();
+        let zk = Client::builder(&chroot.connect_string()).max_request(100_000);
+        let zk = zk.connect().expect("serves");
+        let path = |n: usize| format!("/{n:0>500}");
+        let create = |n| op::Create::new(path(n)).mode(CreateMode::Ephemeral);
+        let warned = || {
+            zk.sync("/").expect("serves");
+            warnings.lock().expect("no panic").len()
+        };
+        for n in 0..300 {
+            zk.call(create(n)).expect("new");
+            zk.call(op::Delete::new(path(n))).expect("there");
+        }
+        assert_eq!(warned(), 0, "they are gone");
+        assert!(zk.write_many((0..300).map(create)).iter().all(Result::is_ok));
+        assert_eq!(warned(), 1);
+    });
+}
+
+#[test]
+fn session_timeout_that_the_server_cuts_is_warned_of() {
+    alone(test_name!("session_timeout_that_the_server_cuts_is_warned_of"), || {
+        let warnings = lines_with("maxSessionTimeout");
+        let chroot = fresh_chroot();
+        for (seconds, warned) in [(5, 0), (1_000, 1)] {
+            let zk = Client::builder(&chroot.connect_string());
+            zk.session_timeout(Duration::from_secs(seconds)).connect().expect("serves");
+            assert_eq!(warnings.lock().expect("no panic").len(), warned);
+        }
+    });
+}
