@@ -100,7 +100,14 @@ impl Client {
     }
 
     /// Returns a builder with all options. `connect_string` has the form `host[:port],…[/chroot]`.
-    /// IPv6 addresses are written in brackets; the port defaults to 2181.
+    ///
+    /// * The port defaults to 2181. Spaces around hosts, empty entries and a leading `zk://` are
+    ///   ignored; `zks://` stands for TLS.
+    /// * IPv6 addresses are written in brackets. Without brackets, an address needs a port that
+    ///   cannot be its last group: `0:0:0:0:0:0:0:1:2181`.
+    /// * The chroot follows the last host. It is refused if it ends like a slip: in a comma,
+    ///   further hosts, an unbalanced quote, a comment, `?key=value` or `;key=value`. If the node
+    ///   has such a name, append `/.`: the chroot of `zk1/a;b=c/.` is `/a;b=c`.
     pub fn builder(connect_string: &str) -> ClientBuilder {
         ClientBuilder::new(connect_string)
     }

@@ -16,15 +16,15 @@
 //!                                                      else a new one
 //! ```
 
+mod connect_string;
+
 use std::fmt;
-use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use fastrand::Rng;
 
+pub(crate) use self::connect_string::ConnectString;
 use crate::backoff::{Backoff, jittered};
-
-use crate::path;
 
 /// A server, as written in the connect string.
 ///
@@ -50,70 +50,6 @@ impl fmt::Display for Host {
         } else {
             write!(f, "{}:{}", self.name, self.port)
         }
-    }
-}
-
-/// A parsed connect string: `host[:port],host[:port],…[/chroot]`.
-///
-/// Source: ZooKeeper `ConnectStringParser`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ConnectString {
-    /// The hosts in the order in which they were written; at least one.
-    pub(crate) hosts: Vec<Host>,
-    /// The chroot; empty if there is none.
-    pub(crate) chroot: String,
-    /// Whether it starts with `zks://`, which stands for TLS.
-    pub(crate) is_secure: bool,
-}
-
-impl ConnectString {
-    /// Parses a connect string. The error says what is invalid, and where.
-    ///
-    /// Spaces around hosts and a leading `zk://` are ignored; `zks://` stands for TLS. The port
-    /// defaults to 2181. IPv6 addresses must be in brackets. The first `/` starts the chroot, which
-    /// applies to all hosts; a single `/` means no chroot.
-    ///
-    /// This is stricter than ZooKeeper's parser, which skips empty hosts and takes the last group
-    /// of an IPv6 address without brackets as the port.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let text = text.trim();
-        let rest = match text.split_once("://") {
-            None => text,
-            Some(("zk" | "zks", rest)) => rest,
-            Some(("dns-srv", _)) => return Err("dns-srv:// is not supported yet".into()),
-            Some((scheme, _)) => {
-                return Err(format!(
-                    "`{scheme}://` is not supported; use zk://, zks:// or no scheme"
-                ));
-            }
-        };
-        let (hosts, chroot) = match rest.find('/') {
-            Some(at) => rest.split_at(at),
-            None => (rest, ""),
-        };
-        if hosts.trim().is_empty() {
-            return Err("the connect string contains no host".into());
-        }
-        if hosts.contains('@') {
-            // Does not quote the text, which may contain a password.
-            return Err(
-                "the connect string contains a user name; add credentials with `auth` instead"
-                    .into(),
-            );
-        }
-        let hosts = hosts.split(',').enumerate().map(|(at, host)| parse_host(at, host.trim()));
-        let hosts = hosts.collect::<Result<_, _>>()?;
-        let chroot = if chroot == "/" { "" } else { chroot };
-        if let Some(host) = host_in_chroot(chroot) {
-            return Err(format!(
-                "the chroot must follow the last host, but `{host}` comes after it: \
-                 write `host1:2181,host2:2181/app`"
-            ));
-        }
-        if !chroot.is_empty() {
-            path::validate(chroot).map_err(|why| format!("chroot `{chroot}`: {why}"))?;
-        }
-        Ok(Self { hosts, chroot: chroot.into(), is_secure: text.starts_with("zks://") })
     }
 }
 
@@ -311,64 +247,6 @@ fn old_probability(old: usize, before: usize, after: usize) -> f64 {
     }
     let shrunk_by = before.saturating_sub(after);
     (old as f64 * shrunk_by as f64) / (after as f64 * gone as f64)
-}
-
-/// Finds a host after the chroot, as in `/app,host2:2181/app`, the syntax of some other systems.
-/// Without this check, the client would use a chroot that was not intended, and find none of its
-/// nodes.
-fn host_in_chroot(chroot: &str) -> Option<&str> {
-    let (first, others) = chroot.split_once(',')?;
-    others.split(',').map(str::trim).find(|part| {
-        let (host, path) = part.split_at(part.find('/').unwrap_or(part.len()));
-        let port = host.rsplit_once(':').map(|(_, port)| port);
-        port.is_some_and(|port| port.parse::<u16>().is_ok()) || (!path.is_empty() && path == first)
-    })
-}
-
-fn parse_host(at: usize, text: &str) -> Result<Host, String> {
-    if text.is_empty() {
-        return Err(format!("host {} of the connect string is empty", at + 1));
-    }
-    let (name, port) = match text.strip_prefix('[') {
-        Some(rest) => {
-            let Some((name, port)) = rest.split_once(']') else {
-                return Err(format!("host `{text}`: the bracket is not closed"));
-            };
-            let (address, _zone) = name.split_once('%').unwrap_or((name, ""));
-            if address.parse::<Ipv6Addr>().is_err() {
-                return Err(format!("host `{text}`: the brackets do not contain an IPv6 address"));
-            }
-            match port.strip_prefix(':') {
-                None if port.is_empty() => (name, None),
-                None => return Err(format!("host `{text}`: only a port may follow the bracket")),
-                port => (name, port),
-            }
-        }
-        None => match text.split_once(':') {
-            None => (text, None),
-            Some((_, port)) if port.contains(':') => {
-                return Err(format!("host `{text}`: an IPv6 address must be in brackets"));
-            }
-            Some((name, port)) => (name, Some(port)),
-        },
-    };
-    if name.is_empty() {
-        return Err(format!("host `{text}`: the name is empty"));
-    }
-    if name.contains(|c: char| c.is_whitespace() || c.is_control() || "[]\\?#".contains(c)) {
-        return Err(format!("host `{text}`: `{}` is not a valid host name", name.escape_debug()));
-    }
-    let port = port.map_or(Ok(DEFAULT_PORT), |port| parse_port(text, port))?;
-    Ok(Host { name: name.into(), port })
-}
-
-fn parse_port(host: &str, text: &str) -> Result<u16, String> {
-    // `u16::from_str` accepts a plus sign.
-    let digits = text.bytes().all(|b| b.is_ascii_digit());
-    match text.parse() {
-        Ok(port @ 1..) if digits => Ok(port),
-        _ => Err(format!("host `{host}`: `{text}` is not a port from 1 to 65535")),
-    }
 }
 
 /// ZooKeeper's default client port; `ConnectStringParser.DEFAULT_PORT`.

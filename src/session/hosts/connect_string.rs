@@ -1,0 +1,231 @@
+//! The parser of connect strings.
+//!
+//! It accepts what has one meaning, and refuses what looks like a slip. A slip after the chroot
+//! matters most: the client would connect, and work in a tree that nobody meant.
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use crate::path;
+use crate::session::hosts::{DEFAULT_PORT, Host};
+
+/// A parsed connect string: `host[:port],host[:port],…[/chroot]`.
+///
+/// Source: ZooKeeper `ConnectStringParser`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ConnectString {
+    /// The hosts in the order in which they were written; at least one.
+    pub(crate) hosts: Vec<Host>,
+    /// The chroot; empty if there is none.
+    pub(crate) chroot: String,
+    /// Whether it starts with `zks://`, which stands for TLS.
+    pub(crate) is_secure: bool,
+}
+
+impl ConnectString {
+    /// Parses a connect string, as [`Client::builder`](crate::Client::builder) describes it. The
+    /// error says what is invalid, and where.
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let text = text.trim();
+        let rest = match text.split_once("://") {
+            None => text,
+            Some(("zk" | "zks", rest)) => rest,
+            Some(("dns-srv", _)) => return Err("dns-srv:// is not supported yet".into()),
+            Some((scheme, _)) => {
+                return Err(format!(
+                    "`{scheme}://` is not supported; use zk://, zks:// or no scheme"
+                ));
+            }
+        };
+        if rest.contains("://") {
+            return Err("write the scheme only once, before the first host".into());
+        }
+        let (hosts, chroot) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        let hosts = parse_hosts(hosts)?;
+        let chroot = parse_chroot(chroot, &hosts)?.into();
+        Ok(Self { hosts, chroot, is_secure: text.starts_with("zks://") })
+    }
+}
+
+fn parse_hosts(text: &str) -> Result<Vec<Host>, String> {
+    if text.contains('@') {
+        // Does not quote the text, which may contain a password.
+        return Err(
+            "the connect string contains a user name; add credentials with `auth` instead".into()
+        );
+    }
+    // Templates leave empty entries.
+    let entries = || text.split(',').map(str::trim).filter(|entry| !entry.is_empty());
+    let hosts = entries().map(|entry| parse_host(entry).map_err(|why| host_error(entry, &why)));
+    let hosts: Vec<_> = hosts.collect::<Result<_, _>>()?;
+    let Some((entry, first)) = entries().zip(&hosts).next() else {
+        return Err("the connect string contains no host".into());
+    };
+    // Beside a usable name, such a name is like a host that is down.
+    if hosts.iter().all(|host| never_resolves(&host.name)) {
+        return Err(host_error(entry, &invalid_name(&first.name)));
+    }
+    Ok(hosts)
+}
+
+fn parse_host(text: &str) -> Result<Host, String> {
+    let (name, port) = match text.strip_prefix('[') {
+        Some(rest) => {
+            let (name, port) = rest.split_once(']').ok_or("the bracket is not closed")?;
+            if !is_ipv6(name) {
+                return Err("the brackets do not contain an IPv6 address".into());
+            }
+            let only_port = port.strip_prefix(':').or(port.is_empty().then_some(port));
+            (name, only_port.ok_or("only a port may follow the bracket")?)
+        }
+        // Its last group may be meant as the port, which is how Java reads it.
+        None if is_ipv6(text) => return Err("an IPv6 address must be in brackets".into()),
+        None => match text.rsplit_once(':').unwrap_or((text, "")) {
+            (name, _) if name.contains(':') && !is_ipv6(name) => {
+                return Err("a host has only one port, its client port".into());
+            }
+            name_and_port => name_and_port,
+        },
+    };
+    if name.is_empty() {
+        return Err("the name is empty".into());
+    }
+    if name.contains(|c: char| c.is_whitespace() || c.is_control() || "[]\\?#".contains(c)) {
+        return Err(invalid_name(name));
+    }
+    Ok(Host { name: name.into(), port: parse_port(port)? })
+}
+
+fn parse_port(text: &str) -> Result<u16, String> {
+    match text.parse() {
+        _ if text.is_empty() => Ok(DEFAULT_PORT),
+        // `u16::from_str` accepts a plus sign.
+        Ok(port @ 1..) if !text.starts_with('+') => Ok(port),
+        _ => Err(format!("`{}` is not a port from 1 to 65535", escaped(text))),
+    }
+}
+
+/// Whether the text is an IPv6 address, with or without a zone.
+fn is_ipv6(text: &str) -> bool {
+    let (address, zone) = text.split_once('%').unwrap_or((text, ""));
+    address.parse::<Ipv6Addr>().is_ok() && !zone.contains(':')
+}
+
+/// Whether the name contains the syntax of a shell or a template, or an invisible character.
+fn never_resolves(name: &str) -> bool {
+    let is_foreign =
+        |c: char| "\"'`$%{}()<>;=".contains(c) || !c.is_ascii() && !c.is_alphanumeric();
+    !is_ipv6(name) && name.contains(is_foreign)
+}
+
+fn invalid_name(name: &str) -> String {
+    format!("`{}` is not a valid host name", escaped(name))
+}
+
+fn host_error(entry: &str, why: &str) -> String {
+    let advice = match entry {
+        _ if entry.contains(is_separator) => "; separate hosts with commas",
+        _ if entry.contains(QUOTES) => "; remove the quotes",
+        _ => "",
+    };
+    format!("host `{}`: {why}{advice}", escaped(entry))
+}
+
+/// Returns the chroot, which is empty if there is none.
+fn parse_chroot<'a>(text: &'a str, hosts: &[Host]) -> Result<&'a str, String> {
+    let chroot = match text.strip_suffix(AS_WRITTEN) {
+        _ if matches!(text, "" | "/") => return Ok(""),
+        Some(chroot) if chroot.len() > 1 => chroot,
+        _ => match slip(text, hosts) {
+            Some(slip) => {
+                return Err(format!("{slip}; if the node has this name, append `{AS_WRITTEN}`"));
+            }
+            None => text,
+        },
+    };
+    match path::validate(chroot) {
+        Ok(()) => Ok(chroot),
+        Err(why) => Err(format!("chroot `{}`: {why}", escaped(chroot))),
+    }
+}
+
+/// Describes the text after the chroot that was probably not meant as a part of it. Does not quote
+/// the value of an option, which may be a password.
+fn slip(chroot: &str, hosts: &[Host]) -> Option<String> {
+    let mut parts = chroot.split(is_separator);
+    let first = parts.next()?;
+    let last = chroot.chars().last()?;
+    let has_comment = chroot.match_indices('#').any(|(at, _)| {
+        let (before, after) = chroot.split_at(at);
+        // `/build #7` is a name.
+        before.ends_with(char::is_whitespace) && !after.chars().nth(1).is_some_and(char::is_numeric)
+    });
+    if let Some(option) = option_in(chroot) {
+        Some(format!("the connect string takes no options, but `{option}` follows the chroot"))
+    } else if has_comment {
+        Some("a comment follows the chroot".into())
+    } else if let Some(host) = parts.find(|part| is_host(part, first, hosts)) {
+        Some(format!(
+            "the chroot must follow the last host, but `{}` comes after it: \
+             write `host1:2181,host2:2181/app`",
+            escaped(host)
+        ))
+    } else if is_separator(last) {
+        Some(format!("the chroot ends with `{last}`"))
+    } else if QUOTES.contains(&last) && chroot.matches(last).count() % 2 == 1 {
+        Some("the chroot ends with an unbalanced quote".into())
+    } else {
+        None
+    }
+}
+
+/// Finds `?key=` or `;key=`.
+fn option_in(chroot: &str) -> Option<&str> {
+    chroot.match_indices(['?', ';']).find_map(|(at, _)| {
+        let (key, _) = chroot.get(at + 1..)?.split_once('=')?;
+        let is_key = key.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+        chroot.get(at..at + key.len() + 2).filter(|_| is_key && !key.is_empty())
+    })
+}
+
+/// Whether a part of the chroot looks like one more host, as in `/app,host2:2181/app`, the syntax
+/// of some other systems. `first` is the chroot up to the first separator.
+fn is_host(part: &str, first: &str, hosts: &[Host]) -> bool {
+    let (host, path) = part.split_at(part.find('/').unwrap_or(part.len()));
+    // `12:30` is a time.
+    let has_port = host.rsplit_once(':').is_some_and(|(name, port)| {
+        port.parse::<u16>().is_ok() && !name.chars().all(|c| c.is_ascii_digit() || c == ':')
+    });
+    has_port
+        || !path.is_empty() && path == first
+        || host.parse::<Ipv4Addr>().is_ok()
+        || hosts.iter().any(|listed| are_siblings(&listed.name, host))
+}
+
+/// Whether two names look like those of one ensemble: they differ only in their numbers, in the
+/// part after the last hyphen, or in the part before the domain.
+fn are_siblings(listed: &str, other: &str) -> bool {
+    let unnumbered = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
+    let stems = listed.rsplit_once('-').zip(other.rsplit_once('-'));
+    let domains = listed.split_once('.').zip(other.split_once('.'));
+    listed.parse::<Ipv4Addr>().is_err()
+        && (listed != other && unnumbered(listed) == unnumbered(other)
+            || stems.is_some_and(|((one, _), (two, _))| one == two)
+            || domains.is_some_and(|((_, one), (_, two))| one == two))
+}
+
+/// Whether people write this character between hosts.
+fn is_separator(c: char) -> bool {
+    c == ',' || c == ';' || c.is_whitespace()
+}
+
+/// Makes invisible characters visible.
+fn escaped(text: &str) -> String {
+    let plain = text.escape_debug().to_string();
+    plain.replace("\\\"", "\"").replace("\\'", "'")
+}
+
+const QUOTES: [char; 2] = ['"', '\''];
+
+/// After a chroot, says that it is no slip. No valid path ends with it. C programs and `zkctl` have
+/// only the connect string to name their chroot.
+const AS_WRITTEN: &str = "/.";
