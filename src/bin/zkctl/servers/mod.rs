@@ -47,10 +47,14 @@ impl Server {
         let (servers, _) = split_servers(context.connection.servers());
         let hosts = servers.split_once("://").map_or(servers, |(_, hosts)| hosts);
         let server = |host: &str| Self {
-            name: host.trim().to_owned(),
+            // An empty port means the default port.
+            name: host.strip_suffix(':').unwrap_or(host).to_owned(),
             connection: context.connection.clone(),
         };
-        hosts.split(',').map(server).collect()
+        let servers = hosts.split(',').map(str::trim).filter(|host| !host.is_empty());
+        let servers: Vec<_> = servers.map(server).collect();
+        // Without any host, the command reports that the connect string is invalid.
+        if servers.is_empty() { vec![server("")] } else { servers }
     }
 
     /// The servers of the ensemble's configuration, or those of the connect string if it has none,

@@ -45,7 +45,9 @@ impl FromStr for Location {
 fn names_servers(text: &str) -> bool {
     let port =
         |host: &str| host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    text.split('/').next().is_some_and(|hosts| hosts.split(',').all(port))
+    let hosts = text.split('/').next().unwrap_or_default();
+    let mut hosts = hosts.split(',').filter(|host| !host.is_empty()).peekable();
+    hosts.peek().is_some() && hosts.all(port)
 }
 
 impl Location {
