@@ -65,12 +65,8 @@ fn bad_connect_string_names_the_culprit() {
         ("/app", "contains no host"),
         ("zk://", "contains no host"),
         ("zk:///app", "contains no host"),
-        (",", "host 1 "),
-        ("h1,,h3", "host 2 "),
-        ("h1,h2,", "host 3 "),
-        ("h1, ,h3", "host 2 "),
+        (",", "contains no host"),
         (":2181", "`:2181`: the name is empty"),
-        ("h1,h2:", "`h2:`: `` is not a port"),
         ("h1:0", "`0` is not a port"),
         ("h1:65536", "`65536` is not a port"),
         ("h1:+1", "`+1` is not a port"),
@@ -84,7 +80,6 @@ fn bad_connect_string_names_the_culprit() {
         ("[h1]:2181", "an IPv6 address"),
         ("[]:2181", "an IPv6 address"),
         ("h 1", "`h 1` is not a valid host name"),
-        ("h1;h2", ""),
         ("h1]:1", "not a valid host name"),
         ("h1/app/", "chroot `/app/`: the path must not end"),
         ("h1//", "chroot `//`"),
@@ -97,13 +92,99 @@ fn bad_connect_string_names_the_culprit() {
         ("dns-srv://zk.example.com/app", "dns-srv:// is not supported yet"),
         ("http://h1", "`http://` is not supported"),
     ] {
-        if words.is_empty() {
-            // A semicolon is not a separator. The DNS lookup will fail with the whole name.
-            assert!(ConnectString::parse(text).is_ok(), "{text}");
-            continue;
-        }
         let said = ConnectString::parse(text).unwrap_err();
         assert!(said.contains(words), "{text}: {said}");
+    }
+}
+
+#[test]
+fn strings_that_java_accepts_are_read() {
+    for (text, same_as) in [
+        ("h1:1,h2:2,", "h1:1,h2:2"),
+        ("h1:1,,h2:2", "h1:1,h2:2"),
+        (", h1, ,h2", "h1,h2"),
+        ("h1:1,h2:2,/app", "h1:1,h2:2/app"),
+        ("h1:", "h1:2181"),
+        ("[::1]:/app", "[::1]:2181/app"),
+        ("0:0:0:0:0:0:0:1:2181", "[0:0:0:0:0:0:0:1]:2181"),
+        ("::1:12181", "[::1]:12181"),
+        ("fe80::1%eth0:2181", "[fe80::1%eth0]:2181"),
+    ] {
+        assert_eq!(ConnectString::parse(text), Ok(ConnectString::parse(same_as).unwrap()));
+    }
+}
+
+#[test]
+fn slip_after_the_chroot_is_refused_with_its_cause_and_the_way_to_insist() {
+    for (chroot, words) in [
+        ("/app,", "ends with `,`"),
+        ("/app;", "ends with `;`"),
+        ("/app,zk2.example.com,zk3.example.com", "`zk2.example.com` comes after it"),
+        ("/app,other.example.com", "comes after it"),
+        ("/app,10.0.0.2", "comes after it"),
+        ("/app zk2:2181/app", "`zk2:2181/app` comes after it"),
+        ("/app;zk2:2181/app", "`zk2:2181/app` comes after it"),
+        ("/app\"", "quote"),
+        ("/app'", "quote"),
+        ("/app # production", "comment"),
+        ("/app?timeout=5000", "`?timeout=`"),
+        ("/;serviceDiscoveryMode=zooKeeper", "`;serviceDiscoveryMode=`"),
+    ] {
+        let text = format!("zk1.example.com:2181{chroot}");
+        let said = ConnectString::parse(&text).expect_err(&text);
+        assert!(said.contains(words) && said.contains("append `/.`"), "{text}: {said}");
+        assert_eq!(ConnectString::parse(&format!("{text}/.")).unwrap().chroot, chroot);
+    }
+    for text in ["zk1/app,zk2,zk3", "zk9/app,zk10", "zk-a/app,zk-b"] {
+        assert!(ConnectString::parse(text).expect_err(text).contains("last host"), "{text}");
+    }
+    let said = ConnectString::parse("h1/app;password=secret").unwrap_err();
+    assert!(!said.contains("secret"), "{said}");
+}
+
+#[test]
+fn chroot_with_an_unusual_character_is_no_slip() {
+    for chroot in [
+        "/my app",
+        "/bob's",
+        "/\"quoted\"",
+        "/c#",
+        "/build #7",
+        "/why?",
+        "/a;b",
+        "/env=prod,dc=east",
+        "/backup 12:30",
+        "/eu,us/app",
+    ] {
+        assert_eq!(ConnectString::parse(&format!("zk1{chroot}")).expect(chroot).chroot, chroot);
+    }
+}
+
+#[test]
+fn wrong_separator_or_name_is_named() {
+    for (text, words) in [
+        ("h1:2181;h2:2181", "commas"),
+        ("h1:2181 h2:2181", "commas"),
+        ("h1:2181\nh2:2181", "commas"),
+        ("h1 h2", "commas"),
+        ("h1;h2", "commas"),
+        ("h1:2181:/hbase", "one port"),
+        ("h1:2888:3888", "one port"),
+        ("\"h1:2181,h2:2181\"", "quotes"),
+        ("'h1'", "quotes"),
+        ("${HOSTS}", "not a valid host name"),
+        ("\u{feff}h1:2181", "`\\u{feff}h1` is not a valid host name"),
+        ("zk://h1:2181,zk://h2:2181", "scheme"),
+    ] {
+        let said = ConnectString::parse(text).expect_err(text);
+        assert!(said.contains(words) && !said.contains(['\n', '\u{feff}']), "{text}: {said}");
+    }
+}
+
+#[test]
+fn name_that_never_resolves_does_not_stop_a_client_with_other_hosts() {
+    for text in ["h1,${H2}", "\u{feff}h1,h2", "\"h1,h2,h3\""] {
+        assert!(ConnectString::parse(text).is_ok(), "{text}");
     }
 }
 

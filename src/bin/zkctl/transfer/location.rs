@@ -119,6 +119,7 @@ mod tests {
             ("/a:/b", r#"Here("/a:/b")"#),
             ("zk://h1,h2:1/a", r#"Servers("zk://h1,h2:1/a")"#),
             ("h1:1,h2:2181/a", r#"Servers("h1:1,h2:2181/a")"#),
+            ("h1:1,,h2:1,/a", r#"Servers("h1:1,,h2:1,/a")"#),
             ("h1:1", r#"Servers("h1:1")"#),
             ("./h1:1/a", r#"Here("./h1:1/a")"#),
             ("staging:/a", r#"Profile { name: "staging", path: "/a" }"#),
