@@ -108,6 +108,10 @@ impl Client {
     /// * The chroot follows the last host. It is refused if it ends like a slip: in a comma,
     ///   further hosts, an unbalanced quote, a comment, `?key=value` or `;key=value`. If the node
     ///   has such a name, append `/.`: the chroot of `zk1/a;b=c/.` is `/a;b=c`.
+    ///
+    /// Names are resolved for each connection. If a lookup fails, the client tries the last
+    /// addresses of that name, but only to continue its session, and only for the session timeout:
+    /// they may belong to another ensemble by now. A new session needs a name that resolves.
     pub fn builder(connect_string: &str) -> ClientBuilder {
         ClientBuilder::new(connect_string)
     }

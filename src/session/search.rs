@@ -13,8 +13,9 @@
 //! `search/round.rs`.
 //!
 //! **Names** are resolved anew for each turn, since addresses change. If the name server does not
-//! respond or fails, the last known addresses are used, so that its outage costs no session. The
-//! names that were not needed so far are resolved while there is a connection.
+//! respond or fails, the last known addresses are used, so that its outage costs no session;
+//! `search/remembered.rs` has the limits of that. The names that were not needed so far are
+//! resolved while there is a connection.
 //!
 //! **After a lost connection**, the client tries the same address again at once. If only the
 //! connection was lost, it is back within milliseconds. If that server is down, all its clients
@@ -22,6 +23,7 @@
 //! servers.
 
 mod failures;
+mod remembered;
 mod round;
 
 use std::collections::VecDeque;
@@ -95,6 +97,8 @@ pub(crate) struct Search {
     lookups: Vec<Lookup>,
     /// The addresses of each name when it was last resolved.
     known: Vec<(Host, Vec<SocketAddr>)>,
+    /// The addresses that the latest lookups of this search have returned.
+    confirmed: Vec<(Host, SocketAddr)>,
     /// When to resolve a name that has no known address, while there is a connection.
     resolve_at: Option<Instant>,
     /// The time between two of them.
@@ -108,6 +112,8 @@ pub(crate) struct Search {
     /// The time at which the session of the last connection expires, unless a server accepts it
     /// before. `None` without a session.
     session_over: Option<Instant>,
+    /// Whether a server with a quorum has accepted the current session.
+    has_session: bool,
     probing: Probing,
     next_id: usize,
     /// The time at which the search started, and the time of the next report.
@@ -138,6 +144,8 @@ struct Server {
     host: Host,
     address: SocketAddr,
     since: Instant,
+    /// Whether the address was confirmed when it was dialed.
+    was_confirmed: bool,
     /// The time by which it has to reply to the handshake.
     answer_by: Instant,
 }
@@ -169,6 +177,8 @@ struct Dial {
     host: Host,
     address: SocketAddr,
     since: Instant,
+    /// Whether the address was confirmed when the attempt started.
+    was_confirmed: bool,
     /// The round waits for this attempt until then; `None` once it no longer waits.
     awaited: Option<Instant>,
     give_up: Instant,
@@ -197,11 +207,13 @@ impl Search {
             dials: Vec::new(),
             lookups: Vec::new(),
             known: Vec::new(),
+            confirmed: Vec::new(),
             resolve_at: None,
             resolve_pause: RESOLVE_AHEAD,
             preferred: None,
             useless: None,
             session_over: None,
+            has_session: false,
             probing: Probing::new(now),
             next_id: first_id,
             searching_since: now,
@@ -295,8 +307,9 @@ impl Search {
             };
             return self.plan_ahead(now);
         }
-        match answer {
+        let why = match answer {
             Ok(addresses) if !addresses.is_empty() => {
+                self.confirm(host, &addresses);
                 let mut to_dial = addresses.clone();
                 let before = self.remember(host, addresses);
                 if was_silent {
@@ -304,11 +317,14 @@ impl Search {
                     to_dial.retain(|address| !before.contains(address));
                 }
                 self.rng.shuffle(&mut to_dial);
-                self.queue(host, to_dial, now);
+                return self.queue(host, to_dial, now);
             }
-            Ok(_) => self.use_known(host, "the host name has no address", now),
-            Err(why) if was_silent => self.note(host, why.into()),
-            Err(why) => self.use_known(host, &why, now),
+            Ok(_) => "the host name has no address".to_owned(),
+            Err(why) => why,
+        };
+        self.failures.note_lookup(host, Some(why.clone()));
+        if was_silent || !self.use_remembered(host, now) {
+            self.note(host, why.into());
         }
     }
 
@@ -342,9 +358,12 @@ impl Search {
     /// accepted. They may take seconds, and a server without a quorum would end them in each round.
     pub(crate) fn connected(&mut self, id: usize, now: Instant) -> Option<Host> {
         let at = self.dials.iter().position(|dial| dial.id == id)?;
-        let Dial { host, address, .. } = self.dials.swap_remove(at);
+        let Dial { host, address, was_confirmed, .. } = self.dials.swap_remove(at);
         if let Stage::Handshake(_) = self.stage {
             // It was overtaken, so it is tried again.
+            return None;
+        }
+        if !was_confirmed && !self.may_use(&host, address, now) {
             return None;
         }
         for _ in 0..self.dials.len() {
@@ -362,8 +381,9 @@ impl Search {
                 self.dials.push(slower);
             }
         }
-        self.stage =
-            Stage::Handshake(Server { host: host.clone(), address, since: now, answer_by: now });
+        let server =
+            Server { host: host.clone(), address, since: now, was_confirmed, answer_by: now };
+        self.stage = Stage::Handshake(server);
         Some(host)
     }
 
@@ -427,6 +447,7 @@ impl Search {
             stage => self.stage = stage,
         }
         self.plan_ahead(now);
+        self.has_session |= !read_only;
         self.failures.connected();
         self.slow_rounds = 0;
         self.quick.clear();
@@ -452,6 +473,8 @@ impl Search {
                 self.note(&host, why);
                 self.probing.stop();
                 self.session_over = Some(now + timeout);
+                // The lookups may be days old, except that of the search for a better server.
+                self.confirmed = self.preferred.iter().cloned().collect();
                 (self.searching_since, self.report_at) = (now, now + REPORT_AFTER);
                 // After a connection that lasted only a moment, there is no reason to hurry.
                 if now.saturating_duration_since(since) >= GOOD_AFTER {
@@ -499,6 +522,7 @@ impl Search {
     pub(crate) fn session_expired(&mut self) {
         self.failures.expect(self.hosts.hosts());
         self.session_over = None;
+        self.has_session = false;
         self.probing.stop();
     }
 
@@ -519,6 +543,7 @@ impl Search {
     pub(crate) fn replace(&mut self, hosts: Vec<Host>, now: Instant) -> bool {
         let stays = |host: &Host| hosts.contains(host);
         self.known.retain(|(host, _)| stays(host));
+        self.confirmed.retain(|(host, _)| stays(host));
         self.dials.retain(|dial| stays(&dial.host));
         self.lookups.retain(|lookup| stays(&lookup.host));
         self.preferred = self.preferred.take().filter(|(host, _)| stays(host));

@@ -140,6 +140,10 @@ impl IoThread {
             match connection.frames.next() {
                 Ok(Some(piece)) => {
                     self.progressed = true;
+                    if awaits_handshake {
+                        let id = self.machine.session_id();
+                        self.dialer.check_handshake(&piece, id).map_err(Disconnect::Unusable)?;
+                    }
                     self.machine.on_piece(piece, now, &mut self.effects)?;
                     if awaits_handshake {
                         // It contained the session's password.

@@ -14,6 +14,9 @@ use crate::io::net::transport::{self, Progress, Transport};
 use crate::io::random;
 use crate::io::security::Prepared;
 use crate::io::shared::Shared;
+use crate::proto::connect::ConnectResponse;
+use crate::proto::frame::Piece;
+use crate::secret::Secret;
 use crate::session::hosts::{Host, HostList};
 use crate::session::probing::Question;
 use crate::session::sasl::Mechanism;
@@ -183,6 +186,29 @@ impl Dialer {
                 None
             }
         }
+    }
+
+    /// Checks the reply to a handshake before the session sees it. A server at a remembered address
+    /// may belong to another ensemble, so it may continue the session, but not end it.
+    pub(crate) fn check_handshake(
+        &mut self,
+        reply: &Piece<'_>,
+        session_id: i64,
+    ) -> Result<(), Reason> {
+        let (Piece::Frame(bytes), true) = (reply, self.search.is_at_remembered_address()) else {
+            return Ok(());
+        };
+        let Ok(reply) = ConnectResponse::decode(bytes) else { return Ok(()) };
+        // Overwrites this copy.
+        drop(Secret::from(reply.password));
+        if reply.timeout_ms > 0 && reply.session_id == session_id {
+            return Ok(());
+        }
+        // A read-only server may know the session once it has a quorum again.
+        if reply.read_only != Some(true) {
+            self.search.forget_address();
+        }
+        Err("the server does not know the session, but may belong to another ensemble".into())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Why the hosts have failed, and whether the client should keep waiting.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 
 use crate::error::{FailedHost, Reason};
@@ -12,6 +12,8 @@ use crate::session::search::{STILL_RESOLVING, Step};
 pub(super) struct Failures {
     /// The last failure of each host since the last connection.
     last: Vec<(Host, Reason)>,
+    /// Why the latest lookup of a name has returned no address.
+    lookups: HashMap<Host, String>,
     /// The hosts that may still be found to work before [`Step::EachFailed`].
     untried: Vec<Host>,
     /// The addresses at which an attempt has timed out since the hosts were last expected to work.
@@ -39,6 +41,7 @@ impl Failures {
         let (last, untried) = (Vec::new(), hosts.to_vec());
         Self {
             last,
+            lookups: HashMap::new(),
             untried,
             silent: HashSet::new(),
             unrecoverable_rounds: 0,
@@ -48,7 +51,7 @@ impl Failures {
 
     /// Records a failure. `is_last` is whether the host has no other address to try in this round.
     pub(super) fn note(&mut self, host: &Host, why: Reason, is_last: bool) {
-        if is_last && why.why != STILL_RESOLVING {
+        if is_last {
             self.untried.retain(|untried| untried != host);
         }
         let Kinds { any, may_pass, others, permanent } = &mut self.kinds;
@@ -65,6 +68,19 @@ impl Failures {
             Some((_, last)) => *last = why,
             None => self.last.push((host.clone(), why)),
         }
+    }
+
+    /// Records why a lookup has failed, or that it has succeeded.
+    pub(super) fn note_lookup(&mut self, host: &Host, failure: Option<String>) {
+        match failure {
+            Some(why) => self.lookups.insert(host.clone(), why),
+            None => self.lookups.remove(host),
+        };
+    }
+
+    /// Records that a lookup takes long. The error of the one before it says more.
+    pub(super) fn note_silent_lookup(&mut self, host: &Host) {
+        self.lookups.entry(host.clone()).or_insert_with(|| STILL_RESOLVING.into());
     }
 
     pub(super) fn note_silent(&mut self, address: SocketAddr) {
@@ -89,11 +105,13 @@ impl Failures {
     /// Records that a server has accepted the client.
     pub(super) fn connected(&mut self) {
         self.last.clear();
+        self.lookups.clear();
         self.unrecoverable_rounds = 0;
     }
 
     pub(super) fn replace(&mut self, hosts: &[Host]) {
         self.last.retain(|(host, _)| hosts.contains(host));
+        self.lookups.retain(|host, _| hosts.contains(host));
         self.unrecoverable_rounds = 0;
         self.begin_round();
         self.expect(hosts);
@@ -129,10 +147,12 @@ impl Failures {
                 tried.push((host.clone(), why.into()));
             }
         }
-        let failed = |(host, Reason { failure, why }): (Host, _)| FailedHost {
-            host: host.to_string(),
-            failure,
-            why,
+        let failed = |(host, Reason { failure, why }): (Host, _)| {
+            let why = match self.lookups.get(&host) {
+                Some(lookup) if *lookup != why => format!("{lookup}; at its last address: {why}"),
+                _ => why,
+            };
+            FailedHost { host: host.to_string(), failure, why }
         };
         tried.into_iter().map(failed).collect()
     }

@@ -37,7 +37,7 @@ impl Search {
             return self.dial(host, address, now);
         }
         if self.lookups.iter().any(|lookup| lookup.host == host) {
-            self.use_known(&host, STILL_RESOLVING, now);
+            self.on_silent_lookup(&host, now);
             return None;
         }
         self.lookups.push(Lookup { host: host.clone(), awaited: Some(now + NAME_SERVER_SILENT) });
@@ -80,6 +80,9 @@ impl Search {
     /// session's remaining time. The same applies to a preparation at any address: the preparations
     /// for all hosts may be waiting for requests that the KDC has lost.
     fn dial(&mut self, host: Host, address: SocketAddr, now: Instant) -> Option<Step> {
+        if !self.may_use(&host, address, now) {
+            return None;
+        }
         let may_differ = self.count_addresses() == 1;
         let is_silent = |dial: &Dial| dial.awaited.is_none() && dial.give_up <= now + DIAL_MAX;
         let is_running = |dial: &&Dial| dial.address == address && !(may_differ && is_silent(dial));
@@ -102,6 +105,7 @@ impl Search {
             host: host.clone(),
             address,
             since: now,
+            was_confirmed: self.is_confirmed(&host, address),
             awaited,
             give_up,
             state: STILL_CONNECTING,
@@ -123,7 +127,7 @@ impl Search {
         while let Some(lookup) = self.lookups.iter_mut().find(is_late) {
             lookup.awaited = None;
             let host = lookup.host.clone();
-            self.use_known(&host, STILL_RESOLVING, now);
+            self.on_silent_lookup(&host, now);
         }
     }
 
@@ -166,13 +170,9 @@ impl Search {
         self.note(&dial.host, why.into());
     }
 
-    /// Uses the last known addresses of a name. If there are none, `why` is the reason of the
-    /// host's failure.
-    pub(super) fn use_known(&mut self, host: &Host, why: &str, now: Instant) {
-        match self.known.iter().find(|(known, _)| known == host) {
-            Some((_, addresses)) => self.queue(host, addresses.clone(), now),
-            None => self.note(host, why.into()),
-        }
+    fn on_silent_lookup(&mut self, host: &Host, now: Instant) {
+        self.failures.note_silent_lookup(host);
+        self.use_remembered(host, now);
     }
 
     pub(super) fn queue(&mut self, host: &Host, mut addresses: Vec<SocketAddr>, now: Instant) {
@@ -180,17 +180,6 @@ impl Search {
         if !addresses.is_empty() {
             self.round.addresses.extend(addresses.into_iter().map(|a| (host.clone(), a)));
             self.round.next_dial = now;
-        }
-    }
-
-    /// Stores the addresses of a name, and returns the previous ones.
-    pub(super) fn remember(&mut self, host: &Host, addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
-        match self.known.iter_mut().find(|(known, _)| known == host) {
-            Some((_, known)) => std::mem::replace(known, addresses),
-            None => {
-                self.known.push((host.clone(), addresses));
-                Vec::new()
-            }
         }
     }
 
