@@ -112,6 +112,10 @@ impl Client {
     /// Names are resolved for each connection. If a lookup fails, the client tries the last
     /// addresses of that name, but only to continue its session, and only for the session timeout:
     /// they may belong to another ensemble by now. A new session needs a name that resolves.
+    ///
+    /// Servers that have lost their data refuse a client that has seen later transactions. Its
+    /// session expires after the session timeout if all hosts are behind. While a host is down,
+    /// that takes twice as long, and the leader must be among the hosts: a follower may only lag.
     pub fn builder(connect_string: &str) -> ClientBuilder {
         ClientBuilder::new(connect_string)
     }

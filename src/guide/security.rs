@@ -39,6 +39,7 @@
 //! | the error says | cause, or what to do |
 //! |---|---|
 //! | the port may require TLS | the server closed the connection of a client without TLS |
+//! | has no quorum | too few servers of the ensemble are running, or can reach each other |
 //! | this may not be a TLS port | the client uses TLS, but the port may be one for connections without it |
 //! | not signed by a trusted CA | see [`Tls::ca_file`]. Its CAs replace those of the system |
 //! | not valid for name … | the name in the connect string is not in the certificate |

@@ -14,8 +14,8 @@ use crate::session::hosts::Host;
 pub(crate) enum Question {
     /// While connected to a read-only server: which server has a quorum?
     WhoTakesWrites,
-    /// After the session timeout, if every server rejects the client: are all servers behind what
-    /// it has already seen?
+    /// After the session timeout, if a server rejects the client: are the servers behind what it
+    /// has already seen?
     WhoIsBehind,
 }
 
@@ -26,6 +26,12 @@ pub(crate) enum Verdict {
     ReadWrite(Host, SocketAddr),
     /// All servers are running, and none has the latest transaction that this client has seen.
     AllBehind,
+    /// The leader, or a standalone server, lacks that transaction, and no server that answers has
+    /// it. Other servers do not answer or have no quorum.
+    LeaderBehind,
+    /// Why these hosts close the client's connections. It answers a
+    /// [`Step::Diagnose`](crate::session::search::Step::Diagnose).
+    Causes(Vec<(Host, String)>),
     /// No useful result.
     Nothing,
 }

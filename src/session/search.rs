@@ -22,6 +22,7 @@
 //! look for another one, so each waits for a random part of [`SPREAD`] before it tries the other
 //! servers.
 
+mod diagnosis;
 mod failures;
 mod remembered;
 mod round;
@@ -37,6 +38,7 @@ use crate::backoff::Backoff;
 use crate::error::{FailedHost, Reason};
 use crate::session::hosts::{Host, HostList, ReconnectDelay};
 use crate::session::probing::{Probing, Question, Verdict};
+use crate::session::search::diagnosis::Diagnosis;
 use crate::session::search::failures::Failures;
 use crate::session::search::round::STILL_RESOLVING;
 
@@ -51,6 +53,8 @@ pub(crate) enum Step {
     Dial { id: usize, host: Host, address: SocketAddr },
     /// Ask the other servers, and report the result to [`Search::verdict`].
     Probe(Question),
+    /// Ask these hosts why they close connections, and report the result to [`Search::verdict`].
+    Diagnose(Vec<Host>),
     /// Log that there has been no connection for this long. [`Search::tried`] returns the reasons.
     Report(Duration),
     /// Each host of the round has failed for a reason that will not go away by itself. The next
@@ -114,7 +118,12 @@ pub(crate) struct Search {
     session_over: Option<Instant>,
     /// Whether a server with a quorum has accepted the current session.
     has_session: bool,
+    /// The timeout of that session.
+    session_timeout: Duration,
+    /// The time since which each verdict was [`Verdict::LeaderBehind`].
+    leader_behind_since: Option<Instant>,
     probing: Probing,
+    diagnosis: Diagnosis,
     next_id: usize,
     /// The time at which the search started, and the time of the next report.
     searching_since: Instant,
@@ -214,7 +223,10 @@ impl Search {
             useless: None,
             session_over: None,
             has_session: false,
+            session_timeout: Duration::ZERO,
+            leader_behind_since: None,
             probing: Probing::new(now),
+            diagnosis: Diagnosis::default(),
             next_id: first_id,
             searching_since: now,
             report_at: now + REPORT_AFTER,
@@ -236,6 +248,9 @@ impl Search {
     pub(crate) fn next(&mut self, now: Instant) -> Option<Step> {
         if let Some(question) = self.probing.due(now) {
             return Some(Step::Probe(question));
+        }
+        if let Some(hosts) = self.diagnosis.due(now) {
+            return Some(Step::Diagnose(hosts));
         }
         if !matches!(self.stage, Stage::Dialing) {
             return if self.resolve_at? <= now { self.resolve_ahead(now) } else { None };
@@ -274,7 +289,7 @@ impl Search {
 
     /// Returns the time at which [`next`](Self::next) must be called if nothing happens before.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        let question = self.probing.deadline();
+        let question = self.probing.deadline().into_iter().chain(self.diagnosis.deadline()).min();
         if !matches!(self.stage, Stage::Dialing) {
             return question.into_iter().chain(self.resolve_at).min();
         }
@@ -449,6 +464,7 @@ impl Search {
         self.plan_ahead(now);
         self.has_session |= !read_only;
         self.failures.connected();
+        self.diagnosis.clear();
         self.slow_rounds = 0;
         self.quick.clear();
         self.probing.stop();
@@ -473,6 +489,7 @@ impl Search {
                 self.note(&host, why);
                 self.probing.stop();
                 self.session_over = Some(now + timeout);
+                (self.session_timeout, self.leader_behind_since) = (timeout, None);
                 // The lookups may be days old, except that of the search for a better server.
                 self.confirmed = self.preferred.iter().cloned().collect();
                 (self.searching_since, self.report_at) = (now, now + REPORT_AFTER);
@@ -504,6 +521,9 @@ impl Search {
             }
             Stage::Handshake(Server { host, address, answer_by, .. }) => {
                 self.note(&host, why);
+                if cause == Cause::Cut {
+                    self.diagnosis.closed_by(&host, now);
+                }
                 if now >= answer_by {
                     self.was_too_slow(address);
                 } else {
@@ -523,17 +543,30 @@ impl Search {
         self.failures.expect(self.hosts.hosts());
         self.session_over = None;
         self.has_session = false;
+        self.diagnosis.clear();
         self.probing.stop();
     }
 
     /// Handles the answer of the other servers.
     pub(crate) fn verdict(&mut self, verdict: Verdict, now: Instant) -> Option<Decision> {
-        match (self.probing.answered(now)?, verdict) {
+        if let Verdict::Causes(causes) = verdict {
+            self.diagnosis.answered(causes, now);
+            return None;
+        }
+        let question = self.probing.answered(now)?;
+        let behind_since = self.leader_behind_since.take().unwrap_or(now);
+        match (question, verdict) {
             (Question::WhoTakesWrites, Verdict::ReadWrite(host, address)) => {
                 self.preferred = Some((host.clone(), address));
                 Some(Decision::MoveTo(host))
             }
             (Question::WhoIsBehind, Verdict::AllBehind) => Some(Decision::GiveUpSession),
+            // A leader that is cut off does not notice that at once. One that keeps its quorum for
+            // a session timeout has expired the session, if it ever knew it.
+            (Question::WhoIsBehind, Verdict::LeaderBehind) => {
+                self.leader_behind_since = Some(behind_since);
+                (now >= behind_since + self.session_timeout).then_some(Decision::GiveUpSession)
+            }
             _ => None,
         }
     }
@@ -548,6 +581,10 @@ impl Search {
         self.lookups.retain(|lookup| stays(&lookup.host));
         self.preferred = self.preferred.take().filter(|(host, _)| stays(host));
         self.probing.invalidate();
+        self.diagnosis.retain(stays);
+        if !self.hosts.hosts().iter().all(stays) {
+            self.leader_behind_since = None;
+        }
         let current = match &self.stage {
             Stage::Handshake(server) | Stage::Connected(server) => Some(server.host.clone()),
             Stage::Idle | Stage::Dialing => None,
@@ -583,7 +620,9 @@ impl Search {
         };
         let dialed = self.dials.iter().map(|dial| (&dial.host, dial.state));
         let looked_up = self.lookups.iter().map(|l| (&l.host, STILL_RESOLVING));
-        self.failures.list(in_handshake.into_iter().chain(dialed).chain(looked_up))
+        let mut tried = self.failures.list(in_handshake.into_iter().chain(dialed).chain(looked_up));
+        self.diagnosis.explain(&mut tried);
+        tried
     }
 
     fn note(&mut self, host: &Host, why: Reason) {

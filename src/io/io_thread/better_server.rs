@@ -24,7 +24,7 @@ impl IoThread {
             }
             Some(Decision::GiveUpSession) => {
                 log::error!(
-                    "all servers are behind zxid 0x{:x}, which this session has seen: the \
+                    "the servers are behind zxid 0x{:x}, which this session has seen: the \
                      ensemble lost data, and the session with it",
                     self.machine.last_zxid()
                 );

@@ -10,6 +10,7 @@ use mio::{Registry, Token};
 use crate::backoff::Backoff;
 use crate::error::{Error, Reason};
 use crate::io::command::Command;
+use crate::io::net::probe;
 use crate::io::net::transport::{self, Progress, Transport};
 use crate::io::random;
 use crate::io::security::Prepared;
@@ -18,7 +19,7 @@ use crate::proto::connect::ConnectResponse;
 use crate::proto::frame::Piece;
 use crate::secret::Secret;
 use crate::session::hosts::{Host, HostList};
-use crate::session::probing::Question;
+use crate::session::probing::{Question, Verdict};
 use crate::session::sasl::Mechanism;
 use crate::session::search::{DIAL_MAX, STILL_CONNECTING, Search, Step};
 
@@ -111,6 +112,11 @@ impl Dialer {
                     }
                 }
                 Step::Probe(what) => due.push(Due::Probe(what)),
+                Step::Diagnose(hosts) => {
+                    if !probe::diagnose(shared.clone(), hosts) {
+                        self.search.verdict(Verdict::Causes(Vec::new()), now);
+                    }
+                }
                 Step::Unrecoverable { refused } => due.push(Due::NoHope { refused }),
                 Step::EachFailed => due.push(Due::EachFailed),
                 Step::Report(searching) => {

@@ -1,7 +1,7 @@
 //! Questions to other servers, asked on a separate thread while the client continues.
 //!
-//! They are used in two cases: a client on a read-only server looks for a server with a quorum, and
-//! a client that every server rejects finds out whether all of them are behind what it has seen.
+//! A client on a read-only server looks for a server with a quorum. A client whose connections are
+//! closed finds out why, and whether the servers have lost what it has seen.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -24,14 +24,27 @@ pub(crate) fn query(
     question: Question,
     last_zxid: i64,
 ) -> bool {
-    let run = move || {
-        let verdict = match question {
-            Question::WhoTakesWrites => who_takes_writes(&hosts, &shared.security),
-            Question::WhoIsBehind => who_is_behind(&hosts, last_zxid, &shared.security),
+    detached(shared, move |security| match question {
+        Question::WhoTakesWrites => who_takes_writes(&hosts, security),
+        Question::WhoIsBehind => who_is_behind(&hosts, last_zxid, security),
+    })
+}
+
+/// Like [`query`], but asks why the hosts close the client's connections.
+pub(crate) fn diagnose(shared: Arc<Shared>, hosts: Vec<Host>) -> bool {
+    let last_zxid = shared.last_zxid();
+    detached(shared, move |security| {
+        let explained = |host: Host| {
+            let states = states_of(&host, security);
+            Some((host, states.iter().find_map(|state| state.cause(last_zxid, security))?))
         };
-        // If the client has been closed, the answer is ignored.
-        let _ = shared.command(Command::Probed(verdict));
-    };
+        Verdict::Causes(hosts.into_iter().filter_map(explained).collect())
+    })
+}
+
+fn detached(shared: Arc<Shared>, ask: impl FnOnce(&Security) -> Verdict + Send + 'static) -> bool {
+    // If the client has been closed, the answer is ignored.
+    let run = move || _ = shared.command(Command::Probed(ask(&shared.security)));
     thread::Builder::new().name("zk-probe".into()).stack_size(STACK).spawn(run).is_ok()
 }
 
@@ -39,7 +52,7 @@ fn who_takes_writes(hosts: &[Host], security: &Security) -> Verdict {
     for host in hosts {
         // Each server of this name: the client may be leaving one of them.
         for address in four_letter::addresses_of(host).unwrap_or_default() {
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + ANSWER_TIMEOUT;
             let answer = four_letter::query_at(address, host, "isro", deadline, security);
             if answer.is_ok_and(|text| text.trim() == "rw") {
                 return Verdict::ReadWrite(host.clone(), address);
@@ -50,34 +63,102 @@ fn who_takes_writes(hosts: &[Host], security: &Security) -> Verdict {
 }
 
 fn who_is_behind(hosts: &[Host], last_zxid: i64, security: &Security) -> Verdict {
-    let is_behind = |host: &Host| {
-        let addresses = four_letter::addresses_of(host).unwrap_or_default();
-        are_behind(host, &addresses, last_zxid, security)
-    };
-    if !hosts.is_empty() && hosts.iter().all(is_behind) {
-        Verdict::AllBehind
-    } else {
-        Verdict::Nothing
+    let states: Vec<_> = hosts.iter().map(|host| states_of(host, security)).collect();
+    if !states.is_empty() && states.iter().all(|of_host| are_behind(of_host, last_zxid)) {
+        return Verdict::AllBehind;
     }
+    let states = states.concat();
+    // A standalone server says nothing about an ensemble that is electing its leader.
+    let is_election = states.contains(&State::NoQuorum) || states.contains(&State::ReadOnly);
+    let mut is_leader_behind = false;
+    for state in states {
+        match state {
+            State::Serving(_, zxid) if zxid >= last_zxid => return Verdict::Nothing,
+            State::Serving(Role::Leader, _) => is_leader_behind = true,
+            State::Serving(Role::Standalone, _) => is_leader_behind |= !is_election,
+            // A follower may lag, or may not have noticed yet that its leader is gone.
+            _ => {}
+        }
+    }
+    if is_leader_behind { Verdict::LeaderBehind } else { Verdict::Nothing }
 }
 
-/// Whether all servers that have this name are behind. No server listens at some of the addresses,
-/// such as one of the two of `localhost`.
-fn are_behind(host: &Host, addresses: &[SocketAddr], last_zxid: i64, security: &Security) -> bool {
-    let mut answers = addresses.iter().filter_map(|address| {
-        let deadline = Instant::now() + PATIENCE;
+/// Whether there are servers, and each has a quorum and is behind.
+fn are_behind(states: &[State], last_zxid: i64) -> bool {
+    let is_behind = |state: &State| matches!(state, State::Serving(_, zxid) if *zxid < last_zxid);
+    !states.is_empty() && states.iter().all(is_behind)
+}
+
+/// Asks each server that has this name.
+fn states_of(host: &Host, security: &Security) -> Vec<State> {
+    states_at(host, &four_letter::addresses_of(host).unwrap_or_default(), security)
+}
+
+/// Leaves out the addresses at which no server listens, such as one of the two of `localhost`.
+fn states_at(host: &Host, addresses: &[SocketAddr], security: &Security) -> Vec<State> {
+    let state = |address: &SocketAddr| {
+        let deadline = Instant::now() + ANSWER_TIMEOUT;
         match four_letter::query_at(*address, host, "srvr", deadline, security) {
-            Ok(text) => {
-                let is_old = served_zxid(&text).is_some_and(|zxid| zxid < last_zxid);
-                // A server without a quorum does not know what the others have.
-                let has_quorum = text.contains("\nMode: ") && !text.contains("\nMode: read-only");
-                Some(has_quorum && is_old)
-            }
+            Ok(text) => Some(State::parse(&text)),
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => None,
-            Err(_) => Some(false),
+            Err(error) if error.kind() == ErrorKind::ConnectionReset => Some(State::Closes),
+            Err(_) => Some(State::Unknown),
         }
-    });
-    answers.next() == Some(true) && answers.all(|is_behind| is_behind)
+    };
+    addresses.iter().filter_map(state).collect()
+}
+
+/// What a server answers to `srvr`, which servers allow by default.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    /// It has a quorum, and this zxid.
+    Serving(Role, i64),
+    ReadOnly,
+    NoQuorum,
+    /// It closes the connection without an answer.
+    Closes,
+    Unknown,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    Leader,
+    Standalone,
+    /// A follower or an observer.
+    Learner,
+}
+
+impl State {
+    fn parse(srvr: &str) -> Self {
+        let mode = srvr.lines().find_map(|line| line.strip_prefix("Mode: "));
+        match (mode, served_zxid(srvr)) {
+            (Some("read-only"), _) => Self::ReadOnly,
+            (Some("leader"), Some(zxid)) => Self::Serving(Role::Leader, zxid),
+            (Some("standalone"), Some(zxid)) => Self::Serving(Role::Standalone, zxid),
+            (Some(_), Some(zxid)) => Self::Serving(Role::Learner, zxid),
+            _ if srvr.contains("not currently serving requests") => Self::NoQuorum,
+            _ if srvr.is_empty() => Self::Closes,
+            _ => Self::Unknown,
+        }
+    }
+
+    /// Returns why such a server closes the connection of a client that has seen `last_zxid`.
+    fn cause(self, last_zxid: i64, security: &Security) -> Option<String> {
+        Some(match self {
+            Self::Serving(_, zxid) if zxid < last_zxid => format!(
+                "the server is behind: it has zxid {zxid:#x}, and this client has seen \
+                 {last_zxid:#x}"
+            ),
+            Self::ReadOnly => "the server has no quorum, and is read-only".into(),
+            Self::NoQuorum => "the server has no quorum, or is still starting".into(),
+            Self::Closes if !security.is_tls() => {
+                "the server closes each connection without an answer: the port may require TLS or \
+                 not be a ZooKeeper client port, or this host may have too many connections to it"
+                    .into()
+            }
+            Self::Serving(..) | Self::Closes | Self::Unknown => return None,
+        })
+    }
 }
 
 fn served_zxid(srvr: &str) -> Option<i64> {
@@ -85,7 +166,7 @@ fn served_zxid(srvr: &str) -> Option<i64> {
     u64::from_str_radix(line.trim(), 16).ok().map(|zxid| zxid as i64)
 }
 
-const PATIENCE: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A TLS handshake needs more than the question itself.
 const STACK: usize = if cfg!(feature = "tls") { 1024 * 1024 } else { 128 * 1024 };

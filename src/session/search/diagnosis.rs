@@ -1,0 +1,81 @@
+//! When to ask servers why they close the client's connections.
+//!
+//! A server closes them without a reason if it has no quorum, or is behind what the client has
+//! seen. Its answer to `srvr` tells which. That answer is used only in errors and log lines.
+
+use std::time::{Duration, Instant};
+
+use crate::backoff::Backoff;
+use crate::error::FailedHost;
+use crate::session::hosts::Host;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct Diagnosis {
+    /// The hosts that have closed a connection during its handshake.
+    hosts: Vec<Host>,
+    causes: Vec<(Host, String)>,
+    /// The time of the next question.
+    next: Option<Instant>,
+    pause: Duration,
+    is_asking: bool,
+}
+
+impl Diagnosis {
+    /// Records that a host has closed a connection during its handshake.
+    pub(super) fn closed_by(&mut self, host: &Host, now: Instant) {
+        if !self.hosts.contains(host) {
+            self.hosts.push(host.clone());
+        }
+        self.schedule(now);
+    }
+
+    /// Returns the hosts to ask, if that is due now.
+    pub(super) fn due(&mut self, now: Instant) -> Option<Vec<Host>> {
+        self.deadline().filter(|at| *at <= now)?;
+        (self.next, self.is_asking) = (None, true);
+        Some(self.hosts.clone())
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.next.filter(|_| !self.is_asking)
+    }
+
+    pub(super) fn answered(&mut self, mut causes: Vec<(Host, String)>, now: Instant) {
+        causes.retain(|(host, _)| self.hosts.contains(host));
+        // A cause must not outlast its server.
+        if !causes.is_empty() {
+            self.schedule(now);
+        }
+        (self.causes, self.is_asking) = (causes, false);
+    }
+
+    /// Replaces the reasons of the hosts whose cause is known.
+    pub(super) fn explain(&self, tried: &mut [FailedHost]) {
+        for (host, cause) in &self.causes {
+            let host = host.to_string();
+            for failed in tried.iter_mut().filter(|it| it.host == host && it.failure.may_pass()) {
+                failed.why.clone_from(cause);
+            }
+        }
+    }
+
+    pub(super) fn retain(&mut self, stays: impl Fn(&Host) -> bool) {
+        self.hosts.retain(stays);
+    }
+
+    /// Forgets everything. An answer that is still to come is ignored.
+    pub(super) fn clear(&mut self) {
+        *self = Self { is_asking: self.is_asking, ..Self::default() };
+    }
+
+    fn schedule(&mut self, now: Instant) {
+        if self.next.is_none() {
+            self.pause = PAUSES.after(self.pause);
+            self.next = Some(now + self.pause);
+        }
+    }
+}
+
+/// The usual election is over before the first question, so its servers get none.
+const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(4));
