@@ -223,7 +223,7 @@ mod tests {
             let servers = answers.iter().map(|answer| address(server(answer)));
             let addresses: Vec<_> = [free].into_iter().chain(servers).collect();
             let name = Host { name: "zk".into(), port: 2181 };
-            are_behind(&name, &addresses, 10, &Security::default())
+            are_behind(&states_at(&name, &addresses, &Security::default()), 10)
         };
         assert!(all_behind(&["Zxid: 0x9\nMode: follower\n"; 2]));
         assert!(!all_behind(&["Zxid: 0x9\nMode: follower\n", "Zxid: 0xa\nMode: leader\n"]));
@@ -238,7 +238,14 @@ mod tests {
         thread::spawn(move || listener.accept().unwrap().0.peek(&mut [0]).unwrap());
         let behind = server("Zxid: 0x9\nMode: follower\n");
         let addresses = [four_letter::addresses_of(&behind).unwrap()[0], fails];
-        assert!(!are_behind(&behind, &addresses, 10, &Security::default()));
+        assert!(!are_behind(&states_at(&behind, &addresses, &Security::default()), 10));
+    }
+
+    #[test]
+    fn leader_is_behind_although_a_name_does_not_resolve() {
+        // The standard library refuses this name without asking a name server.
+        let hosts = [Host { name: "\0".into(), port: 1 }, server("Zxid: 0x9\nMode: leader\n")];
+        assert!(matches!(who_is_behind(&hosts, 10, &Security::default()), Verdict::LeaderBehind));
     }
 
     #[test]

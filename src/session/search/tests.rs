@@ -68,6 +68,8 @@ struct Net {
     dialed: Vec<(Duration, SocketAddr)>,
     /// The questions to the other servers, and when they were asked.
     asked: Vec<(Duration, Question)>,
+    /// The times at which hosts were asked why they close connections.
+    diagnosed: Vec<Duration>,
     /// The names that were resolved.
     looked_up: Vec<String>,
     /// The times in seconds at which the missing connection was reported.
@@ -125,6 +127,7 @@ impl Net {
             greeted: None,
             dialed: Vec::new(),
             asked: Vec::new(),
+            diagnosed: Vec::new(),
             looked_up: Vec::new(),
             reports: Vec::new(),
             unrecoverable: Vec::new(),
@@ -190,6 +193,10 @@ impl Net {
                         Some(Peer::Swallows) | None => {}
                         Some(_) => self.later(ms(1), Event::Accepted(id)),
                     }
+                }
+                Step::Diagnose(_) => {
+                    self.diagnosed.push(self.now - self.start);
+                    self.search.verdict(Verdict::Causes(Vec::new()), self.now);
                 }
                 Step::Report(searching) => self.reports.push(searching.as_secs()),
                 Step::Unrecoverable { refused } => {

@@ -299,3 +299,80 @@ fn names_are_resolved_ahead_though_the_list_is_set_again_and_again() {
     net.lose(Cause::Cut, ms(0));
     assert_eq!(net.run_until_connected(ms(10_000)), Some(at(2)));
 }
+
+/// Returns a client whose only name no longer resolves, and whose server has gone.
+fn without_its_name(names: Names) -> Net {
+    let mut net = Net::connected(by_name(1), ms(4_000));
+    net.names = names;
+    net.peers.insert(at(1), Peer::Refuses);
+    net.lose(Cause::Cut, ms(0));
+    net
+}
+
+#[test]
+fn remembered_address_is_not_dialed_after_the_session_timeout() {
+    for names in [Names::Silent, Names::Fails(ms(1)), Names::Fails(ms(3_000))] {
+        let mut net = without_its_name(names);
+        assert_eq!(net.run_until_connected(ms(4_000)), None);
+        // Another ensemble has the address now.
+        net.peers.insert(at(1), Peer::Serves);
+        assert_eq!(net.run_until_connected(ms(60_000)), None, "{names:?}");
+        assert!(net.dialed.iter().all(|(when, _)| *when < ms(4_000)), "{:?}", net.dialed);
+    }
+}
+
+#[test]
+fn remembered_address_is_not_used_for_a_new_session() {
+    let mut net = without_its_name(Names::Fails(ms(1)));
+    assert_eq!(net.run_until_connected(ms(500)), None);
+    net.search.session_expired();
+    net.peers.insert(at(1), Peer::Serves);
+    assert_eq!(net.run_until_connected(ms(10_000)), None);
+    // A slow name server is waited for, and its answer counts although the address is the same.
+    net.names = Names::Answers(ms(300));
+    assert_eq!(net.run_until_connected(ms(2_000)), Some(at(1)));
+}
+
+#[test]
+fn attempt_at_a_remembered_address_ends_with_the_session() {
+    let mut net = without_its_name(Names::Fails(ms(1)));
+    net.peers.insert(at(1), Peer::ServesAfter(ms(1_000)));
+    assert_eq!(net.run_until_connected(ms(500)), None);
+    net.search.session_expired();
+    assert_eq!(net.run_until_connected(ms(10_000)), None);
+}
+
+#[test]
+fn failed_lookup_is_reported_although_an_address_is_remembered() {
+    let mut net = without_its_name(Names::Fails(ms(1)));
+    net.run_until_connected(ms(1_000));
+    let why = net.tried().remove(0).1;
+    assert!(why.contains("no name server") && why.contains("refused"), "{why}");
+    net.run_until_connected(ms(10_000));
+    assert_eq!(net.tried().remove(0).1, "no name server");
+    net.names = Names::Answers(ms(1));
+    net.run_until_connected(ms(2_000));
+    assert_eq!(net.tried().remove(0).1, "refused");
+}
+
+#[test]
+fn address_of_the_lost_connection_is_remembered_until_a_lookup_returns_it() {
+    let mut net = Net::connected(by_name(1), ms(10_000));
+    net.peers.insert(at(1), Peer::Hangs);
+    net.names = Names::Answers(ms(300));
+    net.lose(Cause::Cut, ms(0));
+    net.run_until_connected(ms(5));
+    assert!(net.search.is_at_remembered_address());
+    net.search.forget_address();
+    net.end_greeting(Cause::Useless, "does not know the session".into());
+    net.run_until_connected(ms(700));
+    assert_eq!(net.dialed.len(), 2, "{:?}", net.dialed);
+    assert!(net.greeting_until.is_some() && !net.search.is_at_remembered_address());
+}
+
+#[test]
+fn slow_attempt_outlasts_the_next_slow_lookup() {
+    let mut net = Net::new(by_name(1), &[Peer::ServesAfter(ms(2_000))], ms(10_000));
+    net.names = Names::Answers(ms(5_000));
+    assert_eq!(net.run_until_connected(ms(7_100)), Some(at(1)));
+}

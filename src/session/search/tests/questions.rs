@@ -144,3 +144,33 @@ fn server_that_takes_writes_is_dialed_before_the_others_have_their_turns() {
     // The others wait for a random time, so that not all clients come at once.
     assert_eq!(net.run_until_connected(ms(5)), Some(at(3)));
 }
+
+#[test]
+fn leader_must_stay_behind_for_a_session_timeout_without_a_break() {
+    let mut net = Net::connected(by_address(2), ms(3_000));
+    net.peers = BTreeMap::from([(at(1), Peer::HangsUp), (at(2), Peer::Refuses)]);
+    net.lose(Cause::Cut, ms(0));
+    let mut answer = |verdict| {
+        net.run_until_asked(ms(5_000));
+        (net.search.verdict(verdict, net.now), net.now)
+    };
+    for _ in 0..10 {
+        assert_eq!(answer(Verdict::LeaderBehind).0, None);
+        assert_eq!(answer(Verdict::Nothing).0, None, "it was cut off, and has noticed that");
+    }
+    let (_, since) = answer(Verdict::LeaderBehind);
+    let mut answers = (0..10).map(|_| answer(Verdict::LeaderBehind));
+    let (decision, when) = answers.find(|(decision, _)| decision.is_some()).expect("a decision");
+    assert_eq!(decision, Some(Decision::GiveUpSession));
+    assert!((ms(3_000)..ms(4_100)).contains(&(when - since)), "{:?}", when - since);
+}
+
+#[test]
+fn only_servers_that_keep_closing_connections_are_asked_why_and_rarely() {
+    for (peer, times) in [(Peer::HangsUp, 10..17), (Peer::Refuses, 0..1), (Peer::Hangs, 0..1)] {
+        let mut net = Net::new(by_address(1), &[peer], ms(10_000));
+        net.run_until_connected(ms(60_000));
+        assert!(times.contains(&net.diagnosed.len()), "{peer:?}: {:?}", net.diagnosed);
+        assert!(net.diagnosed.iter().all(|when| *when >= ms(1_000)), "{:?}", net.diagnosed);
+    }
+}
