@@ -69,10 +69,13 @@ impl DigestMd5 {
     fn refused(&self, code: Code) -> Reason {
         let user = &self.user;
         match self.stage {
-            Stage::Started if code == Code::AuthFailed => Reason::new(
-                ConnectFailure::SaslUnavailable,
-                "the server does not accept DIGEST-MD5: use Kerberos, or if the server is meant to accept passwords, set zookeeper.fips-mode=false there",
-            ),
+            Stage::Started if code == Code::AuthFailed => {
+                Reason::new(ConnectFailure::SaslUnavailable, NOT_ACCEPTED)
+            }
+            // A server that requires SASL answers every failure with this code.
+            Stage::Started if code == Code::SessionClosedRequireSaslAuth => {
+                Reason::new(ConnectFailure::Credentials, NOT_ACCEPTED)
+            }
             Stage::Started => Reason::new(
                 ConnectFailure::Credentials,
                 format!("the server rejected the start of the authentication: {code}"),
@@ -84,6 +87,9 @@ impl DigestMd5 {
         }
     }
 }
+
+const NOT_ACCEPTED: &str = "the server does not accept DIGEST-MD5: use Kerberos, or if the server \
+                            is meant to accept passwords, set zookeeper.fips-mode=false there";
 
 impl Mechanism for DigestMd5 {
     fn first(&mut self) -> Secret {
