@@ -56,10 +56,8 @@ impl Transport {
         match self {
             Self::Plain(socket) if is_connected(socket)? => Ok(Progress::Ready),
             #[cfg(feature = "tls")]
-            Self::Tls(stream) if is_connected(stream.socket())? => {
-                Ok(if stream.shake_hands()? { Progress::Ready } else { Progress::ShakingHands })
-            }
-            _ => Ok(Progress::Dialing),
+            Self::Tls(stream) => advance_tls(stream).map_err(tls::failure::in_handshake),
+            Self::Plain(_) => Ok(Progress::Dialing),
         }
     }
 
@@ -114,6 +112,14 @@ impl Transport {
     pub(crate) fn is_tls(&self) -> bool {
         !matches!(self, Self::Plain(_))
     }
+}
+
+#[cfg(feature = "tls")]
+fn advance_tls(stream: &mut tls::stream::Stream) -> io::Result<Progress> {
+    if !is_connected(stream.socket())? {
+        return Ok(Progress::Dialing);
+    }
+    Ok(if stream.shake_hands()? { Progress::Ready } else { Progress::ShakingHands })
 }
 
 /// Returns whether the TCP connection is established.

@@ -33,6 +33,19 @@ pub(crate) fn reason(error: &io::Error) -> Option<Reason> {
     Some(Reason::new(failure, why))
 }
 
+/// Explains a connection that the server has closed during the TLS handshake. Whether that shows as
+/// an end, a reset or a failed write depends on timing.
+pub(crate) fn in_handshake(error: io::Error) -> io::Error {
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+    let why = "the server closed the connection in the TLS handshake: this may not be a TLS port";
+    match error.kind() {
+        BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof => {
+            io::Error::new(error.kind(), why)
+        }
+        _ => error,
+    }
+}
+
 fn certificate(problem: &CertificateError) -> String {
     match problem {
         CertificateError::UnknownIssuer => {

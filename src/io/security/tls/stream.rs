@@ -62,10 +62,7 @@ impl Stream {
             }
             match self.receive() {
                 Ok(true) => {}
-                Ok(false) => {
-                    let why = "the server closed the connection in the TLS handshake: this may not be a TLS port";
-                    return Err(io::Error::new(ErrorKind::UnexpectedEof, why));
-                }
+                Ok(false) => return Err(ErrorKind::UnexpectedEof.into()),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
                 Err(error) => return Err(error),
             }
