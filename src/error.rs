@@ -8,13 +8,14 @@ use std::fmt;
 use std::io;
 use std::sync::Arc;
 
+use crate::path;
 use crate::proto::code::Code;
 
 mod connect;
 mod recipe;
 
 pub use connect::{ConnectFailure, FailedHost};
-pub(crate) use connect::{Reason, tried_words};
+pub(crate) use connect::{Reason, other_protocol_words, refused_scheme_words, tried_words};
 pub use recipe::RecipeError;
 
 /// The result type of every call in this crate.
@@ -31,6 +32,8 @@ pub struct At {
     chroot: Option<Box<str>>,
     /// Who made the call, if that may be the reason.
     who: Option<Box<str>>,
+    /// Why the connection or the credentials have failed, if that is known.
+    cause: Option<Arc<str>>,
     /// Whether the call may have taken effect although its last request was refused or not sent.
     unsure: bool,
     /// Whether the call was refused because its lock, lease or item is no longer held.
@@ -44,6 +47,7 @@ impl At {
             path: path.into(),
             chroot: None,
             who: None,
+            cause: None,
             unsure: false,
             lost: false,
         })
@@ -68,13 +72,14 @@ impl At {
     }
 
     /// Names who is not allowed to make the call, or the missing node if it is not the one at
-    /// `path`: the parent or the chroot. Says what makes an ACL invalid.
+    /// `path`: the parent or the chroot. Says what makes an ACL invalid, and what a create needs.
     fn detail(&self, code: Code) -> String {
         let parent = self.path.rsplit_once('/').map(|(parent, _)| parent);
         let creates = self.op == "create";
         match (&self.chroot, parent) {
             _ if code == Code::NoAuth => self.who.as_deref().unwrap_or_default().into(),
             _ if code == Code::InvalidAcl => INVALID_ACL.into(),
+            _ if code == Code::Unimplemented && creates => UNIMPLEMENTED_CREATE.into(),
             _ if code != Code::NoNode => String::new(),
             (Some(chroot), Some("")) if creates || &*self.path == "/" => {
                 format!(": the chroot {chroot} does not exist, see `ensure_chroot`")
@@ -82,8 +87,13 @@ impl At {
             (_, Some(parent)) if creates && !parent.is_empty() => {
                 ": the parent does not exist, see `create_with_parents`".into()
             }
+            (Some(chroot), _) => format!(" (below {chroot})"),
             _ => String::new(),
         }
+    }
+
+    fn cause(&self) -> String {
+        self.cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default()
     }
 }
 
@@ -91,7 +101,7 @@ impl fmt::Display for At {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.op)?;
         if !self.path.is_empty() {
-            write!(f, " {}", self.path)?;
+            write!(f, " {}", path::escaped(&self.path))?;
         }
         Ok(())
     }
@@ -158,7 +168,7 @@ pub enum Error {
     },
 
     /// The connection was lost before the reply arrived.
-    #[error("{at}: connection lost {}", sent_words(*sent))]
+    #[error("{at}: connection lost {}{}", sent_words(*sent), at.cause())]
     #[non_exhaustive]
     ConnectionLoss {
         /// Whether the request had been handed to the socket. If not, it was not applied.
@@ -172,7 +182,7 @@ pub enum Error {
     ///
     /// If the servers are reachable, but a recipe times out waiting for other clients, the error is
     /// [`RecipeError::TimedOut`] instead: for example, because another client holds the lock.
-    #[error("{at}: deadline passed {}", sent_words(*sent))]
+    #[error("{at}: deadline passed {}{}", sent_words(*sent), at.cause())]
     #[non_exhaustive]
     Timeout {
         /// Whether the request had been handed to the socket. If not, it was not applied.
@@ -195,7 +205,7 @@ pub enum Error {
     },
 
     /// The server rejected the credentials. This client can no longer be used; create a new one.
-    #[error("{at}: authentication failed{}{why}", if why.is_empty() { "" } else { ": " })]
+    #[error("{at}: authentication failed{}{why}", if why.is_empty() { at.cause() } else { ": ".into() })]
     #[non_exhaustive]
     AuthFailed {
         /// What each server answered, if `connect` returned this error. Otherwise empty.
@@ -308,6 +318,10 @@ fn sent_words(sent: bool) -> &'static str {
 /// What servers answer [`Code::InvalidAcl`] to.
 const INVALID_ACL: &str =
     ": it is empty, has an unknown scheme or id, or is for the creator, who has no credentials";
+
+/// What servers answer [`Code::Unimplemented`] to, in a create.
+const UNIMPLEMENTED_CREATE: &str = ": a TTL needs `extendedTypesEnabled=true` on the servers, and \
+                                    servers before 3.5 have only plain creates";
 
 const BYTES_WAIT: &str = "bytes are already waiting to be sent";
 
@@ -472,7 +486,20 @@ impl Error {
     pub(crate) fn moved_to(mut self, mut now: Box<At>) -> Self {
         if let Some(at) = self.at_mut() {
             now.unsure |= at.unsure;
+            now.cause = at.cause.take();
             *at = now;
+        }
+        self
+    }
+
+    /// Adds a cause to the message of a lost connection, a timeout or a failed authentication.
+    pub(crate) fn because(mut self, cause: impl Into<Arc<str>>) -> Self {
+        if let Some(at) = self.at_mut() {
+            let cause = cause.into();
+            at.cause = Some(match at.cause.take() {
+                Some(first) => format!("{first}; {cause}").into(),
+                None => cause,
+            });
         }
         self
     }
@@ -521,7 +548,7 @@ impl Error {
     }
 
     pub(crate) fn invalid(op: &'static str, path: &str, why: impl Into<Box<str>>) -> Self {
-        Self::Invalid { why: why.into(), at: At::new(op, path) }
+        Self::Invalid { why: path::with_character(why.into(), path), at: At::new(op, path) }
     }
 }
 

@@ -173,9 +173,32 @@ fn validate_fully(path: &str) -> Result<(), &'static str> {
     }
     match path.chars().find(|c| is_forbidden(*c)) {
         Some('\0') => Err("the path contains the null character"),
-        Some(_) => Err("the path contains a character that ZooKeeper forbids"),
+        Some(_) => Err(FORBIDDEN),
         None => Ok(()),
     }
+}
+
+const FORBIDDEN: &str = "the path contains a character that ZooKeeper forbids";
+
+/// Adds the character to a reason of [`validate`], if a forbidden character is that reason.
+pub(crate) fn with_character(why: Box<str>, path: &str) -> Box<str> {
+    match path.chars().find(|c| is_forbidden(*c)) {
+        Some(c) if &*why == FORBIDDEN => format!("{why}: U+{:04X}", u32::from(c)).into(),
+        _ => why,
+    }
+}
+
+/// Returns the path for a message, with its forbidden characters escaped.
+pub(crate) fn escaped(path: &str) -> String {
+    let mut text = String::with_capacity(path.len());
+    for c in path.chars() {
+        if is_forbidden(c) {
+            text.extend(c.escape_default());
+        } else {
+            text.push(c);
+        }
+    }
+    text
 }
 
 /// Whether the path is of the usual form: printable ASCII, no empty name, no name that starts with

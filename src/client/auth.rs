@@ -5,13 +5,13 @@ use std::time::Instant;
 use crate::client::Client;
 use crate::client::call::pending::{self, Waited, wait};
 use crate::client::call::submit::check_len;
-use crate::error::{At, Error, Result};
+use crate::error::{At, Error, Result, refused_scheme_words};
 use crate::io::command::Command;
 use crate::io::handoff::completion::Completion;
 use crate::io::handoff::slot::Slot;
 use crate::proto::request::AuthRequest;
 use crate::secret::Secret;
-use crate::session::Outcome;
+use crate::session::{Failure, Outcome};
 
 impl Client {
     /// Adds credentials, such as `user:password` for the scheme `digest`, and waits for the server
@@ -28,11 +28,12 @@ impl Client {
     pub fn add_auth(&self, scheme: impl Into<String>, credential: impl Into<Secret>) -> Result<()> {
         let slot = Slot::take();
         let completion = |_| Completion::slot(&slot);
-        let deadline = self.queue_auth(scheme.into(), credential.into(), completion)?;
-        auth_result(match wait(&slot, deadline, Instant::now(), self.shared()) {
-            Waited::Outcome(outcome) => outcome,
-            Waited::Forked => return Err(Error::Forked { at: At::new(ADD_AUTH, "") }),
-        })
+        let scheme = scheme.into();
+        let deadline = self.queue_auth(scheme.clone(), credential.into(), completion)?;
+        match wait(&slot, deadline, Instant::now(), self.shared()) {
+            Waited::Outcome(outcome) => auth_result(outcome, &scheme),
+            Waited::Forked => Err(Error::Forked { at: At::new(ADD_AUTH, "") }),
+        }
     }
 
     /// Adds credentials like [`add_auth`](Self::add_auth), but does not wait. Calls `done` on the
@@ -53,9 +54,11 @@ impl Client {
     ) -> Result<()> {
         self.check_fork(ADD_AUTH, "")?;
         let events = self.shared().events.clone();
-        let run = move |outcome| done(auth_result(outcome));
+        let scheme = scheme.into();
+        let name = scheme.clone();
+        let run = move |outcome| done(auth_result(outcome, &name));
         let completion = |deadline| Completion::callback(run, deadline, events);
-        self.queue_auth(scheme.into(), credential.into(), completion).map(drop)
+        self.queue_auth(scheme, credential.into(), completion).map(drop)
     }
 
     /// Passes credentials to the IO thread. Returns the deadline of the call.
@@ -81,9 +84,13 @@ impl Client {
 }
 
 /// Converts the outcome of added credentials.
-fn auth_result(outcome: Outcome) -> Result<()> {
+fn auth_result(outcome: Outcome, scheme: &str) -> Result<()> {
     match outcome {
         Outcome::Reply(_) | Outcome::Batch(_) => Ok(()),
+        Outcome::Failed(Failure::AuthFailed { sent: true }) => {
+            let error = Error::auth_failed(true, At::new(ADD_AUTH, ""));
+            Err(error.because(refused_scheme_words(&[scheme])))
+        }
         Outcome::Failed(failure) => Err(pending::failed(failure, At::new(ADD_AUTH, ""))),
     }
 }

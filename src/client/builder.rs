@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 
-use crate::client::call::submit::check_len;
+use crate::client::call::submit::{DEFAULT_MAX_REQUEST, check_len};
 use crate::client::chroot::Chroot;
 use crate::client::handle::Handle;
 use crate::client::identities::Identities;
@@ -15,7 +15,7 @@ use crate::client::retry::RetryPolicy;
 use crate::client::scope::WhenFull;
 use crate::client::session::SessionCredentials;
 use crate::client::{Client, Scope};
-use crate::error::{At, Error, Result, tried_words};
+use crate::error::{At, Error, Result, refused_scheme_words, tried_words};
 use crate::io::handoff::event::StateCallback;
 use crate::io::io_thread::{FirstFailure, Setup};
 use crate::io::security::Security;
@@ -138,7 +138,7 @@ impl ClientBuilder {
             in_flight: 65_536,
             unsent_bytes: 64 * 1024 * 1024,
             max_reply: 64 * 1024 * 1024,
-            max_request: 0xf_ffff,
+            max_request: DEFAULT_MAX_REQUEST,
             merge_reads: true,
             sync_heartbeats: true,
             auths: Vec::new(),
@@ -260,7 +260,7 @@ impl ClientBuilder {
 
     /// Sets the largest request to send, in bytes. Defaults to 1,048,575, the default limit of the
     /// servers (`jute.maxbuffer`). A server closes the connection without an error when a request
-    /// is larger.
+    /// is larger, so the call fails with [`Error::ConnectionLoss`]. Change both limits together.
     pub fn max_request(mut self, bytes: usize) -> Self {
         self.max_request = bytes;
         self
@@ -397,13 +397,15 @@ impl ClientBuilder {
     pub fn connect(self) -> Result<Client> {
         let limit = self.connect_timeout;
         let is_borrowed = self.attach.is_some();
+        let schemes: Vec<_> = self.auths.iter().map(|(scheme, _)| scheme.as_str()).collect();
+        let refused_scheme = refused_scheme_words(&schemes);
         let (first, connected) = bounded(1);
         let client = self.launch("connect", Some(first))?;
         let at = || At::new("connect", "");
         let error = match connected.recv_timeout(limit) {
             Ok(Ok(())) => return Ok(client),
             Ok(Err(FirstFailure::AuthFailed(tried))) if tried.is_empty() => {
-                Error::auth_failed(true, at())
+                Error::auth_failed(true, at()).because(refused_scheme)
             }
             Ok(Err(FirstFailure::AuthFailed(tried))) => {
                 let why = tried_words(&tried).into();

@@ -71,6 +71,38 @@ pub(crate) fn tried_words(tried: &[FailedHost]) -> String {
     all.join(", ")
 }
 
+/// Describes a peer whose reply to the handshake starts with these bytes, which no ZooKeeper sends.
+pub(crate) fn other_protocol_words(start: &[u8]) -> String {
+    let port = match start {
+        [b'H', b'T', b'T', b'P', b'/', ..] => "this is an HTTP port, not a ZooKeeper client port",
+        [b'S', b'S', b'H', b'-', ..] => "this is an SSH port, not a ZooKeeper client port",
+        _ => "this is not a ZooKeeper client port",
+    };
+    format!("{port}: its reply starts with \"{}\"", start.escape_ascii())
+}
+
+/// Names the scheme whose credentials a server has refused, which is one of `schemes`.
+pub(crate) fn refused_scheme_words(schemes: &[&str]) -> String {
+    // Servers accept any credentials of these two schemes.
+    let mut suspects = schemes.to_vec();
+    suspects.retain(|scheme| !matches!(*scheme, "digest" | "ip"));
+    let suspects = if suspects.is_empty() { schemes } else { &suspects };
+    // A program may have passed its credentials in place of the scheme.
+    let is_name = |scheme: &&str| scheme.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
+    if suspects.is_empty() || !suspects.iter().all(is_name) {
+        return "the server refused the scheme or its credentials".into();
+    }
+    let advice = match suspects {
+        _ if suspects.contains(&"sasl") => "; for SASL, use `ClientBuilder::sasl`",
+        _ if suspects.concat().contains(char::is_uppercase) => "; schemes are case-sensitive",
+        _ => "",
+    };
+    format!(
+        "the server refused the scheme `{}` or its credentials{advice}",
+        suspects.join("` or `")
+    )
+}
+
 /// Why an attempt failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Reason {

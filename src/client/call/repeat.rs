@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use crate::backoff::{Backoff, jittered};
 use crate::client::call::Call;
 use crate::client::call::pending::{Pending, decode_waited};
+use crate::client::call::submit::with_size;
 use crate::client::op::Operation;
 use crate::client::watch::ArmedWatch;
 use crate::client::{Armed, Client, Scope};
@@ -168,6 +169,7 @@ impl Call<'_> {
         let is_first = !self.progress.has_submitted.get() && !self.is_patient();
         let slot = Slot::take();
         let token = Completion::slot(&slot);
+        let len = frame.len().saturating_sub(4);
         let armed = self.enqueue(client, frame, encoded, token, O::NAME, op.path())?;
         let sent = if is_first { self.settings.started } else { Instant::now() };
         let is_result = repeat != Repeat::Read && !self.is_auxiliary;
@@ -184,7 +186,7 @@ impl Call<'_> {
             // The server has set the watch, but nobody would receive its event.
             drop(ArmedWatch::new(path.clone(), *id, client.shared().clone()));
         }
-        Ok((result?, armed))
+        Ok((result.map_err(|error| with_size(error, len))?, armed))
     }
 
     /// Records whether the servers reply, and whether the next request has to wait for a pause.

@@ -272,8 +272,22 @@ pub(super) fn decoding<O: Operation>(
 /// Refuses a request that is too large, because the server would close the connection.
 pub(crate) fn check_len(len: usize, limit: usize, op: &'static str, path: &str) -> Result<()> {
     if len > limit {
-        let why = format!("the request has {len} bytes; the servers accept at most {limit}");
+        let why = format!("the request has {len} bytes; the client's `max_request` is {limit}");
         return Err(Error::invalid(op, path, why));
     }
     Ok(())
 }
+
+/// Adds the likely cause to the error of a request with `len` bytes that has lost its connection.
+#[cold]
+pub(super) fn with_size(error: Error, len: usize) -> Error {
+    match error {
+        Error::ConnectionLoss { .. } if len > DEFAULT_MAX_REQUEST => error.because(format!(
+            "the request has {len} bytes, which may exceed the server's `jute.maxbuffer`"
+        )),
+        error => error,
+    }
+}
+
+/// The default of the servers' `jute.maxbuffer`, in bytes.
+pub(crate) const DEFAULT_MAX_REQUEST: usize = 0xf_ffff;

@@ -144,7 +144,10 @@ fn parse_chroot<'a>(text: &'a str, hosts: &[Host]) -> Result<&'a str, String> {
     };
     match path::validate(chroot) {
         Ok(()) => Ok(chroot),
-        Err(why) => Err(format!("chroot `{}`: {why}", escaped(chroot))),
+        Err(why) => {
+            let why = path::with_character(why.into(), chroot);
+            Err(format!("chroot `{}`: {why}", path::escaped(chroot)))
+        }
     }
 }
 
