@@ -252,6 +252,8 @@ impl<T, W: Clone> Machine<T, W> {
     /// even larger, one of the results is too large.
     pub(crate) fn largest_reply(&self) -> usize {
         match self.link.as_ref().map_or(1, Link::reads_answered_next) {
+            // The first bytes of another protocol read as a huge length, which is not awaited.
+            _ if self.awaits_handshake() => self.options.max_reply.min(1024 * 1024),
             1 => self.options.max_reply,
             reads => self.options.max_reply.saturating_mul(reads).max(MERGED_REPLY),
         }

@@ -36,7 +36,10 @@ impl<T, W: Clone> Machine<T, W> {
         if link.phase == Phase::Handshake {
             return match piece {
                 Piece::Frame(bytes) => self.on_handshake(bytes, now, fx),
-                Piece::Oversize { .. } => Err(protocol("the reply to the handshake is too large")),
+                Piece::Oversize { head, len } => {
+                    let start = [&(len as u32).to_be_bytes(), head].concat();
+                    Err(Disconnect::Protocol(crate::error::other_protocol_words(&start)))
+                }
             };
         }
         link.beat.framed(now);
