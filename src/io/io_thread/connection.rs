@@ -239,11 +239,6 @@ impl IoThread {
         } else {
             log::debug!("{host}: {why}");
         }
-        if !served && self.machine.last_zxid() != 0 && reason.failure.may_pass() {
-            // Servers that are behind what the client has seen close the connection without a
-            // reason.
-            reason.why += "; the server may be behind, not ready, or have too many connections";
-        }
         self.dialer.search.lost(cause, reason, self.machine.timeout(), now);
         self.machine.disconnected(&mut self.effects);
         if self.when_disconnected == WhenDisconnected::Fail {
@@ -264,8 +259,8 @@ fn closed_words(connection: &Connection, awaits_handshake: bool) -> &'static str
         _ if awaits_handshake && frames.is_tls_alert() => "the port requires TLS",
         false => "the server closed the connection in the middle of a frame",
         true if awaits_handshake && !transport.is_tls() => {
-            "the server closed the connection without an answer: the port may require TLS, or the server may \
-             be starting or have too many connections"
+            "the server closed the connection without an answer: it may not be ready, or the port \
+             may require TLS or not be a ZooKeeper client port"
         }
         true => "the server closed the connection",
     }
