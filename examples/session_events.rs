@@ -47,7 +47,7 @@ fn main() -> Result<()> {
 // Output:
 // connected: stop the server now, then start it again
 // disconnected
-// meanwhile: exists /: deadline passed before the request was sent; applied: No
+// meanwhile: exists /: deadline passed before the request was sent: not connected…; applied: No
 // connected
 // the same session: true
 // the watch reports a resync: true

@@ -178,7 +178,7 @@ pub enum Error {
     },
 
     /// The call's deadline passed before a server replied. If the request was not sent, there was
-    /// usually no connection.
+    /// usually no connection. The message then has the last failure of each host.
     ///
     /// If the servers are reachable, but a recipe times out waiting for other clients, the error is
     /// [`RecipeError::TimedOut`] instead: for example, because another client holds the lock.
@@ -502,6 +502,12 @@ impl Error {
             });
         }
         self
+    }
+
+    /// Whether the call has failed before its request was sent, and the message does not say why.
+    pub(crate) fn lacks_cause(&self) -> bool {
+        matches!(self, Self::ConnectionLoss { sent: false, at } | Self::Timeout { sent: false, at }
+            if at.cause.is_none())
     }
 
     /// Marks the call as one that may have taken effect despite this error: in an earlier attempt,

@@ -9,6 +9,7 @@ use crate::error::{At, Error, Result, refused_scheme_words};
 use crate::io::command::Command;
 use crate::io::handoff::completion::Completion;
 use crate::io::handoff::slot::Slot;
+use crate::io::shared::Shared;
 use crate::proto::request::AuthRequest;
 use crate::secret::Secret;
 use crate::session::{Failure, Outcome};
@@ -31,7 +32,7 @@ impl Client {
         let scheme = scheme.into();
         let deadline = self.queue_auth(scheme.clone(), credential.into(), completion)?;
         match wait(&slot, deadline, Instant::now(), self.shared()) {
-            Waited::Outcome(outcome) => auth_result(outcome, &scheme),
+            Waited::Outcome(outcome) => auth_result(outcome, &scheme, self.shared()),
             Waited::Forked => Err(Error::Forked { at: At::new(ADD_AUTH, "") }),
         }
     }
@@ -55,8 +56,8 @@ impl Client {
         self.check_fork(ADD_AUTH, "")?;
         let events = self.shared().events.clone();
         let scheme = scheme.into();
-        let name = scheme.clone();
-        let run = move |outcome| done(auth_result(outcome, &name));
+        let (name, shared) = (scheme.clone(), self.shared().clone());
+        let run = move |outcome| done(auth_result(outcome, &name, &shared));
         let completion = |deadline| Completion::callback(run, deadline, events);
         self.queue_auth(scheme, credential.into(), completion).map(drop)
     }
@@ -84,14 +85,14 @@ impl Client {
 }
 
 /// Converts the outcome of added credentials.
-fn auth_result(outcome: Outcome, scheme: &str) -> Result<()> {
+fn auth_result(outcome: Outcome, scheme: &str, shared: &Shared) -> Result<()> {
     match outcome {
         Outcome::Reply(_) | Outcome::Batch(_) => Ok(()),
         Outcome::Failed(Failure::AuthFailed { sent: true }) => {
             let error = Error::auth_failed(true, At::new(ADD_AUTH, ""));
             Err(error.because(refused_scheme_words(&[scheme])))
         }
-        Outcome::Failed(failure) => Err(pending::failed(failure, At::new(ADD_AUTH, ""))),
+        Outcome::Failed(failure) => Err(pending::failed(failure, At::new(ADD_AUTH, ""), shared)),
     }
 }
 

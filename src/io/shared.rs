@@ -61,6 +61,8 @@ pub(crate) struct Shared {
     /// The number of the last connection that was established.
     connection: AtomicU64,
     server: Mutex<Option<Server>>,
+    /// Why there is no connection, for the errors of calls. `None` if no host has failed.
+    outage: Mutex<Option<Arc<str>>>,
     /// The lease of the current session; it has ended while there is no session.
     lease: Mutex<Arc<SessionLease>>,
     /// Whoever relies on the lease holds a copy of this.
@@ -117,6 +119,7 @@ impl Shared {
             session_ended: AtomicBool::new(false),
             connection: AtomicU64::new(0),
             server: Mutex::new(None),
+            outage: Mutex::new(None),
             lease: Mutex::new(Arc::new(SessionLease::over(Loss::Silence))),
             lease_users: Arc::default(),
             io_done,
@@ -233,6 +236,14 @@ impl Shared {
 
     pub(crate) fn server(&self) -> Option<Server> {
         self.server.lock().clone()
+    }
+
+    pub(crate) fn publish_outage(&self, why: Option<Arc<str>>) {
+        *self.outage.lock() = why;
+    }
+
+    pub(crate) fn outage(&self) -> Option<Arc<str>> {
+        self.outage.lock().clone()
     }
 
     pub(crate) fn publish_lease(&self, lease: Arc<SessionLease>) {

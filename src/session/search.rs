@@ -129,6 +129,8 @@ pub(crate) struct Search {
     searching_since: Instant,
     report_at: Instant,
     failures: Failures,
+    /// Whether [`tried`](Self::tried) may return something new.
+    has_news: bool,
     /// The number of rounds up to now in which a server was too slow for the handshake.
     slow_rounds: u32,
     /// The number of connections in a row that lasted only a moment.
@@ -208,6 +210,7 @@ impl Search {
     pub(crate) fn new(hosts: HostList, first_id: usize, rng: Rng, now: Instant) -> Self {
         Self {
             failures: Failures::new(hosts.hosts()),
+            has_news: false,
             hosts,
             rng,
             backoff: ReconnectDelay::new(),
@@ -281,6 +284,7 @@ impl Search {
             if self.start().is_none_or(|at| now < at) {
                 return None;
             }
+            self.has_news = true;
             if let Some(step) = self.start_next(now) {
                 return Some(step);
             }
@@ -399,6 +403,7 @@ impl Search {
         let server =
             Server { host: host.clone(), address, since: now, was_confirmed, answer_by: now };
         self.stage = Stage::Handshake(server);
+        self.has_news = true;
         Some(host)
     }
 
@@ -464,6 +469,7 @@ impl Search {
         self.plan_ahead(now);
         self.has_session |= !read_only;
         self.failures.connected();
+        self.has_news = true;
         self.diagnosis.clear();
         self.slow_rounds = 0;
         self.quick.clear();
@@ -551,6 +557,7 @@ impl Search {
     pub(crate) fn verdict(&mut self, verdict: Verdict, now: Instant) -> Option<Decision> {
         if let Verdict::Causes(causes) = verdict {
             self.diagnosis.answered(causes, now);
+            self.has_news = true;
             return None;
         }
         let question = self.probing.answered(now)?;
@@ -625,7 +632,15 @@ impl Search {
         tried
     }
 
+    /// Returns [`tried`](Self::tried) if it may have changed since the last call. The list is empty
+    /// while there is a connection.
+    pub(crate) fn tried_if_changed(&mut self) -> Option<Vec<FailedHost>> {
+        let tried = |search: &Self| if search.is_connected() { Vec::new() } else { search.tried() };
+        std::mem::take(&mut self.has_news).then(|| tried(self))
+    }
+
     fn note(&mut self, host: &Host, why: Reason) {
+        self.has_news = true;
         // The connection to a host that was removed from the list ends afterwards.
         if !self.hosts.hosts().contains(host) {
             return;

@@ -289,7 +289,7 @@ impl<M> Submitted<M> {
                     unread.into_error(At::new(O::NAME, path), chroot, &scope.identities)
                 })
             }
-            Ended::Failed(failure) => Err(failed(failure, At::new(O::NAME, path))),
+            Ended::Failed(failure) => Err(failed(failure, At::new(O::NAME, path), &scope.shared)),
         }
     }
 }

@@ -267,6 +267,7 @@ impl<'a> Call<'a> {
             ) => lost.moved_to(self.at()),
             (lost, error) => error.after_write(lost),
         };
+        let error = pending::with_outage(error, self.settings.client.shared());
         let error = if self.progress.has_applied.get() { error.unsure() } else { error };
         // Whichever request met the end of the session or the client, it has ended the whole call.
         let has_ended = error.is_terminal() || matches!(error, Error::SessionExpired { .. });

@@ -33,7 +33,7 @@ pub(crate) fn decode<O: Operation>(
             O::decode(answer, decode_state)
                 .map_err(|unread| unread.into_error(at(), chroot, identities))
         }
-        Outcome::Failed(failure) => Err(failed(failure, at())),
+        Outcome::Failed(failure) => Err(failed(failure, at(), &scope.shared)),
         Outcome::Batch(_) => {
             Err(ReplyError::Shape("the answers of a batch").into_error(at(), chroot, identities))
         }
@@ -55,8 +55,8 @@ pub(super) fn decode_waited<O: Operation>(
 }
 
 /// Converts a failure reported by the IO thread to an [`Error`].
-pub(crate) fn failed(failure: Failure, at: Box<At>) -> Error {
-    match failure {
+pub(crate) fn failed(failure: Failure, at: Box<At>, shared: &Shared) -> Error {
+    let error = match failure {
         Failure::ConnectionLoss { sent } => Error::ConnectionLoss { sent, at },
         Failure::Timeout { sent } => Error::Timeout { sent, at },
         Failure::SessionExpired { sent } => Error::SessionExpired { sent, at },
@@ -64,7 +64,17 @@ pub(crate) fn failed(failure: Failure, at: Box<At>) -> Error {
         Failure::Closed { sent } => Error::Closed { sent, at },
         Failure::TooLarge { len, limit } => Error::TooLarge { len, limit, at },
         Failure::Unimplemented => Error::Refused { code: Code::Unimplemented, at },
+    };
+    with_outage(error, shared)
+}
+
+/// Adds why there is no connection, if the call has failed for the lack of one.
+pub(super) fn with_outage(error: Error, shared: &Shared) -> Error {
+    // In a forked child, nobody would release the lock of the text.
+    if !error.lacks_cause() || shared.epoch_and_state().1.is_connected() || shared.is_forked() {
+        return error;
     }
+    error.because(shared.outage().unwrap_or_else(|| "not connected".into()))
 }
 
 /// Waits for the outcome in `slot` until `deadline`, and abandons the call if it does not arrive.

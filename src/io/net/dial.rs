@@ -8,7 +8,7 @@ use std::{io, thread};
 use mio::{Registry, Token};
 
 use crate::backoff::Backoff;
-use crate::error::{Error, Reason};
+use crate::error::{Error, Reason, tried_words};
 use crate::io::command::Command;
 use crate::io::net::probe;
 use crate::io::net::transport::{self, Progress, Transport};
@@ -124,6 +124,10 @@ impl Dialer {
                     log::warn!("no connection for {} s: {why}", searching.as_secs());
                 }
             }
+        }
+        if let Some(tried) = self.search.tried_if_changed() {
+            let why = || format!("not connected: {}", tried_words(&tried)).into();
+            shared.publish_outage((!tried.is_empty()).then(why));
         }
         // Closes the sockets of attempts that have ended.
         self.dials.retain(|dial| self.search.is_dialing(dial.token.0));
