@@ -72,7 +72,8 @@ impl At {
     }
 
     /// Names who is not allowed to make the call, or the missing node if it is not the one at
-    /// `path`: the parent or the chroot. Says what makes an ACL invalid, and what a create needs.
+    /// `path`: the parent or the chroot. Says what makes an ACL invalid, and what the server lacks
+    /// or requires.
     fn detail(&self, code: Code) -> String {
         let parent = self.path.rsplit_once('/').map(|(parent, _)| parent);
         let creates = self.op == "create";
@@ -80,6 +81,8 @@ impl At {
             _ if code == Code::NoAuth => self.who.as_deref().unwrap_or_default().into(),
             _ if code == Code::InvalidAcl => INVALID_ACL.into(),
             _ if code == Code::Unimplemented && creates => UNIMPLEMENTED_CREATE.into(),
+            _ if code == Code::Unimplemented && self.op == "add_watch" => NO_ADD_WATCH.into(),
+            _ if code == Code::SessionClosedRequireSaslAuth => LOGIN_REQUIRED.into(),
             _ if code != Code::NoNode => String::new(),
             (Some(chroot), Some("")) if creates || &*self.path == "/" => {
                 format!(": the chroot {chroot} does not exist, see `ensure_chroot`")
@@ -322,6 +325,11 @@ const INVALID_ACL: &str =
 /// What servers answer [`Code::Unimplemented`] to, in a create.
 const UNIMPLEMENTED_CREATE: &str = ": a TTL needs `extendedTypesEnabled=true` on the servers, and \
                                     servers before 3.5 have only plain creates";
+
+const NO_ADD_WATCH: &str = ": the server has no persistent watches: it is older than 3.6, or uses \
+                            `WatchManagerOptimized`";
+
+const LOGIN_REQUIRED: &str = ": log in first, with `sasl`, `auth` or `add_auth`";
 
 const BYTES_WAIT: &str = "bytes are already waiting to be sent";
 
