@@ -411,7 +411,7 @@ impl ClientBuilder {
                 let why = tried_words(&tried).into();
                 Error::AuthFailed { why, sent: true, at: at() }
             }
-            Ok(Err(FirstFailure::NoHope(tried))) => Error::Connect { tried: tried.into() },
+            Ok(Err(FirstFailure::Unrecoverable(tried))) => Error::Connect { tried: tried.into() },
             Ok(Err(FirstFailure::SessionExpired)) => Error::SessionExpired { sent: true, at: at() },
             Err(RecvTimeoutError::Timeout) => client.not_connected(),
             Err(RecvTimeoutError::Disconnected) => Error::Closed { sent: false, at: at() },

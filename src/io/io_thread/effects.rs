@@ -144,7 +144,7 @@ impl IoThread {
             SessionState::Expired if self.first.is_some() && self.machine.is_attached() => {
                 self.report_first(Err(match self.machine.was_locked_out() {
                     // The session is still valid.
-                    true => FirstFailure::NoHope(self.dialer.search.tried()),
+                    true => FirstFailure::Unrecoverable(self.dialer.search.tried()),
                     false => FirstFailure::SessionExpired,
                 }));
                 self.ended = true;
@@ -196,7 +196,7 @@ impl IoThread {
     /// Each host has failed for a reason that waiting does not cure. That ends a client whose
     /// identity they refuse, and one that somebody waits for. Others continue, because certificates
     /// can be replaced meanwhile.
-    pub(super) fn on_no_hope(&mut self, refused: bool) {
+    pub(super) fn on_unrecoverable(&mut self, refused: bool) {
         let tried = self.dialer.search.tried();
         if refused {
             for host in &tried {
@@ -206,7 +206,7 @@ impl IoThread {
             self.machine.terminate(SessionState::AuthFailed, &mut self.effects);
             self.ended = true;
         } else if self.first.is_some() {
-            self.report_first(Err(FirstFailure::NoHope(tried)));
+            self.report_first(Err(FirstFailure::Unrecoverable(tried)));
             self.ended = true;
         }
     }

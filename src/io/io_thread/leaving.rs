@@ -25,15 +25,15 @@ impl IoThread {
             return;
         }
         if let Some(connection) = &mut self.connection {
-            connection.leaving = Some(Leaving { why, by: now + PATIENCE });
+            connection.leaving = Some(Leaving { why, by: now + DRAIN_TIMEOUT });
             self.leave_if_answered(now);
         }
     }
 
     /// Leaves a connection that would soon fail, and take the requests in flight with it.
-    pub(super) fn leave_if_worn_out(&mut self, now: Instant) {
-        let is_worn_out = |c: &Connection| c.leaving.is_none() && c.transport.is_worn_out();
-        if self.connection.as_ref().is_some_and(is_worn_out) {
+    pub(super) fn leave_if_at_key_limit(&mut self, now: Instant) {
+        let is_at_key_limit = |c: &Connection| c.leaving.is_none() && c.transport.is_at_key_limit();
+        if self.connection.as_ref().is_some_and(is_at_key_limit) {
             self.leave("the keys of the TLS connection are used up", now);
         }
     }
@@ -53,4 +53,4 @@ impl IoThread {
 }
 
 /// A server that works replies sooner.
-const PATIENCE: Duration = Duration::from_secs(1);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);

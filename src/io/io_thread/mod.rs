@@ -51,7 +51,7 @@ pub(crate) enum FirstFailure {
     /// The hosts are listed if each of them has refused who the client is.
     AuthFailed(Vec<FailedHost>),
     /// No host can be used, and waiting does not help.
-    NoHope(Vec<FailedHost>),
+    Unrecoverable(Vec<FailedHost>),
     SessionExpired,
 }
 
@@ -319,12 +319,12 @@ impl IoThread {
         if let Err(why) = self.machine.tick(now) {
             self.hang_up(Cause::Useless, why, now);
         }
-        self.leave_if_worn_out(now);
+        self.leave_if_at_key_limit(now);
         self.leave_if_answered(now);
         for due in self.dialer.tick(now, self.poll.registry(), &self.shared) {
             match due {
                 Due::Probe(question) => self.probe(question, now),
-                Due::NoHope { refused } => self.on_no_hope(refused),
+                Due::Unrecoverable { refused } => self.on_unrecoverable(refused),
                 Due::EachFailed => self.on_each_failed(),
             }
         }

@@ -37,7 +37,7 @@ pub(crate) struct Dialed {
 pub(crate) enum Due {
     Probe(Question),
     /// No host can be used, and waiting is in vain; see [`Step::Unrecoverable`].
-    NoHope {
+    Unrecoverable {
         refused: bool,
     },
     EachFailed,
@@ -117,7 +117,7 @@ impl Dialer {
                         self.search.verdict(Verdict::Causes(Vec::new()), now);
                     }
                 }
-                Step::Unrecoverable { refused } => due.push(Due::NoHope { refused }),
+                Step::Unrecoverable { refused } => due.push(Due::Unrecoverable { refused }),
                 Step::EachFailed => due.push(Due::EachFailed),
                 Step::Report(searching) => {
                     let why = Error::Connect { tried: self.search.tried().into() };
@@ -179,7 +179,7 @@ impl Dialer {
         let dial = self.dials.get_mut(at)?;
         match dial.transport.advance() {
             Ok(Progress::Dialing) => None,
-            Ok(Progress::ShakingHands) => {
+            Ok(Progress::Handshaking) => {
                 if !std::mem::replace(&mut dial.is_accepted, true) {
                     self.search.extend(token.0, now + HANDSHAKE_MAX);
                 }

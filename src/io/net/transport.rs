@@ -28,7 +28,7 @@ pub(crate) enum Progress {
     Dialing,
     /// It has, and the TLS handshake is under way.
     #[cfg_attr(not(feature = "tls"), expect(dead_code, reason = "only TLS has a handshake"))]
-    ShakingHands,
+    Handshaking,
     /// The stream can be read and written.
     Ready,
 }
@@ -92,11 +92,11 @@ impl Transport {
     }
 
     /// Whether the connection must soon be replaced, because its keys are used up.
-    pub(crate) fn is_worn_out(&self) -> bool {
+    pub(crate) fn is_at_key_limit(&self) -> bool {
         match self {
             Self::Plain(_) => false,
             #[cfg(feature = "tls")]
-            Self::Tls(stream) => stream.is_worn_out(),
+            Self::Tls(stream) => stream.is_at_key_limit(),
         }
     }
 
@@ -119,7 +119,7 @@ fn advance_tls(stream: &mut tls::stream::Stream) -> io::Result<Progress> {
     if !is_connected(stream.socket())? {
         return Ok(Progress::Dialing);
     }
-    Ok(if stream.shake_hands()? { Progress::Ready } else { Progress::ShakingHands })
+    Ok(if stream.handshake()? { Progress::Ready } else { Progress::Handshaking })
 }
 
 /// Returns whether the TCP connection is established.

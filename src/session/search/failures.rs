@@ -171,7 +171,7 @@ mod tests {
     }
 
     /// Returns after how many rounds of rejections the failure counts as unrecoverable.
-    fn rounds_of_hope(failures: &mut Failures, hosts: &[Host]) -> Option<u32> {
+    fn rounds_until_unrecoverable(failures: &mut Failures, hosts: &[Host]) -> Option<u32> {
         (1..10).find(|_| {
             failures.note(&hosts[0], Reason::new(ConnectFailure::Credentials, "rejected"), true);
             let unrecoverable = failures.unrecoverable(hosts, false);
@@ -184,9 +184,9 @@ mod tests {
     fn address_has_one_round_and_a_name_several_after_each_connection() {
         for (hosts, rounds) in [(hosts("10.0.0.1"), 1), (hosts("zk"), ROUNDS_BY_NAME)] {
             let mut failures = Failures::new(&hosts);
-            assert_eq!(rounds_of_hope(&mut failures, &hosts), Some(rounds));
+            assert_eq!(rounds_until_unrecoverable(&mut failures, &hosts), Some(rounds));
             failures.connected();
-            assert_eq!(rounds_of_hope(&mut failures, &hosts), Some(rounds));
+            assert_eq!(rounds_until_unrecoverable(&mut failures, &hosts), Some(rounds));
         }
     }
 
@@ -216,10 +216,10 @@ mod tests {
     fn failures_of_the_old_hosts_do_not_count_for_the_new_ones() {
         let (old, new) = (hosts("old"), hosts("new"));
         let mut failures = Failures::new(&old);
-        rounds_of_hope(&mut failures, &old);
+        rounds_until_unrecoverable(&mut failures, &old);
         failures.note(&old[0], "refused".into(), true);
         failures.replace(&new);
         assert!(!failures.are_complete());
-        assert_eq!(rounds_of_hope(&mut failures, &new), Some(ROUNDS_BY_NAME));
+        assert_eq!(rounds_until_unrecoverable(&mut failures, &new), Some(ROUNDS_BY_NAME));
     }
 }

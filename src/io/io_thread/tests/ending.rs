@@ -112,10 +112,10 @@ fn unusable_hosts_end_a_client_that_is_refused_or_waited_for() {
     for (refused, is_awaited) in [(false, false), (false, true), (true, false), (true, true)] {
         let (first, result) = unbounded();
         let mut bench = Bench::with(|setup| setup.first = is_awaited.then_some(first));
-        bench.io.on_no_hope(refused);
+        bench.io.on_unrecoverable(refused);
         assert_eq!(bench.io.ended, refused || is_awaited);
         assert_eq!(bench.io.machine.state() == SessionState::AuthFailed, refused);
-        let why = if refused { FirstFailure::AuthFailed } else { FirstFailure::NoHope };
+        let why = if refused { FirstFailure::AuthFailed } else { FirstFailure::Unrecoverable };
         assert_eq!(result.try_recv().ok(), is_awaited.then(|| Err(why(Vec::new()))));
     }
 }

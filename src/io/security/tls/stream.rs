@@ -53,7 +53,7 @@ impl Stream {
     }
 
     /// Continues the handshake as far as possible. Returns whether it is complete.
-    pub(crate) fn shake_hands(&mut self) -> io::Result<bool> {
+    pub(crate) fn handshake(&mut self) -> io::Result<bool> {
         loop {
             self.process(&mut [])?;
             self.flush()?;
@@ -137,7 +137,7 @@ impl Stream {
     /// Whether the session's keys can soon encrypt no more, so that the next write would fail. TLS
     /// 1.3 replaces them by itself. With TLS 1.2 and most ciphers, they serve for 16 million
     /// records.
-    pub(crate) fn is_worn_out(&self) -> bool {
+    pub(crate) fn is_at_key_limit(&self) -> bool {
         match self.session.negotiated_cipher_suite() {
             Some(SupportedCipherSuite::Tls12(suite)) => {
                 let most = suite.common.confidentiality_limit;

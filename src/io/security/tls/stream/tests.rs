@@ -44,7 +44,7 @@ pub(crate) fn connected() -> (Stream, Server) {
         session.complete_io(&mut socket).unwrap();
         StreamOwned::new(session, socket)
     });
-    while !client.shake_hands().unwrap() {
+    while !client.handshake().unwrap() {
         thread::yield_now();
     }
     (client, server.join().unwrap())
@@ -141,7 +141,7 @@ fn reset_ends_the_handshake_at_once() {
     // The server has not read the whole greeting, so the system resets the connection.
     let server = thread::spawn(move || listener.accept().unwrap().0.read_exact(&mut [0]).unwrap());
     // The socket blocks, so one call sees the reset.
-    let error = client(TcpStream::from_std(socket)).shake_hands().unwrap_err();
+    let error = client(TcpStream::from_std(socket)).handshake().unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ConnectionReset);
     server.join().unwrap();
 }
