@@ -26,8 +26,19 @@ fn missing_parent_and_missing_chroot_are_named() {
     let chroot = "no node: the chroot /app does not exist, see `ensure_chroot`";
     assert_eq!(refused("create", "/a", "/app"), format!("create /a: {chroot}"));
     assert_eq!(refused("get_children", "/", "/app"), format!("get_children /: {chroot}"));
-    assert_eq!(refused("get_data", "/a", "/app"), "get_data /a: no node");
+    assert_eq!(refused("get_data", "/a", "/app"), "get_data /a: no node (below /app)");
     assert_eq!(refused("set_data", "/a/b", ""), "set_data /a/b: no node");
+}
+
+#[test]
+fn refusal_says_what_the_server_lacks_or_requires() {
+    for (op, code, words) in [
+        ("add_watch", Code::Unimplemented, "no persistent watches"),
+        ("get_data", Code::SessionClosedRequireSaslAuth, "log in first"),
+    ] {
+        let said = Error::Refused { code, at: At::new(op, "/a") }.to_string();
+        assert!(said.contains(words), "{said}");
+    }
 }
 
 #[test]

@@ -363,4 +363,10 @@ mod tests {
         let refused = bob("x").answer(Err(Code::SessionClosedRequireSaslAuth)).unwrap_err();
         assert_eq!(refused.failure, ConnectFailure::Credentials);
     }
+
+    #[test]
+    fn server_that_requires_sasl_and_refuses_the_start_gets_the_same_hint() {
+        let refused = bob("x").answer(Err(Code::SessionClosedRequireSaslAuth)).unwrap_err();
+        assert!(refused.why.contains("zookeeper.fips-mode=false"), "{}", refused.why);
+    }
 }

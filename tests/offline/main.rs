@@ -6,6 +6,7 @@ mod batches;
 mod bodies;
 mod bounds;
 mod caches;
+mod causes;
 mod connecting;
 mod credentials;
 mod deadlines;
@@ -25,6 +26,7 @@ mod published;
 mod resources;
 #[cfg(feature = "sasl")]
 mod sasl;
+mod saving_sessions;
 mod session_lease;
 #[path = "../support/mod.rs"]
 mod support;

@@ -289,7 +289,10 @@ fn paths_of_a_batch_are_those_of_the_chroot() {
         assert_eq!(read.expect("there").0, name(n).into_bytes());
     }
     let missing = inner.get_many(["/inner/n00000"]).expect("sound").remove(0).expect_err("outside");
-    assert_eq!(missing.to_string(), "get_data /inner/n00000: no node");
+    assert_eq!(
+        missing.to_string(),
+        format!("get_data /inner/n00000: no node (below {})", inner.chroot())
+    );
 }
 
 #[test]

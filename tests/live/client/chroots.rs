@@ -63,7 +63,7 @@ fn answers_have_the_paths_that_were_asked_for() {
 fn errors_have_the_paths_that_were_asked_for() {
     let zk = client(&fresh_chroot());
     let error = zk.get_data("/none").expect_err("nothing there");
-    assert_eq!(error.to_string(), "get_data /none: no node");
+    assert_eq!(error.to_string(), format!("get_data /none: no node (below {})", zk.chroot()));
     let failed = zk.transaction().create("/a", "").delete("/none", 0);
     let error = failed.commit().expect_err("nothing there");
     assert!(error.to_string().starts_with("delete /none: "), "{error}");

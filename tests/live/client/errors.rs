@@ -18,7 +18,8 @@ use crate::support::server::{Options, Server, fresh_chroot};
 type Row<'a> = (Code, &'a str, &'a str, Result<()>);
 
 #[track_caller]
-fn check(rows: Vec<Row<'_>>) {
+fn check(zk: &Client, rows: Vec<Row<'_>>) {
+    let below = format!(" (below {})", zk.chroot());
     for (code, op, path, result) in rows {
         let error = result.expect_err(&format!("{op} {path}: {code}"));
         assert_eq!(error.code(), Some(code), "{error}");
@@ -28,6 +29,10 @@ fn check(rows: Vec<Row<'_>>) {
         let named = if path.is_empty() { op.to_owned() } else { format!("{op} {path}") };
         let missing = match (op, code) {
             ("create", Code::NoNode) => ": the parent does not exist, see `create_with_parents`",
+            (_, Code::NoNode) => &below,
+            ("create", Code::Unimplemented) => {
+                ": a TTL needs `extendedTypesEnabled=true` on the servers, and servers before 3.5 have only plain creates"
+            }
             (_, Code::NoAuth) => " without credentials",
             (_, Code::InvalidAcl) => {
                 ": it is empty, has an unknown scheme or id, or is for the creator, who has no credentials"
@@ -62,46 +67,49 @@ fn each_refusal_names_its_code_operation_and_path() {
     let acl = |path, acl: Acl| unit(zk.call(op::Create::new(path).acl([acl])));
     let open = || [Acl::open()];
     let any = Version::Any;
-    check(vec![
-        (Code::NoNode, "create", "/no/x", create("/no/x", CreateMode::Persistent)),
-        (Code::NoNode, "delete", "/no", zk.delete("/no", any)),
-        (Code::NoNode, "get_data", "/no", unit(zk.get_data("/no"))),
-        (Code::NoNode, "get_data", "/no", unit(zk.watch_data("/no"))),
-        (Code::NoNode, "set_data", "/no", unit(zk.set_data("/no", "", any))),
-        (Code::NoNode, "get_acl", "/no", unit(zk.get_acl("/no"))),
-        (Code::NoNode, "set_acl", "/no", unit(zk.set_acl("/no", open(), any))),
-        (Code::NoNode, "get_children", "/no", unit(zk.get_children("/no"))),
-        (Code::NoNode, "get_children", "/no", unit(zk.watch_children("/no"))),
-        (Code::NoNode, "get_children_with_stat", "/no", unit(zk.get_children_with_stat("/no"))),
-        (Code::NoNode, "check", "/no", zk.check("/no", any)),
-        (Code::BadVersion, "delete", "/a/b", zk.delete("/a/b", 1)),
-        (Code::BadVersion, "set_data", "/a", unit(zk.set_data("/a", "", 1))),
-        (Code::BadVersion, "set_acl", "/a", unit(zk.set_acl("/a", open(), 1))),
-        (Code::BadVersion, "check", "/a", zk.check("/a", 1)),
-        (Code::NodeExists, "create", "/a", create("/a", CreateMode::Container)),
-        (Code::NotEmpty, "delete", "/a", zk.delete("/a", any)),
-        (
-            Code::NoChildrenForEphemerals,
-            "create",
-            "/own/x",
-            create("/own/x", CreateMode::Persistent),
-        ),
-        (Code::NoAuth, "get_data", "/closed", unit(zk.get_data("/closed"))),
-        (Code::NoAuth, "set_data", "/closed", unit(zk.set_data("/closed", "", any))),
-        (Code::NoAuth, "get_children", "/closed", unit(zk.get_children("/closed"))),
-        (Code::NoAuth, "set_acl", "/closed", unit(zk.set_acl("/closed", open(), any))),
-        (Code::NoAuth, "create", "/closed/x", create("/closed/x", CreateMode::Persistent)),
-        // The creator's ids are asked for, and there are none.
-        (Code::InvalidAcl, "create", "/x", acl("/x", Acl::creator_all())),
-        (
-            Code::InvalidAcl,
-            "create",
-            "/x",
-            acl("/x", Acl::new(Permissions::ALL, "no-such-scheme", "x")),
-        ),
-        (Code::NoWatcher, "remove_watches", "/a", zk.remove_watches("/a", WatcherType::Any)),
-        (no_reconfig, "reconfig", "", unit(zk.call(op::Reconfig::new().leaving("1")))),
-    ]);
+    check(
+        &zk,
+        vec![
+            (Code::NoNode, "create", "/no/x", create("/no/x", CreateMode::Persistent)),
+            (Code::NoNode, "delete", "/no", zk.delete("/no", any)),
+            (Code::NoNode, "get_data", "/no", unit(zk.get_data("/no"))),
+            (Code::NoNode, "get_data", "/no", unit(zk.watch_data("/no"))),
+            (Code::NoNode, "set_data", "/no", unit(zk.set_data("/no", "", any))),
+            (Code::NoNode, "get_acl", "/no", unit(zk.get_acl("/no"))),
+            (Code::NoNode, "set_acl", "/no", unit(zk.set_acl("/no", open(), any))),
+            (Code::NoNode, "get_children", "/no", unit(zk.get_children("/no"))),
+            (Code::NoNode, "get_children", "/no", unit(zk.watch_children("/no"))),
+            (Code::NoNode, "get_children_with_stat", "/no", unit(zk.get_children_with_stat("/no"))),
+            (Code::NoNode, "check", "/no", zk.check("/no", any)),
+            (Code::BadVersion, "delete", "/a/b", zk.delete("/a/b", 1)),
+            (Code::BadVersion, "set_data", "/a", unit(zk.set_data("/a", "", 1))),
+            (Code::BadVersion, "set_acl", "/a", unit(zk.set_acl("/a", open(), 1))),
+            (Code::BadVersion, "check", "/a", zk.check("/a", 1)),
+            (Code::NodeExists, "create", "/a", create("/a", CreateMode::Container)),
+            (Code::NotEmpty, "delete", "/a", zk.delete("/a", any)),
+            (
+                Code::NoChildrenForEphemerals,
+                "create",
+                "/own/x",
+                create("/own/x", CreateMode::Persistent),
+            ),
+            (Code::NoAuth, "get_data", "/closed", unit(zk.get_data("/closed"))),
+            (Code::NoAuth, "set_data", "/closed", unit(zk.set_data("/closed", "", any))),
+            (Code::NoAuth, "get_children", "/closed", unit(zk.get_children("/closed"))),
+            (Code::NoAuth, "set_acl", "/closed", unit(zk.set_acl("/closed", open(), any))),
+            (Code::NoAuth, "create", "/closed/x", create("/closed/x", CreateMode::Persistent)),
+            // The creator's ids are asked for, and there are none.
+            (Code::InvalidAcl, "create", "/x", acl("/x", Acl::creator_all())),
+            (
+                Code::InvalidAcl,
+                "create",
+                "/x",
+                acl("/x", Acl::new(Permissions::ALL, "no-such-scheme", "x")),
+            ),
+            (Code::NoWatcher, "remove_watches", "/a", zk.remove_watches("/a", WatcherType::Any)),
+            (no_reconfig, "reconfig", "", unit(zk.call(op::Reconfig::new().leaving("1")))),
+        ],
+    );
     assert_eq!(zk.get_data("/a").expect("there").1.version, 0);
     assert_eq!(zk.watch_count(), 0);
 }
@@ -122,12 +130,15 @@ fn server_says_what_it_does_not_offer_and_when_it_is_full() {
         zk.create(&path, data, CreateMode::Persistent).expect("empty");
     }
     let mortal = op::Create::new("/mortal").ttl(Duration::from_secs(1));
-    check(vec![
-        (Code::Unimplemented, "create", "/mortal", unit(zk.call(mortal))),
-        // Only an ensemble can be changed.
-        (Code::Unimplemented, "reconfig", "", unit(zk.call(op::Reconfig::new().leaving("1")))),
-        (Code::QuotaExceeded, "set_data", "/q", unit(zk.set_data("/q", "1234", Version::Any))),
-    ]);
+    check(
+        &zk,
+        vec![
+            (Code::Unimplemented, "create", "/mortal", unit(zk.call(mortal))),
+            // Only an ensemble can be changed.
+            (Code::Unimplemented, "reconfig", "", unit(zk.call(op::Reconfig::new().leaving("1")))),
+            (Code::QuotaExceeded, "set_data", "/q", unit(zk.set_data("/q", "1234", Version::Any))),
+        ],
+    );
     zk.set_data("/q", "123", Version::Any).expect("just so");
 }
 
@@ -177,7 +188,10 @@ fn failed_transaction_names_the_member_and_changes_nothing() {
                 };
                 assert_eq!((*receiver, error.code()), (index, Some(*wanted)));
                 assert_eq!(error.applied(), Applied::No);
-                let says = format!("{begins}: operation {index} of the transaction: {wanted}");
+                let mut says = format!("{begins}: operation {index} of the transaction: {wanted}");
+                if *wanted == Code::NoNode {
+                    says += &format!(" (below {})", zk.chroot());
+                }
                 assert_eq!(error.to_string(), says);
             }
         }

@@ -82,9 +82,9 @@ fn only_a_missing_root_is_an_error() {
     let missing = |error: Error| error.to_string();
     let walk = zk.walk("/none");
     let nodes: Vec<_> = walk.clone().into_iter().map(|node| node.map_err(missing)).collect();
-    assert_eq!(nodes, [Err("get_data /none: no node".to_owned())]);
+    assert_eq!(nodes, [Err(format!("get_data /none: no node (below {})", zk.chroot()))]);
     let paths: Vec<_> = walk.paths().map(|path| path.map_err(missing)).collect();
-    assert_eq!(paths, [Err("get_children /none: no node".to_owned())]);
+    assert_eq!(paths, [Err(format!("get_children /none: no node (below {})", zk.chroot()))]);
 
     // Two of three branches are deleted when the walk has read the first nodes.
     let branches: Vec<_> = (0..3).map(|n| format!("/t/{n}")).collect();
@@ -212,7 +212,7 @@ fn children_come_with_their_data_in_few_round_trips() {
     let zk = through(&proxy, &chroot).connect().expect("serves");
     assert_eq!(zk.get_children_with_data("/").expect("there"), []);
     let error = zk.get_children_with_data("/none").expect_err("nothing there");
-    assert_eq!(error.to_string(), "get_children /none: no node");
+    assert_eq!(error.to_string(), format!("get_children /none: no node (below {})", zk.chroot()));
     let names: Vec<_> = (0..250).map(|n| format!("/{n:03}")).collect();
     create(&zk, &names);
     create(&zk, &["/007/below".to_owned()]);

@@ -1,5 +1,6 @@
 //! Servers that stop, connections that break, sessions that end.
 
+mod causes;
 mod hosts;
 mod load;
 mod sessions;
