@@ -74,7 +74,7 @@ fn parse_host(text: &str) -> Result<Host, String> {
             if !is_ipv6(name) {
                 return Err("the brackets do not contain an IPv6 address".into());
             }
-            let only_port = port.strip_prefix(':').or(port.is_empty().then_some(port));
+            let only_port = port.strip_prefix(':').or_else(|| port.is_empty().then_some(port));
             (name, only_port.ok_or("only a port may follow the bracket")?)
         }
         // Its last group may be meant as the port, which is how Java reads it.
