@@ -56,7 +56,11 @@ pub(crate) enum Woken {
     Event,
     /// The given time has come.
     Time,
-    /// There was no event for [`CHECK_AFTER`]. The caller must read the nodes again.
+    /// There was no event for [`CHECK_AFTER`], or the client has reconnected. The caller must read
+    /// the nodes again.
+    ///
+    /// After a reconnect, the server reports only what is newer than the client's last transaction.
+    /// If it was restored from a copy, the nodes have changed to an older state.
     Check,
 }
 
@@ -68,11 +72,18 @@ impl Call<'_> {
 
     /// Like [`wait_for`](Self::wait_for), but at most until the time `until`.
     pub(crate) fn wait_for_until(&self, watches: &[&Watch], until: Deadline) -> Result<Woken> {
-        let lists: Vec<_> = watches.iter().map(|watch| watch.waiters()).collect();
+        let shared = self.settings.client.shared();
+        let connection = shared.connection();
+        let lists = watches.iter().map(|watch| watch.waiters());
+        let lists: Vec<_> = lists.chain([&shared.waiters]).collect();
         let has_event = || watches.is_empty() || watches.iter().any(|watch| watch.is_set());
         let end = until.min(Deadline::after(CHECK_AFTER));
-        Ok(match self.sleep(&lists, end, || has_event().then_some(()))? {
-            Some(()) => Woken::Event,
+        let woken = || match has_event() {
+            true => Some(Woken::Event),
+            false => (shared.connection() != connection).then_some(Woken::Check),
+        };
+        Ok(match self.sleep(&lists, end, woken)? {
+            Some(woken) => woken,
             None if until.is_over() => Woken::Time,
             None => Woken::Check,
         })

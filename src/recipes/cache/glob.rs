@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::Client;
+use crate::client::call::Call;
 use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::recipes::cache::history::{GlobNews, History};
 use crate::recipes::cache::pattern::Pattern;
-use crate::recipes::cache::sync::{Tree, TreeSync};
+use crate::recipes::cache::sync::{Tree, TreeSync, latest_zxid};
 use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::target::Target;
 use crate::recipes::common::worker::Worker;
@@ -55,6 +56,9 @@ use crate::recipes::common::worker::Worker;
 /// * If children of a node were created or deleted after `zxid` while no `Glob` was open, that node
 ///   is reported as [`Unclear`](super::GlobChange::Unclear). Every node that was deleted in that
 ///   time is below one of these.
+/// * If the servers lose data while a `Glob` is open, it reports the state that they have then. If
+///   they have not reached the `zxid` that you pass, it reports `Unclear` with the zxid 0, and then
+///   every node again. This also holds for a `zxid` that was saved in a file.
 ///
 /// # What it does not promise
 /// * To report every change: the servers keep no history. Two writes in quick succession may be
@@ -66,8 +70,12 @@ use crate::recipes::common::worker::Worker;
 /// * To report which nodes were deleted while no `Glob` was open, or in which transaction, because
 ///   no server knows. If the node before the first wildcard does not exist at the start, not even
 ///   `Unclear` is reported.
-/// * To report changes of ACLs, or what is written to a node while this client may not read it.
-///   Once it may, the node is reported with its next write.
+/// * To notice that data was lost while no `Glob` was open, once the servers have passed your `zxid`
+///   again. A restored ensemble does that at once. So after a restore, begin with 0.
+/// * To report changes of ACLs, or to tell a deleted node from one that this client may no longer
+///   read. Such a node is reported as deleted, and as created once it may be read. These changes,
+///   and writes in between, are found late, as in a [`Cache`](super::Cache). They are reported once,
+///   to one caller, and not in the order of transactions.
 /// * To report deletions correctly if the client accepts
 ///   [read-only](crate::ClientBuilder::read_only) servers. Such a server may lack a node that
 ///   another one had, which is reported as a deletion.
@@ -141,12 +149,19 @@ impl Glob {
         self.wait_until(from, Deadline::after(timeout))
     }
 
-    /// Like [`wait`](Self::wait), but does not wait: returns `None` if nothing has changed. Does
-    /// not ask a server.
+    /// Like [`wait`](Self::wait), but does not wait: returns `None` if nothing has changed. Asks
+    /// the server only if `from` is later than every transaction that this client has seen.
     ///
     /// # Errors
-    /// [`Error::Closed`], [`Code::NoAuth`](crate::Code::NoAuth): there will be no more changes.
+    /// * [`Error::Closed`], [`Code::NoAuth`](crate::Code::NoAuth): there will be no more changes.
+    /// * [`Error::Timeout`] if the server was asked and did not reply.
     pub fn try_wait(&self, from: i64) -> Result<Option<GlobNews>> {
+        if self.is_unseen(from) {
+            let check = |call: &Call<'_>| self.restart_if_lost(from, call);
+            if let Some(news) = self.target.run(self.target.deadline(), "try_wait", check)? {
+                return Ok(Some(news));
+            }
+        }
         let mut tree = self.tree.lock();
         match (next(&mut tree, from), &tree.ended) {
             (None, Some(error)) => {
@@ -162,9 +177,37 @@ impl Glob {
     }
 
     fn wait_until(&self, from: i64, deadline: Deadline) -> Result<GlobNews> {
+        let shared = self.target.client.shared();
+        let connection = || (shared.connection(), shared.epoch_and_state());
         self.target.run(deadline, ("wait", "a change"), |call| {
-            self.tree.find(call, |tree| next(tree, from))
+            loop {
+                let checked = connection();
+                if self.is_unseen(from) {
+                    if let Some(news) = self.restart_if_lost(from, call)? {
+                        return Ok(news);
+                    }
+                }
+                let news = call.wait_until(&[&self.tree.waiters, &shared.waiters], || {
+                    let news = self.tree.lock().result(call, |tree| next(tree, from));
+                    (news.is_some() || connection() != checked).then_some(news)
+                })?;
+                if let Some(news) = news {
+                    return news;
+                }
+            }
         })
+    }
+
+    /// Whether the client is connected, and has not seen that the servers have reached `zxid`.
+    fn is_unseen(&self, zxid: i64) -> bool {
+        let client = &self.target.client;
+        zxid > self.zxid().max(client.last_zxid()) && client.state().is_connected()
+    }
+
+    /// Asks the servers whether they have reached `from`. If not, the caller has to begin again.
+    fn restart_if_lost(&self, from: i64, call: &Call<'_>) -> Result<Option<GlobNews>> {
+        let is_lost = latest_zxid(&self.target.client, call)?.is_some_and(|zxid| zxid < from);
+        Ok(self.tree.lock().history.as_ref().filter(|_| is_lost).map(History::restart))
     }
 }
 

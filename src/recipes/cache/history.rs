@@ -9,17 +9,22 @@
 //!
 //! A node that is set faster than it can be read never has a settled transaction. For such a node
 //! one of its transactions is remembered ([`History::first`]).
+//!
+//! A change may still be found after its transaction was settled: the node could not be read, or
+//! the servers were restored from a copy. Callers have passed that transaction, so the change is
+//! reported out of turn, as deletions are ([`History::late`]).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
 use std::sync::Arc;
 
 use crate::proto::stat::Stat;
 use crate::recipes::cache::nodes::Nodes;
 use crate::recipes::cache::pattern::Pattern;
-use crate::recipes::watch::snapshot::NodeData;
+use crate::recipes::watch::snapshot::{NodeData, is_same_data, is_same_node};
 
 /// Changes that a [`Glob`](crate::recipes::Glob) reports together: those of one transaction, or
-/// deletions.
+/// deletions and changes that were found late.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GlobNews {
@@ -27,8 +32,9 @@ pub struct GlobNews {
     /// call.
     ///
     /// For deletions, it is the number that was passed to this call, because the servers do not
-    /// report when a node was deleted. For a node that is written all the time, it may be older
-    /// than the returned data. Then that data is reported again.
+    /// report when a node was deleted. The same holds for changes that were found late. For a node
+    /// that is written all the time, it may be older than the returned data. Then that data is
+    /// reported again. It is 0 if the servers have lost transactions; see [`GlobChange::Unclear`].
     pub zxid: i64,
     /// The changes, at least one.
     pub changes: Vec<GlobChange>,
@@ -63,6 +69,9 @@ pub enum GlobChange {
     /// Some nodes below this one may have been deleted: children changed while no `Glob` was open,
     /// or, for the root, more than 10,000 deletions were waiting for a caller. Compare the nodes
     /// that you know with those that exist. New nodes are reported separately.
+    ///
+    /// It is also reported for the root if the servers have not reached the zxid that you passed,
+    /// because they have lost data. Then [`GlobNews::zxid`] is 0, and every node is reported again.
     Unclear {
         /// The path of the parent.
         path: Arc<str>,
@@ -80,6 +89,10 @@ pub(crate) struct History {
     deleted: BTreeMap<Arc<str>, Stat>,
     /// There were more, which are forgotten.
     is_deleted_unclear: bool,
+    /// The changes of settled transactions that have not been reported, and whether the node is new.
+    late: BTreeMap<Arc<str>, bool>,
+    /// The servers have lost transactions that were known here, and no caller was told yet.
+    has_gone_back: bool,
     /// For each node above the matching ones, as it was first read: the last transaction that
     /// changed its list of children, its path, and the transaction that created it.
     lists: BTreeSet<(i64, Arc<str>, i64)>,
@@ -103,6 +116,8 @@ impl History {
             set: BTreeSet::new(),
             deleted: BTreeMap::new(),
             is_deleted_unclear: false,
+            late: BTreeMap::new(),
+            has_gone_back: false,
             lists: BTreeSet::new(),
             origins: BTreeMap::new(),
             is_filled: false,
@@ -122,9 +137,14 @@ impl History {
             self.set.remove(&(before.mzxid, path.clone()));
         }
         self.set.insert((stat.mzxid, path.clone()));
+        if stat.mzxid <= self.known && !before.is_some_and(|before| is_same_data(&before, &stat)) {
+            let is_new = !before.is_some_and(|before| is_same_node(&before, &stat));
+            *self.late.entry(path.clone()).or_default() |= is_new;
+        }
     }
 
     pub(crate) fn remove(&mut self, path: &Arc<str>, before: Stat) {
+        self.late.remove(path);
         if self.set.remove(&(before.mzxid, path.clone())) {
             self.deleted.insert(path.clone(), before);
             // Perhaps nobody will ever ask for them.
@@ -155,22 +175,34 @@ impl History {
         self.settled = 0;
     }
 
+    /// Notes the last transaction of the servers, before the nodes are read in a new session.
+    pub(crate) fn servers_are_at(&mut self, zxid: i64) {
+        if zxid < self.known {
+            (self.has_gone_back, self.known, self.first) = (true, 0, None);
+            self.lists.clear();
+            self.origins.clear();
+            self.late.clear();
+        }
+    }
+
+    /// Returns the news that makes a caller begin again.
+    pub(crate) fn restart(&self) -> GlobNews {
+        GlobNews { zxid: 0, changes: vec![GlobChange::Unclear { path: self.root.clone() }] }
+    }
+
     pub(crate) fn known(&self) -> i64 {
         self.known
     }
 
-    /// The deletions that have not been reported; else the changes of the next transaction after
-    /// `from`.
+    /// The deletions and late changes that have not been reported; else the changes of the next
+    /// transaction after `from`.
     pub(crate) fn next(&mut self, nodes: &Nodes, from: i64) -> Option<GlobNews> {
-        if !self.deleted.is_empty() || self.is_deleted_unclear {
-            let unclear = std::mem::take(&mut self.is_deleted_unclear);
-            let unclear = unclear.then(|| GlobChange::Unclear { path: self.root.clone() });
-            let deleted = std::mem::take(&mut self.deleted).into_iter();
-            let deleted = deleted.map(|(path, stat)| GlobChange::Deleted { path, stat });
-            return Some(GlobNews {
-                zxid: from,
-                changes: unclear.into_iter().chain(deleted).collect(),
-            });
+        if take(&mut self.has_gone_back) && from > 0 {
+            return Some(self.restart());
+        }
+        let changes = self.take_out_of_turn(nodes, from);
+        if !changes.is_empty() {
+            return Some(GlobNews { zxid: from, changes });
         }
         let news = self.next_transaction(nodes, from)?;
         // After the last list, origins are not needed.
@@ -180,6 +212,22 @@ impl History {
             *known = origin.max(*known);
         }
         Some(news)
+    }
+
+    /// Takes out the deletions, and the late changes that a caller at `from` would never get.
+    fn take_out_of_turn(&mut self, nodes: &Nodes, from: i64) -> Vec<GlobChange> {
+        let unclear = take(&mut self.is_deleted_unclear);
+        let unclear = unclear.then(|| GlobChange::Unclear { path: self.root.clone() });
+        let deleted = take(&mut self.deleted).into_iter();
+        let deleted = deleted.map(|(path, stat)| GlobChange::Deleted { path, stat });
+        let late = take(&mut self.late).into_iter().filter_map(|(path, is_new)| {
+            let node = nodes.get(&path).filter(|node| node.stat().mzxid <= from)?.data();
+            Some(match is_new {
+                true => GlobChange::Created { path, node },
+                false => GlobChange::Changed { path, node },
+            })
+        });
+        unclear.into_iter().chain(deleted).chain(late).collect()
     }
 
     fn next_transaction(&mut self, nodes: &Nodes, from: i64) -> Option<GlobNews> {

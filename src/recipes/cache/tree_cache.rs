@@ -35,18 +35,20 @@ use crate::recipes::watch::snapshot::NodeData;
 ///   [`is_fresh`](Self::is_fresh) returns whether every change announced so far has been read.
 /// * To be a snapshot: nodes that were changed together may appear one after the other.
 /// * To report every change: two writes in quick succession may be reported as one. Servers since
-///   3.8.4 and 3.9.2 send no event for a change that this client has no permission to read. It is
-///   reported with the next change, or after a reconnect.
+///   3.8.4 and 3.9.2 send no event for a change that this client has no permission to read. The
+///   cache finds it when it next compares every node with the server: after 20 s, or after 10 ms per
+///   node if that is longer. Until then it still counts as fresh.
 /// * That the numbers of children in a node's [`Stat`](crate::Stat) are right: they are as old as
 ///   the last read of its data.
 /// * To continue after a reply that exceeds [`max_reply`](crate::ClientBuilder::max_reply). The
 ///   cache logs a warning and keeps its old nodes; [`wait_fresh`](Self::wait_fresh) returns the
-///   error.
+///   error. Open a new cache when the list of children has shrunk, or raise the limit.
 ///
-/// Servers before 3.6 have no such watch. There, the cache uses two one-shot watches per node, and
-/// promises the same. A reconnect costs no reads, and a child that is created or deleted costs two
-/// more. The cache finds out once per session, by trying. An old server then closes the connection,
-/// and calls that other threads make at that moment fail with [`Error::ConnectionLoss`].
+/// Servers before 3.6 have no such watch, nor have those with `WatchManagerOptimized`. There, the
+/// cache uses two one-shot watches per node, and promises the same. A child that is created or
+/// deleted costs two more reads. The cache finds out once per session, by trying. An old server then
+/// closes the connection, and calls that other threads make at that moment fail with
+/// [`Error::ConnectionLoss`].
 ///
 /// This is Curator's `CuratorCache` and Kazoo's `TreeCache`.
 ///
@@ -68,9 +70,9 @@ use crate::recipes::watch::snapshot::NodeData;
 ///
 /// # What it costs
 /// Filling it costs one read for each node and one for each list of children; hundreds of them
-/// share a request. Then each change costs one read. In memory, each node takes about 150 bytes
-/// besides its data and its path. The cache has a thread, which sleeps while nothing changes.
-/// Dropping the last clone ends it.
+/// share a request. Then each change costs one read, and the regular comparison at most 100 nodes
+/// per second on average. In memory, each node takes about 150 bytes besides its data and its path.
+/// The cache has a thread, which ends when the last clone is dropped.
 #[doc(alias("TreeCache", "CuratorCache", "PathChildrenCache"))]
 #[derive(Clone)]
 pub struct Cache {
@@ -126,6 +128,11 @@ impl Cache {
     /// Returns all paths and their nodes, parents first.
     pub fn snapshot(&self) -> Vec<(Arc<str>, Arc<NodeData>)> {
         self.tree.lock().snapshot()
+    }
+
+    /// Returns a number that changes whenever the nodes do.
+    pub(crate) fn changes(&self) -> u64 {
+        self.tree.lock().changes
     }
 
     /// Returns the number of nodes.

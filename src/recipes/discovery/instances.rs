@@ -18,7 +18,16 @@ use crate::recipes::discovery::ServiceInstance;
 #[derive(Clone)]
 pub struct ServiceCache {
     cache: Cache,
-    parsed: Arc<Mutex<BTreeMap<Arc<str>, Parsed>>>,
+    known: Arc<Mutex<Known>>,
+}
+
+/// What was made of the cache's nodes.
+#[derive(Default)]
+struct Known {
+    /// The [changes](Cache::changes) of the cache at that time.
+    changes: u64,
+    parsed: BTreeMap<Arc<str>, Parsed>,
+    instances: Arc<[Arc<ServiceInstance>]>,
 }
 
 /// The stat of a node, and its instance; `None` if its data is not an instance.
@@ -29,12 +38,23 @@ struct Parsed {
 
 impl ServiceCache {
     pub(super) fn open(client: &Client, path: &str) -> Result<Self> {
-        Ok(Self { cache: Cache::open(client, path)?, parsed: Arc::default() })
+        Ok(Self { cache: Cache::open(client, path)?, known: Arc::default() })
     }
 
     /// Returns the instances, in the order of their ids, including those that are not enabled.
     pub fn instances(&self) -> Vec<Arc<ServiceInstance>> {
-        let mut parsed = self.parsed.lock();
+        self.shared_instances().to_vec()
+    }
+
+    /// Returns the instances without copying them, unless the cache has changed.
+    pub(super) fn shared_instances(&self) -> Arc<[Arc<ServiceInstance>]> {
+        let mut known = self.known.lock();
+        let Known { changes, parsed, instances } = &mut *known;
+        // Before the snapshot: a change between the two is noticed by the next call.
+        let before = std::mem::replace(changes, self.cache.changes());
+        if before == *changes {
+            return instances.clone();
+        }
         let mut now = BTreeMap::new();
         for (path, node) in self.cache.snapshot() {
             if path::parent(&path) != Some(self.cache.path()) {
@@ -49,7 +69,8 @@ impl ServiceCache {
             now.insert(path, known.unwrap_or_else(parse));
         }
         *parsed = now;
-        parsed.values().filter_map(|parsed| parsed.instance.clone()).collect()
+        *instances = parsed.values().filter_map(|parsed| parsed.instance.clone()).collect();
+        instances.clone()
     }
 
     /// Returns the underlying cache, for example to subscribe to its events.

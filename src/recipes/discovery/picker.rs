@@ -82,7 +82,8 @@ impl Picker {
         self.failures.lock().note(instance, Instant::now());
     }
 
-    /// Returns an instance that is enabled and not down, or `None` if there is none.
+    /// Returns an instance that is enabled and not down, or `None` if there is none. It looks at
+    /// each instance once.
     pub fn pick(&self) -> Option<Arc<ServiceInstance>> {
         self.pick_where(|_| true)
     }
@@ -95,23 +96,24 @@ impl Picker {
         &self,
         fit: impl Fn(&ServiceInstance) -> bool,
     ) -> Option<Arc<ServiceInstance>> {
-        let mut instances = self.cache.instances();
+        let all = self.cache.shared_instances();
+        let mut instances: Vec<_> = all.iter().collect();
         {
             let (failures, now) = (self.failures.lock(), Instant::now());
             instances.retain(|instance| instance.enabled && failures.is_up(instance, now));
         }
         instances.retain(|instance| fit(instance));
-        let random = || fastrand::choice(&instances).cloned();
+        let random = || fastrand::choice(&instances).copied().cloned();
         match &self.strategy {
             Strategy::Random => random(),
             Strategy::RoundRobin(next) => {
                 let turn = next.fetch_add(1, Ordering::Relaxed).checked_rem(instances.len())?;
-                instances.get(turn).cloned()
+                instances.get(turn).copied().cloned()
             }
             Strategy::Sticky(stuck) => {
                 let mut stuck = stuck.lock();
-                let same = instances.iter().find(|it| Some(&it.id) == stuck.as_ref()).cloned();
-                let picked = same.or_else(random)?;
+                let same = instances.iter().find(|it| Some(&it.id) == stuck.as_ref());
+                let picked = same.copied().cloned().or_else(random)?;
                 *stuck = Some(picked.id.clone());
                 Some(picked)
             }

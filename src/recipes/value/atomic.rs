@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::call::Call;
+use crate::client::call::read::Existence;
 use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, Version};
 use crate::deadline::Deadline;
@@ -24,6 +25,7 @@ use crate::proto::stat::Stat;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::mutex::Lock;
+use crate::recipes::watch::snapshot::is_same_data;
 
 /// Bytes that many processes update by compare-and-set. This is Curator's `DistributedAtomicValue`.
 ///
@@ -261,7 +263,8 @@ impl AtomicValue {
     /// Reads, changes and writes once. `None` if somebody else wrote in between, or if the write
     /// was certainly not made.
     ///
-    /// `is_synced` makes it read up to date. It is set once `change` has left a value as it is.
+    /// `is_synced` makes it read up to date. It is set once `change` has left a value as it is, or
+    /// has failed.
     fn attempt(
         &self,
         call: &Call<'_>,
@@ -271,17 +274,17 @@ impl AtomicValue {
         let read = || self.read(call);
         let (before, stat) =
             if *is_synced { call.up_to_date(&self.target.client, read)? } else { read()? };
-        let Some(after) = change(&before)? else {
-            if std::mem::replace(is_synced, true) {
-                return Ok(Some(Change { after: before.clone(), before, lost: 0 }));
-            }
-            // No write finds out whether this value is an old one.
-            let (now, _) = call.up_to_date(&self.target.client, || self.read(call))?;
-            let is_same = now == before;
-            return Ok(is_same.then_some(Change { before, after: now, lost: 0 }));
-        };
-        let is_written = self.write_over(stat.as_ref(), &after, call)?;
-        Ok(is_written.then_some(Change { before, after, lost: 0 }))
+        let changed = change(&before);
+        if let Ok(Some(after)) = changed {
+            let is_written = self.write_over(stat.as_ref(), &after, call)?;
+            return Ok(is_written.then_some(Change { before, after, lost: 0 }));
+        }
+        // No write finds out whether this value is an old one.
+        let may_be_old = !std::mem::replace(is_synced, true);
+        if may_be_old && call.up_to_date(&self.target.client, read)?.0 != before {
+            return Ok(None);
+        }
+        changed.map(|_| Some(Change { after: before.clone(), before, lost: 0 }))
     }
 
     /// Replaces the value that was read with `stat`. `false` if the write was certainly not made.
@@ -323,7 +326,7 @@ impl AtomicValue {
                 }
                 // Perhaps it was not written only because the connection broke.
                 match self.read(call)? {
-                    (_, Some(now)) if (now.czxid, now.mzxid) == (read.czxid, read.mzxid) => {}
+                    (_, Some(now)) if is_same_data(&now, read) => {}
                     _ => return Ok(false),
                 }
             }
@@ -350,11 +353,11 @@ impl AtomicValue {
     /// Whether the node is as it was when it was read, and no earlier write of this session can
     /// still change it.
     fn is_untouched(&self, then: Option<&Stat>, call: &Call<'_>) -> Result<bool> {
-        let exists = || call.read(&self.target.client, op::Exists::new(&*self.target.path));
+        let exists = || call.exists(&self.target.client, &self.target.path);
         let now = call.up_to_date(&self.target.client, exists)?;
         Ok(match (then, now) {
-            (None, None) => true,
-            (Some(then), Some(now)) => (then.czxid, then.mzxid) == (now.czxid, now.mzxid),
+            (None, Existence::Absent) => true,
+            (Some(then), Existence::Present(now)) => is_same_data(then, &now),
             _ => false,
         })
     }

@@ -13,7 +13,7 @@ use crate::proto::code::Code;
 use crate::recipes::common::monitor::Monitor;
 use crate::recipes::watch::callback::CallbackWatch;
 use crate::recipes::watch::node_watch::DataWatch;
-use crate::recipes::watch::snapshot::{Data, NodeData};
+use crate::recipes::watch::snapshot::{Data, Mark, NodeData};
 use crate::recipes::watch::subscription::Subscription;
 
 /// A setting in one node, kept up to date in memory, and parsed as a type of your program.
@@ -273,8 +273,8 @@ impl<T> Shared<T> {
 }
 
 /// Identifies a state of the node.
-fn mark(node: Option<&NodeData>) -> Option<(i64, i64)> {
-    node.map(|node| (node.stat.czxid, node.stat.mzxid))
+fn mark(node: Option<&NodeData>) -> Option<Mark> {
+    node.map(|node| Mark::of_data(&node.stat))
 }
 
 fn parse<T>(

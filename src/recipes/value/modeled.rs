@@ -15,6 +15,7 @@ use crate::recipes::common::children;
 use crate::recipes::common::target::Target;
 use crate::recipes::value::codec::Codec;
 use crate::recipes::value::configuration::Configuration;
+use crate::recipes::watch::snapshot::is_same_data;
 
 /// A node whose data is a value of a type of your program. This is Curator's `ModeledFramework`.
 ///
@@ -154,15 +155,23 @@ impl<T> Modeled<T> {
         self.target.run(self.target.deadline(), task, |call| {
             let (read, mut is_synced) = (|| self.read(call), false);
             loop {
-                let (value, stat) =
-                    if is_synced { call.up_to_date(&self.target.client, read)? } else { read()? };
+                let found =
+                    if is_synced { call.up_to_date(&self.target.client, read) } else { read() };
+                let (value, stat) = match found {
+                    // A server that lags may show data that has been replaced.
+                    Err(Error::Recipe { why: RecipeError::Unreadable, .. }) if !is_synced => {
+                        is_synced = true;
+                        continue;
+                    }
+                    found => found?,
+                };
                 let Some(value) = change(value) else {
                     if std::mem::replace(&mut is_synced, true) {
                         return Ok(stat);
                     }
                     // No write finds out whether this value is an old one.
                     let (_, now) = call.up_to_date(&self.target.client, || self.read(call))?;
-                    if (now.czxid, now.mzxid) == (stat.czxid, stat.mzxid) {
+                    if is_same_data(&now, &stat) {
                         return Ok(now);
                     }
                     continue;

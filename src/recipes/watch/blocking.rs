@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use crate::client::Client;
 use crate::client::call::Call;
+use crate::client::call::read::Existence;
 use crate::client::call::wait::{CHECK_AFTER, Woken};
-use crate::client::op;
 use crate::client::watch::{Watch, WatchWait};
 use crate::deadline::Deadline;
 use crate::error::Result;
@@ -34,6 +34,8 @@ struct Memory {
     watch: Option<Watch>,
     /// When the watch was set.
     since: Option<Instant>,
+    /// The connection on which it was set. After a reconnect it does not report data that went back.
+    connection: u64,
     /// The session in which the state was read last, counted over the life of the client.
     epoch: Option<u64>,
     /// The state returned last: none yet, no node, or a node.
@@ -57,7 +59,7 @@ impl<S: Snapshot> BlockingWatch<S> {
         self.target.run(deadline, ("recv", "a change"), |call| {
             self.memory.lend(call, |memory| {
                 loop {
-                    memory.await_event(call)?;
+                    memory.await_event(&self.target.client, call)?;
                     let (state, mark) = self.read(memory, call)?;
                     if memory.is_new(mark) {
                         return Ok(state);
@@ -73,7 +75,7 @@ impl<S: Snapshot> BlockingWatch<S> {
         // A thread that is waiting has the memory, and gets the next state.
         let tried = self.target.try_run("try_recv", |call| {
             self.memory.lend(call, |memory| {
-                if memory.has_no_event() {
+                if memory.has_no_event(&self.target.client) {
                     return Ok(None);
                 }
                 let (state, mark) = self.read(memory, call)?;
@@ -94,7 +96,7 @@ impl<S: Snapshot> BlockingWatch<S> {
         self.target.run(deadline, ("wait_settled", "a change that lasts"), |call| {
             self.memory.lend(call, |memory| {
                 loop {
-                    memory.await_event(call)?;
+                    memory.await_event(&self.target.client, call)?;
                     let (mut state, mut mark) = self.read(memory, call)?;
                     let mut settled = Deadline::after(quiet);
                     loop {
@@ -135,7 +137,7 @@ impl<S: Snapshot> BlockingWatch<S> {
             if client.shared().epoch_and_state().0 == epoch {
                 let mark = state.as_ref().map(S::mark);
                 memory.note_read(watch, &mark);
-                memory.epoch = Some(epoch);
+                (memory.epoch, memory.connection) = (Some(epoch), client.shared().connection());
                 return Ok((state, mark));
             }
         }
@@ -149,8 +151,9 @@ impl<S: Snapshot> BlockingWatch<S> {
                 Err(error) if error.is_no_node() && !self.existing => {}
                 Err(error) => return Err(error),
             }
-            let exists = |watcher| op::Exists::new(path).watcher(watcher);
-            if let (None, watch) = call.watch(&self.target.client, exists)? {
+            if let (Existence::Absent, Some(watch)) =
+                call.watch_exists(&self.target.client, path)?
+            {
                 return Ok((None, watch));
             }
         }
@@ -169,8 +172,9 @@ impl Memory {
     }
 
     /// Whether the state is still the one returned last, as far as the watch has reported.
-    fn has_no_event(&self) -> bool {
-        if self.check_at().is_some_and(|at| at <= Instant::now()) {
+    fn has_no_event(&self, client: &Client) -> bool {
+        let has_reconnected = client.shared().connection() != self.connection;
+        if has_reconnected || self.check_at().is_some_and(|at| at <= Instant::now()) {
             return false;
         }
         let is_quiet = |watch: &Watch| watch.try_recv() == Err(WatchWait::Empty);
@@ -178,8 +182,8 @@ impl Memory {
     }
 
     /// Waits for the event of the watch, if one is set.
-    fn await_event(&self, call: &Call<'_>) -> Result<()> {
-        while self.has_no_event() {
+    fn await_event(&self, client: &Client, call: &Call<'_>) -> Result<()> {
+        while self.has_no_event(client) {
             call.wait_for_until(self.watch.as_ref().as_slice(), Deadline(self.check_at()))?;
         }
         Ok(())

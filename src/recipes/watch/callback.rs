@@ -24,6 +24,7 @@ use crate::client::call::background::Background;
 use crate::client::call::repeat::pause_after;
 use crate::client::call::wait::{CHECK_AFTER, UNREADABLE};
 use crate::client::op::{self, Operation};
+use crate::client::watch::states::StateListener;
 use crate::client::watch::{ArmedWatch, Watcher};
 use crate::error::{Error, Result};
 use crate::io::handoff::event::Event;
@@ -47,7 +48,9 @@ pub(crate) struct CallbackWatch<S: Snapshot> {
 
 struct Progress<S: Snapshot> {
     armed: Option<ArmedWatch>,
-    /// The request that sets the watch has not been answered yet.
+    /// Compares the state after each reconnect: the watch does not report data that went back.
+    listener: Option<StateListener>,
+    /// The request that sets the watch, or the `sync` before it, has not been answered yet.
     is_reading: bool,
     /// Before the next request, after a server refused the last one for now; grows until one
     /// answers.
@@ -85,6 +88,7 @@ impl<S: Snapshot> CallbackWatch<S> {
             stopped: AtomicBool::new(false),
             progress: Mutex::new(Progress {
                 armed: None,
+                listener: None,
                 is_reading: false,
                 pause: Duration::ZERO,
                 delivered: None,
@@ -93,6 +97,13 @@ impl<S: Snapshot> CallbackWatch<S> {
                 callback: Some(callback),
             }),
         });
+        let compared = Arc::downgrade(&watch);
+        let listener = client.add_listener(move |state| {
+            if let Some(watch) = compared.upgrade().filter(|_| state.is_connected()) {
+                watch.compare();
+            }
+        });
+        watch.progress.lock().listener = Some(listener);
         watch.submit_read()?;
         let checked = Arc::downgrade(&watch);
         let check = move || checked.upgrade().is_some_and(|watch| watch.check());
@@ -106,7 +117,7 @@ impl<S: Snapshot> CallbackWatch<S> {
         let mut progress = self.progress.lock();
         // Until the request is answered there is no watch that could be removed.
         let armed = if progress.is_reading { None } else { progress.armed.take() };
-        let garbage = (armed, progress.callback.take());
+        let garbage = (armed, progress.callback.take(), progress.listener.take());
         // Dropping what the user's callback owns may run any code, so not under the lock.
         drop(progress);
         drop(garbage);
@@ -115,29 +126,40 @@ impl<S: Snapshot> CallbackWatch<S> {
     /// Compares the state with the servers if that was not done for [`CHECK_AFTER`]. Does not wait.
     /// Returns false once the watch has ended.
     fn check(self: &Arc<Self>) -> bool {
+        let is_due = self.progress.lock().checked.elapsed() >= CHECK_AFTER;
+        if is_due && self.client.state().is_connected() {
+            self.compare();
+        }
+        !self.is_stopped()
+    }
+
+    /// Reads the node again if its stat differs from what was delivered. Does not wait.
+    fn compare(self: &Arc<Self>) {
         let mut progress = self.progress.lock();
-        if progress.checked.elapsed() < CHECK_AFTER || !self.client.state().is_connected() {
-            return !self.is_stopped();
+        if progress.is_reading || self.is_stopped() {
+            return;
         }
         progress.checked = Instant::now();
         drop(progress);
         let again = self.clone();
         let exists = op::Exists::new(self.path.to_string());
         let compare = move |found: Result<Option<Stat>>| {
-            if found.is_ok_and(|found| again.is_missed(found.as_ref())) {
+            if again.is_missed(&found) {
                 again.read();
             }
         };
-        // Fails only if the client has ended.
-        Background::submit_with(&self.client, Duration::ZERO, exists, compare).is_ok()
+        // Fails only if the client or the session has ended, which the watch reports too.
+        let _ = Background::submit_with(&self.client, Duration::ZERO, exists, compare);
     }
 
     /// Whether the node differs from what was delivered, and is not about to be read.
-    fn is_missed(&self, found: Option<&Stat>) -> bool {
+    fn is_missed(&self, found: &Result<Option<Stat>>) -> bool {
         let progress = self.progress.lock();
         let is_known = match (&progress.delivered, found) {
-            (Some(Delivered::State(Some(mark))), Some(stat)) => S::is_at(mark, stat),
-            (Some(Delivered::State(None)), None) => true,
+            (Some(Delivered::State(Some(mark))), Ok(Some(stat))) => S::is_at(mark, stat),
+            (Some(Delivered::State(None)), Ok(None)) => true,
+            // Newer servers refuse `exists` for a node that may not be read.
+            (_, Err(error)) => error.code() != Some(Code::NoAuth),
             _ => false,
         };
         !is_known && !progress.is_reading
@@ -176,7 +198,10 @@ impl<S: Snapshot> CallbackWatch<S> {
             again.read();
         };
         let sync = op::Sync::new(self.path.to_string());
-        let pause = self.progress.lock().pause;
+        let mut progress = self.progress.lock();
+        progress.is_reading = true;
+        let pause = progress.pause;
+        drop(progress);
         Background::submit_with(&self.client, pause, sync, synced).map(drop)
     }
 

@@ -24,6 +24,8 @@
 //!   no change is missed in between.
 //! * Each state is delivered once. Every write counts as a new state, even if the bytes are the
 //!   same; a reconnect does not.
+//! * If the servers are restored from a copy, or lose their data, the state that they have then is
+//!   delivered after the reconnect, even if it is older. So each reconnect costs a request.
 //!
 //! # What they do not promise
 //! * Every intermediate state: two writes in quick succession may be delivered as one.

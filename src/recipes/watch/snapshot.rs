@@ -23,15 +23,40 @@ pub(crate) trait Snapshot: Send + Sync + 'static {
 }
 
 /// Identifies a state of a node: two reads with equal marks have read the same state.
+///
+/// Each zxid comes with its time or, for the children, their version. The zxid alone is not enough:
+/// servers that have lost their data use it again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
-    /// The transaction that created the node: after a deletion the next node has another one.
-    pub(crate) czxid: i64,
-    /// The transaction of the last change.
-    pub(crate) zxid: i64,
+    /// The creation of the node: after a deletion the next node has another one.
+    created: (i64, i64),
+    /// The last change.
+    changed: (i64, i64),
     /// The names of the children, since `pzxid` stops changing once the parent has counted 2^31 of
     /// them. Empty for data.
-    pub(crate) names: Vec<String>,
+    names: Vec<String>,
+}
+
+impl Mark {
+    pub(crate) fn of_data(stat: &Stat) -> Self {
+        let (created, changed) = ((stat.czxid, stat.ctime_ms), (stat.mzxid, stat.mtime_ms));
+        Self { created, changed, names: Vec::new() }
+    }
+
+    /// Returns the mark of the children, without their names.
+    fn of_children(stat: &Stat) -> Self {
+        Self { changed: (stat.pzxid, stat.cversion.into()), ..Self::of_data(stat) }
+    }
+}
+
+/// Whether both stats are of one node, which was not deleted in between.
+pub(crate) fn is_same_node(one: &Stat, other: &Stat) -> bool {
+    Mark::of_data(one).created == Mark::of_data(other).created
+}
+
+/// Whether both stats are of one node, whose data was not set in between.
+pub(crate) fn is_same_data(one: &Stat, other: &Stat) -> bool {
+    Mark::of_data(one) == Mark::of_data(other)
 }
 
 /// The data of a node, as read by a [`DataWatch`](super::DataWatch) or a
@@ -71,11 +96,11 @@ impl Snapshot for Data {
     }
 
     fn mark(state: &NodeData) -> Mark {
-        Mark { czxid: state.stat.czxid, zxid: state.stat.mzxid, names: Vec::new() }
+        Mark::of_data(&state.stat)
     }
 
     fn is_at(mark: &Mark, stat: &Stat) -> bool {
-        (mark.czxid, mark.zxid) == (stat.czxid, stat.mzxid)
+        *mark == Mark::of_data(stat)
     }
 }
 
@@ -96,10 +121,11 @@ impl Snapshot for Children {
     }
 
     fn mark(state: &NodeChildren) -> Mark {
-        Mark { czxid: state.stat.czxid, zxid: state.stat.pzxid, names: state.names.clone() }
+        Mark { names: state.names.clone(), ..Mark::of_children(&state.stat) }
     }
 
     fn is_at(mark: &Mark, stat: &Stat) -> bool {
-        (mark.czxid, mark.zxid) == (stat.czxid, stat.pzxid)
+        let now = Mark::of_children(stat);
+        (mark.created, mark.changed) == (now.created, now.changed)
     }
 }

@@ -11,7 +11,10 @@
 //! the result counts. So events that come late or together do no harm, and a node that is missing
 //! was deleted.
 //!
-//! Servers before 3.6 have no persistent watches. There each node has two one-shot watches
+//! Servers send no event for a node that this client may not read at that moment. So every node is
+//! also compared with the server now and then.
+//!
+//! Some servers have no persistent watches. There each node has two one-shot watches
 //! ([`OneShotWatches`]), and each read sets the next one.
 //!
 //! With a pattern, only the nodes that match and those above them are read, and the order of
@@ -25,11 +28,11 @@ mod unreadable;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::wait::UNREPORTED;
+use crate::client::call::wait::{CHECK_AFTER, UNREPORTED};
 use crate::client::session::Session;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
@@ -44,6 +47,7 @@ use crate::recipes::cache::pattern::Pattern;
 use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::worker::Worker;
 use crate::session::features::ServerFeature;
+use crate::session::state::SessionState;
 use one_shot_watches::OneShotWatches;
 use persistent_watch::PersistentWatch;
 use unreadable::Unreadable;
@@ -222,15 +226,15 @@ impl TreeSync {
         self.seen.set(0);
         let mut watches = self.begin(&call.session(&self.client)?, call)?;
         self.tree.change(|tree| tree.queue = Some(watches.events().clone()));
-        let mut has_read = false;
+        let (mut has_read, mut check_at) = (false, self.next_check());
         loop {
             // The events of all transactions up to this one are in the queue already.
             let seen = self.seen.get();
-            let connection = watches.connection(&self.client);
+            let connection = self.client.shared().connection();
             // Under one lock: a change that was announced is in the queue, or the tree is not
             // fresh.
             let mut report = self.tree.change(|tree| {
-                let report = watches.report();
+                let report = watches.report(&self.client);
                 tree.is_fresh &= report.is_empty();
                 report
             });
@@ -242,12 +246,15 @@ impl TreeSync {
                 return Ok(());
             }
             let skipped = self.unreadable.borrow_mut().due(Instant::now());
-            if report.is_empty() && skipped.is_empty() {
+            let compares_all = report.is_incomplete || check_at.is_over();
+            if report.is_empty() && skipped.is_empty() && !compares_all {
                 self.tree.change(|tree| tree.fresh(seen, connection));
                 self.refused.set(Some(false));
-                // Until an event, or the time to try skipped nodes again.
+                // Until there is news, or it is time to read without any.
                 let (events, again) = (watches.events(), Deadline(self.unreadable.borrow().at));
-                call.sleep(&[events.waiters()], again, || events.has_news().then_some(()))?;
+                let lists = [events.waiters(), &self.client.shared().waiters];
+                let has_news = || events.has_news() || watches.is_incomplete(&self.client);
+                call.sleep(&lists, again.min(check_at), || has_news().then_some(()))?;
                 call.check()?;
                 continue;
             }
@@ -255,11 +262,12 @@ impl TreeSync {
             call.check()?;
             report.changed.extend(skipped);
             let session = self.client.session()?;
+            if compares_all {
+                watches.compare_all(self, &session, call)?;
+                check_at = self.next_check();
+            }
             match &mut watches {
                 Watches::Persistent(watch) => {
-                    if report.is_incomplete {
-                        watch.compare_all(self, &session, call)?;
-                    }
                     let changed = Vec::from_iter(report.changed);
                     let unread = self.unread_by_glob(&changed);
                     watch.read(self, &session, changed, call)?;
@@ -276,6 +284,12 @@ impl TreeSync {
         }
     }
 
+    /// Returns when to compare every node with the server, if nothing else makes that necessary.
+    fn next_check(&self) -> Deadline {
+        let nodes = u32::try_from(self.tree.lock().nodes.len()).unwrap_or(u32::MAX);
+        Deadline::after(CHECK_AFTER.max(CHECK_PER_NODE.saturating_mul(nodes)))
+    }
+
     /// Those of the nodes that a `Glob` which is being opened has not read.
     fn unread_by_glob(&self, paths: &[Arc<str>]) -> Vec<Arc<str>> {
         let tree = self.tree.lock();
@@ -289,7 +303,9 @@ impl TreeSync {
     fn begin(&self, session: &Session, call: &Call<'_>) -> Result<Watches> {
         // Or nodes that the server does not have yet would be reported as deleted.
         if self.pattern.is_some() || self.tree.lock().nodes.len() > 0 {
-            call.catch_up(session)?;
+            if let Some(zxid) = latest_zxid(session, call)? {
+                self.tree.change(|tree| tree.servers_are_at(zxid));
+            }
         }
         if session.knows(ServerFeature::PersistentWatches) {
             match PersistentWatch::set(&self.root, session, call) {
@@ -307,13 +323,25 @@ impl TreeSync {
     }
 }
 
+/// Waits until the server has caught up, and returns the last transaction of the ensemble. A server
+/// without a quorum does not know it.
+pub(super) fn latest_zxid(client: &Client, call: &Call<'_>) -> Result<Option<i64>> {
+    call.catch_up(client)?;
+    let zxid = client.last_zxid();
+    Ok((client.state() == SessionState::Connected && zxid > 0).then_some(zxid))
+}
+
 impl Watches {
-    /// Returns the last connection that has reported whether events are missing.
-    fn connection(&self, client: &Client) -> u64 {
+    /// Whether changes may be missing, although no event says so. A persistent watch gets an event
+    /// after each reconnect.
+    fn is_incomplete(&self, client: &Client) -> bool {
+        matches!(self, Self::OneShot(watches) if watches.has_reconnected(client))
+    }
+
+    fn compare_all(&mut self, sync: &TreeSync, session: &Session, call: &Call<'_>) -> Result<()> {
         match self {
-            Self::Persistent(_) => client.shared().connection(),
-            // None are: the server reports what such watches have missed.
-            Self::OneShot(_) => u64::MAX,
+            Self::OneShot(watches) => watches.compare_all(sync, session, call),
+            Self::Persistent(watch) => watch.compare_all(sync, session, call),
         }
     }
 
@@ -325,8 +353,8 @@ impl Watches {
     }
 
     /// Takes out the events that have arrived.
-    fn report(&mut self) -> Report {
-        let mut report = Report::default();
+    fn report(&mut self, client: &Client) -> Report {
+        let mut report = Report { is_incomplete: self.is_incomplete(client), ..Report::default() };
         loop {
             let event = match self {
                 Self::Persistent(watch) => watch.try_recv(),
@@ -344,6 +372,10 @@ impl Watches {
 
 /// The number of nodes that are read at a time.
 const WINDOW: usize = 1024;
+
+/// The time between two comparisons of all nodes, for each node. This limits a large cache to 100
+/// reads per second on average.
+const CHECK_PER_NODE: Duration = Duration::from_millis(10);
 
 /// The size in bytes from which data is not read again to find out whether it has changed.
 const LARGE: i32 = 1024;

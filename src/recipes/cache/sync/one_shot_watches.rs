@@ -1,25 +1,26 @@
-//! Two one-shot watches for each node, for servers before 3.6: one on its data, one on its
-//! children. If the root does not exist, one watch waits for its creation.
+//! Two one-shot watches for each node, for servers without persistent watches: one on its data, one
+//! on its children. If the root does not exist, one watch waits for its creation.
 //!
 //! Each known node is watched, or its event is in the queue and it is about to be visited. A visit
 //! reads what is not watched, which sets the next watch in the same request, and then visits the
 //! children that it did not know. So the creation or deletion of a child is reported by the watch
 //! of its parent, or shows in the list that came with that watch.
 //!
-//! After a reconnect nothing has to be read: the client sets such watches again, and the server
-//! reports what they have missed.
+//! After a reconnect the client sets such watches again, and the server reports what they have
+//! missed. But it does not report data that went back, so [`OneShotWatches::compare_all`] lists
+//! every node.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use super::{TreeSync, WINDOW};
-use crate::client::Pending;
 use crate::client::call::Call;
 use crate::client::chroot::Chroot;
 use crate::client::op;
 use crate::client::session::Session;
 use crate::client::watch::ArmedWatch;
 use crate::client::watch::queue::WatchQueue;
+use crate::client::{Client, Pending};
 use crate::error::{Error, Result};
 use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::child_names::ChildNames;
@@ -33,6 +34,8 @@ pub(super) struct OneShotWatches {
     chroot: Chroot,
     /// By path: those of the nodes that exist, and of the root.
     armed: HashMap<Arc<str>, Armed>,
+    /// The connection on which the last visit of all nodes got its first answer.
+    connection: Option<u64>,
 }
 
 #[derive(Default)]
@@ -66,7 +69,7 @@ enum Found<T> {
 impl OneShotWatches {
     pub(super) fn new(session: &Session) -> Self {
         let chroot = session.scope().chroot.clone();
-        Self { watch_queue: WatchQueue::new(), chroot, armed: HashMap::new() }
+        Self { watch_queue: WatchQueue::new(), chroot, armed: HashMap::new(), connection: None }
     }
 
     /// The next event. Its watch has ended with it.
@@ -97,6 +100,29 @@ impl OneShotWatches {
         self.visit(sync, session, [sync.root.clone()].into(), call)?;
         sync.tree.change(|tree| tree.keep_only(|path| self.armed.contains_key(path)));
         Ok(())
+    }
+
+    /// Whether the client has reconnected since all nodes were visited.
+    pub(super) fn has_reconnected(&self, client: &Client) -> bool {
+        self.connection != Some(client.shared().connection())
+    }
+
+    /// Compares every node with the server, by one request each, and reads what has changed.
+    pub(super) fn compare_all(
+        &mut self,
+        sync: &TreeSync,
+        session: &Session,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        let take = |(path, armed): (&Arc<str>, &mut Armed)| match sync.leads(path) {
+            true => armed.children.take(),
+            false => armed.data.take(),
+        };
+        // Kept until the new watches are set, or each would cost a request to remove it.
+        let _replaced: Vec<_> = self.armed.iter_mut().filter_map(take).collect();
+        self.connection = None;
+        let paths = self.armed.keys().chain([&sync.root]).cloned().collect();
+        self.visit(sync, session, paths, call)
     }
 
     /// Reads these nodes and the new ones below them.
@@ -131,6 +157,9 @@ impl OneShotWatches {
                 continue;
             }
             let lost = matches!(data, Found::Unknown) || matches!(children, Found::Unknown);
+            if !lost {
+                self.connection.get_or_insert_with(|| session.shared().connection());
+            }
             // Created again between the two reads: read it again. If it was deleted between them,
             // the event of the first read's watch names it.
             let again = matches!((&data, &children), (Found::NoNode, Found::Answer(_)));
@@ -150,6 +179,12 @@ impl OneShotWatches {
             let armed = self.armed.entry(path.clone()).or_default();
             armed.data = data_watch.or_else(|| armed.data.take());
             armed.children = children_watch.or_else(|| armed.children.take());
+            // The list has the stat too, and may show a change that the watch has not reported.
+            let is_outdated = matches!((&data, &children), (Found::Watched, Found::Answer((_, stat)))
+                if !sync.tree.lock().has_data(&path, stat));
+            if is_outdated {
+                armed.data = None;
+            }
             if let Found::Answer((data, stat)) = data {
                 gone.remove(&path);
                 sync.tree.change(|tree| sync.put(tree, &path, data, stat));
@@ -159,7 +194,7 @@ impl OneShotWatches {
                 let below = sync.children(&path, &names);
                 waiting.extend(below.filter(|child| !self.armed.contains_key(child)));
             }
-            if again || lost {
+            if again || lost || is_outdated {
                 waiting.push_back(path);
             }
         }

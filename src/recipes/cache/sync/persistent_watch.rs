@@ -21,8 +21,6 @@ use crate::io::handoff::watch_events::WatchEvents;
 use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
-use crate::proto::stat::Stat;
-use crate::recipes::cache::nodes::CachedNode;
 use crate::session::event::WatchedEvent;
 
 pub(super) struct PersistentWatch {
@@ -134,9 +132,7 @@ impl PersistentWatch {
                 sync.listed(tree, &path, &stat);
                 tree.keep_children(&path, &names);
                 below.extend(sync.children(&path, &names));
-                let known = tree.nodes.get(&path).map(CachedNode::stat);
-                let is_same = |old: Stat| (old.czxid, old.mzxid) == (stat.czxid, stat.mzxid);
-                if !known.is_some_and(is_same) {
+                if !tree.has_data(&path, &stat) {
                     changed.push(path);
                 }
             }

@@ -14,7 +14,7 @@ use crate::proto::stat::Stat;
 use crate::recipes::cache::history::History;
 use crate::recipes::cache::nodes::{CachedNode, Nodes};
 use crate::recipes::common::monitor::Monitor;
-use crate::recipes::watch::snapshot::NodeData;
+use crate::recipes::watch::snapshot::{NodeData, is_same_data, is_same_node};
 
 /// A change of a node in a [`Cache`](crate::recipes::Cache).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,6 +48,8 @@ pub enum CacheEvent {
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
     pub(crate) nodes: Nodes,
+    /// How many times a node was stored or removed.
+    pub(crate) changes: u64,
     /// Everything was read once. A tree that changes all the time gets this far, but is never
     /// fresh.
     pub(crate) is_filled: bool,
@@ -75,19 +77,25 @@ impl Tree {
         self.listeners.retain(|listener| listener.send(event.clone()).is_ok());
     }
 
-    /// Stores what was read of a node. It is never older than what is there: one thread reads.
+    /// Whether the stored data of a node is that of this stat.
+    pub(super) fn has_data(&self, path: &str, stat: &Stat) -> bool {
+        self.nodes.get(path).is_some_and(|node| is_same_data(&node.stat(), stat))
+    }
+
+    /// Stores what was read of a node. One thread reads, so it replaces what was read earlier.
     pub(super) fn put(&mut self, path: &Arc<str>, data: Vec<u8>, stat: Stat) {
         let node = CachedNode::new(path, data, stat);
         let new = (!self.listeners.is_empty()).then(|| node.data());
         let before = self.nodes.put(node);
+        self.changes += 1;
         if let Some(history) = &mut self.history {
             history.put(path, before.as_ref().map(CachedNode::stat), stat);
         }
         let Some(node) = new else { return };
         let path = path.clone();
         let event = match before.map(|before| (before.stat(), before)) {
-            Some((old, _)) if old.czxid != stat.czxid => CacheEvent::Created { path, node },
-            Some((old, _)) if old.mzxid == stat.mzxid => return,
+            Some((old, _)) if !is_same_node(&old, &stat) => CacheEvent::Created { path, node },
+            Some((old, _)) if is_same_data(&old, &stat) => return,
             Some((_, before)) => CacheEvent::Changed { path, before: before.data(), node },
             None => CacheEvent::Created { path, node },
         };
@@ -96,6 +104,7 @@ impl Tree {
 
     pub(super) fn remove(&mut self, path: &str) {
         let Some(before) = self.nodes.remove(path) else { return };
+        self.changes += 1;
         if let Some(history) = &mut self.history {
             history.remove(&before.path(), before.stat());
         }
@@ -148,6 +157,13 @@ impl Tree {
         self.is_filled = true;
         if let Some(history) = &mut self.history {
             history.filled();
+        }
+    }
+
+    /// Notes the last transaction of the servers, at the start of a session.
+    pub(super) fn servers_are_at(&mut self, zxid: i64) {
+        if let Some(history) = &mut self.history {
+            history.servers_are_at(zxid);
         }
     }
 
