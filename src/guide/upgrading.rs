@@ -15,7 +15,7 @@
 //! | `GroupMember::members` as a map | a `Vec` of [`membership::Member`], with `identifier` and `data` |
 //! | `partition.wait_change(timeout)` | [`wait_change`](membership::Partition::wait_change)`(&PartitionState::Acquired, timeout)`, which returns `None` if nothing has changed |
 //! | `item.priority` as an `i32` | an `Option<i32>`. `None` replaces `i32::MIN` in Curator's layout, and 0 in a simple queue |
-//! | `queue.put(&data)` with a `&Vec<u8>`, a `&String`, an `Arc<[u8]>` or another `AsRef<[u8]>`; also `put_timeout` and `try_put` | `queue.put(&data[..])`, or pass a `Vec<u8>` or a `String` by value |
+//! | `queue.put(data)` with a generic `AsRef<[u8]>`, or a type that [`queue::IntoItem`] does not list; also `put_timeout` and `try_put` | `queue.put(AsRef::<[u8]>::as_ref(&data))` |
 //! | another crate's byte type for `auth`, `add_auth` or `SessionCredentials::new` | `Vec::from(bytes)` |
 //! | `configuration.on_change(f)` where a `()` is expected | `let _ = configuration.on_change(f);` after a deprecated constructor. After `open`, keep the result |
 //! | `GlobChange::Deleted { path, before }` | `Deleted { path, stat }`. Keep the data yourself if you need it |
@@ -26,15 +26,13 @@
 //!
 //! ```no_run
 //! use std::time::Duration;
-//! use zookeeper_blocking::recipes::{DataWatch, Lease, Queue};
+//! use zookeeper_blocking::recipes::{DataWatch, Lease};
 //! use zookeeper_blocking::{Client, op};
 //!
 //! let zk = Client::connect("localhost:2181")?;
 //! let minute = Duration::from_secs(60);
 //! let lease = Lease::new(&zk, "/app/lease", minute)?.identifier("worker 7");
 //! let subscription = DataWatch::new(&zk, "/app/colour")?.on_change(|node| println!("{node:?}"))?;
-//! let job = String::from("resize 7.png");
-//! Queue::new(&zk, "/app/jobs")?.put(&job[..])?;
 //! let names: Vec<String> = Vec::from(zk.call(op::GetChildren::new("/app"))?);
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```
@@ -68,7 +66,6 @@
 //! |---|---|---|
 //! | a retry could continue in the next session | it ends with its session | set [`RetryPolicy::through_expiry`] |
 //! | `NoAuth` was the last call of the callback of a `DataWatch` or `ChildrenWatch` | it is called again when the node may be read | drop the subscription to end it |
-//! | `add_auth` after `connect` worked on servers that enforce authentication | `connect` fails there | pass the credentials to [`ClientBuilder::auth`] |
 //! | an empty transaction or `MultiRead` was `Error::Invalid` | it succeeds | check for emptiness yourself |
 //! | `h1:2181/app,h2:2181/app` connected, with a wrong chroot | `Error::Invalid` | write the chroot once, at the end |
 //! | a sequential `create("/")` in the chroot `/app` made `/app0000000000` | it creates a node inside the chroot | create `/app` without the chroot |
@@ -81,10 +78,11 @@
 //! | a cache ended with `NoAuth` at a node that it may not read | it leaves the node out, and logs a warning | check the ACLs |
 //! | an empty name of a lease's holder was `Error::Invalid` | an empty identifier means a random one | check for emptiness yourself |
 //! | in Curator's queue layout, no priority ranked as `i32::MIN` | it ranks before that | give each item a priority |
+//! | with container parents, the node of an empty queue was removed | it stays | delete it when no consumer is left |
 //! | a failed item of a delay queue kept its time | it goes behind the items that are due | retry inside the handler to keep the order |
 //! | [`At::op`] and the texts of errors | some differ, such as `acquire_timeout` for `acquire` | match on the variant, or on [`Error::code`] |
 
 #[cfg(doc)]
-use crate::recipes::{Configuration, DataWatch, Lease, lock, membership, watch};
+use crate::recipes::{Configuration, DataWatch, Lease, lock, membership, queue, watch};
 #[cfg(doc)]
 use crate::{At, ChildNames, Client, ClientBuilder, Error, FailedHost, RecipeError, RetryPolicy};

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! read the item ─▶ one transaction: make the hold, write it again, write the item again
-//!                                   └ version 1, unlike others' ┘  └ a version nobody has seen
+//!                                   └ a version above others' 0 ┘  └ a version nobody has seen
 //! ```
 //!
 //! For several items, up to a hundred, each step is done for all at once.
@@ -17,7 +17,7 @@ use crate::error::{At, Error, RecipeError, Result};
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::name_style::NameStyle;
-use crate::recipes::common::named_node::{Making, NamedNode};
+use crate::recipes::common::named_node::{Making, NamedNode, WRITTEN_TWICE};
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::curator_format;
 use crate::recipes::queue::held_item::HeldItem;
@@ -39,6 +39,7 @@ impl Holding<'_> {
     /// to be old.
     pub(crate) fn hold(&self, free: Vec<Entry>, most: usize) -> Result<Vec<HeldItem>> {
         let most = most.min(MOST_AT_ONCE);
+        let check = self.entries.directory.check(&self.entries.target, self.session, self.call)?;
         let mut held = Vec::new();
         let mut free = free.into_iter();
         let mut is_blocked = false;
@@ -73,11 +74,11 @@ impl Holding<'_> {
             let mut attempts = Vec::with_capacity(all_found.len());
             for found in all_found {
                 let is_rewritten = found.whole.len() <= MOST_REWRITTEN;
-                attempts.push(self.attempt(found, is_rewritten)?);
+                attempts.push(self.attempt(found, is_rewritten, &check)?);
             }
             for attempt in attempts {
                 // It may have been lost while this waited for the answer.
-                held.extend(self.finish(attempt)?.filter(HeldItem::is_held));
+                held.extend(self.finish(attempt, &check)?.filter(HeldItem::is_held));
             }
             in_vain += usize::from(held.len() == before);
         }
@@ -114,12 +115,18 @@ impl Holding<'_> {
         };
         let item = first.to_vec();
         let rest = (!rest.is_empty()).then(|| curator_format::pack(rest));
-        let (entry, version) = (entry.clone(), stat.version);
-        Ok(Some(Found { path, entry, version, whole, item, rest }))
+        let (entry, version, hold_version) =
+            (entry.clone(), stat.version, hold_version(entry, &stat));
+        Ok(Some(Found { path, entry, version, hold_version, whole, item, rest }))
     }
 
-    /// Sends the transaction that makes the hold.
-    fn attempt(&self, found: Found, is_rewritten: bool) -> Result<Attempt> {
+    /// Sends the transaction that makes the hold, if `check` passes.
+    fn attempt(
+        &self,
+        found: Found,
+        is_rewritten: bool,
+        check: &Transaction<'static>,
+    ) -> Result<Attempt> {
         // Kazoo has one mark per consumer; here threads of one session compete as well.
         let mark = NameStyle::Kazoo.unique("");
         let hold = self.taken.below(&found.entry.name);
@@ -128,19 +135,24 @@ impl Holding<'_> {
             true => Transaction::new().set_data(path, found.whole.clone(), found.version),
             false => Transaction::new().check(path, found.version),
         };
+        let write = |own: Transaction<'static>, version: i32| {
+            own.set_data(hold.clone(), mark.clone().into_bytes(), version)
+        };
+        let own = (WRITTEN_TWICE..found.hold_version).fold(own.and(check.clone()), write);
         let making =
             NamedNode::begin(self.taken, self.session, &hold, mark.as_bytes(), own, self.call)?;
         Ok(Attempt { making, found, is_rewritten })
     }
 
     /// The held item, or `None` if another consumer was first.
-    fn finish(&self, attempt: Attempt) -> Result<Option<HeldItem>> {
+    fn finish(&self, attempt: Attempt, check: &Transaction<'static>) -> Result<Option<HeldItem>> {
         let Attempt { making, found, is_rewritten } = attempt;
         match making.finish(self.taken, self.call) {
             Ok(hold) => Ok(hold.map(|hold| HeldItem {
                 // A cancel of those who wait for items is none of an item that is held.
                 target: self.target.apart(),
                 hold,
+                hold_version: found.hold_version,
                 path: found.path,
                 version: found.version.wrapping_add(i32::from(is_rewritten)),
                 item: self.entries.kind.item(&found.entry, found.item),
@@ -148,17 +160,27 @@ impl Holding<'_> {
                 kind: self.entries.kind,
                 rest: found.rest,
             })),
-            // Consumed, or held and given back, since it was listed.
-            Err(Error::Transaction { index: 2, code: Code::NoNode | Code::BadVersion, .. }) => {
-                Ok(None)
-            }
+            // Consumed, or held and given back, or deleted with the queue, since it was listed.
+            Err(Error::Transaction {
+                index: 2 | 3, code: Code::NoNode | Code::BadVersion, ..
+            }) => Ok(None),
             Err(Error::Transaction { index: 2, code: Code::NoAuth, .. }) if is_rewritten => {
-                let attempt = self.attempt(found, false)?;
-                self.finish(attempt)
+                let attempt = self.attempt(found, false, check)?;
+                self.finish(attempt, check)
             }
             Err(error) => Err(error),
         }
     }
+}
+
+/// Returns the version for the hold of an item.
+///
+/// After a purge, another consumer may hold a new item with the same name and version. The version
+/// of the hold tells the two apart. Each step of it costs an operation, so this is done only for the
+/// numbers that a new queue soon reaches.
+fn hold_version(entry: &Entry, item: &Stat) -> i32 {
+    let steps = if entry.sequence < FIRST_NUMBERS { item.czxid & 15 } else { 0 };
+    WRITTEN_TWICE + i32::try_from(steps).unwrap_or(0)
 }
 
 /// An item that nobody held when it was listed.
@@ -166,6 +188,7 @@ struct Found {
     path: String,
     entry: Entry,
     version: i32,
+    hold_version: i32,
     /// The content of its node: the item, and others that were put with it.
     whole: Vec<u8>,
     item: Vec<u8>,
@@ -184,6 +207,9 @@ const AT_ONCE: usize = 100;
 
 /// After how many rounds in which others were faster the items have to be listed again.
 const MOST_IN_VAIN: usize = 16;
+
+/// How many numbers count as the first ones in [`hold_version`].
+const FIRST_NUMBERS: u32 = 1_000;
 
 /// Larger items are not written again when they are held.
 const MOST_REWRITTEN: usize = 64 * 1024;

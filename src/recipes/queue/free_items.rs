@@ -79,7 +79,7 @@ impl FreeItems {
         let try_in = |session: &Session, call: &Call<'_>| {
             loop {
                 let is_any_ready = |free: &Vec<Entry>| self.entries.count_ready(free) > 0;
-                let list = || self.free(session, call);
+                let list = || self.entries.with_first(session, call, || self.free(session, call));
                 let mut free = call.find(session, is_any_ready, list)?;
                 free.truncate(self.entries.count_ready(&free));
                 if free.is_empty() || most == 0 {
@@ -98,14 +98,16 @@ impl FreeItems {
     }
 
     fn get_in(&self, session: &Session, most: usize, call: &Call<'_>) -> Result<Vec<HeldItem>> {
+        let list = || self.free(session, call);
+        let mut first = Some(self.entries.with_first(session, call, list));
         loop {
-            let mut free = self.free(session, call)?;
+            let mut free = first.take().unwrap_or_else(list)?;
             // Watches only if there is something to wait for: removing them costs two requests.
             let mut watches = None;
             if self.entries.count_ready(&free) == 0 {
-                let (taken, given_back) = self.watched(&self.taken, session, call)?;
-                let (entries, came) = self.watched(&self.entries.target, session, call)?;
-                free = self.free_of(&entries, &taken);
+                let (taken, given_back) = self.watch_holds(session, call)?;
+                let (entries, came) = self.entries.watched(session, call)?;
+                free = free_of(entries, &taken);
                 watches = Some((given_back, came));
             }
             if let Some((given_back, came)) = &watches {
@@ -129,21 +131,18 @@ impl FreeItems {
     /// The items that nobody holds, first to be served first. One round trip.
     fn free(&self, session: &Session, call: &Call<'_>) -> Result<Vec<Entry>> {
         call.repeat(session, Repeat::Read, |session| {
-            let list = |target: &Target| call.submit(session, op::GetChildren::new(&*target.path));
             // In this order: an item that is consumed in between is in neither list.
-            let (taken, entries) = (list(&self.taken)?, list(&self.entries.target)?);
+            let taken = call.submit(session, op::GetChildren::new(&*self.taken.path))?;
+            let entries = op::GetChildrenWithStat::new(&*self.entries.target.path);
+            let entries = call.submit(session, entries)?;
             let taken = none_if_missing(call.wait(taken))?;
-            Ok(self.free_of(&none_if_missing(call.wait(entries))?, &taken))
+            Ok(free_of(self.entries.ordered(call.wait(entries))?, &taken))
         })
     }
 
-    /// The children of a directory, which is made if it is missing, and a watch on them.
-    fn watched(
-        &self,
-        target: &Target,
-        session: &Session,
-        call: &Call<'_>,
-    ) -> Result<(ChildNames, Watch)> {
+    /// Lists the holds and leaves a watch on their parent, which is created if it is missing.
+    fn watch_holds(&self, session: &Session, call: &Call<'_>) -> Result<(ChildNames, Watch)> {
+        let target = &self.taken;
         loop {
             let list = |watcher| op::GetChildren::new(&*target.path).watcher(watcher);
             match call.watch(session, list) {
@@ -158,14 +157,6 @@ impl FreeItems {
     fn holding<'a>(&'a self, session: &'a Session, call: &'a Call<'a>) -> Holding<'a> {
         let Self { target, entries, taken } = self;
         Holding { target, entries, taken, session, call }
-    }
-
-    /// The items that nobody holds, first to be served first.
-    fn free_of(&self, entries: &ChildNames, taken: &ChildNames) -> Vec<Entry> {
-        let taken: HashSet<&str> = taken.iter().collect();
-        let mut free = self.entries.kind.ordered(entries);
-        free.retain(|entry| !taken.contains(entry.name.as_str()));
-        free
     }
 }
 
@@ -202,6 +193,13 @@ impl Supply<HeldItem> for FreeItems {
             Some(ErrorMode::Requeue) => item.move_to_end(),
         }
     }
+}
+
+/// Returns the items that nobody holds.
+fn free_of(mut entries: Vec<Entry>, taken: &ChildNames) -> Vec<Entry> {
+    let taken: HashSet<&str> = taken.iter().collect();
+    entries.retain(|entry| !taken.contains(entry.name.as_str()));
+    entries
 }
 
 fn none_if_missing(listed: Result<ChildNames>) -> Result<ChildNames> {

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::client::call::Call;
+use crate::client::call::read::Existence;
 use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, CreateMode};
 use crate::client::session::Session;
@@ -12,7 +13,7 @@ use crate::io::session_lease::Loss;
 use crate::path;
 use crate::proto::code::Code;
 use crate::recipes::common::clock;
-use crate::recipes::common::named_node::{NamedNode, WRITTEN_TWICE};
+use crate::recipes::common::named_node::NamedNode;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::kind::{Entry, QueueKind, due_prefix};
@@ -36,6 +37,7 @@ use crate::recipes::queue::renewal::renew_if_due;
 pub struct HeldItem {
     pub(crate) target: Target,
     pub(crate) hold: NamedNode,
+    pub(crate) hold_version: i32,
     pub(crate) path: String,
     /// The version of the item's node since it is held.
     pub(crate) version: i32,
@@ -103,7 +105,7 @@ impl HeldItem {
         let transaction = self.hold.session.transaction();
         transaction
             .check_hold(&*self.path, self.version)
-            .check_hold(&*self.hold.path, WRITTEN_TWICE)
+            .check_hold(&*self.hold.path, self.hold_version)
     }
 
     /// Removes the item from the queue for good. Waits up to the client's call timeout.
@@ -142,7 +144,7 @@ impl HeldItem {
                         Some(rest) => own.set_data(item, rest.as_slice(), self.version),
                         None => own.delete(item, self.version),
                     };
-                    own.delete(hold, WRITTEN_TWICE).and(more.clone())
+                    own.delete(hold, self.hold_version).and(more.clone())
                 };
                 let error = match call.write(&session, consume(), Repeat::IfNotApplied) {
                     Ok(results) => {
@@ -165,8 +167,11 @@ impl HeldItem {
                     continue;
                 }
                 // A node that is younger than the hold is another item of the same name.
-                let left = call.read(&session, op::Exists::new(item))?;
-                let left = left.filter(|left| left.czxid < self.hold.czxid);
+                let left = call.exists(&session, item)?;
+                if left == Existence::Hidden {
+                    return Err(error);
+                }
+                let left = left.stat().filter(|left| left.czxid < self.hold.czxid);
                 if left.is_some_and(|left| self.rest.is_none() || left.version == self.version) {
                     call.resolved();
                     return Err(call.error(RecipeError::NotHeld));
@@ -228,7 +233,7 @@ impl HeldItem {
     fn delete_hold(&mut self, call: &Call<'_>) -> Result<()> {
         loop {
             let own = Transaction::new().check(self.path.as_str(), self.version);
-            let own = own.delete(&*self.hold.path, WRITTEN_TWICE);
+            let own = own.delete(&*self.hold.path, self.hold_version);
             // If this ends early, the drop of the hold goes on.
             match call.auxiliary().write(&self.hold.session, own, Repeat::IfNotApplied) {
                 Ok(_) => break,
@@ -251,8 +256,8 @@ impl HeldItem {
     /// Whether the node of this very hold exists, after all earlier requests.
     fn has_node(&self, call: &Call<'_>) -> Result<bool> {
         let NamedNode { session, path, czxid, .. } = &self.hold;
-        let found = call.up_to_date(session, || call.read(session, op::Exists::new(&**path)))?;
-        Ok(found.is_some_and(|stat| stat.czxid == *czxid))
+        let found = call.up_to_date(session, || call.exists(session, path))?;
+        Ok(found.may_be(*czxid))
     }
 }
 

@@ -1,5 +1,8 @@
 //! `Item`: what is put into a queue and taken out of it.
 
+use std::borrow::Cow;
+use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use crate::recipes::common::clock;
@@ -73,3 +76,33 @@ impl<D: Into<Vec<u8>>> From<D> for Item {
         Self::new(data)
     }
 }
+
+/// What a queue's `put` accepts: everything that converts to an [`Item`], and also borrowed or
+/// shared bytes such as a `&Vec<u8>`, a `&String` or an `Arc<[u8]>`, which it copies.
+///
+/// The compiler infers `Via`. It only keeps the two kinds of implementations apart.
+pub trait IntoItem<Via> {
+    /// Converts the value.
+    fn into_item(self) -> Item;
+}
+
+impl<T: Into<Item>> IntoItem<Item> for T {
+    fn into_item(self) -> Item {
+        self.into()
+    }
+}
+
+/// These cannot implement `From`, because the standard library may one day convert them to a
+/// `Vec<u8>`. Nor can all of `AsRef<[u8]>` be here: then `Via` would be ambiguous for a `&str`.
+macro_rules! copied_into_item {
+    ($($bytes:ty),*) => {$(
+        impl IntoItem<Vec<u8>> for $bytes {
+            fn into_item(self) -> Item {
+                Item::new(&self[..])
+            }
+        }
+    )*};
+}
+
+copied_into_item!(&Vec<u8>, &String, &&[u8], &&str, &Box<[u8]>, &Cow<'_, [u8]>);
+copied_into_item!(Arc<[u8]>, &Arc<[u8]>, Rc<[u8]>, &Rc<[u8]>);

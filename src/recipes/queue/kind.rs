@@ -74,7 +74,7 @@ impl QueueKind {
     /// put into a queue of this kind.
     pub(crate) fn prefix(self, item: &Item) -> Result<String, &'static str> {
         let Item { priority, due, id, .. } = item;
-        if priority.is_some() && !matches!(self, Self::Priority | Self::CuratorPriority) {
+        if priority.is_some() && !self.has_priorities() {
             return Err("the items of this queue have no priorities (see QueueKind)");
         }
         if due.is_some() && self != Self::Delay {
@@ -104,6 +104,10 @@ impl QueueKind {
             },
             Self::Simple => Ok("qn-".to_owned()),
         }
+    }
+
+    pub(crate) fn has_priorities(self) -> bool {
+        matches!(self, Self::Priority | Self::CuratorPriority)
     }
 
     /// The id as it stands in names; or why it cannot be one.
@@ -184,7 +188,7 @@ impl QueueKind {
 pub(crate) struct Entry {
     /// The priority, or when it is due.
     pub(crate) rank: i64,
-    sequence: u32,
+    pub(crate) sequence: u32,
     pub(crate) name: String,
 }
 

@@ -19,7 +19,7 @@ use crate::recipes::common::target::Target;
 use crate::recipes::queue::consumer::ConsumerBuilder;
 use crate::recipes::queue::free_items::FreeItems;
 use crate::recipes::queue::held_item::HeldItem;
-use crate::recipes::queue::item::Item;
+use crate::recipes::queue::item::{IntoItem, Item};
 use crate::recipes::queue::kind::QueueKind;
 use crate::recipes::queue::take::Items;
 
@@ -37,8 +37,8 @@ use crate::recipes::queue::take::Items;
 /// * That an item is processed only once. A consumer whose session has expired may still be working
 ///   when another one gets the item. So check [`is_held`](HeldItem::is_held), and write to
 ///   ZooKeeper itself within [`consume_with`](HeldItem::consume_with).
-/// * Fairness among consumers, unlimited length, and to notice that the queue's node is deleted and
-///   created again during a call; see [`Queue`](super::Queue).
+/// * Fairness among consumers, unlimited length, and to notice in every case that the queue's node
+///   is deleted and created again; see [`Queue`](super::Queue).
 ///
 /// ```no_run
 /// use zookeeper_blocking::{Client, recipes::LockingQueue};
@@ -59,7 +59,7 @@ use crate::recipes::queue::take::Items;
 ///
 /// # Cost
 /// A put costs one round trip, `get` three (for up to a hundred items at a time), and `consume`
-/// one.
+/// one. The first `get` from a new queue costs one more.
 #[derive(Clone)]
 pub struct LockingQueue {
     pub(crate) holds: FreeItems,
@@ -136,24 +136,28 @@ impl LockingQueue {
     ///
     /// # Errors
     /// See [`Queue::put`](super::Queue::put).
-    pub fn put(&self, item: impl Into<Item>) -> Result<String> {
-        self.holds.entries.put_one(item.into(), self.holds.target.deadline())
+    pub fn put<Via>(&self, item: impl IntoItem<Via>) -> Result<String> {
+        self.holds.entries.put_one(item.into_item(), self.holds.target.deadline())
     }
 
     /// Like [`put`](Self::put), but waits for room up to `timeout`.
     ///
     /// # Errors
     /// See [`put`](Self::put).
-    pub fn put_timeout(&self, item: impl Into<Item>, timeout: Duration) -> Result<String> {
-        self.holds.entries.put_one(item.into(), Deadline::after(timeout))
+    pub fn put_timeout<Via>(&self, item: impl IntoItem<Via>, timeout: Duration) -> Result<String> {
+        self.holds.entries.put_one(item.into_item(), Deadline::after(timeout))
     }
 
     /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now.
     ///
     /// # Errors
     /// See [`put`](Self::put).
-    pub fn try_put(&self, item: impl Into<Item>) -> Result<Option<String>> {
-        Ok(self.holds.entries.try_put([item.into()])?.and_then(|names| names.into_iter().next()))
+    pub fn try_put<Via>(&self, item: impl IntoItem<Via>) -> Result<Option<String>> {
+        Ok(self
+            .holds
+            .entries
+            .try_put([item.into_item()])?
+            .and_then(|names| names.into_iter().next()))
     }
 
     /// Puts several items, all or none: see [`Queue::put_many`](super::Queue::put_many).

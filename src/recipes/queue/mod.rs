@@ -47,6 +47,25 @@
 //! Each put with a limit rewrites the queue's node with the same data, so it needs write permission
 //! for that node. It costs two round trips, and one more each time another put was faster.
 //!
+//! # Deleting a queue that is in use
+//!
+//! If the node of a queue is deleted and created again, the names of its items repeat. So this
+//! crate never creates that node as a container, even
+//! [with container parents](crate::Client::with_container_parents). But an operator may purge the
+//! queue, and another program may have created the node as a container.
+//!
+//! A consumer must then not remove a new item in place of the old one that it has read. To notice
+//! the new node, the first consumer writes the node once, with the same data, and all consumers
+//! check its version. That fails in these cases:
+//! * The queue is bounded, another program writes its node, or no consumer may write it.
+//! * A consumer's request is delayed until another consumer has started on the new node.
+//! * A consumer still holds an old item while another one holds the new item of that name. For the
+//!   first 1,000 numbers, the versions of the two holds differ 15 times out of 16.
+//!
+//! Then the new item is lost, and the old one may be delivered twice. To purge a queue safely,
+//! delete its items and keep its node. If the node is a container, stop the consumers, let the
+//! server remove it, and create it as a persistent node.
+//!
 //! # Retries and dead letters
 //!
 //! A queue does not count how often an item has failed. To limit the attempts, store their number
@@ -80,6 +99,7 @@ pub(crate) mod acquire;
 pub(crate) mod consumer;
 pub(crate) mod consumer_error;
 pub(crate) mod curator_format;
+pub(crate) mod directory;
 pub(crate) mod free_items;
 pub(crate) mod held_item;
 pub(crate) mod item;
@@ -93,7 +113,7 @@ pub(crate) mod take;
 pub use consumer::{Consumer, ConsumerBuilder};
 pub use consumer_error::{ConsumerError, ErrorMode};
 pub use held_item::HeldItem;
-pub use item::Item;
+pub use item::{IntoItem, Item};
 pub use kind::QueueKind;
 pub use locking::LockingQueue;
 pub use plain::Queue;

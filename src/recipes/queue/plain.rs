@@ -11,7 +11,7 @@ use crate::proto::acl::Acl;
 use crate::recipes::common::clock;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::consumer::{ConsumerBuilder, FromItem};
-use crate::recipes::queue::item::Item;
+use crate::recipes::queue::item::{IntoItem, Item};
 use crate::recipes::queue::kind::QueueKind;
 use crate::recipes::queue::take::Items;
 
@@ -32,8 +32,8 @@ use crate::recipes::queue::take::Items;
 ///   `take` fails with an unknown outcome. A [`LockingQueue`](super::LockingQueue) keeps items
 ///   until they have been processed.
 /// * Fairness among consumers: each put wakes all waiting consumers.
-/// * To notice that the queue's node is deleted and created again during a call. Then the names of
-///   the items start again, and `take` may remove a new item and return the old one of that name.
+/// * To notice in every case that the queue's node is deleted and created again during a call; see
+///   [deleting a queue](super#deleting-a-queue-that-is-in-use).
 /// * Unlimited length: the list of the items must fit into one reply. With millions of
 ///   items, `take` fails with [`Error::TooLarge`](crate::Error::TooLarge), unless the client was
 ///   built with a larger [`max_reply`](crate::ClientBuilder::max_reply).
@@ -51,7 +51,8 @@ use crate::recipes::queue::take::Items;
 /// ```
 ///
 /// # Cost
-/// A put costs one round trip and a take three, regardless of the number of items.
+/// A put costs one round trip and a take three, regardless of the number of items. The first take
+/// from a new queue costs one more.
 #[derive(Clone)]
 #[doc(alias = "DistributedQueue")]
 pub struct Queue {
@@ -104,28 +105,29 @@ impl Queue {
     ///   room at the deadline.
     /// * [`RecipeError::SequenceExhausted`](crate::RecipeError::SequenceExhausted) if the queue has
     ///   used all of its 2^31 sequence numbers. They start at 0 again once consumers have emptied
-    ///   it.
+    ///   it. If its ACL has passwords, the last item must be taken by a client with the ADMIN
+    ///   permission: no other one can read that ACL in full, and copy it to a new node.
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
     /// * [`Error::Invalid`](crate::Error::Invalid) if the item has something that the queue's
     ///   [kind](QueueKind) does not allow, or is larger than the servers accept.
-    pub fn put(&self, item: impl Into<Item>) -> Result<String> {
-        self.items.put_one(item.into(), self.items.target.deadline())
+    pub fn put<Via>(&self, item: impl IntoItem<Via>) -> Result<String> {
+        self.items.put_one(item.into_item(), self.items.target.deadline())
     }
 
     /// Like [`put`](Self::put), but waits up to `timeout`.
     ///
     /// # Errors
     /// See [`put`](Self::put).
-    pub fn put_timeout(&self, item: impl Into<Item>, timeout: Duration) -> Result<String> {
-        self.items.put_one(item.into(), Deadline::after(timeout))
+    pub fn put_timeout<Via>(&self, item: impl IntoItem<Via>, timeout: Duration) -> Result<String> {
+        self.items.put_one(item.into_item(), Deadline::after(timeout))
     }
 
     /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now.
     ///
     /// # Errors
     /// See [`put`](Self::put).
-    pub fn try_put(&self, item: impl Into<Item>) -> Result<Option<String>> {
-        Ok(self.items.try_put([item.into()])?.and_then(|names| names.into_iter().next()))
+    pub fn try_put<Via>(&self, item: impl IntoItem<Via>) -> Result<Option<String>> {
+        Ok(self.items.try_put([item.into_item()])?.and_then(|names| names.into_iter().next()))
     }
 
     /// Puts several items in one transaction, in this order: all of them or none. Returns the names
@@ -223,7 +225,8 @@ impl Queue {
         ConsumerBuilder::new(items, handler)
     }
 
-    /// Returns the number of items. (Several that a Curator client put together count as one.)
+    /// Returns the number of items. (Several that a Curator client put together count as one.) The
+    /// connected server may lag a little behind the others.
     ///
     /// # Errors
     /// Those of every read.
@@ -282,6 +285,9 @@ impl Items {
 
     pub(crate) fn contains(&self, id: &str) -> Result<bool> {
         let id = self.id_in_name("contains", id)?;
-        Ok(self.listed("contains")?.iter().any(|entry| entry.id() == id))
+        self.target.run(self.target.deadline(), "contains", |call| {
+            let contains = || Ok(self.list(call)?.iter().any(|entry| entry.id() == id));
+            call.find(&self.target.client, |is_there| *is_there, contains)
+        })
     }
 }

@@ -105,9 +105,7 @@ impl Items {
                 }
             };
             match made {
-                Err(error) if error.is_no_node() => {
-                    target.ensure(call, &target.path)?;
-                }
+                Err(error) if error.is_no_node() => self.ensure(call)?,
                 made => return made.map_err(|error| explain(error, call)),
             }
         }
@@ -128,11 +126,15 @@ impl Items {
         };
         // Kept until the items are put: that fires it, so it need not be removed.
         let mut watch: Option<Watch> = None;
+        let read = || call.read(&target.client, op::GetData::new(&*target.path));
+        // The version does not show the puts that had ample room, or no limit. So a server that
+        // lags could show room in a queue that was full before this call.
+        let mut first = Some(call.up_to_date(&target.client, read));
         loop {
-            let read = call.read(&target.client, op::GetData::new(&*target.path));
+            let read = first.take().unwrap_or_else(read);
             let (data, stat) = match read {
                 Err(error) if error.is_no_node() => {
-                    target.ensure(call, &target.path)?;
+                    self.ensure(call)?;
                     continue;
                 }
                 read => read?,
@@ -141,9 +143,9 @@ impl Items {
             if count > before {
                 // Some children may not be items.
                 count = match room {
-                    Room::Now => call.up_to_date(&target.client, || self.list(call))?.len(),
+                    Room::Now => self.list(call)?.len(),
                     Room::Until(_) => {
-                        let (entries, new) = self.watched(call)?;
+                        let (entries, new) = self.watched(&target.client, call)?;
                         watch = Some(new);
                         entries.len()
                     }

@@ -9,10 +9,13 @@
 //!  └──────────┴──────────────────────────────────────────────────────────────────────┘
 //! ```
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::client::Client;
+use crate::client::bulk::tree::Missing;
 use crate::client::call::Call;
+use crate::client::call::read::Existence;
 use crate::client::call::repeat::Repeat;
 use crate::client::call::wait::{CHECK_AFTER, Woken};
 use crate::client::op::{self, CreateMode, Version};
@@ -21,10 +24,13 @@ use crate::client::transaction::Transaction;
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::error::{Applied, At, Error, RecipeError, Result};
+use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
+use crate::proto::stat::Stat;
 use crate::recipes::common::clock;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::curator_format;
+use crate::recipes::queue::directory::Directory;
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::kind::{Entry, QueueKind};
 use crate::recipes::queue::renewal::renew_if_due;
@@ -35,19 +41,48 @@ pub(crate) struct Items {
     pub(crate) kind: QueueKind,
     /// The bound that puts keep to, if there is one.
     pub(crate) max_items: Option<usize>,
+    pub(crate) directory: Arc<Directory>,
 }
 
 impl Items {
     pub(crate) fn new(target: Target, kind: QueueKind) -> Self {
-        Self { target, kind, max_items: None }
+        Self { target, kind, max_items: None, directory: Arc::default() }
     }
 
     /// Lists the items in the order in which they are served. One round trip.
     pub(crate) fn list(&self, call: &Call<'_>) -> Result<Vec<Entry>> {
-        match call.read(&self.target.client, op::GetChildren::new(&*self.target.path)) {
+        let list = op::GetChildrenWithStat::new(&*self.target.path);
+        self.ordered(call.read(&self.target.client, list))
+    }
+
+    /// Returns the items of a list, in the order in which they are served.
+    pub(crate) fn ordered(&self, list: Result<(ChildNames, Stat)>) -> Result<Vec<Entry>> {
+        match list {
             Err(error) if error.is_no_node() => Ok(Vec::new()),
-            names => Ok(self.kind.ordered(&names?)),
+            list => list.map(|(names, stat)| {
+                self.directory.listed(stat);
+                self.kind.ordered(&names)
+            }),
         }
+    }
+
+    /// Calls `list` so that it shows the first item. A server that lags lacks the newest items,
+    /// and with priorities, one of them may be the first.
+    pub(crate) fn with_first(
+        &self,
+        client: &Client,
+        call: &Call<'_>,
+        mut list: impl FnMut() -> Result<Vec<Entry>>,
+    ) -> Result<Vec<Entry>> {
+        if self.kind.has_priorities() { call.up_to_date(client, list) } else { list() }
+    }
+
+    /// Creates the queue's node and its parents, where they are missing. The node itself is never a
+    /// container: see [`directory`](super::directory).
+    pub(crate) fn ensure(&self, call: &Call<'_>) -> Result<()> {
+        let Target { client, path, acl, .. } = &self.target;
+        let nodes = Missing { mode: Some(CreateMode::Persistent), ..Missing::parents(acl) };
+        nodes.create(&call.auxiliary(), client, path)
     }
 
     /// Lists the items for `op`, the method that was called.
@@ -79,7 +114,8 @@ impl Items {
         if most == 0 {
             return Ok(Vec::new());
         }
-        let mut entries = self.list(call)?;
+        let client = &self.target.client;
+        let mut entries = self.with_first(client, call, || self.list(call))?;
         // Only if there is something to wait for: removing a watch costs a request. A watch that
         // was waited for need not be removed: taking the item fires it.
         let mut watch: Option<Watch> = None;
@@ -100,7 +136,7 @@ impl Items {
                     continue;
                 }
             }
-            let (listed, new) = self.watched(call)?;
+            let (listed, new) = self.watched(client, call)?;
             entries = listed;
             watch = Some(new);
         }
@@ -111,7 +147,9 @@ impl Items {
         self.target.run(self.target.deadline(), op, |call| {
             loop {
                 let is_any_ready = |entries: &Vec<Entry>| self.count_ready(entries) > 0;
-                let entries = call.find(&self.target.client, is_any_ready, || self.list(call))?;
+                let client = &self.target.client;
+                let list = || self.with_first(client, call, || self.list(call));
+                let entries = call.find(client, is_any_ready, list)?;
                 let ready = self.ready(&entries, most);
                 if ready.is_empty() {
                     return Ok(Vec::new());
@@ -144,7 +182,7 @@ impl Items {
             };
             let mut lots: Vec<_> = entries.iter().map(whole).collect();
             while !lots.is_empty() {
-                match self.commit(&lots, holds, &self.target.client, call)? {
+                match self.commit(&lots, holds, Transaction::new(), &self.target.client, call)? {
                     Outcome::Done => {
                         discarded += lots.len();
                         break;
@@ -221,17 +259,14 @@ impl Items {
     }
 
     /// Lists the items and leaves a watch on the queue's node, which is created if it is missing.
-    pub(crate) fn watched(&self, call: &Call<'_>) -> Result<(Vec<Entry>, Watch)> {
-        let path = &*self.target.path;
+    pub(crate) fn watched(&self, client: &Client, call: &Call<'_>) -> Result<(Vec<Entry>, Watch)> {
+        let list = |watcher| op::GetChildrenWithStat::new(&*self.target.path).watcher(watcher);
         loop {
-            let list = |watcher| op::GetChildren::new(path).watcher(watcher);
-            match call.watch(&self.target.client, list) {
-                Err(error) if error.is_no_node() => {
-                    self.target.ensure(call, path)?;
-                }
+            match call.watch(client, list) {
+                Err(error) if error.is_no_node() => self.ensure(call)?,
                 listed => {
-                    let (names, watch) = listed?;
-                    return Ok((self.kind.ordered(&names), watch));
+                    let (list, watch) = listed?;
+                    return Ok((self.ordered(Ok(list))?, watch));
                 }
             }
         }
@@ -260,6 +295,11 @@ impl Items {
         most: usize,
         call: &Call<'_>,
     ) -> Result<Vec<Item>> {
+        let check = match self.directory.check(&self.target, session, call) {
+            // Nothing is taken yet, whatever became of that write.
+            Err(error) if self.target.client.scope().goes_on(&error) => return Ok(Vec::new()),
+            check => check.map_err(|error| error.with_unsure(false))?,
+        };
         let mut reads = Vec::with_capacity(entries.len());
         for entry in &entries {
             let read = op::GetData::new(self.target.below(&entry.name));
@@ -300,18 +340,19 @@ impl Items {
         }
         // Curator can put nodes without any item.
         let call = &if taken.is_empty() { call.auxiliary() } else { *call };
-        match self.commit(&lots, None, session, call)? {
+        match self.commit(&lots, None, check, session, call)? {
             Outcome::Done => Ok(taken),
             Outcome::Gone { .. } | Outcome::NotDone => Ok(Vec::new()),
         }
     }
 
-    /// Deletes the lots, or leaves the rest of one, all or none. Either all lots have a hold at
-    /// `holds`, or none has.
+    /// Deletes the lots, or leaves the rest of one, all or none, if `check` passes. Either all lots
+    /// have a hold at `holds`, or none has.
     fn commit(
         &self,
         lots: &[Lot],
         holds: Option<&Target>,
+        check: Transaction<'_>,
         client: &Client,
         call: &Call<'_>,
     ) -> Result<Outcome> {
@@ -332,7 +373,7 @@ impl Items {
             })
         };
         let ops = if holds.is_some() { OPS_WITH_HOLD } else { 1 };
-        let error = match (call.write(client, all(), Repeat::IfNotApplied), holds) {
+        let error = match (call.write(client, all().and(check), Repeat::IfNotApplied), holds) {
             (Ok(_), _) => {
                 if let Some(last) = lots.last().filter(|lot| lot.rest.is_none()) {
                     renew_if_due(&self.target.client, &last.path);
@@ -361,16 +402,17 @@ impl Items {
         // The answer was lost. If the first is still there unchanged, so are all the others: after
         // the `sync` nothing more from the old connection is applied.
         let Some(first) = lots.first() else { return Ok(Outcome::NotDone) };
-        let exists = || call.read(&self.target.client, op::Exists::new(&*first.path));
+        let exists = || call.exists(&self.target.client, &first.path);
         let found = call.up_to_date(&self.target.client, exists);
-        let is_as_it_was = |version: i32| match first.version {
-            Version::Any => true,
-            wanted => wanted == version.into(),
+        let is_as_it_was = |found: Existence| match first.czxid {
+            None => found.exists(),
+            // With another czxid, the queue was created again, and this is another item.
+            Some(czxid) => found
+                .stat()
+                .is_some_and(|stat| stat.czxid == czxid && first.version == stat.version.into()),
         };
         match found {
-            // The queue was created again, and this is another item of the same name.
-            Ok(Some(stat)) if first.czxid.is_some_and(|czxid| czxid != stat.czxid) => Err(error),
-            Ok(Some(stat)) if is_as_it_was(stat.version) => {
+            Ok(found) if is_as_it_was(found) => {
                 call.resolved();
                 Ok(Outcome::NotDone)
             }
