@@ -19,6 +19,7 @@ use crossbeam_channel::{Receiver, bounded, select};
 use parking_lot::Mutex;
 
 use super::deadline;
+use crate::client::call::read::Existence;
 use crate::recipes::watch::Subscription;
 use crate::recipes::{ChildrenWatch, Election, Latch, NameStyle, Queue};
 use crate::{Acl, Client, CreateMode, Error, Result, RetryPolicy, path};
@@ -285,7 +286,8 @@ impl<Q> Running<Q> {
         let shards = self.sharder.list(client)?;
         let mut is_any_long = false;
         for shard in &shards {
-            let items = client.exists(shard)?.map_or(0, |stat| stat.num_children);
+            let items =
+                Existence::of(client.exists(shard))?.stat().map_or(0, |stat| stat.num_children);
             let items = usize::try_from(items).unwrap_or(0);
             if items >= *threshold {
                 is_any_long = true;

@@ -16,6 +16,7 @@ use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::session::features::ServerFeature;
+use crate::session::state::SessionState;
 
 impl Client {
     /// Creates `path` and its parents where they are missing. The new nodes are empty, have an open
@@ -113,8 +114,12 @@ impl Client {
     pub fn delete_recursive(&self, path: &str) -> Result<usize> {
         self.new_call("delete", path).bulk().until(Deadline::NEVER).run(|call| {
             let (mut deleted, mut result) = (0, Ok(()));
+            // If the server lags, its list lacks nodes, and the delete of their parent is refused.
+            // But nothing is refused if it lacks `path` itself, or if that is "/", which stays.
+            let latest = || self.latest(&call.until(self.call_deadline()), || self.subtree(path));
             for _ in 0..SWEEPS {
-                let nodes = self.subtree(path)?;
+                let listed = if path == "/" { Vec::new() } else { self.subtree(path)? };
+                let nodes = if listed.is_empty() { latest()? } else { listed };
                 if nodes.is_empty() {
                     return Ok(deleted);
                 }
@@ -186,6 +191,9 @@ impl Client {
     /// client has written in the meantime. Otherwise it starts over. If `change` returns `None`,
     /// the node is left as it is. Returns the node's latest [`Stat`].
     ///
+    /// A server may lag behind the others. So before this leaves the node as it is, or reports it
+    /// as missing, it reads the node again behind a `sync`.
+    ///
     /// Only the version is compared. If another client deletes the node in the meantime, and
     /// creates it again, the new node may have the same version. Then its data is overwritten.
     ///
@@ -201,14 +209,30 @@ impl Client {
         mut change: impl FnMut(&[u8]) -> Option<Vec<u8>>,
     ) -> Result<Stat> {
         self.new_call("update", path).run(|call| {
-            let mut overtaken = None;
+            let read = || call.read(self, op::GetData::new(path));
+            let (mut overtaken, mut is_synced) = (None, false);
+            // The data that `change` has left as it is.
+            let mut kept: Option<Vec<u8>> = None;
             loop {
-                let (data, stat) = match call.read(self, op::GetData::new(path)) {
+                let (data, stat) = match if is_synced { self.latest(call, read) } else { read() } {
+                    Err(error) if error.is_no_node() && !is_synced => {
+                        is_synced = true;
+                        continue;
+                    }
                     // The servers do reply. It is the other clients that have used up the time.
                     Err(error @ Error::Timeout { .. }) => return Err(overtaken.unwrap_or(error)),
                     read => read?,
                 };
-                let Some(new) = change(&data) else { return Ok(stat) };
+                if kept.take().is_some_and(|kept| data == kept) {
+                    return Ok(stat);
+                }
+                let Some(new) = change(&data) else {
+                    if std::mem::replace(&mut is_synced, true) {
+                        return Ok(stat);
+                    }
+                    kept = Some(data);
+                    continue;
+                };
                 let set = op::SetData::new(path, new).version(stat.version);
                 match call.write(self, set, Repeat::IfNotApplied) {
                     Err(error @ Error::Timeout { sent: false, .. }) => {
@@ -219,6 +243,11 @@ impl Client {
                 }
             }
         })
+    }
+
+    /// Calls `read` behind a `sync`. A server without a quorum is used as it is.
+    fn latest<T>(&self, call: &Call<'_>, mut read: impl FnMut() -> Result<T>) -> Result<T> {
+        if self.state() == SessionState::ReadOnly { read() } else { call.up_to_date(self, read) }
     }
 
     /// Returns a handle without a chroot.
@@ -288,7 +317,7 @@ impl<'a> Missing<'a> {
                 Self { mode: Some(CreateMode::Persistent), ..self }.create_one(call, client, path)
             }
             // The server checks the parent's ACL before it checks whether the node exists.
-            Some(Code::NoAuth) if call.read(client, op::Exists::new(path))?.is_some() => Ok(()),
+            Some(Code::NoAuth) if call.exists(client, path)?.exists() => Ok(()),
             _ => Err(error),
         }
     }

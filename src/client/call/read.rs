@@ -21,12 +21,7 @@ use crate::proto::stat::Stat;
 use crate::session::state::SessionState;
 
 /// An operation that changes no node, so that it can always be repeated.
-pub(crate) trait Read: Operation {
-    /// Whether the reply says that the node does not exist.
-    fn is_absent(reply: &Result<Self::Reply>) -> bool {
-        reply.as_ref().is_err_and(Error::is_no_node)
-    }
-}
+pub(crate) trait Read: Operation {}
 
 impl Read for op::AddWatch<'_> {}
 impl Read for op::GetAcl<'_> {}
@@ -34,11 +29,6 @@ impl Read for op::GetChildren<'_> {}
 impl Read for op::GetChildrenWithStat<'_> {}
 impl Read for op::GetData<'_> {}
 impl Read for op::GetEphemerals<'_> {}
-impl Read for op::Exists<'_> {
-    fn is_absent(reply: &Result<Self::Reply>) -> bool {
-        matches!(reply, Ok(None))
-    }
-}
 
 /// Whether a node exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,7 +136,7 @@ impl Call<'_> {
 
     /// Performs a read.
     pub(crate) fn read<O: Read>(&self, client: &Client, mut op: O) -> Result<O::Reply> {
-        self.confirm(client, O::is_absent, || self.request(client, &mut op))
+        self.confirm(client, is_no_node, || self.request(client, &mut op))
     }
 
     /// Performs a read that sets a watch.
@@ -159,9 +149,7 @@ impl Call<'_> {
             let (pending, watch) = self.submit_watched(client, &read)?;
             Ok((self.wait(pending)?, watch))
         };
-        // A watch on a missing node needs no confirmation: it reports when the server catches up.
-        let is_absent = |read: &Result<_>| read.as_ref().is_err_and(Error::is_no_node);
-        self.confirm(client, is_absent, || self.repeat(client, Repeat::Read, attempt))
+        self.confirm(client, is_no_node, || self.repeat(client, Repeat::Read, attempt))
     }
 
     /// Calls `read`, which only reads. If the caller does not want the result, that is confirmed as
@@ -237,7 +225,7 @@ impl Call<'_> {
 
     /// Like [`submit_watched`](Self::submit_watched), but the event goes to a queue that several
     /// watches share.
-    pub(crate) fn submit_queued<O: Read>(
+    pub(crate) fn submit_queued<O: Operation>(
         &self,
         client: &Client,
         queue: &WatchQueue,
@@ -276,6 +264,10 @@ impl Call<'_> {
             && client.state() != SessionState::ReadOnly;
         if is_doubtful { self.up_to_date(client, read) } else { found }
     }
+}
+
+fn is_no_node<T>(reply: &Result<T>) -> bool {
+    reply.as_ref().is_err_and(Error::is_no_node)
 }
 
 /// Identifies the current session. The locks of a `MultiLock` may have different clients.
