@@ -38,7 +38,7 @@ impl Client {
     /// children in one call. But after a refusal, other clients may see later operations on
     /// unrelated nodes before earlier ones. If they must not, call this on the handle that
     /// [`pipeline`](Self::pipeline) returns: it sends each request after the reply to the one
-    /// before.
+    /// before. There, an operation that is lost or cannot be sent also fails all operations after it.
     ///
     /// ```no_run
     /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
@@ -68,6 +68,17 @@ impl Client {
     /// a lost reply, whatever the handle's [`RetryPolicy`](crate::RetryPolicy). If the session
     /// expires, the call continues in the next session. To create ephemeral nodes that all belong
     /// to one session, call this on the handle that [`session`](Self::session) returns.
+    ///
+    /// # Limits of the servers
+    /// * **Too many ephemeral nodes in one session can stop a server for good.** When the session
+    ///   ends, the server writes all their paths into one record of its log. If that exceeds
+    ///   `jute.maxbuffer`, 1 MB by default, the server cannot start again (ZOOKEEPER-4306). Keep
+    ///   the paths of a session well below that in total; the client logs a warning near the limit.
+    /// * A server checks each operation of a request against the usage before that request. So
+    ///   these operations can exceed a hard quota that would stop single calls.
+    /// * A request has up to 256 KiB. If the servers' `jute.maxbuffer` is lower, they close the
+    ///   connection, and the operations fail with [`Error::ConnectionLoss`]. Set
+    ///   [`max_request`](crate::ClientBuilder::max_request) to their limit.
     ///
     /// # Errors
     /// Each result contains the error that a single call would return, with its operation and path.
@@ -114,6 +125,9 @@ pub(crate) struct BulkWrite<'c, 'a, I> {
     nodes: NodesInFlight,
     pace: Pace,
     done: VecDeque<(usize, Result<OpResult>)>,
+    /// On a pipeline: the index of the first operation that could not be sent, and the error of
+    /// those after it.
+    stop: Option<(usize, Error)>,
 }
 
 /// An operation and its index.
@@ -140,6 +154,7 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
             nodes: NodesInFlight::default(),
             pace: Pace::default(),
             done: VecDeque::new(),
+            stop: None,
         }
     }
 
@@ -171,7 +186,10 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
             }
             let len = transaction.len();
             match transaction.push(&item.op, &scope.chroot) {
-                Err(error) => self.done.push_back((item.index, Err(error))),
+                Err(error) => {
+                    self.stop_after(item.index, &error);
+                    self.done.push_back((item.index, Err(error)));
+                }
                 Ok(()) if !items.is_empty() && !has_room(&transaction) => {
                     transaction.pop(len);
                     self.again.push_front(item);
@@ -188,17 +206,37 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
                 items.iter().for_each(|item| self.nodes.add(item.node));
                 self.in_flight.push_back(Sent { items, pending });
             }
-            Err(error) => self.fail(items, error),
+            Err(error) => {
+                self.stop_after(items.first().map_or(0, |first| first.index), &error);
+                self.fail(items, error);
+            }
         }
         true
     }
 
+    /// Notes that an operation could not be sent. On a pipeline, those after it depend on it.
+    fn stop_after(&mut self, index: usize, why: &Error) {
+        let error = match why {
+            // They are not invalid themselves. This is the error of a pipeline that has ended.
+            Error::Invalid { .. } => Error::ConnectionLoss { sent: false, at: self.call.at() },
+            why => why.clone(),
+        };
+        self.stop = self.client.scope().pipeline.is_some().then_some((index, error));
+    }
+
+    /// Returns the next operation that may be sent.
     fn next_item(&mut self) -> Option<Item<'a>> {
-        self.again.pop_front().or_else(|| {
-            let (index, op) = self.ops.next()?;
-            let node = Node::of(&op);
-            Some(Item { index, op, node })
-        })
+        loop {
+            let item = self.again.pop_front().or_else(|| {
+                let (index, op) = self.ops.next()?;
+                let node = Node::of(&op);
+                Some(Item { index, op, node })
+            })?;
+            match &self.stop {
+                Some((index, error)) if item.index > *index => self.fail(vec![item], error.clone()),
+                _ => return Some(item),
+            }
+        }
     }
 
     fn submit(&self, mut transaction: EncodedTransaction) -> Result<Pending<Vec<OpResult>>> {
