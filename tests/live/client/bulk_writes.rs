@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::{
-    Client, Code, CreateMode, Error, OpResult, Result, SessionState, TransactionOp, Version, op,
+    Applied, Client, Code, CreateMode, Error, OpResult, Result, SessionState, TransactionOp,
+    Version, WhenFull, op,
 };
 
 use crate::fixtures::clients::{await_state, builder, client, doomed, expire, through};
@@ -296,4 +297,35 @@ fn temporary_refusal_of_a_request_is_reported_for_each_of_its_operations() {
         }
     }
     let _ = zk.delete(&path(0), Version::Any);
+}
+
+#[test]
+fn pipeline_applies_nothing_after_operations_that_were_never_sent() {
+    let chroot = fresh_chroot();
+    let proxy = Proxy::start(chroot.server().address());
+    let limited = through(&proxy, &chroot).max_in_flight(1).when_full(WhenFull::Fail);
+    let client = limited.connect().expect("serves");
+    proxy.hold(Way::ToClient);
+    let mut blocking = Some(client.submit(op::Exists::new("/")).expect("room"));
+    // The client has room again when the call gets to its last operation.
+    let ready = std::iter::once_with(|| {
+        proxy.release(Way::ToClient);
+        blocking.take().expect("once").wait().expect("answered");
+        op::Create::new("/ready")
+    });
+    let results = client.pipeline().write_many(creates(1_000).chain(ready));
+    assert_eq!(results.len(), 1_001);
+    assert!(results.iter().all(|result| matches!(result, Err(Error::Busy { .. }))));
+
+    let large = op::Create::new("/large").data(vec![0; 2 << 20]);
+    for unsendable in [large, op::Create::new("no path")] {
+        let ops = [op::Create::new("/part"), unsendable, op::Create::new("/ready")];
+        let results = client.pipeline().write_many(ops);
+        let [Ok(_), Err(Error::Invalid { .. }), Err(last)] = &results[..] else {
+            panic!("{results:?}");
+        };
+        assert_eq!(last.applied(), Applied::No);
+        client.delete("/part", Version::Any).expect("created");
+    }
+    assert_eq!(client.get_children("/").expect("read"), [""; 0]);
 }

@@ -206,3 +206,17 @@ fn update_gives_up_at_its_deadline() {
     let is_on_the_way = matches!(error, Error::Timeout { sent: true, .. });
     assert!(error.code() == Some(Code::BadVersion) || is_on_the_way, "{error}");
 }
+
+#[test]
+fn ensure_path_accepts_a_node_that_may_not_be_read() {
+    let chroot = fresh_chroot();
+    let client = client(&chroot);
+    let closed = [Acl::world(Permissions::ADMIN)];
+    client.ensure_path("/closed/private").expect("made");
+    for path in ["/closed/private", "/closed"] {
+        client.set_acl(path, closed.clone(), Version::Any).expect("allowed");
+    }
+    client.ensure_path("/closed/private").expect("it exists");
+    let missing = client.ensure_path("/closed/missing").expect_err("no permission");
+    assert_eq!(missing.code(), Some(Code::NoAuth));
+}

@@ -42,11 +42,14 @@ fn parents_go_after_use_and_come_again() {
             let queue = Queue::new(zk, "/app/queue").expect("legal");
             queue.put("x").expect("put");
             assert!(queue.take().is_ok());
+            // The node of the items is persistent.
+            zk.delete("/app/queue", Version::Any).expect("empty");
         },
         |zk| {
             let queue = LockingQueue::new(zk, "/app/held").expect("legal");
             queue.put("x").expect("put");
             queue.get().expect("there").consume().expect("held");
+            zk.delete("/app/held/entries", Version::Any).expect("empty");
         },
         |zk| {
             let counter: Counter = Counter::new(zk, "/app/below/counter").expect("legal");

@@ -10,6 +10,8 @@
 //! | other clients delete, overwrite or protect its nodes | `interference.rs` |
 //! | `exists` is refused for a node that it may not read | `hidden_nodes.rs` |
 //! | the server refuses temporarily | `refusals.rs` |
+//! | its server lags behind the leader | `lagging_server.rs` |
+//! | the data of the servers goes back while it watches or waits | `old_data.rs` |
 //! | its deadline passes while a request is in flight | `deadlines.rs` |
 //! | it is cancelled, closed or dropped | `handles.rs` |
 //! | its process stands still while it acquires something | `paused.rs` |
@@ -30,10 +32,12 @@ mod election;
 mod handles;
 mod hidden_nodes;
 mod interference;
+mod lagging_server;
 mod leases;
 mod limits;
 mod lock;
 mod membership;
+mod old_data;
 mod outages;
 mod paused;
 mod queue;

@@ -2,4 +2,6 @@
 
 pub(crate) mod caches;
 mod globs;
+mod hidden_changes;
 mod old_servers;
+mod optimized_watches;

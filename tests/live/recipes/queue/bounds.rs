@@ -125,7 +125,7 @@ fn put_that_another_was_faster_than_keeps_the_bound() {
     client.ensure_path("/a/queue").expect("missing");
     let (ours, theirs) = (queue(&client, 2), queue(&other, 2));
     // After the look, which found room.
-    proxy.before(Way::ToServer, Pick::AnyOp, 2, move || {
+    proxy.before(Way::ToServer, Pick::AnyOp, 3, move || {
         theirs.put_many(["0", "1"]).expect("room");
     });
     assert_eq!(ours.try_put("2").expect("answered"), None);
@@ -300,7 +300,7 @@ fn bounded_put_costs_two_round_trips_and_one_without_a_check_where_there_is_ampl
         queue(&client, most).put("x").expect("room");
         let counts = proxy.counts();
         figure(&format!("queue: round trips to put within {most}"), counts.round_trips);
-        assert_eq!((counts.round_trips, counts.to_server.requests()), (2, 2));
+        assert_eq!((counts.round_trips, counts.to_server.requests()), (2, 3));
         // In ample room the node is not written.
         assert_eq!(client.get_data("/a/queue").expect("there").1.version, version);
     }
@@ -325,7 +325,7 @@ fn those_who_wait_for_room_ask_only_when_something_changed() {
         .collect();
     eventually("all wait", patience(), || client.watch_count() == WAITING);
     thread::sleep(ms(200));
-    assert_eq!(proxy.counts().to_server.requests(), 2 * WAITING, "a look, and a list each");
+    assert_eq!(proxy.counts().to_server.requests(), 3 * WAITING, "a sync, a look and a list each");
     let other = Queue::new(&env.client(), "/a/queue").expect("legal");
     for _ in 0..=WAITING {
         other.take().expect("one of them");

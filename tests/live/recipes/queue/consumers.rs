@@ -265,7 +265,7 @@ fn lost_answers_do_not_have_an_item_worked_on_twice() {
     // The directory of the holds is there: else what is lost is a refusal.
     queue.put("0").expect("put");
     queue.get().expect("there").consume().expect("held");
-    for lost in [op::GET_DATA, op::GET_CHILDREN, op::MULTI] {
+    for lost in [op::GET_DATA, op::GET_CHILDREN, op::GET_CHILDREN2, op::MULTI] {
         locking(&env.client()).put_many(["1", "2"]).expect("put");
         proxy.drop_reply_to(lost);
         let (consumer, heard, complaints) = start(&queue, ErrorMode::Requeue);
@@ -468,9 +468,9 @@ fn consumer_costs_four_round_trips_an_item_that_is_held_and_none_while_it_waits(
     eventually("it waits", patience(), || client.watch_count() == 2);
     let requests = proxy.counts().to_server.requests();
     figure("consumer: requests for 20 items", requests);
-    // Two lists, a read, a hold, a consumption; and about the wait two lists, twice, and a watch
-    // that is taken back.
-    assert!(requests <= 20 * 5 + 10, "{requests}");
+    // A sync, two lists, a read, a hold, a consumption; and about the wait two lists, twice, and a
+    // watch that is taken back.
+    assert!(requests <= 20 * 6 + 10, "{requests}");
     consumer.close().expect("done");
 }
 

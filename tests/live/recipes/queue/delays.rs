@@ -95,11 +95,14 @@ fn wait_for_a_far_item_ends_with_an_earlier_one_and_asks_nothing_meanwhile() {
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
     let other = queue(&env.client());
+    // The first take from a queue costs a write more.
+    other.put("first").expect("put");
+    take(&other);
     other.put(Item::new("never").delay(HOUR)).expect("put");
     let own = queue(&client);
     proxy.reset_counts();
     let waiting = thread::spawn(move || take(&own));
-    let asked = || proxy.counts().to_client.ops.get(&op::GET_CHILDREN).copied().unwrap_or(0);
+    let asked = || proxy.counts().to_client.ops.get(&op::GET_CHILDREN2).copied().unwrap_or(0);
     eventually("it waits", patience(), || asked() == 2);
     // More than one look at the clock.
     thread::sleep(ms(1_300));

@@ -198,7 +198,7 @@ fn several_items_cost_few_round_trips() {
     let counts = proxy.counts();
     figure("locking queue: round trips to get 100", counts.round_trips);
     assert_eq!(held.len(), 100);
-    assert_eq!(counts.to_server.requests(), 2 + 2 * 100);
+    assert_eq!(counts.to_server.requests(), 3 + 2 * 100, "a sync and two lists first");
     assert_eq!(counts.round_trips, 3, "{counts:?}");
     first.consume().expect("held");
 }
@@ -212,7 +212,7 @@ fn several_items_are_held_once_when_answers_are_lost() {
     queue.put_many((0..5).map(|n| n.to_string())).expect("put");
     // The directory of the holds is there: else what is lost is a refusal.
     get(&queue).release().expect("held");
-    for code in [op::MULTI, op::GET_DATA, op::GET_CHILDREN] {
+    for code in [op::MULTI, op::GET_DATA, op::GET_CHILDREN, op::GET_CHILDREN2] {
         for lost in [true, false] {
             if lost {
                 proxy.drop_reply_to(code)

@@ -165,7 +165,7 @@ fn lost_replies_to_a_removal_are_reported_and_it_is_not_done_twice() {
         own.put(Item::new("4").id("z")).expect_err("nobody can tell").applied(),
         Applied::Unknown
     );
-    proxy.drop_reply_to(op::GET_CHILDREN);
+    proxy.drop_reply_to(op::GET_CHILDREN2);
     assert_eq!(own.remove("z").expect("answered"), 1, "put once");
 }
 

@@ -4,6 +4,7 @@
 mod bounds;
 mod consumers;
 mod delays;
+mod directories;
 mod faults;
 mod holds;
 mod ids;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use zookeeper_blocking::recipes::{LockingQueue, Queue, queue::Item};
-use zookeeper_blocking::{Client, Error, RecipeError, Result};
+use zookeeper_blocking::{Acl, Client, Error, Permissions, RecipeError, Result, Version};
 
 use crate::fixtures::clients;
 use crate::support::forge::{AUTO, Forge};
@@ -62,4 +62,34 @@ fn numbers_that_run_out_are_reported_and_start_anew_once_the_queue_is_empty() {
         assert!(put(&client, Item::new("x")).expect("room").ends_with("0000000000"));
         take(&client).expect("an item");
     }
+}
+
+#[test]
+fn new_node_of_a_queue_locks_nobody_out() {
+    let log = Forge::new().create("/q", b"", AUTO).create("/q/x", b"", i32::MAX - 9).delete("/q/x");
+    let server = Place::start_with_log(log.finish());
+    let login = |user: &str| {
+        let builder = Client::builder(&server.connect_string());
+        builder.auth("digest", format!("{user}:secret")).connect().expect("serves")
+    };
+    let (admin, worker) = (login("admin"), login("worker"));
+    // Without ADMIN, the worker reads the ACL without its hashes.
+    let work = Permissions::READ | Permissions::WRITE | Permissions::CREATE | Permissions::DELETE;
+    let acl =
+        [Acl::digest("worker", "secret", work), Acl::digest("admin", "secret", Permissions::ALL)];
+    let before = admin.set_acl("/q", acl.clone(), Version::Any).expect("allowed");
+    let use_queue = |client: &Client| {
+        let queue = Queue::new(client, "/q").expect("legal");
+        queue.put("x").expect("allowed");
+        queue.take().expect("allowed");
+    };
+    use_queue(&worker);
+    // Its background requests have ended when it detaches.
+    worker.detach().expect("connected");
+    assert_eq!(admin.get_acl("/q").expect("allowed").0, acl);
+    use_queue(&admin);
+    eventually("the queue has a new node", Duration::from_secs(10), || {
+        admin.get_data("/q").is_ok_and(|(_, stat)| stat.czxid > before.czxid)
+    });
+    assert_eq!(admin.get_acl("/q").expect("allowed").0, acl);
 }

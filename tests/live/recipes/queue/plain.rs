@@ -132,7 +132,7 @@ fn lost_replies_to_puts_and_takes_are_reported_and_nothing_is_done_twice() {
     proxy.drop_request(op::MULTI);
     assert_eq!(take(&queue), "0", "not done, so done again");
     proxy.drop_reply_to(op::GET_DATA);
-    proxy.drop_reply_to(op::GET_CHILDREN);
+    proxy.drop_reply_to(op::GET_CHILDREN2);
     queue.put("2").expect("put");
     assert_eq!(take(&queue), "1");
     proxy.drop_reply_to(op::MULTI);
@@ -334,7 +334,7 @@ fn lost_answers_hold_an_item_once_and_leave_no_hold_behind() {
     queue.put_many(["a", "b"]).expect("put");
     // The directory of the holds is there: else what is lost is a refusal.
     queue.get().expect("there").release().expect("held");
-    for code in [op::MULTI, op::GET_DATA, op::GET_CHILDREN] {
+    for code in [op::MULTI, op::GET_DATA, op::GET_CHILDREN2] {
         proxy.drop_reply_to(code);
         let held = queue.get().expect("there");
         assert_eq!(text(held.data()), "a", "{code}");
@@ -406,4 +406,42 @@ fn too_many_items_are_reported_and_can_be_taken_with_a_larger_limit() {
     }
     assert!(start.elapsed() < soon());
     assert_eq!(large.try_take_many(5_000).expect("answered").len(), 1_000);
+}
+
+#[test]
+#[allow(clippy::needless_borrows_for_generic_args)]
+fn put_takes_borrowed_and_owned_bytes() {
+    struct Job;
+
+    impl From<Job> for Item {
+        fn from(_: Job) -> Self {
+            Self::new("x")
+        }
+    }
+
+    fn generic(queue: &Queue, item: impl Into<Item>) -> zookeeper_blocking::Result<String> {
+        queue.put(item)
+    }
+
+    let env = TestEnv::new();
+    let (queue, locking) = (queue(&env.client()), LockingQueue::new(&env.client(), "/l"));
+    let (bytes, text) = (b"x".to_vec(), "x".to_owned());
+    let shared = std::sync::Arc::<[u8]>::from(&bytes[..]);
+    let puts = [
+        queue.put(&bytes),
+        queue.put_timeout(&text, patience()),
+        queue.try_put(shared).map(Option::unwrap),
+        queue.put(&"x"),
+        queue.put([120]),
+        queue.put(&[120]),
+        queue.put(vec![120]),
+        queue.put(Job),
+        generic(&queue, "x"),
+    ];
+    let count = puts.map(|put| put.expect("put")).len();
+    let taken = queue.take_many(100).expect("there");
+    assert_eq!(taken.iter().filter(|item| item.data == b"x").count(), count);
+    let locking = locking.expect("legal");
+    locking.put(&text).expect("put");
+    assert_eq!(locking.get().expect("there").data(), b"x");
 }
