@@ -63,9 +63,12 @@ impl IoThread {
                 Ok(()) if taken == 0 && !is_behind => {
                     return self.hang_up(Cause::Cut, "the socket accepts no more bytes", now);
                 }
-                // After a partial write the socket is full. The poll reports when it accepts bytes
-                // again.
-                Ok(()) => connection.writable = taken == len && !connection.transport.is_behind(),
+                // The poll reports when a full socket accepts bytes again. TLS is behind only after
+                // `WouldBlock`.
+                Ok(()) => {
+                    let is_full = IS_EDGE_TRIGGERED && taken < len;
+                    connection.writable = !is_full && !connection.transport.is_behind();
+                }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     connection.writable = false;
                     return;
@@ -79,10 +82,10 @@ impl IoThread {
         }
     }
 
-    /// Reads what has arrived, and passes each frame to the machine. A read that does not fill the
-    /// buffer has emptied the socket, so no further read is needed to find that out, unless the
-    /// stream has ended, which has no event of its own. The number of reads is limited, so that a
-    /// server that never pauses cannot prevent pings and requests from being sent.
+    /// Reads what has arrived, and passes each frame to the machine. If the poll is
+    /// [edge-triggered](IS_EDGE_TRIGGERED), a read that does not fill the buffer is the last,
+    /// unless the stream has ended, which has no event of its own. The number of reads is limited,
+    /// so that a server that never pauses cannot prevent pings and requests from being sent.
     pub(super) fn read_socket(&mut self, now: Instant) -> Arrived {
         let mut arrived = Arrived::Nothing;
         for _ in 0..MAX_READS {
@@ -103,7 +106,7 @@ impl IoThread {
                 Ok(n) => {
                     arrived = Arrived::Bytes;
                     connection.frames.filled(n);
-                    connection.readable = n == room || connection.at_end;
+                    connection.readable = !IS_EDGE_TRIGGERED || n == room || connection.at_end;
                     self.machine.received(n, now);
                     if let Err(drop) = self.handle_frames(now) {
                         self.on_drop(drop, now);
@@ -265,6 +268,15 @@ fn closed_words(connection: &Connection, awaits_handshake: bool) -> &'static str
         true => "the server closed the connection",
     }
 }
+
+/// Whether the poll reports each change of a socket by itself, as epoll and kqueue do. Then a short
+/// read or write is enough to show that the socket is empty or full, which saves a system call.
+/// mio's other backends (Windows, poll(2)) arm a socket again only when a call returns
+/// `WouldBlock`.
+const IS_EDGE_TRIGGERED: bool = cfg!(all(
+    any(target_os = "android", target_os = "freebsd", target_os = "linux", target_os = "macos"),
+    not(mio_unsupported_force_poll_poll)
+));
 
 /// The number of replies that are decoded and delivered together, while they are in the CPU cache.
 /// Callers are woken only after all replies of a read have been delivered.

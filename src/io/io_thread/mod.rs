@@ -252,8 +252,8 @@ impl IoThread {
                             connection.at_end |= at_end;
                         }
                     }
-                    token => {
-                        if let Some(dialed) = self.dialer.ready(token, now) {
+                    _ => {
+                        if let Some(dialed) = self.dialer.ready(event, now) {
                             self.greet(dialed, now);
                         }
                     }

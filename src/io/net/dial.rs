@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
+use mio::event::Event;
 use mio::{Registry, Token};
 
 use crate::backoff::Backoff;
@@ -174,9 +175,16 @@ impl Dialer {
 
     /// Handles an event on a socket. Returns the server if the connection has succeeded.
     /// The sockets of attempts that end here are closed by the next [`tick`](Self::tick).
-    pub(crate) fn ready(&mut self, token: Token, now: Instant) -> Option<Dialed> {
+    pub(crate) fn ready(&mut self, event: &Event, now: Instant) -> Option<Dialed> {
+        let token = event.token();
         let at = self.dials.iter().position(|dial| dial.token == token)?;
         let dial = self.dials.get_mut(at)?;
+        // On Windows and with poll(2), each read that finds nothing causes an event for writing.
+        // Another read for that event would make a busy loop of the TLS handshake.
+        let has_input = event.is_readable() || event.is_read_closed() || event.is_error();
+        if dial.is_accepted && !has_input && !dial.transport.is_behind() {
+            return None;
+        }
         match dial.transport.advance() {
             Ok(Progress::Dialing) => None,
             Ok(Progress::Handshaking) => {
