@@ -1,12 +1,19 @@
 //! Tests that need a real ZooKeeper server. Without one, they fail and say how to install it.
 //! `tests/README.md` says where a new test belongs.
 
+// With ZK_TEST_POLL=1 (see scripts/test), only the client's own tests are compiled.
+#![cfg_attr(mio_unsupported_force_poll_poll, allow(dead_code))]
+
 mod client;
+#[cfg(not(mio_unsupported_force_poll_poll))]
 mod ensemble;
+#[cfg(not(mio_unsupported_force_poll_poll))]
 mod examples;
 mod faults;
 mod fixtures;
+#[cfg(not(mio_unsupported_force_poll_poll))]
 mod interop;
+#[cfg(not(mio_unsupported_force_poll_poll))]
 mod recipes;
 #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
 mod security;

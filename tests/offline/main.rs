@@ -2,6 +2,7 @@
 //! where a new test belongs.
 
 mod applied;
+mod backends;
 mod batches;
 mod bodies;
 mod bounds;
