@@ -66,6 +66,8 @@ impl Options {
     pub(crate) fn log(mut self, log: Vec<u8>) -> Self {
         self.log = Some(log);
         self.flag("-Dzookeeper.snapshot.trust.empty=true")
+            // A forged log may skip zxids, which 3.9.5 otherwise refuses.
+            .flag("-Dzookeeper.test.allowDiscontinuousProposals=true")
     }
 
     /// Clients log in with a password, as one of these users and no others.
