@@ -4,22 +4,27 @@
 //!
 //! No call here waits for a server, so the loop continues whatever happens to the connection.
 
-use std::error::Error;
-use std::os::fd::AsFd;
-use std::time::Duration;
-
-use mio::net::UnixStream;
-use mio::{Events, Interest, Poll, Token};
-use zookeeper_blocking::recipes::DataWatch;
-use zookeeper_blocking::{Client, Created, Result, WhenFull, op, poll_queue};
-
-/// The events that callbacks send to the loop.
-enum News {
-    Created(Result<Created>),
-    Data(String),
+#[cfg(not(unix))]
+fn main() {
+    eprintln!("this example needs poll_queue, which is available on Unix only");
 }
 
-fn main() -> std::result::Result<(), Box<dyn Error>> {
+#[cfg(unix)]
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    use std::os::fd::AsFd;
+    use std::time::Duration;
+
+    use mio::net::UnixStream;
+    use mio::{Events, Interest, Poll, Token};
+    use zookeeper_blocking::recipes::DataWatch;
+    use zookeeper_blocking::{Client, Created, Error, WhenFull, op, poll_queue};
+
+    /// The events that callbacks send to the loop.
+    enum News {
+        Created(Result<Created, Error>),
+        Data(String),
+    }
+
     env_logger::init();
     let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:2181".into());
     let (sender, news) = poll_queue()?;
