@@ -22,7 +22,7 @@ use crate::io::security::tls::source::CONVERT_STORE;
 
 impl ClientBuilder {
     /// Uses the TLS and SASL settings of a Java client. They come from its properties file
-    /// (`zookeeper.client.config`) and from its JAAS file (`java.security.auth.login.config`). If
+    /// (the one for `ZKClientConfig`, or for `-client-configuration` of `zkCli.sh`) and from its JAAS file (`java.security.auth.login.config`). If
     /// Java gets the properties as `-D` options, copy them into a file, one per line and without
     /// the `-D`. Requires the features `tls`, `sasl` and `gssapi`.
     ///
@@ -56,7 +56,7 @@ impl ClientBuilder {
     /// # Errors
     /// [`Error::Invalid`] if a file cannot be read, or contains a setting that this client does not
     /// have.
-    #[doc(alias("zookeeper.client.config", "ZKClientConfig", "java.security.auth.login.config"))]
+    #[doc(alias("ZKClientConfig", "java.security.auth.login.config"))]
     pub fn java_config(self, properties: impl AsRef<Path>, jaas: impl AsRef<Path>) -> Result<Self> {
         let (properties, jaas) = (read(properties.as_ref())?, read(jaas.as_ref())?);
         let properties = properties.as_deref().map_or("", String::as_str);
