@@ -28,6 +28,7 @@ pub(crate) use programs::run_helper;
 
 use crate::connection::duration;
 use crate::context::Context;
+use crate::existence::exists;
 use crate::failure::Failure;
 
 /// The command to run.
@@ -218,8 +219,10 @@ impl Held<'_> {
             // expired.
             let session = self.session.session().ok()?;
             if session.is_sure() {
-                if let Ok(node) = session.with_timeout(Duration::from_secs(1)).exists(self.node) {
-                    return node.map(|_| session);
+                if let Ok(is_there) =
+                    exists(&session.with_timeout(Duration::from_secs(1)), self.node)
+                {
+                    return is_there.then_some(session);
                 }
             }
             select! {

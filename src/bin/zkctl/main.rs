@@ -14,6 +14,7 @@
 //! | [`context`] | what a command gets: the client, paths, and the output |
 //! | [`input`], [`output`], [`glob`] | data that is read and written, and patterns for names |
 //! | [`draft`] | data in a text editor |
+//! | [`existence`] | whether a node exists that the user may not read |
 //! | [`failure`] | exit codes, error messages and what to do next |
 //! | [`acl`], [`script`] | arguments with a syntax of their own, and lines with commands |
 //! | [`progress`], [`samples`] | progress bars, and measured durations |
@@ -40,6 +41,7 @@ mod connection;
 mod contender;
 mod context;
 mod draft;
+mod existence;
 mod failure;
 mod glob;
 mod help;

@@ -3,6 +3,7 @@
 use zookeeper_blocking::{Code, Error, Stat};
 
 use crate::context::Context;
+use crate::existence::is_private;
 use crate::failure::Failure;
 
 /// A node of a subtree.
@@ -11,7 +12,8 @@ pub(crate) struct Entry {
     pub(crate) path: String,
     /// Empty if the node may not be read.
     pub(crate) data: Vec<u8>,
-    pub(crate) stat: Stat,
+    /// `None` if the node may not be read, and the server refuses its `Stat` too.
+    pub(crate) stat: Option<Stat>,
 }
 
 /// Calls `visit` for each node of a subtree, down to this many levels below its root.
@@ -28,17 +30,19 @@ pub(crate) fn for_each(
     for node in client.walk(root).max_depth(levels.unwrap_or(usize::MAX)) {
         let error = match node {
             Ok((path, data, stat)) => {
-                visit(Entry { path, data, stat })?;
+                visit(Entry { path, data, stat: Some(stat) })?;
                 continue;
             }
             Err(error) => error,
         };
         let Some(path) = refused_path(&error) else { return Err(error.into()) };
-        // Its `Stat` needs no permission.
-        if let Some(stat) = client.exists(path)? {
-            visit(Entry { path: path.to_owned(), data: Vec::new(), stat })?;
-            context.report(&error.into())?;
-        }
+        let stat = match client.exists(path) {
+            Ok(None) => continue,
+            Err(error) if is_private(&error) => None,
+            stat => stat?,
+        };
+        visit(Entry { path: path.to_owned(), data: Vec::new(), stat })?;
+        context.report(&error.into())?;
     }
     Ok(())
 }

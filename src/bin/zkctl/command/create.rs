@@ -6,6 +6,7 @@ use zookeeper_blocking::{CreateMode, Session, op};
 use crate::acl::AclList;
 use crate::connection::ttl;
 use crate::context::Context;
+use crate::existence::exists;
 use crate::failure::Failure;
 use crate::input::DataArgs;
 use crate::keep_alive;
@@ -102,6 +103,6 @@ impl Create {
         let own = session.clone();
         keep_alive::until_end(session, !reads_stdin, move || !own.is_alive())?;
         // Returns the reason if the session is lost.
-        session.exists(path).map(drop).map_err(Failure::from)
+        exists(session, path).map(drop).map_err(Failure::from)
     }
 }

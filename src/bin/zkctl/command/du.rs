@@ -49,7 +49,7 @@ impl Du {
             while open.len() > walk::depth(&entry.path) - walk::depth(&root) {
                 totals.close(&mut open, deepest);
             }
-            let bytes = u64::try_from(entry.stat.data_length).unwrap_or(0);
+            let bytes = entry.stat.map_or(0, |stat| u64::try_from(stat.data_length).unwrap_or(0));
             open.push(Total { rank: 0, bytes, nodes: 1, path: Reverse(entry.path) });
             Ok(())
         })?;

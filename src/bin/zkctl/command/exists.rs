@@ -1,6 +1,7 @@
 use clap::Args;
 
 use crate::context::Context;
+use crate::existence::exists;
 use crate::failure::Failure;
 
 /// Exit with 0 if the node exists, and with 1 if it does not
@@ -12,7 +13,6 @@ pub(crate) struct Exists {
 
 impl Exists {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let stat = context.client()?.exists(&context.path(&self.path))?;
-        stat.map(drop).ok_or(Failure::No)
+        exists(context.client()?, &context.path(&self.path))?.then_some(()).ok_or(Failure::No)
     }
 }

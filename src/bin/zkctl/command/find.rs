@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use clap::Args;
 use regex::Regex;
-use zookeeper_blocking::path;
+use zookeeper_blocking::{Stat, path};
 
 use crate::connection::duration;
 use crate::context::Context;
@@ -66,21 +66,24 @@ impl Find {
             if !self.matches(&entry, now) {
                 return Ok(());
             }
-            let node = Node { path: &entry.path, data: None, stat: Some((&entry.stat).into()) };
+            let node =
+                Node { path: &entry.path, data: None, stat: entry.stat.as_ref().map(Into::into) };
             context.output.record(&node, &entry.path)
         })
     }
 
     fn matches(&self, Entry { path, stat, .. }: &Entry, now: i64) -> bool {
-        let age = u128::try_from(now - stat.mtime_ms).unwrap_or(0);
+        // A node whose `Stat` is refused meets no condition on it.
+        let has = |condition: &dyn Fn(&Stat) -> bool| stat.as_ref().is_some_and(condition);
+        let age = |stat: &Stat| u128::try_from(now - stat.mtime_ms).unwrap_or(0);
         self.name.as_ref().is_none_or(|name| name.matches(path::name(path)))
             && self.regex.as_ref().is_none_or(|regex| regex.is_match(path))
-            && (!self.ephemeral || stat.is_ephemeral())
-            && self.owner.is_none_or(|owner| stat.ephemeral_owner == owner)
-            && (!self.empty || (stat.data_length == 0 && stat.num_children == 0))
-            && self.size.is_none_or(|size| stat.data_length >= size)
-            && self.children.is_none_or(|children| stat.num_children >= children)
-            && self.older.is_none_or(|time| age > time.as_millis())
-            && self.newer.is_none_or(|time| age <= time.as_millis())
+            && (!self.ephemeral || has(&|stat| stat.is_ephemeral()))
+            && self.owner.is_none_or(|owner| has(&|stat| stat.ephemeral_owner == owner))
+            && (!self.empty || has(&|stat| stat.data_length == 0 && stat.num_children == 0))
+            && self.size.is_none_or(|size| has(&|stat| stat.data_length >= size))
+            && self.children.is_none_or(|children| has(&|stat| stat.num_children >= children))
+            && self.older.is_none_or(|time| has(&|stat| age(stat) > time.as_millis()))
+            && self.newer.is_none_or(|time| has(&|stat| age(stat) <= time.as_millis()))
     }
 }

@@ -30,7 +30,7 @@ impl Ls {
         let (client, path) = (context.client()?, context.path(&self.path));
         if self.recursive {
             return walk::for_each(context, &path, None, |entry| {
-                let stat = self.stat.then(|| (&entry.stat).into());
+                let stat = entry.stat.as_ref().filter(|_| self.stat).map(Into::into);
                 context.output.record(&Node { path: &entry.path, data: None, stat }, &entry.path)
             });
         }

@@ -3,6 +3,7 @@ use serde::Serialize;
 use zookeeper_blocking::{Client, Version, path};
 
 use crate::context::Context;
+use crate::existence::exists;
 use crate::failure::Failure;
 
 /// Show or change how many nodes and bytes a subtree may have
@@ -140,7 +141,7 @@ fn check_others(client: &Client, place: &str) -> Result<(), Failure> {
     };
     let mut above = path::parent(place);
     while let Some(path) = above.filter(|path| path.len() > QUOTAS.len()) {
-        if client.exists(&format!("{path}/{LIMITS}"))?.is_some() {
+        if exists(client, &format!("{path}/{LIMITS}"))? {
             return other(path);
         }
         above = path::parent(path);

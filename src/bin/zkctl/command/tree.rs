@@ -39,24 +39,23 @@ impl Tree {
                 None => String::new(),
             };
             let name = if level == 0 { &entry.path } else { path::name(&entry.path) };
-            match entry.stat.num_children {
+            let children = entry.stat.map_or(0, |stat| stat.num_children);
+            match children {
                 0 => line += name,
                 _ => line += &context.output.paint(AnsiColor::Blue, name),
             }
-            coming.push(entry.stat.num_children);
+            coming.push(children);
             if self.data && !entry.data.is_empty() {
                 line += &context.output.paint(AnsiColor::Grey, " = ");
                 line += &shortened(&entry.data);
             }
-            match entry.stat.num_children {
+            match children {
                 1 if self.depth == Some(level) => line += " (1 child)",
-                2.. if self.depth == Some(level) => {
-                    line += &format!(" ({} children)", entry.stat.num_children);
-                }
+                2.. if self.depth == Some(level) => line += &format!(" ({children} children)"),
                 _ => {}
             }
             let data = self.data.then(|| entry.data.as_slice().into());
-            let node = Node { path: &entry.path, data, stat: Some((&entry.stat).into()) };
+            let node = Node { path: &entry.path, data, stat: entry.stat.as_ref().map(Into::into) };
             context.output.record(&node, line)
         })
     }

@@ -7,6 +7,7 @@ use zookeeper_blocking::{Client, Error, Watch, WatchWait};
 
 use crate::connection::duration;
 use crate::context::Context;
+use crate::existence::is_private;
 use crate::failure::Failure;
 
 /// Wait until a node exists, or until something else is true for it
@@ -110,8 +111,10 @@ impl Until {
                 };
                 client.watch_children(path).map(|(names, watch)| (is_enough(names.len()), watch))
             } else {
-                let read = client.watch_exists(path);
-                read.map(|(stat, watch)| (stat.is_some() != self.gone, watch))
+                match client.watch_exists(path) {
+                    Err(error) if is_private(&error) && !self.gone => return Ok(None),
+                    read => read.map(|(stat, watch)| (stat.is_some() != self.gone, watch)),
+                }
             };
             match read {
                 Ok((is_true, watch)) => return Ok((!is_true).then_some(watch)),
