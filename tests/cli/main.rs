@@ -12,6 +12,7 @@ mod locks;
 mod members;
 mod nodes;
 mod operations;
+mod private_nodes;
 mod queues;
 mod refusals;
 mod screen;

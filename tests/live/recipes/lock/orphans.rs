@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::Lock;
-use zookeeper_blocking::{Client, Code, Error, RecipeError, WhenDisconnected};
+use zookeeper_blocking::{Client, Code, Error, Permissions, RecipeError, WhenDisconnected};
 
 use crate::fixtures::clients::{await_state, doomed, expire, patience};
 use crate::fixtures::faults::figure;
@@ -313,13 +313,14 @@ fn error_leaves_no_orphan() {
     let env = TestEnv::new();
     // Everybody may create and delete here, nobody may list: an error in the middle of the way.
     let owner = env.client();
-    let rights = zookeeper_blocking::Permissions::CREATE | zookeeper_blocking::Permissions::DELETE;
+    // ADMIN is for the count below. Newer servers refuse `exists` without READ.
+    let rights = Permissions::CREATE | Permissions::DELETE | Permissions::ADMIN;
     let hidden = zookeeper_blocking::op::Create::new("/lock");
     let hidden = hidden.acl([zookeeper_blocking::Acl::world(rights)]);
     owner.create_with_parents(hidden).expect("new");
     let result = env.lock().acquire();
     assert_code(result.map(drop), Code::NoAuth);
-    let count = || owner.exists("/lock").expect("answered").expect("there").num_children;
+    let count = || owner.get_acl("/lock").expect("answered").1.num_children;
     eventually("no node is left", patience(), || count() == 0);
 }
 
