@@ -168,7 +168,9 @@ fn subtree_is_deleted_after_a_question_if_it_is_large() {
 #[test]
 fn node_that_must_not_be_read_does_not_hide_the_others() {
     let terminal = terminal_with_nodes();
-    terminal.shows(
+    // Newer servers refuse the node's `Stat` too.
+    let children = if terminal.chroot.server().version() < (3, 9) { " (2 children)" } else { "" };
+    terminal.shows(&format!(
         "
         $ zkctl acl set /app/db ip:1.1.1.1:r
         $ zkctl ls -R /app
@@ -183,7 +185,7 @@ fn node_that_must_not_be_read_does_not_hide_the_others() {
         [7]
         $ zkctl tree /app -L 1 2>/dev/null | head -3
         /app
-        ├── db (2 children)
+        ├── db{children}
         ├── jobs (2 children)
         $ zkctl du /app -n 2 2>/dev/null
                BYTES      NODES  PATH
@@ -191,5 +193,5 @@ fn node_that_must_not_be_read_does_not_hide_the_others() {
                    8          1  /app/text
         [7]
         ",
-    );
+    ));
 }
