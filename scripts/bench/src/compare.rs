@@ -3,6 +3,7 @@
 
 mod counts;
 mod driver;
+pub mod heartbeats;
 mod once;
 pub mod peers;
 mod place;

@@ -16,6 +16,7 @@ zk-bench null-server                    answers at once; prints its address
 zk-bench proxy HOST:PORT                cuts its connections at each line of input
 zk-bench grow HOST:PORT N               makes a tree of so many nodes on a real server, if needed
 zk-bench prepare HOST:PORT              makes the nodes that the clients read on a real server
+zk-bench heartbeats HOST:PORT PID       see scripts/bench/heartbeats
 zk-bench client PEER HOST:PORT WORK N LENGTH SIZE
                                         one measurement; prints its figures
 
@@ -45,6 +46,10 @@ fn main() -> ExitCode {
         ["prepare", address] => {
             ours::prepare(address, &compare::rows::SIZES, compare::rows::CHILDREN)
         }
+        ["heartbeats", follower, leader] => leader
+            .parse()
+            .map_err(Into::into)
+            .and_then(|pid| compare::heartbeats::run(follower, pid)),
         ["client", peer, job @ ..] => client(peer, job),
         _ => Err(USAGE.into()),
     })
