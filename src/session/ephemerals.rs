@@ -41,15 +41,9 @@ impl Ephemerals {
         is_due
     }
 
-    /// Handles the server's list of the paths, which has `len` bytes.
-    pub(crate) fn listed(&mut self, len: usize, limit: usize) {
-        if len > limit / 2 && !std::mem::replace(&mut self.has_warned, true) {
-            log::warn!(
-                "the paths of this session's ephemeral nodes have {len} bytes; if they exceed the \
-                 servers' jute.maxbuffer when the session ends, the servers cannot start again \
-                 (ZOOKEEPER-4306). Spread the nodes over several clients"
-            );
-        }
+    /// Handles the server's list of the paths, which has `len` bytes. Returns whether to warn.
+    pub(crate) fn listed(&mut self, len: usize, limit: usize) -> bool {
+        len > limit / 2 && !std::mem::replace(&mut self.has_warned, true)
     }
 }
 

@@ -156,6 +156,8 @@ pub(crate) enum Effect<T, W> {
     Publish(SessionState),
     /// Report the state to the listeners.
     Announce(SessionState),
+    /// Warn that the paths of the session's ephemeral nodes have this size; see [`ephemerals`].
+    ManyEphemerals { bytes: usize },
 }
 
 impl<T, W> Effect<T, W> {

@@ -349,7 +349,7 @@ impl<T, W: Clone> Machine<T, W> {
             Owner::Housekeeping => self.check_reply(sent.op, header.err, body),
             Owner::CatchUp => self.on_caught_up(header, now, fx),
             Owner::Ephemerals => {
-                self.ephemerals.listed(body.len(), self.options.max_request);
+                self.on_ephemerals(body.len(), fx);
                 self.check_reply(sent.op, header.err, body)
             }
             Owner::Sasl => self.on_sasl(header, body, now, fx),
@@ -367,6 +367,12 @@ impl<T, W: Clone> Machine<T, W> {
                 Err(protocol(&format!("the server refused to close the session: {why}")))
             }
             Owner::CloseSession => Err(Disconnect::Closed),
+        }
+    }
+
+    fn on_ephemerals(&mut self, bytes: usize, fx: &mut Effects<T, W>) {
+        if self.ephemerals.listed(bytes, self.options.max_request) {
+            fx.push(Effect::ManyEphemerals { bytes });
         }
     }
 
@@ -469,7 +475,7 @@ impl<T, W: Clone> Machine<T, W> {
         match sent.owner {
             Owner::User(_) | Owner::InBatch => self.note_reply(sent.op, header.err, at),
             Owner::Ephemerals => {
-                self.ephemerals.listed(len, self.options.max_request);
+                self.on_ephemerals(len, fx);
                 return Ok(());
             }
             _ => {}

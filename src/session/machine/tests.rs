@@ -245,6 +245,7 @@ impl Bench {
             Effect::Forget { id, .. } => Said::Forgot(id.0),
             Effect::Publish(state) => Said::Published(state),
             Effect::Announce(state) => Said::Announced(state),
+            Effect::ManyEphemerals { bytes } => panic!("ephemeral paths of {bytes} bytes"),
         };
         std::mem::take(&mut self.fx).into_iter().map(said).collect()
     }

@@ -243,6 +243,7 @@ impl Model {
                     assert_ne!(self.announced, Some(state), "announced twice");
                     self.announced = Some(state);
                 }
+                Effect::ManyEphemerals { .. } => {}
             }
         }
         assert_eq!(self.announced, self.published, "published and not announced");
