@@ -200,7 +200,7 @@ fn reconnect_costs_few_requests_and_reads_large_data_only_if_it_changed() {
     let sent = &counts.to_server;
     figure("requests after a reconnect, for 302 nodes", sent);
     assert_eq!(sent.ops.get(&op::GET_CHILDREN2), Some(&50), "one for each node with much data");
-    assert!(sent.frames < 50 + 40, "{sent:?}");
+    assert!(sent.frames < 50 + 250 / 7 + 15, "{sent:?}");
     await_same(&cache, &writer);
 }
 

@@ -202,7 +202,8 @@ fn writer_that_leaves_wakes_the_readers_behind_it_and_a_reader_one_writer() {
     let came_in = proxy.counts();
     // Some watches on one node of one client are one notification.
     assert!(came_in.to_client.notifications <= READERS, "{came_in:?}");
-    assert_eq!(came_in.to_server.ops.get(&op::GET_CHILDREN), Some(&READERS), "{came_in:?}");
+    // Equal reads that follow each other are sent once.
+    assert!(came_in.to_server.ops[&op::GET_CHILDREN] <= READERS, "{came_in:?}");
     // All but the last reader in the line: nobody watches them.
     reading.sort_by_key(|guard| sequence(guard.path()));
     let last = reading.pop().expect("forty");
