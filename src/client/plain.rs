@@ -45,7 +45,8 @@ impl Client {
     ///
     /// # Errors
     /// [`Code::NoAuth`](crate::Code::NoAuth) if the node exists and this client has no READ
-    /// permission for it. Only servers since 3.8.4 and 3.9.2 check that; older ones return the stat.
+    /// permission for it. Only servers since 3.8.4 and 3.9.2 check that; older ones return the
+    /// stat.
     #[doc(alias("zoo_exists", "zoo_aexists", "checkExists"))]
     pub fn exists(&self, path: &str) -> Result<Option<Stat>> {
         self.call(op::Exists::new(path))

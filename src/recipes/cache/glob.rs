@@ -70,12 +70,12 @@ use crate::recipes::common::worker::Worker;
 /// * To report which nodes were deleted while no `Glob` was open, or in which transaction, because
 ///   no server knows. If the node before the first wildcard does not exist at the start, not even
 ///   `Unclear` is reported.
-/// * To notice that data was lost while no `Glob` was open, once the servers have passed your `zxid`
-///   again. A restored ensemble does that at once. So after a restore, begin with 0.
+/// * To notice that data was lost while no `Glob` was open, once the servers have passed your
+///   `zxid` again. A restored ensemble does that at once. So after a restore, begin with 0.
 /// * To report changes of ACLs, or to tell a deleted node from one that this client may no longer
 ///   read. Such a node is reported as deleted, and as created once it may be read. These changes,
-///   and writes in between, are found late, as in a [`Cache`](super::Cache). They are reported once,
-///   to one caller, and not in the order of transactions.
+///   and writes in between, are found late, as in a [`Cache`](super::Cache). They are reported
+///   once, to one caller, and not in the order of transactions.
 /// * To report deletions correctly if the client accepts
 ///   [read-only](crate::ClientBuilder::read_only) servers. Such a server may lack a node that
 ///   another one had, which is reported as a deletion.

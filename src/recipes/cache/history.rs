@@ -89,7 +89,8 @@ pub(crate) struct History {
     deleted: BTreeMap<Arc<str>, Stat>,
     /// There were more, which are forgotten.
     is_deleted_unclear: bool,
-    /// The changes of settled transactions that have not been reported, and whether the node is new.
+    /// The changes of settled transactions that have not been reported, and whether the node is
+    /// new.
     late: BTreeMap<Arc<str>, bool>,
     /// The servers have lost transactions that were known here, and no caller was told yet.
     has_gone_back: bool,

@@ -36,8 +36,8 @@ use crate::recipes::watch::snapshot::NodeData;
 /// * To be a snapshot: nodes that were changed together may appear one after the other.
 /// * To report every change: two writes in quick succession may be reported as one. Servers since
 ///   3.8.4 and 3.9.2 send no event for a change that this client has no permission to read. The
-///   cache finds it when it next compares every node with the server: after 20 s, or after 10 ms per
-///   node if that is longer. Until then it still counts as fresh.
+///   cache finds it when it next compares every node with the server: after 20 s, or after 10 ms
+///   per node if that is longer. Until then it still counts as fresh.
 /// * That the numbers of children in a node's [`Stat`](crate::Stat) are right: they are as old as
 ///   the last read of its data.
 /// * To continue after a reply that exceeds [`max_reply`](crate::ClientBuilder::max_reply). The
@@ -46,8 +46,8 @@ use crate::recipes::watch::snapshot::NodeData;
 ///
 /// Servers before 3.6 have no such watch, nor have those with `WatchManagerOptimized`. There, the
 /// cache uses two one-shot watches per node, and promises the same. A child that is created or
-/// deleted costs two more reads. The cache finds out once per session, by trying. An old server then
-/// closes the connection, and calls that other threads make at that moment fail with
+/// deleted costs two more reads. The cache finds out once per session, by trying. An old server
+/// then closes the connection, and calls that other threads make at that moment fail with
 /// [`Error::ConnectionLoss`].
 ///
 /// This is Curator's `CuratorCache` and Kazoo's `TreeCache`.

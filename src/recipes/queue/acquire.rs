@@ -176,8 +176,8 @@ impl Holding<'_> {
 /// Returns the version for the hold of an item.
 ///
 /// After a purge, another consumer may hold a new item with the same name and version. The version
-/// of the hold tells the two apart. Each step of it costs an operation, so this is done only for the
-/// numbers that a new queue soon reaches.
+/// of the hold tells the two apart. Each step of it costs an operation, so this is done only for
+/// the numbers that a new queue soon reaches.
 fn hold_version(entry: &Entry, item: &Stat) -> i32 {
     let steps = if entry.sequence < FIRST_NUMBERS { item.czxid & 15 } else { 0 };
     WRITTEN_TWICE + i32::try_from(steps).unwrap_or(0)

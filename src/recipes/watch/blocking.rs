@@ -34,7 +34,8 @@ struct Memory {
     watch: Option<Watch>,
     /// When the watch was set.
     since: Option<Instant>,
-    /// The connection on which it was set. After a reconnect it does not report data that went back.
+    /// The connection on which it was set. After a reconnect it does not report data that went
+    /// back.
     connection: u64,
     /// The session in which the state was read last, counted over the life of the client.
     epoch: Option<u64>,

@@ -38,7 +38,8 @@ impl Client {
     /// children in one call. But after a refusal, other clients may see later operations on
     /// unrelated nodes before earlier ones. If they must not, call this on the handle that
     /// [`pipeline`](Self::pipeline) returns: it sends each request after the reply to the one
-    /// before. There, an operation that is lost or cannot be sent also fails all operations after it.
+    /// before. There, an operation that is lost or cannot be sent also fails all operations after
+    /// it.
     ///
     /// ```no_run
     /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;

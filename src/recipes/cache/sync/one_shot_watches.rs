@@ -180,8 +180,10 @@ impl OneShotWatches {
             armed.data = data_watch.or_else(|| armed.data.take());
             armed.children = children_watch.or_else(|| armed.children.take());
             // The list has the stat too, and may show a change that the watch has not reported.
-            let is_outdated = matches!((&data, &children), (Found::Watched, Found::Answer((_, stat)))
-                if !sync.tree.lock().has_data(&path, stat));
+            let is_outdated = match (&data, &children) {
+                (Found::Watched, Found::Answer((_, now))) => !sync.tree.lock().has_data(&path, now),
+                _ => false,
+            };
             if is_outdated {
                 armed.data = None;
             }
