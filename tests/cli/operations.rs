@@ -99,6 +99,8 @@ fn owners_of_ephemeral_nodes_are_found() {
             .config(&format!("admin.enableServer=true\nadmin.serverPort={admin}")),
     );
     let terminal = Terminal::on(server.connect_string());
+    // The first answer of the admin server loads its classes, which can take longer than a timeout.
+    terminal.shows(&format!("$ zkctl --timeout 60s 4lw cons --admin --admin-port {admin} >$TMP/a"));
     terminal.shows(&format!(
         r#"
         $ zkctl lock /l -- sh -c 'zkctl owner /l --admin-port {admin} && zkctl owner $ZKCTL_SESSION_ID --admin-port {admin} --json'
