@@ -33,7 +33,7 @@ fn keeper() -> Scripted {
                     let own = Stat { ephemeral_owner: session.session_id, ..Stat::default() };
                     (7, 0, Out::new().stat(&own).0)
                 }
-                1..=14 => answer(&request),
+                known if (1..=14).contains(&known) => answer(&request),
                 _ => return peer.close(),
             };
             peer.reply_with(request.xid, zxid, err, &body);
