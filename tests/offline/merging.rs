@@ -170,11 +170,11 @@ fn deadline_of_one_read_concerns_no_other() {
     })
     .merging(0);
     let client = hurried(&server.connect_string()).connect().expect("connects");
-    let slow: Vec<_> = (0..8)
-        .map(|_| {
+    let slow: Vec<_> = (1..=8)
+        .map(|sent| {
             let pending = client.submit(ops::GetData::new("/a")).expect("room");
             // Each in a frame of its own.
-            thread::sleep(Duration::from_millis(5));
+            server.wait_for(op::GET_DATA, sent);
             pending
         })
         .collect();
