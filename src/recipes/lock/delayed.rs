@@ -103,7 +103,7 @@ impl DelayedLock {
     /// [`cancel`](Self::cancel) on this handle does not affect clones of `lock`.
     pub fn new(lock: impl Borrow<Lock>, delay: Duration) -> Self {
         let queue = lock.borrow().clone().queue();
-        let queue = LockQueue { target: queue.target.apart(), ..queue };
+        let queue = LockQueue { target: queue.target.apart(), record: Some(MARKER), ..queue };
         Self { queue, delay, found: Arc::default() }
     }
 

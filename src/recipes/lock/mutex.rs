@@ -100,10 +100,9 @@ impl Lock {
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
     /// * [`RecipeError::SequenceExhausted`](crate::RecipeError::SequenceExhausted) if the lock's
     ///   node has run out of sequence numbers, after 2^31 acquisitions, and the client cannot
-    ///   re-create it. Something keeps it from being empty: a child that is not a contender, or a
-    ///   contender whose library cannot handle this case. (Usually you do not notice: the client
-    ///   re-creates the node after all contenders with valid numbers have had their turn. The
-    ///   others queue again, this one time in no particular order.)
+    ///   re-create it. (Usually you do not notice: after all contenders with valid numbers have had
+    ///   their turn, the client re-creates the node, as a persistent one with the same data and
+    ///   ACL. The others queue again, this one time in no particular order.)
     /// * [`Code::NoAuth`](crate::Code::NoAuth) and other refusals, and
     ///   [`Error::Closed`](crate::Error::Closed).
     pub fn acquire(&self) -> Result<LockGuard> {

@@ -11,8 +11,9 @@ use std::time::Duration;
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::repeat::Repeat;
-use crate::client::op::{self, CreateMode};
+use crate::client::op::{self, CreateMode, Version};
 use crate::client::session::Session;
+use crate::client::transaction::Transaction;
 use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::proto::acl::Acl;
@@ -21,6 +22,7 @@ use crate::proto::code::Code;
 use crate::recipes::common::children::{self, Child};
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode, wait_for_other};
+use crate::recipes::common::renewal::NodeCopy;
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::revocation::REVOKE;
@@ -64,6 +66,8 @@ pub(crate) struct LockQueue {
     pub(crate) identifier: Arc<[u8]>,
     pub(crate) style: NameStyle,
     pub(crate) role: Role,
+    /// The name of a persistent child that belongs to the recipe. A new parent gets a copy of it.
+    pub(crate) record: Option<&'static str>,
 }
 
 impl LockQueue {
@@ -75,7 +79,7 @@ impl LockQueue {
         recipe: &'static str,
     ) -> Result<Self> {
         let target = Target::new(client, recipe, path)?;
-        Ok(Self { target, identifier: [].into(), style: NameStyle::Kazoo, role })
+        Ok(Self { target, identifier: [].into(), style: NameStyle::Kazoo, role, record: None })
     }
 
     pub(crate) fn identifier(mut self, identifier: impl AsRef<[u8]>) -> Self {
@@ -187,8 +191,7 @@ impl LockQueue {
                     return Ok(false);
                 }
                 Decision::Exhausted => {
-                    hold.leave(call)?;
-                    return self.renew_parent(&session, call).map(|()| false);
+                    return self.renew_parent(hold, children, call).map(|()| false);
                 }
                 Decision::Wait { predecessor } if call.only_tries() => {
                     // It may have left since the list was made.
@@ -216,40 +219,77 @@ impl LockQueue {
         }
     }
 
-    /// Deletes the parent, whose sequence numbers are exhausted: it gives every new node the same
-    /// number, and only a new parent counts from 0. That is possible only when it has no children.
-    /// Contenders with valid numbers are waited for.
-    fn renew_parent(&self, session: &Session, call: &Call<'_>) -> Result<()> {
-        let path = self.path();
-        log::warn!("{path}: the sequence numbers are exhausted, the node is created again");
+    /// Replaces the parent, whose sequence numbers are exhausted: it gives every new node the same
+    /// number, and only a new parent counts from 0. That is possible when `hold` is the only
+    /// contender among its `children`. Returns when the caller is to try again with a new node.
+    fn renew_parent(
+        &self,
+        hold: &mut Hold,
+        mut children: ChildNames,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        let (session, own) = (hold.session().clone(), hold.own_node().name().to_owned());
         let (mut tries, mut before) = (0, ChildNames::default());
         while tries < RENEWALS {
-            match call.auxiliary().write(session, op::Delete::new(path), Repeat::Idempotent) {
-                Err(error) if error.code() == Some(Code::NotEmpty) => {}
-                Err(error) if !error.is_no_node() => return Err(error),
-                _ => return Ok(()),
-            }
-            let mut children = match call.read(session, op::GetChildren::new(path)) {
-                Err(error) if error.is_no_node() => return Ok(()),
-                children => children?,
-            };
             children.sort();
-            match who_holds::rest(&children) {
+            let names = || children.iter().filter(|name| Some(*name) != self.record);
+            let (rest, first) = (who_holds::rest(names()), names().next());
+            // Of several clients that find the same, the one with the first name stays.
+            if children.contains(&own) && (rest != Rest::Exhausted || first != Some(&own)) {
+                hold.leave(call)?;
+            }
+            match rest {
                 Rest::Other => break,
                 Rest::Valid(last) => {
                     call.check_may_wait()?;
-                    wait_for_other(session, path, last, call)?;
+                    return wait_for_other(&session, self.path(), last, call);
                 }
-                // Other clients of this crate found the same just now and are about to leave. That
-                // is the case as long as the list changes.
-                Rest::Exhausted => {
-                    tries = if children == before { tries + 1 } else { 1 };
-                    before = children;
-                    call.pause(RENEWAL_PAUSE.mul_f64(fastrand::f64()))?;
+                Rest::Exhausted if first.is_none() => return Ok(()),
+                Rest::Exhausted if names().eq([own.as_str()]) => {
+                    let record = self.record.filter(|name| children.contains(name));
+                    match self.replace_parent(hold, record, call) {
+                        // Another client was in between, or the reply to an attempt was lost.
+                        Err(error) if is_overtaken(&error) => {}
+                        Err(error) if error.code() == Some(Code::NoAuth) => break,
+                        Ok(false) => break,
+                        replaced => return replaced.map(|_| hold.disarm()),
+                    }
                 }
+                // The others are about to leave, if they are clients of this crate. That is the
+                // case as long as the list changes.
+                Rest::Exhausted => {}
             }
+            tries = if children == before { tries + 1 } else { 1 };
+            before = children;
+            call.pause(RENEWAL_PAUSE.mul_f64(fastrand::f64()))?;
+            children = match call.read(&session, op::GetChildren::new(self.path())) {
+                Err(error) if error.is_no_node() => return Ok(()),
+                children => children?,
+            };
         }
+        hold.leave(call)?;
         Err(call.error(RecipeError::SequenceExhausted))
+    }
+
+    /// Replaces the parent and its `record` with copies. Returns false if there can be no true
+    /// copy. The same transaction deletes the node of `hold`: while that exists, no other client can
+    /// replace the parent and outdate the copies.
+    fn replace_parent(&self, hold: &Hold, record: Option<&str>, call: &Call<'_>) -> Result<bool> {
+        let session = hold.session();
+        let copy = |path: String| -> Result<_> {
+            let node = call.read(session, op::GetData::new(path.as_str()))?;
+            let (acl, _) = call.read(session, op::GetAcl::new(path.as_str()))?;
+            Ok(NodeCopy::new(path, node, acl))
+        };
+        let record = record.map(|name| copy(self.target.below(name))).transpose()?;
+        let replace = match (copy(self.path().to_owned())?, record) {
+            (None, _) | (_, Some(None)) => return Ok(false),
+            (Some(parent), record) => parent.replace(record.flatten()),
+        };
+        let both = Transaction::new().delete(hold.path().to_owned(), Version::Any).and(replace);
+        call.auxiliary().write(session, both, Repeat::Idempotent)?;
+        log::warn!("{}: the sequence numbers were exhausted, and start again", self.path());
+        Ok(true)
     }
 
     /// All contenders, in the order in which they hold.
@@ -278,7 +318,11 @@ impl fmt::Debug for LockQueue {
     }
 }
 
-/// How often to try to delete an exhausted parent while the same nodes are in the way, whose
+fn is_overtaken(error: &Error) -> bool {
+    matches!(error.code(), Some(Code::NotEmpty | Code::NoNode | Code::BadVersion))
+}
+
+/// How often to look at an exhausted parent while the same nodes are in the way, whose
 /// numbers are exhausted too. Clients of this crate leave at once, unless their machine is busy;
 /// other clients stay. That makes two seconds in all.
 const RENEWALS: usize = 200;

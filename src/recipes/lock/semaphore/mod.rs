@@ -423,7 +423,7 @@ impl Semaphore {
             NameStyle::Curator => self.target.below("locks"),
         };
         let (target, identifier) = (self.target.at(path), self.identifier.clone());
-        LockQueue { target, identifier, style: self.style, role: Role::Lock }
+        LockQueue { target, identifier, style: self.style, role: Role::Lock, record: None }
     }
 
     /// The parent of the leases.
