@@ -8,5 +8,6 @@ mod nemesis;
 mod orphans;
 mod queue;
 mod read_write;
+mod renewal;
 mod semaphores;
 mod sequencers;
