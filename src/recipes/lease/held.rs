@@ -20,19 +20,28 @@ use crate::recipes::lock::guard::Hold;
 pub struct HeldLease {
     lease: Lease,
     fence: i64,
+    /// The data that was written.
+    record: Vec<u8>,
     end: Instant,
+    /// The releases of the handle so far.
+    releases: u64,
 }
 
 impl HeldLease {
-    pub(super) fn new(lease: Lease, fence: i64, end: Instant) -> Self {
-        Self { lease, fence, end }
+    pub(super) fn new(lease: Lease, fence: i64, record: Vec<u8>, end: Instant) -> Self {
+        let releases = {
+            let mut memory = lease.memory.lock();
+            memory.end = Some(end);
+            memory.releases
+        };
+        Self { lease, fence, record, end, releases }
     }
 
     /// Whether the lease is still running. This is calculated from the leader's clock when the
     /// lease was acquired, and the time that has passed in this process since. It does not ask a
-    /// server.
+    /// server. It returns false once a later guard of the same handle has released the lease.
     pub fn is_held(&self) -> bool {
-        Instant::now() < self.end
+        Instant::now() < self.end && self.lease.memory.lock().releases == self.releases
     }
 
     /// Returns the end of the lease.
@@ -58,7 +67,7 @@ impl HeldLease {
     /// it again with [`Lease::try_acquire`].
     pub fn renew(&self) -> Result<Option<Self>> {
         self.lease.run(self.lease.queue.target.deadline(), "renew", |call| {
-            Ok(self.lease.take(Some(self.fence), false, call)?.ok())
+            Ok(self.lease.take(Some(self), false, call)?.ok())
         })
     }
 
@@ -91,13 +100,34 @@ impl HeldLease {
     fn delete(&self, lock: &Hold, call: &Call<'_>) -> Result<bool> {
         let node = self.lease.node();
         let session = lock.session();
-        let stat: Option<Stat> = match call.read(session, op::GetData::new(node.as_str())) {
-            Err(error) if error.is_no_node() => None,
-            read => Some(read?.1),
+        let (data, stat) = match call.read(session, op::GetData::new(node.as_str())) {
+            Err(error) if error.is_no_node() => return Ok(false),
+            read => read?,
         };
-        let Some(stat) = stat.filter(|stat| stat.czxid == self.fence) else { return Ok(false) };
+        if !self.owns(&data, &stat, lock, call)? {
+            return Ok(false);
+        }
+        let mut memory = self.lease.memory.lock();
+        (memory.end, memory.releases) = (None, memory.releases + 1);
+        drop(memory);
         let delete =
             Transaction::new().check(lock.path(), Version::Any).delete(node.as_str(), stat.version);
         call.write(session, delete, Repeat::IfNotApplied).map(|_| true)
+    }
+
+    /// Whether this is the guard's record, or the copy of it that was created together with a new
+    /// parent when the sequence numbers were used up.
+    pub(super) fn owns(
+        &self,
+        data: &[u8],
+        stat: &Stat,
+        lock: &Hold,
+        call: &Call<'_>,
+    ) -> Result<bool> {
+        if stat.czxid == self.fence || data != self.record {
+            return Ok(stat.czxid == self.fence);
+        }
+        let parent = call.exists(lock.session(), self.lease.path())?.stat();
+        Ok(parent.is_some_and(|parent| parent.czxid == stat.czxid))
     }
 }

@@ -33,7 +33,7 @@
 //! | node | holds |
 //! |---|---|
 //! | `<path>/lease_holder` | persistent: `{"version": 1, "holder": "…", "end": "…"}` |
-//! | `<path>/<32 hex>__lock__<10 digits>` | ephemeral: a lock, held while a client reads or writes the lease |
+//! | `<path>/<32 hex>__lock__<10 digits>` | ephemeral: a lock, held while a client acquires, renews or releases the lease |
 //!
 //! A [`MultiLease`] has one such path for each slot: `<path>/0`, `<path>/1` and so on. The layout
 //! is that of Kazoo's leases, so Kazoo's clients can take part. They use their own clocks.
@@ -43,12 +43,15 @@ mod multi;
 mod record;
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::repeat::Repeat;
-use crate::client::op::{self, Version};
+use crate::client::op::{self, Operation, Version};
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
@@ -56,7 +59,9 @@ use crate::error::{Error, RecipeError, Result};
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
+use crate::recipes::common::clock;
 use crate::recipes::common::name_style::NameStyle;
+use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::queue::LockQueue;
 use crate::recipes::lock::role::Role;
@@ -88,7 +93,8 @@ pub use multi::MultiLease;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// Acquiring a lease costs three round trips.
+/// Acquiring a lease costs four round trips, and renewing it three. An attempt on a lease that another
+/// client holds costs two, and cannot delay that client.
 ///
 /// # What it does not promise
 /// * That there is only one holder at a time if Kazoo clients with wrong clocks take part, or if
@@ -99,6 +105,10 @@ pub use multi::MultiLease;
 ///   clock stands still meanwhile.
 /// * That any time is left when the lease is returned. It runs from the request, and an outage can
 ///   delay the reply. So check [`HeldLease::is_held`] before you start.
+/// * That a renewal never waits for another client. Clients that find the lease free, and those of
+///   Kazoo at every attempt, hold a lock for a moment. If one fails in that moment, the lock is
+///   blocked until its session expires. If you must rule that out, renew more than a session timeout
+///   before the end.
 /// * First come, first served. For that, use a [`Lock`](crate::recipes::Lock).
 #[derive(Clone)]
 #[doc(alias = "NonBlockingLease")]
@@ -107,6 +117,15 @@ pub struct Lease {
     queue: LockQueue,
     identifier: String,
     duration: Duration,
+    memory: Arc<Mutex<Memory>>,
+}
+
+/// What a handle, its clones and their guards have done.
+#[derive(Debug, Default)]
+struct Memory {
+    /// The end of the lease that they have acquired last, unless they have released it.
+    end: Option<Instant>,
+    releases: u64,
 }
 
 /// The holder of a [`Lease`].
@@ -133,10 +152,12 @@ impl Lease {
     /// second or more than a hundred years.
     pub fn new(client: &Client, path: &str, duration: Duration) -> Result<Self> {
         let queue = LockQueue::new(client, path, Role::Lock, "lease")?;
+        let queue = LockQueue { record: Some(RECORD), ..queue };
         if duration < Duration::from_secs(1) || duration > HUNDRED_YEARS {
             return Err(Error::invalid("lease", path, "less than 1 s, or more than 100 years"));
         }
-        Ok(Self { queue, identifier: String::new(), duration }.identifier(""))
+        Ok(Self { queue, identifier: String::new(), duration, memory: Arc::default() }
+            .identifier(""))
     }
 
     /// Sets the identifier of the holder. A client with the same identifier renews the lease
@@ -150,6 +171,7 @@ impl Lease {
             identifier => identifier.to_owned(),
         };
         self.queue = self.queue.identifier(&self.identifier);
+        self.memory = Arc::default();
         self
     }
 
@@ -263,14 +285,20 @@ impl Lease {
         self.queue.target.run(deadline, (op, "the lease"), work)
     }
 
-    /// Takes the lease if this holder may have it. To renew a lease, `renewed` is its fence: then
+    /// Takes the lease if this holder may have it. To renew a lease, `renewed` is its guard: then
     /// only that one is taken. A refusal has a watch if `armed`.
     fn take(
         &self,
-        renewed: Option<i64>,
+        renewed: Option<&HeldLease>,
         armed: bool,
         call: &Call<'_>,
     ) -> Result<Result<HeldLease, Refusal>> {
+        let is_holder = self.memory.lock().end.is_some_and(|end| Instant::now() < end);
+        if renewed.is_none() && !is_holder {
+            if let Some((fence, over)) = self.find_other_holder(call)? {
+                return self.refusal(fence, over, armed, call).map(Err);
+            }
+        }
         let taken = self.queue.while_held(call, |lock| {
             match self.take_under(&lock, renewed, armed, call) {
                 // The renewal may have been done. Another attempt would see its new fence, and take
@@ -284,25 +312,57 @@ impl Lease {
         taken.and_then(|taken| taken)
     }
 
+    /// Returns the fence and the end of another client's lease, if one is certainly running. This does
+    /// not take the lock: a client that failed while it held the lock would keep the holder from
+    /// renewing.
+    fn find_other_holder(&self, call: &Call<'_>) -> Result<Option<(Option<i64>, Instant)>> {
+        let Target { client, acl, .. } = &self.queue.target;
+        let end_after = |data: &[u8], now_ms| {
+            let record =
+                Record::decode(data).ok().filter(|record| record.holder != self.identifier);
+            record.map(|record| record.end * 1000).filter(|end_ms| *end_ms > now_ms)
+        };
+        // Neither a lagging server nor a wrong clock does harm here: the lock is taken needlessly.
+        let read = |client: &Client| call.wait(call.submit(client, op::GetData::new(self.node()))?);
+        match call.repeat(client, Repeat::Read, read) {
+            Ok((data, _)) if end_after(&data, clock::now_ms()).is_some() => {}
+            Err(error) if !error.is_no_node() => return Err(error),
+            _ => return Ok(None),
+        }
+        // No other client ever sees this node.
+        let path = self.queue.target.below(&NameStyle::Kazoo.unique("__clock__"));
+        let create = op::Create::new(path.as_str()).acl(acl.iter().cloned());
+        let stamp = Transaction::new().op(create).set_data(&*path, "", 0).delete(&*path, 1);
+        let time = |results: Vec<OpResult>| Some(results.get(1)?.stat()?.mtime_ms);
+        Ok(self.read_with_time(client, stamp, time, call)?.and_then(|seen| {
+            let end_ms = end_after(&seen.data, seen.now_ms)?;
+            Some((seen.stat.map(|stat| stat.czxid), seen.until(end_ms)))
+        }))
+    }
+
     /// `None` if the lock was lost meanwhile.
     fn take_under(
         &self,
         lock: &Hold,
-        renewed: Option<i64>,
+        renewed: Option<&HeldLease>,
         armed: bool,
         call: &Call<'_>,
     ) -> Result<Option<Result<HeldLease, Refusal>>> {
         let mut sent: Option<(Vec<u8>, Instant)> = None;
         let mut before = None;
         loop {
-            let Some(seen) = self.read_under(lock, call)? else { return Ok(None) };
+            // This write changes nothing.
+            let stamp = op::SetData::new(lock.path(), &*self.queue.identifier);
+            let seen =
+                self.read_with_time(lock.session(), stamp, |stat| Some(stat.mtime_ms), call)?;
+            let Some(seen) = seen else { return Ok(None) };
             call.resolved();
             let fence = seen.stat.map(|stat| stat.czxid);
             if let Some((data, until)) = sent.take() {
                 // The write whose answer was lost had been done: nobody else writes under this
                 // lock.
                 if fence != before && data == seen.data {
-                    return Ok(fence.map(|fence| Ok(self.held(fence, until))));
+                    return Ok(fence.map(|fence| Ok(self.held(fence, data, until))));
                 }
             }
             let record = match seen.stat {
@@ -310,7 +370,10 @@ impl Lease {
                 None => None,
             };
             let may_take = match (&record, renewed) {
-                (_, Some(renewed)) => fence == Some(renewed),
+                (_, Some(renewed)) => match &seen.stat {
+                    Some(stat) => renewed.owns(&seen.data, stat, lock, call)?,
+                    None => false,
+                },
                 (None, None) => true,
                 (Some(None), None) => false,
                 (Some(Some(record)), None) => {
@@ -327,7 +390,7 @@ impl Lease {
             let until = seen.until(record.end * 1000);
             let data = record.encode().into_bytes();
             match self.write(lock, &seen, &data, call) {
-                Ok(Some(fence)) => return Ok(Some(Ok(self.held(fence, until)))),
+                Ok(Some(fence)) => return Ok(Some(Ok(self.held(fence, data, until)))),
                 Ok(None) => return Ok(None),
                 Err(error) if is_overtaken(&error) => return Ok(None),
                 Err(error) if error.is_transient() => (sent, before) = (Some((data, until)), fence),
@@ -336,19 +399,25 @@ impl Lease {
         }
     }
 
-    /// Reads the record and the leader's clock, in one round trip. `None` if the lock was lost.
-    fn read_under(&self, lock: &Hold, call: &Call<'_>) -> Result<Option<Seen>> {
+    /// Reads the record and the leader's clock, in one round trip. The `time` is in the reply to the
+    /// write `stamp`. `None` if that finds no node.
+    fn read_with_time<O: Operation + Clone>(
+        &self,
+        client: &Client,
+        stamp: O,
+        time: impl Fn(O::Reply) -> Option<i64>,
+        call: &Call<'_>,
+    ) -> Result<Option<Seen>> {
         let node = self.node();
-        call.repeat(lock.session(), Repeat::Idempotent, |session| {
+        call.repeat(client, Repeat::Read, |session| {
             let asked = Instant::now();
-            // Every write returns the leader's time. This one changes nothing.
-            let stamp = op::SetData::new(lock.path(), &*self.queue.identifier);
-            let stamp = call.submit_auxiliary(session, stamp)?;
+            let stamp = call.submit_auxiliary(session, stamp.clone())?;
             let read = call.submit(session, op::GetData::new(node.as_str()))?;
             let now_ms = match call.wait(stamp) {
-                Err(error) if error.is_no_node() => return Ok(None),
-                stamp => stamp?.mtime_ms,
+                Err(error) if error.is_no_node() => None,
+                stamp => time(stamp?),
             };
+            let Some(now_ms) = now_ms else { return Ok(None) };
             let (data, stat) = match call.wait(read) {
                 Err(error) if error.is_no_node() => (Vec::new(), None),
                 read => read.map(|(data, stat)| (data, Some(stat)))?,
@@ -396,15 +465,15 @@ impl Lease {
         Ok(Refusal { over: Instant::now(), watch: None })
     }
 
-    fn held(&self, fence: i64, until: Instant) -> HeldLease {
+    fn held(&self, fence: i64, record: Vec<u8>, until: Instant) -> HeldLease {
         let mut lease = self.clone();
         // A cancel of the waits for a lease does not affect a holder that releases it.
         lease.queue.target = lease.queue.target.apart();
-        HeldLease::new(lease, fence, until)
+        HeldLease::new(lease, fence, record, until)
     }
 
     fn node(&self) -> String {
-        self.queue.target.below("lease_holder")
+        self.queue.target.below(RECORD)
     }
 }
 
@@ -439,7 +508,7 @@ impl fmt::Debug for Lease {
     }
 }
 
-/// What a look under the lock showed.
+/// The record, and the leader's time.
 struct Seen {
     data: Vec<u8>,
     /// `None` if there is no record.
@@ -488,6 +557,9 @@ fn known(data: &[u8], call: &Call<'_>) -> Result<Option<Record>> {
 fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
+
+/// Kazoo's name of the record.
+const RECORD: &str = "lease_holder";
 
 const HUNDRED_YEARS: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
