@@ -70,18 +70,20 @@ use crate::recipes::lock::guard::Hold;
 /// # What it promises
 /// * [`enter`](Self::enter) does not return before N members have arrived, even if an earlier round
 ///   has left its `ready` node.
-/// * [`leave`](Inside::leave) returns when all members that were inside have left. Members that
-///   have died count as having left.
+/// * [`leave`](Inside::leave) returns when all members that were inside at its call have left,
+///   also those beyond N. Members that have died count as having left.
 /// * Every wait ends at its deadline, and then leaves no node behind.
 ///
 /// # What it does not promise
 /// * That all members are still alive when the barrier opens. If a member dies before that, it no
 ///   longer counts, and the others wait for another one or until their deadline.
-/// * That a member does not count if its time ends at the very moment when the last one arrives.
-///   (With [`try_enter`](Self::try_enter), a member is either inside with the others or does not
+/// * That a member does not count after its [`enter`](Self::enter) has failed. Its node is deleted in
+///   the background, and until a server has done that, others may enter with it. (With [`try_enter`](Self::try_enter), a member is either inside with the others or does not
 ///   count, except that members of Kazoo and Curator may count it.)
 /// * To keep out further members: N is a threshold, not a limit. A member that is still inside
 ///   counts for those that arrive, so call [`leave`](Inside::leave) before you enter again.
+/// * To wait for a member of Kazoo or Curator that enters when the barrier is already open.
+/// * To tell members from other children whose names are UUIDs. Use the path for nothing else.
 /// * That a waiting member notices the open barrier if its connection is lost while the last member
 ///   arrives *and* all leave again. Then its wait ends at its deadline.
 #[derive(Clone)]
@@ -114,6 +116,9 @@ impl DoubleBarrier {
 
     /// Sets the ACL of the nodes that this handle creates, parents included. Defaults to all
     /// permissions for everybody.
+    ///
+    /// Members need READ, WRITE, CREATE and DELETE on the barrier's node. Without WRITE, a member of
+    /// the next round that arrives while the last one leaves may miss the opening.
     pub fn acl(mut self, acl: impl IntoIterator<Item = Acl>) -> Self {
         self.target.set_acl(acl);
         self
@@ -129,7 +134,7 @@ impl DoubleBarrier {
     /// starts over in the next one.
     ///
     /// # Errors
-    /// After any of these, this process does not count as a member.
+    /// After any of these, this process's node is deleted in the background.
     /// * [`RecipeError::TimedOut`] if too few members have arrived.
     /// * [`RecipeError::Cancelled`] after [`cancel`](Self::cancel).
     /// * The errors that every call can return; see [`Error`].
@@ -394,7 +399,8 @@ fn created(ready: Existence, node: &Stat) -> Option<i64> {
 pub struct Inside {
     target: Target,
     hold: Hold,
-    /// The transaction that let this member in. Members that arrived later were not inside with it.
+    /// The last transaction that let members in while this one was inside, as far as it knows.
+    /// Members that arrived later were not inside with it.
     ready: i64,
 }
 
@@ -429,8 +435,9 @@ impl Inside {
         let left = target.run(deadline, (op, "the others to leave"), |call| {
             let session = self.hold.session().clone();
             let own = path::name(self.hold.path()).to_owned();
-            // Members that arrived for the next round. They may be waiting for this one to leave.
-            let mut later: Vec<String> = Vec::new();
+            // Members that have not entered, with their czxids. They may be waiting for this one to
+            // leave.
+            let mut later: Vec<(String, i64)> = Vec::new();
             // The members when this one was listed last.
             let mut company = ChildNames::default();
             loop {
@@ -441,9 +448,15 @@ impl Inside {
                 };
                 if names.contains(&own) {
                     company.clone_from(&names);
+                    // A member that enters the open barrier counts this one, and replaces `ready`.
+                    if node.mzxid > self.ready || !later.is_empty() {
+                        let ready = call.exists(&session, &target.below(READY))?;
+                        self.ready = self.ready.max(created(ready, &node).unwrap_or(self.ready));
+                        later.retain(|(_, czxid)| *czxid > self.ready);
+                    }
                 }
                 let mut members: Vec<&str> =
-                    members(&names).filter(|name| !later.iter().any(|l| l == name)).collect();
+                    members(&names).filter(|name| !later.iter().any(|(l, _)| l == name)).collect();
                 members.sort_unstable();
                 let (Some(&lowest), Some(&highest)) = (members.first(), members.last()) else {
                     return Ok(());
@@ -459,12 +472,12 @@ impl Inside {
                 match watch_other(&session, &target.path, awaited, call)? {
                     None => {}
                     Some((other, _)) if other.stat.czxid > self.ready => {
-                        later.push(awaited.to_owned());
+                        later.push((awaited.to_owned(), other.stat.czxid));
                     }
                     Some((other, _))
                         if other.stat.czxid == UNKNOWN_CZXID && !company.contains(awaited) =>
                     {
-                        later.push(awaited.to_owned());
+                        later.push((awaited.to_owned(), i64::MAX));
                     }
                     Some((_, watch)) => {
                         if lowest != own && members.contains(&own.as_str()) {
