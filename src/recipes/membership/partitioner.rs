@@ -7,7 +7,9 @@ use std::collections::HashSet;
 use std::fmt::{self, Display};
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::client::Client;
 use crate::client::call::Call;
@@ -90,6 +92,8 @@ pub struct Partitioner<T> {
     /// Sorted, without duplicates.
     items: Arc<[T]>,
     settle: Duration,
+    /// The members as they were listed last, and since when no change was seen.
+    unchanged: Arc<Mutex<Option<(ChildNames, Instant)>>>,
 }
 
 impl<T: Ord + Clone + Display> Partitioner<T> {
@@ -122,7 +126,7 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
             }
         }
         let (identifier, items) = (identifier.into(), items.into());
-        Ok(Self { target, party, identifier, items, settle: SETTLE })
+        Ok(Self { target, party, identifier, items, settle: SETTLE, unchanged: Arc::default() })
     }
 
     /// Sets the ACL of the nodes that this creates, parents included. Defaults to all permissions
@@ -177,6 +181,15 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
         self.target.cancel();
     }
 
+    /// Returns when a party with these members will have settled. Earlier calls count, or those with
+    /// a short timeout would never succeed.
+    fn settled(&self, members: ChildNames) -> Deadline {
+        let mut unchanged = self.unchanged.lock();
+        let same = unchanged.take().filter(|(before, _)| *before == members);
+        let (_, since) = unchanged.insert(same.unwrap_or((members, Instant::now())));
+        Deadline(since.checked_add(self.settle))
+    }
+
     /// The lock of an item.
     fn queue(&self, item: &T) -> Result<LockQueue> {
         let path = lock_path(&self.target, item);
@@ -226,7 +239,8 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         self.acquire_until(self.partitioner.target.deadline())
     }
 
-    /// Like [`acquire`](Self::acquire), but waits up to `timeout`.
+    /// Like [`acquire`](Self::acquire), but waits up to `timeout`. The time for the party to settle
+    /// runs from the first call that has seen its current members.
     ///
     /// # Errors
     /// See [`acquire`](Self::acquire).
@@ -316,8 +330,6 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
     /// watch that reports the next change of the party.
     fn await_share(&self, session: &Session, call: &Call<'_>) -> Result<(Vec<&T>, Watch)> {
         let node = path::name(self.path());
-        // The members of a wait that has ended without an event, and when they will have settled.
-        let mut quiet: Option<(ChildNames, Deadline)> = None;
         loop {
             let (children, watch) = match self.watch_party(session, call) {
                 // Somebody deleted it. The membership creates it again, or this does.
@@ -330,13 +342,10 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
             };
             match self.partitioner.share(&children, node) {
                 Some(share) => {
-                    let same = quiet.take().filter(|(before, _)| *before == children);
-                    let settled = same
-                        .map_or_else(|| Deadline::after(self.partitioner.settle), |same| same.1);
-                    match call.wait_for_until(&[&watch], settled)? {
+                    match call.wait_for_until(&[&watch], self.partitioner.settled(children))? {
                         Woken::Time => return Ok((share, watch)),
-                        Woken::Check => quiet = Some((children, settled)),
-                        Woken::Event => {}
+                        Woken::Check => {}
+                        Woken::Event => *self.partitioner.unchanged.lock() = None,
                     }
                 }
                 None => drop(call.wait_for(&[&watch])?),
