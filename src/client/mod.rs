@@ -22,6 +22,7 @@ mod auth;
 pub(crate) mod bulk;
 pub(crate) mod call;
 pub(crate) mod chroot;
+pub(crate) mod deletion;
 mod handle;
 pub(crate) mod identities;
 #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]

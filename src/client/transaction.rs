@@ -1,8 +1,10 @@
 //! Transactions: several writes that are applied together or not at all.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use crate::client::chroot::Chroot;
+use crate::client::deletion::Deletion;
 use crate::client::op::sealed::{Answer, Encode, ReplyError};
 use crate::client::op::{Create, Created, Data, Delete, Encoded, Operation, SetData, Version};
 use crate::client::{Client, Pending};
@@ -50,6 +52,7 @@ enum Member<'a> {
     CheckHold {
         path: Cow<'a, str>,
         version: Version,
+        deletion: Arc<Deletion>,
     },
     Create(Create<'a>),
     Delete(Delete<'a>),
@@ -206,8 +209,11 @@ impl Member<'_> {
     /// Appends the operation to a request.
     fn encode(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<MemberState> {
         let wanted = self.write(chroot, writer)?;
-        let is_hold = matches!(self, Self::CheckHold { .. });
-        Ok(MemberState { wanted, is_hold, op: self.name(), path: self.path().into() })
+        let hold = match self {
+            Self::CheckHold { deletion, .. } => Some(deletion.clone()),
+            _ => None,
+        };
+        Ok(MemberState { wanted, hold, op: self.name(), path: self.path().into() })
     }
 
     fn write(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<Wanted> {
@@ -253,7 +259,7 @@ pub(crate) enum Wanted {
 #[derive(Debug)]
 pub struct MemberState {
     wanted: Wanted,
-    is_hold: bool,
+    hold: Option<Arc<Deletion>>,
     op: &'static str,
     path: Box<str>,
 }
@@ -309,11 +315,12 @@ impl Operation for Transaction<'_> {
             Err(error) => return Err(error.into()),
         };
         if let Some((index, code)) = multi::culprit(&results) {
-            let MemberState { op, path, is_hold, .. } = decode_state
+            let MemberState { op, path, hold, .. } = decode_state
                 .into_iter()
                 .nth(index)
                 .ok_or(ReplyError::Shape("a result for an operation that was not sent"))?;
-            let is_lost = is_hold && matches!(code, Code::NoNode | Code::BadVersion);
+            let lost = hold.filter(|_| matches!(code, Code::NoNode | Code::BadVersion));
+            let is_lost = lost.inspect(|deletion| deletion.report()).is_some();
             return Err(ReplyError::Member { index, code, op, path, is_lost });
         }
         if header != Code::Ok {
@@ -433,14 +440,15 @@ impl<'a> ClientTransaction<'a> {
     }
 
     /// Adds a check that fails if the caller no longer holds what the node stands for: then
-    /// [`Error::is_lost`] returns true.
+    /// [`Error::is_lost`] returns true, and the guard's `deletion` is reported.
     pub(crate) fn check_hold(
         mut self,
         path: impl Into<Cow<'a, str>>,
         version: impl Into<Version>,
+        deletion: &Arc<Deletion>,
     ) -> Self {
-        let check = Member::CheckHold { path: path.into(), version: version.into() };
-        self.transaction.members.push(check);
+        let (path, version, deletion) = (path.into(), version.into(), deletion.clone());
+        self.transaction.members.push(Member::CheckHold { path, version, deletion });
         self
     }
 

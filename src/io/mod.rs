@@ -31,6 +31,7 @@
 
 pub(crate) mod clean_ups;
 pub(crate) mod command;
+pub(crate) mod connect_hooks;
 pub(crate) mod event_thread;
 pub(crate) mod handoff;
 pub(crate) mod io_thread;

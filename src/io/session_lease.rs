@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 use crate::io::handoff::waiters::{Waiters, sleep};
 
-/// Why a session can no longer be relied on.
+/// Why a session, or a guard that belongs to it, can no longer be relied on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]
 pub enum Loss {
@@ -39,6 +39,10 @@ pub enum Loss {
     /// client cannot know.
     #[error("no server replied within the session timeout")]
     Silence,
+    /// The guard's node is gone although its session is valid: somebody has deleted it, or the
+    /// servers have lost it. Another client may be the holder already. Only guards report this.
+    #[error("the holder's node was deleted")]
+    NodeDeleted,
 }
 
 /// A period during which the session is certainly valid.

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 
 use crate::io::clean_ups::CleanUps;
 use crate::io::command::{Command, Question, Submit, Unanswered};
+use crate::io::connect_hooks::ConnectHooks;
 use crate::io::handoff::event::Event;
 use crate::io::handoff::group_wait::GroupWait;
 use crate::io::handoff::in_flight_limit::InFlightLimit;
@@ -48,6 +49,7 @@ pub(crate) struct Shared {
     /// Woken when the state or the epoch changes, and when `left_behind` falls.
     pub(crate) waiters: Waiters,
     pub(crate) clean_ups: Arc<CleanUps>,
+    pub(crate) connect_hooks: ConnectHooks,
     origin: Instant,
     pub(crate) in_flight_limit: InFlightLimit,
     pub(crate) security: Security,
@@ -109,6 +111,7 @@ impl Shared {
             left_behind: AtomicUsize::new(0),
             waiters: Waiters::default(),
             clean_ups: Arc::default(),
+            connect_hooks: ConnectHooks::default(),
             origin: Instant::now(),
             in_flight_limit,
             security,

@@ -199,6 +199,22 @@ impl Background {
         self.send(transaction, Repeat::Idempotent, Duration::ZERO, then);
     }
 
+    /// Sends a read that sets a watch, once. `then` gets the reply, and must not block. Dropping the
+    /// returned value removes the watch. `None` if the session has ended: then `then` is not called.
+    pub(crate) fn watch<O: Read + 'static>(
+        &self,
+        mut op: O,
+        then: impl FnOnce(Result<O::Reply>) + Send + 'static,
+    ) -> Option<ArmedWatch> {
+        let (scope, mut frame) = (&self.scope, Buffer::default());
+        let (encoded, decode_state) = op.encode(&scope.chroot, &mut frame).ok()?;
+        let epoch = scope.check_session(O::NAME, op.path()).ok()?;
+        let run = decoding::<O>(scope.clone(), op.path(), decode_state, then);
+        let (token, entry) = (Completion::on_io_thread(run), Entry::Background(Duration::ZERO));
+        let (path, id) = scope.queue(frame, 1, encoded, token, epoch, entry).ok()??;
+        Some(ArmedWatch::new(path, id, scope.shared.clone()))
+    }
+
     /// Sends a read once, after `pause`, and calls `done` on the event thread. The read has no
     /// deadline. Dropping the returned value removes its watch, which has no use if the read fails.
     pub(crate) fn submit_with<O: Operation>(

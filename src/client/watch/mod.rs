@@ -158,12 +158,6 @@ impl Watch {
         self.events.has_news()
     }
 
-    /// Waits until [`has_news`](Self::has_news) is true, leaving any event in the queue. Returns
-    /// `false` if it was not true by `deadline`.
-    pub(crate) fn wait_news(&self, deadline: Instant) -> bool {
-        self.events.wait(deadline)
-    }
-
     fn given(&self, taken: Result<WatchedEvent, Nothing>) -> Result<WatchedEvent, WatchWait> {
         match taken {
             Ok(event) => Ok(self.up(event)),

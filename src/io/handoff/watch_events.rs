@@ -119,19 +119,6 @@ impl WatchEvents {
         }
     }
 
-    /// Waits until there is an event or it is certain that there will be none, and leaves the event
-    /// in the queue. Returns `false` if neither was the case by `deadline`.
-    pub(crate) fn wait(&self, deadline: Instant) -> bool {
-        let mut inside = self.0.inside.lock();
-        while !inside.has_news() {
-            inside.waited_for = true;
-            if self.0.came.wait_until(&mut inside, deadline).timed_out() {
-                return inside.has_news();
-            }
-        }
-        true
-    }
-
     /// Whether there is an event, or it is certain that there will be none.
     pub(crate) fn has_news(&self) -> bool {
         self.0.inside.lock().has_news()
@@ -190,6 +177,11 @@ mod tests {
         Some(Instant::now() + Duration::from_secs(20))
     }
 
+    fn wait(events: &WatchEvents, deadline: Instant) -> bool {
+        let has_news = || events.has_news().then_some(());
+        crate::io::handoff::waiters::sleep([events.waiters()], Some(deadline), has_news).is_some()
+    }
+
     #[test]
     fn it_gives_events_in_order_then_nothing_ever() {
         let (sender, watch_events) = watch_events();
@@ -238,20 +230,22 @@ mod tests {
     #[test]
     fn a_wait_ends_with_an_event_with_the_end_or_at_its_deadline_and_takes_nothing() {
         let (_post, idle) = watch_events();
-        assert!(!idle.has_news() && !idle.wait(Instant::now()));
+        assert!(!idle.has_news() && !wait(&idle, Instant::now()));
         let (sender, watch_events) = watch_events();
         let deadline = in_time().unwrap();
         let wait_for = |news: &dyn Fn()| {
             thread::scope(|scope| {
-                let waits = scope.spawn(|| watch_events.wait(deadline));
-                until_waited_for(&watch_events);
+                let waits = scope.spawn(|| wait(&watch_events, deadline));
+                while watch_events.waiters().is_empty() {
+                    thread::yield_now();
+                }
                 news();
                 assert!(waits.join().unwrap() && watch_events.has_news());
             });
             assert!(Instant::now() < deadline, "it was not woken");
         };
         wait_for(&|| put(&sender, 1));
-        assert!(watch_events.wait(Instant::now()), "it is still there");
+        assert!(wait(&watch_events, Instant::now()), "it is still there");
         assert_eq!(watch_events.try_take(), Ok(event(1)));
         assert!(!watch_events.has_news());
         let last = std::cell::Cell::new(Some(sender));

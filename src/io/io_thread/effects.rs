@@ -141,6 +141,9 @@ impl IoThread {
         if !self.is_aborted {
             log::info!("session 0x{:x}: {state}", self.machine.session_id());
         }
+        if state == SessionState::Connected {
+            self.shared.connect_hooks.call_all();
+        }
         self.subscribers.retain(|_, subscriber| subscriber.send(state).is_ok());
         if state.is_connected() || state == SessionState::Disconnected {
             self.notify_watches(state);

@@ -5,6 +5,7 @@
 //! | [`target`] | what each recipe's handle contains: a client, a path, an ACL |
 //! | [`protected_node`] | an ephemeral node with a unique name, which is found again after a lost reply, and its fence |
 //! | [`named_node`] | the same, with a given name |
+//! | [`held_node`] | whether such a node is still held: the state of every guard |
 //! | [`name_style`] | node names in the styles of Kazoo and Curator |
 //! | [`children`] | reading a node's children with their data |
 //! | [`renewal`] | replacing a node whose sequence numbers are used up |
@@ -28,6 +29,7 @@
 
 pub(crate) mod children;
 pub(crate) mod clock;
+pub(crate) mod held_node;
 pub(crate) mod json;
 pub(crate) mod monitor;
 pub(crate) mod name_style;

@@ -140,6 +140,11 @@ impl Work {
         self.progress.lock().is_closed
     }
 
+    /// Returns the list that is woken by a close.
+    pub(crate) fn waiters(&self) -> &Waiters {
+        &self.progress.waiters
+    }
+
     /// Runs code of the user. Returns `Err` if it panics.
     pub(crate) fn run_user_code<T>(&self, code: impl FnOnce() -> T) -> thread::Result<T> {
         self.in_user_code.store(true, Ordering::SeqCst);

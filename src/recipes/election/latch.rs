@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::client::call::Call;
-use crate::client::call::wait::CHECK_AFTER;
 use crate::client::session::Session;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
+use crate::recipes::common::held_node::HeldNode;
 use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::protected_node::ProtectedNode;
 use crate::recipes::common::worker::{Work, Worker};
@@ -44,9 +44,9 @@ use crate::recipes::lock::queue::LockQueue;
 ///   resign. So a listener that works for a long time has to check whether the `Leadership` is
 ///   still held.
 /// * [`has_leadership`](Self::has_leadership) turns false before another candidate can be elected.
-///   The only exception: if somebody deletes the leader's node by hand, the latch notices it a
-///   moment later, and starts over at the end of the queue. If the listener is running, the latch
-///   notices it only after that has returned.
+///   The only exception: if somebody deletes the leader's node by hand, it turns false a moment
+///   later, and so does `is_held` in a running listener. The latch starts over at the end of the
+///   queue.
 /// * It continues after lost connections, expired sessions and refusals, until it or the client is
 ///   closed. If it cannot run, [`failure`](Self::failure) returns the reason.
 /// * Dropping it closes it in the background, without calling the listener.
@@ -137,7 +137,8 @@ impl Latch {
     }
 
     /// Resigns, or leaves the queue, and waits for the server to confirm it. Does not wait if it is
-    /// called inside the listener.
+    /// called inside the listener. Nor does it wait for a node whose create lost its reply while the
+    /// client is still disconnected: that node is deleted in the background after the reconnect.
     ///
     /// # Errors
     /// * The error that had already ended the latch, such as [`Error::Closed`].
@@ -192,11 +193,12 @@ impl Shared {
                 }
             };
             work.after_round(Ok(()), may_renew)?;
+            // Before the listener, which may run for the whole term.
+            leadership.held().watch();
             self.set_leadership(Some(leadership.clone()));
             notify(Some(&leadership));
-            // Fails only after a close.
-            let _ =
-                work.until_closed(client, "latch", path, |call| wait_until_lost(&leadership, call));
+            let is_over = || (!leadership.is_held() || work.is_closed()).then_some(());
+            HeldNode::wait(&[leadership.held()], &[work.waiters()], Deadline::NEVER, is_over);
             self.set_leadership(None);
             if !(work.is_closed() && self.silent.load(Ordering::SeqCst)) {
                 notify(None);
@@ -233,21 +235,6 @@ fn campaign(
             return Ok(hold);
         }
     }
-}
-
-/// Waits until the session is lost, or somebody deletes the leader's node.
-fn wait_until_lost(leadership: &Leadership, call: &Call<'_>) -> Result<()> {
-    let (session, node) = (leadership.session(), leadership.path());
-    // The session may be lost while no server replies. So that has to end the read too.
-    let while_sure = call.interrupted_by(session);
-    while while_sure.check().is_ok() {
-        let _ = match while_sure.watch_exists(session, node) {
-            Ok((found, _)) if !found.may_be(leadership.fence()) => return Ok(()),
-            Ok((_, Some(watch))) => while_sure.wait_for(&[&watch]).map(drop),
-            _ => while_sure.sleep(&[], Deadline::after(CHECK_AFTER), || None::<()>).map(drop),
-        };
-    }
-    call.check()
 }
 
 impl fmt::Debug for Latch {

@@ -22,12 +22,14 @@
 //!
 //! # What it promises
 //! * The servers never have more than one leader. It is the candidate that has waited longest.
-//! * A [`Leadership`] reports its loss before another candidate can be elected, even if no server
-//!   can be reached.
+//! * A [`Leadership`] reports the loss of its session before another candidate can be elected, even
+//!   if no server can be reached.
 //!
 //! # What it does not promise
 //! * That a leader stops by itself: your code has to check the [`Leadership`]. See [`Hold`] for
 //!   what such a check can miss.
+//! * That a leader knows in time if somebody deletes its node. The next candidate is elected at
+//!   once, and the old leader [finds out afterwards](Hold#if-the-node-is-deleted).
 //! * That there is a leader at all times. Between two leaders there is none.
 //!
 //! # Layout
@@ -88,7 +90,8 @@ pub use observer::Observer;
 ///
 /// # What it does not promise
 /// * That a leader stops when it has to. It must check its [`Leadership`], which reports the loss
-///   before another candidate can be elected. A process that was paused for longer than its session
+///   of its session before another candidate can be elected, but the
+///   [deletion of its node](Hold#if-the-node-is-deleted) only afterwards. A process that was paused for longer than its session
 ///   timeout may act once more. Protect what it writes with the [fence](Hold::fence) or the
 ///   [transaction](Hold::transaction).
 /// * That there is a leader at all times. Between two leaders there is none.
@@ -308,6 +311,7 @@ impl Leadership {
                 Err(error) if error.is_no_node() => {
                     // Whatever became of a lost attempt, the node is gone.
                     call.resolved();
+                    self.0.held().deletion().report();
                     Err(call.error(RecipeError::NotHeld))
                 }
                 set => set.map(drop),

@@ -11,6 +11,7 @@ use crate::client::transaction::ClientTransaction;
 use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::io::session_lease::Loss;
+use crate::recipes::common::held_node::HeldNode;
 use crate::recipes::common::protected_node::ProtectedNode;
 use crate::recipes::lock::revocation::Revocation;
 use crate::recipes::lock::sequencer::Sequencer;
@@ -28,32 +29,41 @@ use crate::recipes::lock::sequencer::Sequencer;
 ///   that was paused does not notice until it runs again. So check [`is_held`](Self::is_held)
 ///   before each step, and let the protected resource reject fences smaller than the largest it has
 ///   seen. Write to ZooKeeper itself through [`transaction`](Self::transaction).
-/// * That `is_held` turns false in time if the client's server is cut off from the leader without
-///   knowing it yet: see [`Session::deadline`]. The fence and the transaction protect you even
-///   then.
+/// * That the guard reports in time if somebody deletes its node: the next client gets the lock at
+///   once. The fence and the transaction protect you even then.
+///
+/// # If the node is deleted
+/// An operator may delete the node to break the lock, or the servers may lose it in a restore. The
+/// guard reports [`Loss::NodeDeleted`]:
+/// * as soon as the server's event arrives, if [`wait_lost`](Self::wait_lost) is running or was
+///   called before. If you only poll `is_held`, call `wait_lost(Duration::ZERO)` once;
+/// * a moment after each reconnect;
+/// * when its [`transaction`](Self::transaction), its [`sequencer`](Self::sequencer) or another of
+///   its calls finds the node gone.
 pub struct Hold {
     own_node: ProtectedNode,
-    /// The transaction that created the node. It is also the fence, except for a downgraded writer.
-    czxid: i64,
+    /// Its czxid is also the fence, except for a downgraded writer.
+    held: HeldNode,
     released: bool,
 }
 
 impl Hold {
     pub(crate) fn new(own_node: ProtectedNode) -> Self {
-        Self { czxid: own_node.fence, own_node, released: false }
+        let held = HeldNode::new(&own_node.session, &own_node.path, own_node.fence);
+        Self { own_node, held, released: false }
     }
 
     /// The same hold, whose node was created by the transaction `czxid` in place of an earlier
     /// node, and keeps the fence of that one.
-    pub(crate) fn in_place(self, czxid: i64) -> Self {
-        let own_node = self.own_node.clone();
-        self.forget();
-        Self { own_node, czxid, released: false }
+    pub(crate) fn in_place(mut self, czxid: i64) -> Self {
+        self.held = HeldNode::new(self.session(), self.path(), czxid);
+        self
     }
 
     /// Forgets the losses so far: the session has survived them, and the node was not held yet.
     pub(crate) fn refresh(&mut self) {
         self.own_node.session = self.own_node.session.refreshed();
+        self.held.session = self.own_node.session.clone();
     }
 
     /// Deletes the node, unless it is gone. After an error, that continues in the background.
@@ -69,10 +79,10 @@ impl Hold {
     /// reported the session expired, or no server has replied for the session timeout, by this
     /// process's own clock. Once false, it stays false.
     ///
-    /// Does not ask a server. So it does not notice if somebody deletes the node by hand; a
-    /// [`transaction`](Self::transaction) does.
+    /// Does not wait for a server. It also returns false once the guard knows that its
+    /// [node is deleted](Self#if-the-node-is-deleted).
     pub fn is_held(&self) -> bool {
-        self.own_node.session.is_sure()
+        self.lost().is_none()
     }
 
     /// Returns the fencing token: a number larger than that of every earlier holder, and smaller
@@ -88,17 +98,20 @@ impl Hold {
     /// Returns the time until which the lock is certainly held, even if no server replies any more.
     /// Each reply extends it. Returns `None` if the lock is lost.
     pub fn deadline(&self) -> Option<Instant> {
-        self.own_node.session.deadline()
+        self.held.deadline()
     }
 
     /// Returns why the lock was lost, or `None` if it is held.
     pub fn lost(&self) -> Option<Loss> {
-        self.own_node.session.loss()
+        self.held.loss()
     }
 
     /// Waits up to `timeout` for the loss of the lock. Returns `None` if it is still held.
+    ///
+    /// The first call sets a watch on the node, which stays as long as the guard. That costs one
+    /// request, and one more every 20 s.
     pub fn wait_lost(&self, timeout: Duration) -> Option<Loss> {
-        self.own_node.session.wait_lost(timeout)
+        self.held.wait_lost(timeout)
     }
 
     /// Returns the path of the holder's node.
@@ -120,17 +133,25 @@ impl Hold {
     /// returns true. The error is [`Error::Transaction`](crate::Error::Transaction) at index 0, or
     /// [`Error::SessionExpired`](crate::Error::SessionExpired).
     pub fn transaction(&self) -> ClientTransaction<'_> {
-        self.own_node.session.transaction().check_hold(self.path(), Version::Any)
+        self.own_node.session.transaction().check_hold(
+            self.path(),
+            Version::Any,
+            self.held.deletion(),
+        )
     }
 
     /// Returns a proof that this process holds the lock, which another process can check.
     pub fn sequencer(&self) -> Sequencer {
         let path = self.session().scope().chroot.down(self.path());
-        Sequencer::new(self.fence(), self.czxid, path.into())
+        Sequencer::new(self.fence(), self.held.czxid(), path.into(), self.held.deletion().clone())
     }
 
     pub(crate) fn own_node(&self) -> &ProtectedNode {
         &self.own_node
+    }
+
+    pub(crate) fn held(&self) -> &HeldNode {
+        &self.held
     }
 
     /// Drops the hold without releasing anything.
@@ -227,7 +248,7 @@ impl LockGuard {
     /// [`RecipeError::NotHeld`](crate::RecipeError::NotHeld) or
     /// [`Error::SessionExpired`](crate::Error::SessionExpired): the lock was lost.
     pub fn revocation(&self) -> Result<Revocation> {
-        Revocation::new(self.session(), self.path())
+        Revocation::new(self.session(), self.path(), self.held.deletion().clone())
     }
 }
 

@@ -19,8 +19,8 @@
 //! # What they promise
 //! * The servers never grant a lock to more clients at a time than allowed, and grant it in the
 //!   order in which the clients asked for it. A release wakes only those whose turn it is.
-//! * If a lock is lost, its guard reports the loss before another client can get the lock, even if
-//!   no server can be reached: see [`Hold`].
+//! * If a lock is lost with its session, its guard reports the loss before another client can get
+//!   the lock, even if no server can be reached: see [`Hold`].
 //! * Each holder gets a [fence](Hold::fence) (a fencing token): a number larger than that of every
 //!   earlier holder. [`Hold::sequencer`] turns it into text that another process can check.
 //! * `acquire` waits up to the client's call timeout, 30 s by default, and then fails with
@@ -30,7 +30,8 @@
 //! # What they do not promise
 //! A process that was paused for longer than its session timeout may take one more step before it
 //! notices that it has lost the lock. No lock over a network can prevent that, but the protected
-//! resource can, by checking the fence.
+//! resource can, by checking the fence. The same holds if somebody deletes the holder's node: the next
+//! client gets the lock at once, and the guard [finds out afterwards](Hold#if-the-node-is-deleted).
 //!
 //! # Fencing
 //! Pass the fence to the resource that the lock protects, and let the resource reject fences

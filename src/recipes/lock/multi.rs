@@ -9,8 +9,8 @@ use crate::client::call::Call;
 use crate::client::call::cancel::Cancel;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
-use crate::io::handoff::waiters::sleep;
 use crate::io::session_lease::Loss;
+use crate::recipes::common::held_node::HeldNode;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::mutex::Lock;
 use crate::recipes::lock::queue::LockQueue;
@@ -187,10 +187,8 @@ impl MultiLockGuard {
     /// Waits up to `timeout` for the loss of one of the locks. Returns `None` if all are still
     /// held.
     pub fn wait_lost(&self, timeout: Duration) -> Option<Loss> {
-        self.lost().or_else(|| {
-            let lists = self.holds.iter().map(|hold| hold.session().loss_waiters());
-            sleep(lists, Deadline::after(timeout).0, || self.lost())
-        })
+        let nodes: Vec<_> = self.holds.iter().map(Hold::held).collect();
+        HeldNode::wait(&nodes, &[], Deadline::after(timeout), || self.lost())
     }
 
     /// Releases all locks, the last one first, and waits for the servers to confirm it.

@@ -16,6 +16,7 @@ use crate::client::session::Session;
 use crate::client::transaction::Transaction;
 use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
+use crate::io::session_lease::Loss;
 use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
@@ -179,8 +180,10 @@ impl LockQueue {
             match who_holds::decide(&children, hold.own_node().name(), self.role.rivals(), 1) {
                 Decision::Held => {
                     hold.refresh();
-                    if hold.is_held() {
-                        return Ok(true);
+                    match hold.lost() {
+                        None => return Ok(true),
+                        Some(Loss::NodeDeleted) => return Ok(false),
+                        Some(_) => {}
                     }
                     // This process stood still since the read, or the server has no quorum. The
                     // session may have ended, and another client may hold.

@@ -7,10 +7,12 @@
 //! Source: Curator `Revoker.java`, `LockInternals.java`.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::call::Call;
-use crate::client::call::wait::CHECK_AFTER;
+use crate::client::call::wait::{CHECK_AFTER, Woken};
+use crate::client::deletion::Deletion;
 use crate::client::op;
 use crate::client::session::Session;
 use crate::client::watch::Watch;
@@ -29,6 +31,7 @@ pub struct Revocation {
     session: Session,
     /// The path of the holder's node.
     path: String,
+    deletion: Arc<Deletion>,
     watch: Watch,
     requested: bool,
     /// When to read the node again without an event.
@@ -37,11 +40,20 @@ pub struct Revocation {
 
 impl Revocation {
     /// Reads the node and sets a watch.
-    pub(crate) fn new(session: &Session, path: &str) -> Result<Self> {
-        let (watch, requested) =
-            session.new_call("revocation", path).patient().run(|call| read(session, path, call))?;
+    pub(crate) fn new(session: &Session, path: &str, deletion: Arc<Deletion>) -> Result<Self> {
+        let (watch, requested) = session
+            .new_call("revocation", path)
+            .patient()
+            .run(|call| read(session, path, &deletion, call))?;
         let check_at = Deadline::after(CHECK_AFTER);
-        Ok(Self { session: session.clone(), path: path.to_owned(), watch, requested, check_at })
+        Ok(Self {
+            session: session.clone(),
+            path: path.to_owned(),
+            deletion,
+            watch,
+            requested,
+            check_at,
+        })
     }
 
     /// Whether a request has arrived.
@@ -62,7 +74,7 @@ impl Revocation {
     }
 
     fn wait(&mut self, op: &'static str, timeout: Duration) -> Result<bool> {
-        let Self { session, path, watch, requested, check_at } = self;
+        let Self { session, path, deletion, watch, requested, check_at } = self;
         // Fails if the session has ended, even if there is no time to wait.
         session.session()?;
         let until = Deadline::after(timeout);
@@ -71,13 +83,15 @@ impl Revocation {
                 let while_sure = call.interrupted_by(session);
                 let waited = while_sure.wait_for_until(&[watch], until.min(*check_at));
                 let has_event = watch.has_news();
-                let is_due = has_event || check_at.is_over();
+                let is_due = has_event || check_at.is_over() || matches!(waited, Ok(Woken::Check));
                 // After an event, the read has the time of a call, however little is left of the
                 // wait.
                 let limit =
                     if has_event { session.call_deadline() } else { Deadline::after(CHECK_TIME) };
                 let found = waited.and_then(|_| {
-                    is_due.then(|| read(session, path, &while_sure.until(limit))).transpose()
+                    is_due
+                        .then(|| read(session, path, deletion, &while_sure.until(limit)))
+                        .transpose()
                 });
                 match found {
                     // The caller learns of the loss here, even if no server replies.
@@ -95,9 +109,17 @@ impl Revocation {
 }
 
 /// Reads and watches the holder's node. Also returns whether it is asked to release the lock.
-fn read(session: &Session, path: &str, call: &Call<'_>) -> Result<(Watch, bool)> {
+fn read(
+    session: &Session,
+    path: &str,
+    deletion: &Deletion,
+    call: &Call<'_>,
+) -> Result<(Watch, bool)> {
     match call.watch(session, |watcher| op::GetData::new(path).watcher(watcher)) {
-        Err(error) if error.is_no_node() => Err(call.error(RecipeError::NotHeld)),
+        Err(error) if error.is_no_node() => {
+            deletion.report();
+            Err(call.error(RecipeError::NotHeld))
+        }
         read => read.map(|((data, _), watch)| (watch, data == REVOKE)),
     }
 }

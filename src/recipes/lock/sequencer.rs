@@ -6,10 +6,12 @@
 //! ```
 
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 use std::sync::Arc;
 
 use crate::client::Client;
+use crate::client::deletion::Deletion;
 use crate::client::op::Version;
 use crate::client::transaction::ClientTransaction;
 use crate::error::{Error, Result};
@@ -53,7 +55,7 @@ use crate::recipes::common::target::Target;
 ///   distinguishes current holders from former ones, not honest clients from dishonest ones.
 ///   Without permission to read the holder's node, `check` may compare only its unique name, and not
 ///   the fence.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug)]
 pub struct Sequencer {
     fence: i64,
     /// The transaction that created the node: the same as the fence, except for a downgraded
@@ -61,11 +63,13 @@ pub struct Sequencer {
     czxid: i64,
     /// With the chroot, because the process that checks may have another one.
     path: Arc<str>,
+    /// That of the guard, unless the sequencer was parsed.
+    deletion: Arc<Deletion>,
 }
 
 impl Sequencer {
-    pub(crate) fn new(fence: i64, czxid: i64, path: Arc<str>) -> Self {
-        Self { fence, czxid, path }
+    pub(crate) fn new(fence: i64, czxid: i64, path: Arc<str>, deletion: Arc<Deletion>) -> Self {
+        Self { fence, czxid, path, deletion }
     }
 
     /// Returns the holder's [fence](crate::recipes::lock::Hold::fence). Compare it only with fences
@@ -102,7 +106,12 @@ impl Sequencer {
             // A server that lags behind could still show the node of a former holder.
             let found = call.up_to_date(&target.client, exists)?;
             // The name of a holder's node is unique, so that of a hidden one is proof enough.
-            Ok(found.exists() && found.stat().is_none_or(|stat| stat.czxid == self.czxid))
+            let is_held =
+                found.exists() && found.stat().is_none_or(|stat| stat.czxid == self.czxid);
+            if !is_held {
+                self.deletion.report();
+            }
+            Ok(is_held)
         })
     }
 
@@ -113,7 +122,7 @@ impl Sequencer {
     /// # Errors
     /// [`Error::Invalid`] if the node is outside the chroot of `client`.
     pub fn transaction<'c>(&self, client: &'c Client) -> Result<ClientTransaction<'c>> {
-        Ok(client.transaction().check_hold(self.seen_by(client)?, Version::Any))
+        Ok(client.transaction().check_hold(self.seen_by(client)?, Version::Any, &self.deletion))
     }
 
     /// The path of the node below the chroot of `client`.
@@ -124,6 +133,20 @@ impl Sequencer {
             return Err(Error::invalid("sequencer", &self.path, why));
         }
         Ok(chroot.up(self.path.to_string()))
+    }
+}
+
+impl PartialEq for Sequencer {
+    fn eq(&self, other: &Self) -> bool {
+        (self.fence, self.czxid, &self.path) == (other.fence, other.czxid, &other.path)
+    }
+}
+
+impl Eq for Sequencer {}
+
+impl Hash for Sequencer {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.fence, self.czxid, &self.path).hash(state);
     }
 }
 
@@ -153,7 +176,7 @@ impl FromStr for Sequencer {
         let (fence, czxid) = digits.split_once('-').unwrap_or((digits, digits));
         let (fence, czxid) = (number(fence)?, number(czxid)?);
         path::validate(path).map_err(invalid)?;
-        Ok(Self { fence, czxid, path: path.into() })
+        Ok(Self::new(fence, czxid, path.into(), Arc::default()))
     }
 }
 
@@ -168,7 +191,7 @@ mod tests {
             (0x1_0000_002c, 0x1_0000_002c, "/a b/\u{e9}/x-lock-0000000001"),
             (0x2c, 0x2f, "/l/a-writer-that-became-a-reader"),
         ] {
-            let sequencer = Sequencer { fence, czxid, path: path.into() };
+            let sequencer = Sequencer::new(fence, czxid, path.into(), Arc::default());
             let read: Sequencer = sequencer.to_string().parse().expect("just written");
             assert_eq!(read, sequencer);
         }

@@ -5,8 +5,10 @@ use std::time::{Duration, Instant};
 
 use crate::client::session::Session;
 use crate::client::watch::Watch;
+use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::io::session_lease::Loss;
+use crate::recipes::common::held_node::HeldNode;
 use crate::recipes::lock::guard::Hold;
 
 /// A member's share of the items that a [`Partitioner`](crate::recipes::Partitioner) divides.
@@ -28,7 +30,8 @@ pub struct Partition<T> {
 pub enum PartitionState {
     /// Work on the items.
     Acquired,
-    /// Stop working: the items were lost with the session. Acquire a new share.
+    /// Stop working: the items were lost with the session, or the node of one was deleted. Drop the
+    /// partition, and acquire a new share.
     Failure,
     /// The members have changed, and others wait for some of the items, which are still held.
     /// Finish your work, release the partition, and acquire a new share.
@@ -55,31 +58,21 @@ impl<T> Partition<T> {
 
     /// Waits up to `timeout` until the [`state`](Self::state) differs from `known`, and returns it.
     /// Returns `None` if it has not changed; [`Failure`](PartitionState::Failure) never does.
+    ///
+    /// Watches the node of each item, as [`Hold::wait_lost`] does.
     pub fn wait_change(&self, known: &PartitionState, timeout: Duration) -> Option<PartitionState> {
-        let deadline = Instant::now().checked_add(timeout);
-        loop {
-            let state = self.state();
-            if state != *known {
-                return Some(state);
-            }
-            let is_over = deadline.is_some_and(|deadline| deadline <= Instant::now());
-            if is_over || state == PartitionState::Failure {
-                return None;
-            }
-            match (state, self.session.deadline()) {
-                // By then a server has answered, or the session counts as lost.
-                (PartitionState::Acquired, Some(sure)) => {
-                    self.party.wait_news(deadline.map_or(sure, |deadline| deadline.min(sure)));
-                }
-                // Only the session can change it now.
-                _ => {
-                    let left = deadline.map_or(Duration::MAX, |deadline| {
-                        deadline.saturating_duration_since(Instant::now())
-                    });
-                    self.session.wait_lost(left)?;
-                }
-            }
-        }
+        // `None` inside if there will be no change.
+        let changed = || match self.state() {
+            state if state != *known => Some(Some(state)),
+            state => (state == PartitionState::Failure).then_some(None),
+        };
+        self.wait(timeout, changed).flatten()
+    }
+
+    fn wait<U>(&self, timeout: Duration, ready: impl FnMut() -> Option<U>) -> Option<U> {
+        let nodes: Vec<_> = self.held.iter().map(|(_, hold)| hold.held()).collect();
+        let lists = [self.session.loss_waiters(), self.party.events().waiters()];
+        HeldNode::wait(&nodes, &lists, Deadline::after(timeout), ready)
     }
 
     /// Whether this process may act as the owner of the items; see [`Hold::is_held`].
@@ -94,12 +87,12 @@ impl<T> Partition<T> {
 
     /// Waits up to `timeout` for the loss of the items; see [`Hold::wait_lost`].
     pub fn wait_lost(&self, timeout: Duration) -> Option<Loss> {
-        self.session.wait_lost(timeout)
+        self.wait(timeout, || self.lost())
     }
 
     /// Returns the time until which the items are certainly held; see [`Hold::deadline`].
     pub fn deadline(&self) -> Option<Instant> {
-        self.session.deadline()
+        self.session.deadline().filter(|_| self.is_held())
     }
 
     /// Returns the items, sorted.

@@ -16,6 +16,7 @@ use crate::client::transaction::Transaction;
 use crate::error::{At, Error, RecipeError, Result};
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
+use crate::recipes::common::held_node::HeldNode;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::named_node::{Making, NamedNode, WRITTEN_TWICE};
 use crate::recipes::common::target::Target;
@@ -151,6 +152,7 @@ impl Holding<'_> {
             Ok(hold) => Ok(hold.map(|hold| HeldItem {
                 // A cancel of those who wait for items is none of an item that is held.
                 target: self.target.apart(),
+                held: HeldNode::new(&hold.session, &hold.path, hold.czxid),
                 hold,
                 hold_version: found.hold_version,
                 path: found.path,

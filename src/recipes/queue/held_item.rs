@@ -13,6 +13,7 @@ use crate::io::session_lease::Loss;
 use crate::path;
 use crate::proto::code::Code;
 use crate::recipes::common::clock;
+use crate::recipes::common::held_node::HeldNode;
 use crate::recipes::common::named_node::NamedNode;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::item::Item;
@@ -38,6 +39,8 @@ pub struct HeldItem {
     pub(crate) target: Target,
     pub(crate) hold: NamedNode,
     pub(crate) hold_version: i32,
+    /// Whether `hold` is still held.
+    pub(crate) held: HeldNode,
     pub(crate) path: String,
     /// The version of the item's node since it is held.
     pub(crate) version: i32,
@@ -76,36 +79,36 @@ impl HeldItem {
     }
 
     /// Whether this process still holds the item. Returns false as soon as a server has reported
-    /// the session expired, or no server has replied for the session timeout. Does not ask a
-    /// server, so it does not notice if somebody deletes the hold's node by hand; a
-    /// [`transaction`](Self::transaction) does.
+    /// the session expired, or no server has replied for the session timeout. Does not wait for a
+    /// server. If somebody deletes the hold's node, it finds out
+    /// [as the guard of a lock does](crate::recipes::lock::Hold#if-the-node-is-deleted).
     pub fn is_held(&self) -> bool {
-        self.hold.session.is_sure()
+        self.lost().is_none()
     }
 
     /// Returns the time until which the item is certainly held, even if no server replies any more.
     /// Each reply extends it. Returns `None` if the hold is lost.
     pub fn deadline(&self) -> Option<Instant> {
-        self.hold.session.deadline()
+        self.held.deadline()
     }
 
     /// Returns why the hold was lost, or `None` if the item is held.
     pub fn lost(&self) -> Option<Loss> {
-        self.hold.session.loss()
+        self.held.loss()
     }
 
     /// Waits up to `timeout` for the loss of the hold. Returns `None` if the item is still held.
     pub fn wait_lost(&self, timeout: Duration) -> Option<Loss> {
-        self.hold.session.wait_lost(timeout)
+        self.held.wait_lost(timeout)
     }
 
     /// Begins a transaction that succeeds only while the item is held: its operations 0 and 1 check
     /// that.
     pub fn transaction(&self) -> ClientTransaction<'_> {
         let transaction = self.hold.session.transaction();
-        transaction
-            .check_hold(&*self.path, self.version)
-            .check_hold(&*self.hold.path, self.hold_version)
+        let deletion = self.held.deletion();
+        let transaction = transaction.check_hold(&*self.path, self.version, deletion);
+        transaction.check_hold(&*self.hold.path, self.hold_version, deletion)
     }
 
     /// Removes the item from the queue for good. Waits up to the client's call timeout.

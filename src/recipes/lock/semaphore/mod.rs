@@ -64,7 +64,8 @@ use limit::{Kept, Limit};
 /// <path>-__lock__/…   the lock for taking leases
 /// ```
 ///
-/// Leases of Kazoo's and Curator's clients count too.
+/// Leases of Kazoo's and Curator's clients count too. In Kazoo's layout, so does any other child
+/// whose name has 32 hex digits.
 #[derive(Clone)]
 #[doc(alias = "InterProcessSemaphoreV2")]
 pub struct Semaphore {
@@ -78,7 +79,9 @@ impl Semaphore {
     /// Creates a handle for the semaphore at `path` with `max` leases. Sends nothing.
     ///
     /// As in Kazoo, the client that creates the node stores the maximum in it. Handles with another
-    /// maximum fail, unless they [follow](Self::follow_max) the stored one.
+    /// maximum fail, unless they [follow](Self::follow_max) the stored one. If you create the
+    /// node yourself, for example to set its ACL, store the maximum in it as decimal text. Otherwise
+    /// nothing is compared, and each handle uses its own.
     ///
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/", or if `max` is 0 or above

@@ -1,0 +1,33 @@
+//! What the IO thread calls each time that the client has connected to a server with a quorum.
+
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+
+pub(crate) trait ConnectHook: Send + Sync {
+    /// Called on the IO thread, so it must not block and must not call the user's code.
+    fn on_connected(&self);
+}
+
+/// The hooks of one client. Dropping a hook removes it.
+#[derive(Debug, Default)]
+pub(crate) struct ConnectHooks(Mutex<Vec<Weak<dyn ConnectHook>>>);
+
+impl ConnectHooks {
+    pub(crate) fn add(&self, hook: &Arc<impl ConnectHook + 'static>) {
+        let mut hooks = self.0.lock();
+        if hooks.len() == hooks.capacity() {
+            hooks.retain(|hook| hook.strong_count() > 0);
+            // The next sweep comes after at least as many additions as there are hooks.
+            let alive = hooks.len();
+            hooks.reserve(alive);
+        }
+        let hook = Arc::downgrade(hook);
+        hooks.push(hook);
+    }
+
+    pub(crate) fn call_all(&self) {
+        let alive: Vec<_> = self.0.lock().iter().filter_map(Weak::upgrade).collect();
+        alive.iter().for_each(|hook| hook.on_connected());
+    }
+}
