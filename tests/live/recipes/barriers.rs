@@ -311,9 +311,9 @@ fn one_more_than_so_many_passes_too_and_those_of_the_next_round_hold_up_nobody()
     drop(third);
     await_members(&env, 2);
     first.leave_timeout(ms(1)).expect_err("the second is inside");
-    // A member that enters now waits for another. Members that leave do not wait for it.
+    // Members that leave do not wait for one that has arrived, but cannot enter yet.
     await_members(&env, 1);
-    let next = enter(&double(&client, 2));
+    let next = enter(&double(&client, 3));
     await_members(&env, 2);
     second.leave().expect("alone, but for the next round");
     await_members(&env, 1);
@@ -514,4 +514,26 @@ fn member_that_gave_up_before_its_create_was_answered_does_not_count() {
     assert!(is_late(&double(&client, 2).enter_timeout(ms(200))));
     eventually("its node is deleted", scaled(ms(3_000)), || members(&env).is_empty());
     proxy.release(Way::ToClient);
+}
+
+#[test]
+fn leave_waits_for_a_member_that_entered_the_open_barrier() {
+    let env = TestEnv::new();
+    let barrier = DoubleBarrier::new(&env.client(), "/round", 2).expect("legal");
+    // The order of the members' random names decides who waits for whom.
+    for _ in 0..6 {
+        thread::scope(|scope| {
+            let first = scope.spawn(|| barrier.enter());
+            let second = barrier.enter().expect("two are there");
+            let first = first.join().expect("no panic").expect("two are there");
+            let third = barrier.enter().expect("it is open");
+            let leaving = [first, second].map(|inside| scope.spawn(|| inside.leave()));
+            thread::sleep(ms(150));
+            assert!(leaving.iter().all(|leaving| !leaving.is_finished()), "one is still inside");
+            third.leave().expect("all leave");
+            for leaving in leaving {
+                leaving.join().expect("no panic").expect("all leave");
+            }
+        });
+    }
 }

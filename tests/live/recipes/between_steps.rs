@@ -563,7 +563,7 @@ fn dropped_node_that_another_session_has_made_anew_stays() {
     proxy.reset_counts();
     drop(kept);
     made.recv_timeout(patience()).expect("it looks before it deletes");
-    let looks = || proxy.counts().to_client.ops.get(&op::GET_DATA).copied().unwrap_or(0);
+    let looks = || proxy.counts().to_client.ops.get(&op::EXISTS).copied().unwrap_or(0);
     eventually("it has looked", patience(), || looks() > 0);
     // What it sends then comes before this.
     in_callback(&client, || ());

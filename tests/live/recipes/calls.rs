@@ -3,13 +3,16 @@
 use std::time::Duration;
 use std::{fs, thread};
 
-use zookeeper_blocking::recipes::{Cache, Counter, Lock, Party};
-use zookeeper_blocking::{Acl, Permissions, Version};
+use zookeeper_blocking::recipes::{
+    Cache, Counter, DelayedLock, Election, Lock, LockingQueue, Party,
+};
+use zookeeper_blocking::{Acl, Code, Permissions, Version};
 
 use crate::fixtures::clients::patience;
-use crate::fixtures::locks::TestEnv;
+use crate::fixtures::locks::{TestEnv, assert_code};
 use crate::fixtures::nodes::{await_children, await_watchers};
 use crate::support::proxy::{Act, Kind, Pick, Way};
+use crate::support::wait::eventually;
 use crate::support::wire::{code, op};
 
 #[test]
@@ -71,4 +74,45 @@ fn idle_wait_does_not_poll() {
     events.recv_timeout(Duration::from_secs(3)).expect_err("nothing changes");
     let slept = sleeps() - before;
     assert!(slept < 20, "{slept} sleeps");
+}
+
+#[test]
+fn held_item_and_delayed_lock_are_released_after_a_refusal() {
+    let env = TestEnv::new();
+    let client = env.client();
+    let queue = LockingQueue::new(&client, "/queue").expect("legal");
+    queue.put("item").expect("put");
+    let item = queue.get().expect("there");
+    let lock = DelayedLock::new(Lock::new(&client, "/lock").expect("legal"), Duration::MAX);
+    let guard = lock.acquire().expect("free");
+    let set_acl = |acl: Acl| {
+        for path in ["/queue/taken", "/lock"] {
+            client.set_acl(path, [acl.clone()], Version::Any).expect("allowed");
+        }
+    };
+    set_acl(Acl::world(Permissions::READ | Permissions::ADMIN));
+    assert_code(item.release(), Code::NoAuth);
+    assert_code(guard.release(), Code::NoAuth);
+    // Long enough for the first attempts in the background.
+    thread::sleep(Duration::from_millis(300));
+    set_acl(Acl::open());
+    await_children(&env, "/queue/taken", 0);
+    await_children(&env, "/lock", 0);
+}
+
+#[test]
+fn latch_that_wakes_up_during_a_refusal_is_elected_afterwards() {
+    let env = TestEnv::new();
+    let client = env.client();
+    let election = Election::new(&client, "/election").expect("legal");
+    let leadership = election.campaign().expect("free");
+    let latch = election.latch(|_| {}).expect("a thread");
+    await_watchers(&env, leadership.path(), 1);
+    let set_acl = |acl| client.set_acl("/election", [acl], Version::Any).expect("allowed");
+    set_acl(Acl::world(Permissions::ADMIN));
+    leadership.proclaim("wake up").expect("held");
+    eventually("it is refused", patience(), || latch.failure().is_some());
+    set_acl(Acl::open());
+    leadership.resign().expect("held");
+    eventually("it leads", patience(), || latch.has_leadership());
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::recipes::{Lease, MultiLease, lease::HeldLease};
 use zookeeper_blocking::{Acl, Applied, Client, Error, RecipeError, Version};
 
-use crate::fixtures::clients::{doomed, expire, is_late, patience};
+use crate::fixtures::clients::{doomed, expire, is_late, patience, soon};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, assert_recipe, ms};
 use crate::fixtures::nodes::await_watchers;
@@ -400,4 +400,38 @@ fn lease_does_not_end_later_for_its_holder_than_for_the_others() {
         let own = now + (held.end() - Instant::now());
         assert!(own <= Duration::from_secs(end_s.unsigned_abs()), "{own:?} is after {end_s}");
     }
+}
+
+#[test]
+fn client_that_asks_for_a_held_lease_and_falls_silent_does_not_block_the_renewal() {
+    let env = TestEnv::new();
+    let lease = |client: &Client| Lease::new(client, "/lease", Duration::from_secs(3600));
+    let holder = lease(&env.client().with_timeout(soon()));
+    let mut held = holder.expect("legal").try_acquire().expect("answered").expect("free");
+    // It falls silent before each of its first requests in turn.
+    for nth in 1..=3 {
+        let proxy = env.proxy();
+        let client = env.through(&proxy).connect().expect("serves");
+        let bystander = lease(&client).expect("legal");
+        proxy.once(Way::ToServer, Pick::AnyOp, nth, Act::Hold);
+        let asking = thread::spawn(move || bystander.try_acquire());
+        proxy.wait_caught(1);
+        held = held.renew().expect("nobody is in the way").expect("still held");
+        proxy.heal();
+        assert!(asking.join().expect("no panic").expect("answered").is_none());
+    }
+}
+
+#[test]
+fn guard_from_before_a_renewal_knows_of_the_release() {
+    let env = TestEnv::new();
+    let lease = Lease::new(&env.client(), "/lease", Duration::from_secs(3600)).expect("legal");
+    let first = lease.try_acquire().expect("answered").expect("free");
+    let second = first.renew().expect("answered").expect("still held");
+    assert!(first.is_held());
+    second.release().expect("held");
+    assert!(!first.is_held());
+    let third = lease.try_acquire().expect("answered").expect("free");
+    first.release().expect_err("not held");
+    assert!(third.is_held());
 }

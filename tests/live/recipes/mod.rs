@@ -8,6 +8,7 @@
 //! | its session ends between two of its steps | `between_sessions.rs` |
 //! | another client acts between two of its steps | `between_steps.rs` |
 //! | other clients delete, overwrite or protect its nodes | `interference.rs` |
+//! | the node of its guard is deleted | `deleted_holders.rs` |
 //! | `exists` is refused for a node that it may not read | `hidden_nodes.rs` |
 //! | the server refuses temporarily | `refusals.rs` |
 //! | its server lags behind the leader | `lagging_server.rs` |
@@ -25,6 +26,7 @@ mod calls;
 mod chroots;
 mod containers;
 mod deadlines;
+mod deleted_holders;
 mod discovery;
 mod docs;
 mod each_step;

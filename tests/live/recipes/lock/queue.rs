@@ -216,6 +216,8 @@ fn numbers_that_run_out_never_make_two_holders_and_the_lock_heals() {
     let (book, errors) = crowd(&server.connect_string(), "/wrap", 60);
     assert!(errors.is_empty(), "{errors:?}");
     assert!(book.judge() >= 60);
+    // The first session may have expired meanwhile.
+    let mut raw = server.raw();
     let (_, healed) = raw.get("/wrap").expect("made anew");
     assert!(healed.czxid > parent.czxid, "the numbers never ran out");
     assert_eq!(raw.children("/wrap"), Ok(vec![]));

@@ -420,3 +420,14 @@ fn acquire_costs_one_look_and_one_round_trip_for_each_item() {
     figure("round trips to acquire 7 items, and to release them", (acquired.round_trips, released));
     assert_eq!((acquired.round_trips, released), (1 + ITEMS.len(), ITEMS.len()));
 }
+
+#[test]
+fn attempts_that_are_shorter_than_the_settle_time_succeed_in_the_end() {
+    let env = TestEnv::new();
+    let settle = scaled(ms(2_000));
+    let partitioner = Partitioner::new(&env.client(), "/work", "one", [1]).expect("legal");
+    let member = partitioner.settle(settle).join().expect("joined");
+    let started = Instant::now();
+    eventually("a share", patience(), || member.acquire_timeout(settle / 2).is_ok());
+    assert!(started.elapsed() >= settle);
+}
