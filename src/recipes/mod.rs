@@ -92,8 +92,9 @@
 //! * Missing parents are created, as persistent nodes or, if you prefer, as
 //!   [containers](crate::Client::with_container_parents). Children whose names a recipe does not
 //!   recognise are ignored.
-//! * A recipe changes no ACL that it did not set. A node that the client may not read counts like any
-//!   other; only its data is missing, and on servers since 3.8.4 and 3.9.2 its session and fence.
+//! * A recipe changes no ACL that it did not set. A node that the client may not read counts like
+//!   any other; only its data is missing, and on servers since 3.8.4 and 3.9.2 its session and
+//!   fence.
 //! * In locks, semaphores and elections, a release wakes only those whose turn it is.
 //! * If a server refuses a request temporarily, because it is overloaded or has lost its quorum,
 //!   the recipe waits and tries again, as after a lost connection. See
@@ -114,24 +115,24 @@
 //! than the largest it has seen. For writes to ZooKeeper itself, use the guard's
 //! [transaction](lock::Hold::transaction).
 //!
-//! In two more cases, the servers may give the lock to another client before this process notices the
-//! loss: if somebody deletes the holder's node, or if the machine was suspended, which also stops the
-//! clock that the client uses. The fence and the transaction protect you even then.
+//! In two more cases, the servers may give the lock to another client before this process notices
+//! the loss: if somebody deletes the holder's node, or if the machine was suspended, which also
+//! stops the clock that the client uses. The fence and the transaction protect you even then.
 //!
 //! # After a restore of the servers' data
 //!
 //! A restore from an older copy takes back what the servers have confirmed since, and no client can
 //! prevent that. If it is quick, the sessions in the copy continue.
 //!
-//! * A lock that was acquired after the copy is free again. Its guard finds out after the reconnect,
-//!   but another client may have the lock by then.
+//! * A lock that was acquired after the copy is free again. Its guard finds out after the
+//!   reconnect, but another client may have the lock by then.
 //! * The node of a lock that was released after the copy is back. No guard owns it, so it blocks
 //!   the lock until its session ends. The same holds for members and held items.
 //! * Items that were consumed are back, counters repeat values, and fences may repeat too.
 //!
 //! So stop all clients before a restore, and start them again afterwards. Their old sessions expire
-//! after the session timeout, and take the revived nodes with them. Also reset the largest fence that
-//! each protected resource remembers.
+//! after the session timeout, and take the revived nodes with them. Also reset the largest fence
+//! that each protected resource remembers.
 
 // To add a recipe, read the head of `common/mod.rs`.
 //

@@ -129,8 +129,8 @@ impl Background {
         });
     }
 
-    /// Deletes a node whose name others may use too. After a lost reply or a refusal, `again` has to
-    /// find out whose node is there.
+    /// Deletes a node whose name others may use too. After a lost reply or a refusal, `again` has
+    /// to find out whose node is there.
     fn delete_once(&self, path: &str, again: impl FnOnce(&Self) + Send + 'static) {
         let delete = op::Delete::new(path.to_owned());
         self.send(
@@ -199,8 +199,9 @@ impl Background {
         self.send(transaction, Repeat::Idempotent, Duration::ZERO, then);
     }
 
-    /// Sends a read that sets a watch, once. `then` gets the reply, and must not block. Dropping the
-    /// returned value removes the watch. `None` if the session has ended: then `then` is not called.
+    /// Sends a read that sets a watch, once. `then` gets the reply, and must not block. Dropping
+    /// the returned value removes the watch. `None` if the session has ended: then `then` is not
+    /// called.
     pub(crate) fn watch<O: Read + 'static>(
         &self,
         mut op: O,

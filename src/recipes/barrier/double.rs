@@ -77,9 +77,10 @@ use crate::recipes::lock::guard::Hold;
 /// # What it does not promise
 /// * That all members are still alive when the barrier opens. If a member dies before that, it no
 ///   longer counts, and the others wait for another one or until their deadline.
-/// * That a member does not count after its [`enter`](Self::enter) has failed. Its node is deleted in
-///   the background, and until a server has done that, others may enter with it. (With [`try_enter`](Self::try_enter), a member is either inside with the others or does not
-///   count, except that members of Kazoo and Curator may count it.)
+/// * That a member does not count after its [`enter`](Self::enter) has failed. Its node is deleted
+///   in the background, and until a server has done that, others may enter with it. (With
+///   [`try_enter`](Self::try_enter), a member is either inside with the others or does not count,
+///   except that members of Kazoo and Curator may count it.)
 /// * To keep out further members: N is a threshold, not a limit. A member that is still inside
 ///   counts for those that arrive, so call [`leave`](Inside::leave) before you enter again.
 /// * To wait for a member of Kazoo or Curator that enters when the barrier is already open.
@@ -117,8 +118,8 @@ impl DoubleBarrier {
     /// Sets the ACL of the nodes that this handle creates, parents included. Defaults to all
     /// permissions for everybody.
     ///
-    /// Members need READ, WRITE, CREATE and DELETE on the barrier's node. Without WRITE, a member of
-    /// the next round that arrives while the last one leaves may miss the opening.
+    /// Members need READ, WRITE, CREATE and DELETE on the barrier's node. Without WRITE, a member
+    /// of the next round that arrives while the last one leaves may miss the opening.
     pub fn acl(mut self, acl: impl IntoIterator<Item = Acl>) -> Self {
         self.target.set_acl(acl);
         self
@@ -384,8 +385,8 @@ enum Status {
     Wait(Existence, Option<Watch>),
 }
 
-/// Returns the transaction that created `ready`. If that node is hidden, the barrier's `node` tells:
-/// the same transaction has changed its data and its children.
+/// Returns the transaction that created `ready`. If that node is hidden, the barrier's `node`
+/// tells: the same transaction has changed its data and its children.
 fn created(ready: Existence, node: &Stat) -> Option<i64> {
     let hidden = || node.mzxid.min(node.pzxid);
     ready.exists().then(|| ready.stat().map_or_else(hidden, |stat| stat.czxid))

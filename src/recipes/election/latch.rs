@@ -137,8 +137,9 @@ impl Latch {
     }
 
     /// Resigns, or leaves the queue, and waits for the server to confirm it. Does not wait if it is
-    /// called inside the listener. Nor does it wait for a node whose create lost its reply while the
-    /// client is still disconnected: that node is deleted in the background after the reconnect.
+    /// called inside the listener. Nor does it wait for a node whose create lost its reply while
+    /// the client is still disconnected: that node is deleted in the background after the
+    /// reconnect.
     ///
     /// # Errors
     /// * The error that had already ended the latch, such as [`Error::Closed`].

@@ -91,9 +91,9 @@ pub use observer::Observer;
 /// # What it does not promise
 /// * That a leader stops when it has to. It must check its [`Leadership`], which reports the loss
 ///   of its session before another candidate can be elected, but the
-///   [deletion of its node](Hold#if-the-node-is-deleted) only afterwards. A process that was paused for longer than its session
-///   timeout may act once more. Protect what it writes with the [fence](Hold::fence) or the
-///   [transaction](Hold::transaction).
+///   [deletion of its node](Hold#if-the-node-is-deleted) only afterwards. A process that was paused
+///   for longer than its session timeout may act once more. Protect what it writes with the
+///   [fence](Hold::fence) or the [transaction](Hold::transaction).
 /// * That there is a leader at all times. Between two leaders there is none.
 ///
 /// # Other clients

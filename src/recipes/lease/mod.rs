@@ -33,7 +33,7 @@
 //! | node | holds |
 //! |---|---|
 //! | `<path>/lease_holder` | persistent: `{"version": 1, "holder": "…", "end": "…"}` |
-//! | `<path>/<32 hex>__lock__<10 digits>` | ephemeral: a lock, held while a client acquires, renews or releases the lease |
+//! | `<path>/<32 hex>__lock__<10 digits>` | ephemeral: a lock, held while a client writes the lease |
 //!
 //! A [`MultiLease`] has one such path for each slot: `<path>/0`, `<path>/1` and so on. The layout
 //! is that of Kazoo's leases, so Kazoo's clients can take part. They use their own clocks.
@@ -93,8 +93,8 @@ pub use multi::MultiLease;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// Acquiring a lease costs four round trips, and renewing it three. An attempt on a lease that another
-/// client holds costs two, and cannot delay that client.
+/// Acquiring a lease costs four round trips, and renewing it three. An attempt on a lease that
+/// another client holds costs two, and cannot delay that client.
 ///
 /// # What it does not promise
 /// * That there is only one holder at a time if Kazoo clients with wrong clocks take part, or if
@@ -107,8 +107,8 @@ pub use multi::MultiLease;
 ///   delay the reply. So check [`HeldLease::is_held`] before you start.
 /// * That a renewal never waits for another client. Clients that find the lease free, and those of
 ///   Kazoo at every attempt, hold a lock for a moment. If one fails in that moment, the lock is
-///   blocked until its session expires. If you must rule that out, renew more than a session timeout
-///   before the end.
+///   blocked until its session expires. If you must rule that out, renew more than a session
+///   timeout before the end.
 /// * First come, first served. For that, use a [`Lock`](crate::recipes::Lock).
 #[derive(Clone)]
 #[doc(alias = "NonBlockingLease")]
@@ -312,9 +312,9 @@ impl Lease {
         taken.and_then(|taken| taken)
     }
 
-    /// Returns the fence and the end of another client's lease, if one is certainly running. This does
-    /// not take the lock: a client that failed while it held the lock would keep the holder from
-    /// renewing.
+    /// Returns the fence and the end of another client's lease, if one is certainly running. This
+    /// does not take the lock: a client that failed while it held the lock would keep the holder
+    /// from renewing.
     fn find_other_holder(&self, call: &Call<'_>) -> Result<Option<(Option<i64>, Instant)>> {
         let Target { client, acl, .. } = &self.queue.target;
         let end_after = |data: &[u8], now_ms| {
@@ -399,8 +399,8 @@ impl Lease {
         }
     }
 
-    /// Reads the record and the leader's clock, in one round trip. The `time` is in the reply to the
-    /// write `stamp`. `None` if that finds no node.
+    /// Reads the record and the leader's clock, in one round trip. The `time` is in the reply to
+    /// the write `stamp`. `None` if that finds no node.
     fn read_with_time<O: Operation + Clone>(
         &self,
         client: &Client,

@@ -30,8 +30,9 @@
 //! # What they do not promise
 //! A process that was paused for longer than its session timeout may take one more step before it
 //! notices that it has lost the lock. No lock over a network can prevent that, but the protected
-//! resource can, by checking the fence. The same holds if somebody deletes the holder's node: the next
-//! client gets the lock at once, and the guard [finds out afterwards](Hold#if-the-node-is-deleted).
+//! resource can, by checking the fence. The same holds if somebody deletes the holder's node: the
+//! next client gets the lock at once, and the guard
+//! [finds out afterwards](Hold#if-the-node-is-deleted).
 //!
 //! # Fencing
 //! Pass the fence to the resource that the lock protects, and let the resource reject fences

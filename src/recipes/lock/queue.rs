@@ -275,8 +275,8 @@ impl LockQueue {
     }
 
     /// Replaces the parent and its `record` with copies. Returns false if there can be no true
-    /// copy. The same transaction deletes the node of `hold`: while that exists, no other client can
-    /// replace the parent and outdate the copies.
+    /// copy. The same transaction deletes the node of `hold`: while that exists, no other client
+    /// can replace the parent and outdate the copies.
     fn replace_parent(&self, hold: &Hold, record: Option<&str>, call: &Call<'_>) -> Result<bool> {
         let session = hold.session();
         let copy = |path: String| -> Result<_> {

@@ -53,8 +53,8 @@ use crate::recipes::common::target::Target;
 ///   on its way.
 /// * To be a secret. Any client that can list the lock's nodes can create one. A sequencer
 ///   distinguishes current holders from former ones, not honest clients from dishonest ones.
-///   Without permission to read the holder's node, `check` may compare only its unique name, and not
-///   the fence.
+///   Without permission to read the holder's node, `check` may compare only its unique name, and
+///   not the fence.
 #[derive(Clone, Debug)]
 pub struct Sequencer {
     fence: i64,

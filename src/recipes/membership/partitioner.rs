@@ -181,8 +181,8 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
         self.target.cancel();
     }
 
-    /// Returns when a party with these members will have settled. Earlier calls count, or those with
-    /// a short timeout would never succeed.
+    /// Returns when a party with these members will have settled. Earlier calls count, or those
+    /// with a short timeout would never succeed.
     fn settled(&self, members: ChildNames) -> Deadline {
         let mut unchanged = self.unchanged.lock();
         let same = unchanged.take().filter(|(before, _)| *before == members);

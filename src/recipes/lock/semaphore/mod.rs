@@ -79,8 +79,8 @@ impl Semaphore {
     /// Creates a handle for the semaphore at `path` with `max` leases. Sends nothing.
     ///
     /// As in Kazoo, the client that creates the node stores the maximum in it. Handles with another
-    /// maximum fail, unless they [follow](Self::follow_max) the stored one. If you create the
-    /// node yourself, for example to set its ACL, store the maximum in it as decimal text. Otherwise
+    /// maximum fail, unless they [follow](Self::follow_max) the stored one. If you create the node
+    /// yourself, for example to set its ACL, store the maximum in it as decimal text. Otherwise
     /// nothing is compared, and each handle uses its own.
     ///
     /// # Errors
