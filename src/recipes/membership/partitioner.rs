@@ -186,7 +186,7 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
     fn settled(&self, members: ChildNames) -> Deadline {
         let mut unchanged = self.unchanged.lock();
         let same = unchanged.take().filter(|(before, _)| *before == members);
-        let (_, since) = unchanged.insert(same.unwrap_or((members, Instant::now())));
+        let (_, since) = unchanged.insert(same.unwrap_or_else(|| (members, Instant::now())));
         Deadline(since.checked_add(self.settle))
     }
 
