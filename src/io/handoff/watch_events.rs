@@ -179,7 +179,7 @@ mod tests {
 
     fn wait(events: &WatchEvents, deadline: Instant) -> bool {
         let has_news = || events.has_news().then_some(());
-        crate::io::handoff::waiters::sleep([events.waiters()], Some(deadline), has_news).is_some()
+        sleep([events.waiters()], Some(deadline), has_news).is_some()
     }
 
     #[test]

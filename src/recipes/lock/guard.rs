@@ -43,20 +43,20 @@ use crate::recipes::lock::sequencer::Sequencer;
 pub struct Hold {
     own_node: ProtectedNode,
     /// Its czxid is also the fence, except for a downgraded writer.
-    held: HeldNode,
+    held: Box<HeldNode>,
     released: bool,
 }
 
 impl Hold {
     pub(crate) fn new(own_node: ProtectedNode) -> Self {
         let held = HeldNode::new(&own_node.session, &own_node.path, own_node.fence);
-        Self { own_node, held, released: false }
+        Self { own_node, held: Box::new(held), released: false }
     }
 
     /// The same hold, whose node was created by the transaction `czxid` in place of an earlier
     /// node, and keeps the fence of that one.
     pub(crate) fn in_place(mut self, czxid: i64) -> Self {
-        self.held = HeldNode::new(self.session(), self.path(), czxid);
+        *self.held = HeldNode::new(self.session(), self.path(), czxid);
         self
     }
 
