@@ -537,3 +537,15 @@ fn leave_waits_for_a_member_that_entered_the_open_barrier() {
         });
     }
 }
+
+#[test]
+fn last_of_the_first_members_does_not_leave_before_a_further_one() {
+    let env = TestEnv::new();
+    let barrier = double(&env.client(), 2);
+    let (first, second) = (enter(&barrier), enter(&barrier));
+    let (first, second) = (first.join().expect("no panic"), second.join().expect("no panic"));
+    let _third = barrier.enter().expect("it is open");
+    drop(first);
+    await_members(&env, 2);
+    assert_late(second.leave_timeout(step_timeout()));
+}
