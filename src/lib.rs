@@ -44,7 +44,14 @@
 //!
 //! Recipes work on older servers too. There, the client tries each newer feature once per session,
 //! and the server closes the connection. So the first lock of a session costs one reconnect, and so
-//! does the first watch that is dropped.
+//! does the first watch that is dropped. Other calls that are in flight then fail with
+//! [`Error::ConnectionLoss`].
+//!
+//! On ClickHouse Keeper, recipes use only the requests of 3.4, because Keeper closes the connection
+//! at a request that it does not know, and each lost connection costs the session there. If that
+//! happens to a request of the program, the client refuses that kind with [`Code::Unimplemented`]
+//! for a minute. Keeper does not confirm [`Client::close`], which therefore returns an error. Only
+//! a scripted Keeper was tested.
 //!
 //! # Connecting
 //!

@@ -96,6 +96,9 @@ impl SessionLease {
 /// quarter of the timeout earlier than the client does.
 /// A smaller margin lets the leader expire the session first when a follower dies.
 ///
+/// Observers that connect through a follower (`observerMasterPort`) report in two such steps, so
+/// their clients need a session timeout of four ticks.
+///
 /// If the client pauses for longer than half a tick, a report may not mention it. Then the leader
 /// is behind by the pause and by half a tick, which together are less than twice the pause. So the
 /// client sends a [ping](crate::session::heartbeat) after half of the margin.
