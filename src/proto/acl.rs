@@ -276,8 +276,8 @@ impl fmt::Debug for Acl {
 /// Returns the id of a user in the scheme `digest`: `user:`, followed by the base64-encoded SHA-1
 /// hash of `user:password`.
 ///
-/// This is the default algorithm. Servers with another `zookeeper.DigestAlgorithm` expect other
-/// ids.
+/// This is the default algorithm. Servers with another
+/// `zookeeper.DigestAuthenticationProvider.digestAlg` expect other ids.
 ///
 /// Source: ZooKeeper `DigestAuthenticationProvider.java`, `generateDigest`.
 #[doc(alias("make_digest_acl_credential", "generateDigest"))]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::screen::Screen;
+use crate::support::server::{Options, Server};
 use crate::support::wait::eventually;
 use crate::terminal::Terminal;
 
@@ -146,5 +147,17 @@ fn lines_come_from_a_pipe_too() {
         $ echo help get | zkctl shell | head -1
         Write the data of a node to stdout, byte by byte as it is
         "#,
+    );
+}
+
+#[test]
+fn login_can_be_typed_on_a_server_that_enforces_it() {
+    let enforces = Options::new().config("enforce.auth.enabled=true\nenforce.auth.schemes=digest");
+    let server = Server::with(&enforces);
+    Terminal::on(server.connect_string()).shows(
+        r"
+        $ printf 'addauth digest me:secret\nls /\n' | zkctl shell
+        zookeeper
+        ",
     );
 }
