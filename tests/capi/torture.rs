@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::programs;
-use crate::support::server::{Server, shared, temporary_directory};
+use crate::support::server::{Options, Server, shared, temporary_directory};
 
 /// Defines a test for each case of a program.
 macro_rules! cases {
@@ -62,6 +62,14 @@ cases! {
         full_disk_stops_the_log_and_nothing_else
         handle_logs_to_its_own_function
         signals_do_not_disturb_calls;
+}
+
+#[test]
+fn credentials_may_come_late_where_they_are_enforced() {
+    let enforces = Options::new().config("enforce.auth.enabled=true\nenforce.auth.schemes=digest");
+    let server = Server::with(&enforces);
+    let case = "credentials_may_come_late_where_they_are_enforced";
+    programs::case("life", case, &server.connect_string(), "");
 }
 
 /// Runs a case that asks for a restart of its server, by creating the file that is its argument.

@@ -185,6 +185,18 @@ static void closed_handles_leave_nothing(void) {
     check(grown < 2048, "%ld KiB are left", grown);
 }
 
+static void credentials_may_come_late_where_they_are_enforced(void) {
+    for (int round = 0; round < 20; round++) {
+        struct Stat stat;
+        /* At once, a few milliseconds later, and in the end once connected. */
+        zhandle_t *zh = round < 15 ? zookeeper_init(host, NULL, 10000, NULL, NULL, 0) : open_handle();
+        usleep((useconds_t)round * 500);
+        check_rc(zoo_add_auth(zh, "digest", "app:secret", 10, NULL, NULL), ZOK, "add_auth");
+        check_rc(zoo_exists(zh, "/", 0, &stat), ZOK, "exists");
+        zookeeper_close(zh);
+    }
+}
+
 static const struct named cases[] = {
     CASE(closing_twice_is_an_error),
     CASE(closed_handle_is_an_error),
@@ -198,6 +210,7 @@ static const struct named cases[] = {
     CASE(session_is_continued_with_the_id_of_a_closed_handle),
     CASE(wrong_hosts_are_refused_with_a_reason),
     CASE(closed_handles_leave_nothing),
+    CASE(credentials_may_come_late_where_they_are_enforced),
     {0},
 };
 
