@@ -329,7 +329,8 @@ const UNIMPLEMENTED_CREATE: &str = ": a TTL needs `extendedTypesEnabled=true` on
 const NO_ADD_WATCH: &str = ": the server has no persistent watches: it is older than 3.6, or uses \
                             `WatchManagerOptimized`";
 
-const LOGIN_REQUIRED: &str = ": log in first, with `sasl`, `auth` or `add_auth`";
+const LOGIN_REQUIRED: &str = ": the server requires a login of some scheme, so a new client must log \
+                              in first, with `sasl`, `auth` or `add_auth`";
 
 const BYTES_WAIT: &str = "bytes are already waiting to be sent";
 

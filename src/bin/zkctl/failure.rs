@@ -176,6 +176,11 @@ fn of_client(error: &Error) -> String {
     };
     let path = &at.path;
     match code {
+        Code::SessionClosedRequireSaslAuth => {
+            "the server requires authentication: use --auth-file or $ZKCTL_AUTH, or addauth in the \
+             shell"
+                .into()
+        }
         // It is not about a node.
         _ if path.is_empty() => error.to_string(),
         Code::NoNode if at.op == "create" => {

@@ -13,6 +13,7 @@ use crate::failure::Failure;
 use crate::script::{Script, words};
 use editor::Editor;
 use line::{Next, ShellLine};
+use zookeeper_blocking::{Code, Error};
 
 /// Runs commands until the end of the input, or until `quit`.
 pub(crate) fn run(context: &Context) -> Result<(), Failure> {
@@ -73,7 +74,15 @@ impl State {
     }
 
     fn run(&mut self, words: &[String]) -> Result<Next, Failure> {
-        ShellLine::run(words, self)
+        // The client may have ended at the prompt, for example in a completion.
+        self.renew()?;
+        let ended = ShellLine::run(words, self);
+        // This client is about to end, and the next line may be the login.
+        let is_login = |error: &Error| error.code() == Some(Code::SessionClosedRequireSaslAuth);
+        if matches!(&ended, Err(Failure::Client(error)) if is_login(error)) {
+            self.context.close();
+        }
+        ended
     }
 
     /// Runs a line of the history again.
