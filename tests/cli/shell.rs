@@ -158,6 +158,9 @@ fn login_can_be_typed_on_a_server_that_enforces_it() {
         r"
         $ printf 'addauth digest me:secret\nls /\n' | zkctl shell
         zookeeper
+        $ printf 'ls /\naddauth digest me:secret\nls /\n' | zkctl shell 2>&1 | grep -v session
+        zkctl: line 1: the server requires authentication: [..]
+        zookeeper
         ",
     );
 }
