@@ -274,12 +274,13 @@ impl ClientBuilder {
     /// [`get_children`](Client::get_children) if they have no watch and follow each other. Nothing
     /// else changes: all requests take effect in the order in which they were made, and each has
     /// its own result. While a request is in flight, further reads may wait a moment for others
-    /// to join them. A client that makes one call at a time is not affected.
+    /// to join them. A client that makes one call at a time is not affected. With false,
+    /// [`get_many`](Client::get_many), walks and caches also send one request per node.
     ///
     /// Any node may have grown to 1 MB, so a request has at most 31 reads, and at most 7 unless
     /// replies have been small in the last 10 ms. In the worst case a server needs about 60 MB more
-    /// than for single reads while it builds a reply. Nodes that the client reads several times at
-    /// once cost it up to 32 more copies, for all requests together.
+    /// than for single reads while it builds a reply. If several reads in flight name the same
+    /// node, the server holds up to 32 extra copies of such nodes in total.
     ///
     /// In their metrics and logs, servers count merged reads as one request of the type
     /// `multiRead`, and Envoy's ZooKeeper filter counts them as decoder errors. Servers before 3.6
@@ -299,9 +300,9 @@ impl ClientBuilder {
     /// With false, there can be two holders until that server notices, which takes `syncLimit`
     /// ticks.
     ///
-    /// A heartbeat is sent eight times per session timeout, and at least every 10 s. A `sync` writes
-    /// nothing to the log, but the client's later requests wait for its reply. The
-    /// [guide](crate::guide::performance) has its cost for the leader.
+    /// A heartbeat is sent every eighth of the session timeout (1.25 s by default), and at least
+    /// every 10 s. A `sync` writes nothing to the log, but the client's later requests wait for its
+    /// reply. The [guide](crate::guide::performance) has its cost for the leader.
     pub fn sync_heartbeats(mut self, sync: bool) -> Self {
         self.sync_heartbeats = sync;
         self

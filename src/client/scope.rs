@@ -142,8 +142,8 @@ impl Client {
     /// with this handle, [`create_with_parents`](Self::create_with_parents), and
     /// [`ensure_path`](Self::ensure_path), which creates the last node as a container too. Nodes
     /// that hold data, such as counters and barriers, are still persistent. A semaphore's node is
-    /// re-created with its limit. The node that holds a queue's items is persistent too, because
-    /// their names would repeat below a new one.
+    /// re-created with its limit. A queue creates the node for its items as a persistent one too,
+    /// because their names would repeat below a new one: do not create it with this handle.
     ///
     /// Servers before 3.5.1 have no containers, and close the connection when asked for one. There,
     /// the client creates persistent parents.

@@ -6,7 +6,7 @@
 //! | a client certificate (`ssl.clientAuth=need`, the default with TLS) | [`Tls::identity_files`] | `tls` |
 //! | a user name and a password, with SASL (`DigestLoginModule`) | [`Sasl::digest`] | `sasl` |
 //! | Kerberos (`Krb5LoginModule`) | [`Sasl::kerberos`] | `gssapi` |
-//! | `addauth digest user:password` | [`ClientBuilder::auth`] | none |
+//! | `addauth digest user:password`, or `enforce.auth.schemes=digest` (which accepts any password; only ACLs check it) | [`ClientBuilder::auth`] | none |
 //! | TLS or SASL, and you have the configuration files of a Java client | [`ClientBuilder::java_config`] | all three |
 //!
 //! To enable features, list them with the dependency: `features = ["tls", "sasl"]`.
@@ -57,7 +57,8 @@
 //! A client without any credentials connects to a server that requires a login, because
 //! [`add_auth`](crate::Client::add_auth) may follow. If another call comes first, it fails with
 //! [`Code::SessionClosedRequireSaslAuth`](crate::Code::SessionClosedRequireSaslAuth), and the
-//! client ends.
+//! client ends. Add the credentials that the server requires first: after any others, the next
+//! heartbeat counts as such a call.
 //!
 //! After a lost connection, the client keeps trying, because certificates and tickets can be
 //! renewed while it runs. It logs a warning with the reasons after 10 s, 20 s, 40 s and so on. It

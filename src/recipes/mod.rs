@@ -83,9 +83,11 @@
 //! * A guard reports in time that the lock is lost: as soon as a server reports that the session
 //!   has expired, **or** when no server has replied for most of the session timeout. The client
 //!   measures that time itself, so it reports the loss before a server can give the lock to another
-//!   client.
+//!   client. That also holds if its server is cut off from the leader, unless you turn off
+//!   [`sync_heartbeats`](crate::ClientBuilder::sync_heartbeats).
 //! * A guard also [finds out](lock::Hold#if-the-node-is-deleted) that its node was deleted: in
-//!   `wait_lost`, after a reconnect, and from its own refused transaction.
+//!   `wait_lost`, after a reconnect, and from its own refused transaction. If you only poll
+//!   `is_held`, call `wait_lost(Duration::ZERO)` once after you get the guard.
 //! * A guard's [fence](lock::Hold::fence) is larger than that of every earlier holder.
 //!   [`sequencer`](lock::Hold::sequencer) turns it into text that another process can check.
 //! * A failed attempt leaves no node and no watch behind.
@@ -125,7 +127,8 @@
 //! prevent that. If it is quick, the sessions in the copy continue.
 //!
 //! * A lock that was acquired after the copy is free again. Its guard finds out after the
-//!   reconnect, but another client may have the lock by then.
+//!   reconnect, or at its deadline if the servers refuse a client that is ahead of them. Another
+//!   client may have the lock by then.
 //! * The node of a lock that was released after the copy is back. No guard owns it, so it blocks
 //!   the lock until its session ends. The same holds for members and held items.
 //! * Items that were consumed are back, counters repeat values, and fences may repeat too.

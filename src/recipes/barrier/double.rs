@@ -71,7 +71,8 @@ use crate::recipes::lock::guard::Hold;
 /// * [`enter`](Self::enter) does not return before N members have arrived, even if an earlier round
 ///   has left its `ready` node.
 /// * [`leave`](Inside::leave) returns when all members that were inside at its call have left,
-///   also those beyond N. Members that have died count as having left.
+///   also those beyond N. It may also wait for one that enters meanwhile. Members that have died
+///   count as having left.
 /// * Every wait ends at its deadline, and then leaves no node behind.
 ///
 /// # What it does not promise

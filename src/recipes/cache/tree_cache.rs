@@ -62,16 +62,17 @@ use crate::recipes::watch::snapshot::NodeData;
 /// }
 /// let events = config.subscribe();
 /// # zk.close()?;
-/// while let Ok(event) = events.recv() {
+/// while let Ok(event) = events.recv_timeout(std::time::Duration::MAX) {
 ///     println!("{event:?}");
 /// }
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
 /// # What it costs
-/// Filling it costs one read for each node and one for each list of children; hundreds of them
-/// share a request. Then each change costs one read, and the regular comparison at most 100 nodes
-/// per second on average. In memory, each node takes about 150 bytes besides its data and its path.
+/// Filling it costs one read for each node and one for each list of children; up to 31 of them
+/// share a request. Then each change costs one read. Even if nothing changes, the cache reads every
+/// node again every 20 s, or at 100 nodes per second on average if it has more than 2,000. That
+/// cannot be turned off. In memory, each node takes about 150 bytes besides its data and its path.
 /// The cache has a thread, which ends when the last clone is dropped.
 #[doc(alias("TreeCache", "CuratorCache", "PathChildrenCache"))]
 #[derive(Clone)]
@@ -190,7 +191,7 @@ impl Cache {
     /// let (nodes, events) = servers.subscribe_with_snapshot();
     /// let mut view: BTreeMap<_, _> = nodes.into_iter().collect();
     /// # zk.close()?;
-    /// while let Ok(event) = events.recv() {
+    /// while let Ok(event) = events.recv_timeout(std::time::Duration::MAX) {
     ///     match event {
     ///         CacheEvent::Created { path, node } | CacheEvent::Changed { path, node, .. } => {
     ///             view.insert(path, node);

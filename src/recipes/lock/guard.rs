@@ -30,7 +30,8 @@ use crate::recipes::lock::sequencer::Sequencer;
 ///   before each step, and let the protected resource reject fences smaller than the largest it has
 ///   seen. Write to ZooKeeper itself through [`transaction`](Self::transaction).
 /// * That the guard reports in time if somebody deletes its node: the next client gets the lock at
-///   once. The fence and the transaction protect you even then.
+///   once. The fence and the transaction protect you even then, but the fence does not after a
+///   [restore](crate::recipes#after-a-restore-of-the-servers-data).
 ///
 /// # If the node is deleted
 /// An operator may delete the node to break the lock, or the servers may lose it in a restore. The
@@ -76,7 +77,7 @@ impl Hold {
     }
 
     /// Whether this process may act as the holder now. Returns false as soon as a server has
-    /// reported the session expired, or no server has replied for the session timeout, by this
+    /// reported the session expired, or the [`deadline`](Self::deadline) has passed by this
     /// process's own clock. Once false, it stays false.
     ///
     /// Does not wait for a server. It also returns false once the guard knows that its
@@ -95,8 +96,11 @@ impl Hold {
         self.own_node.fence
     }
 
-    /// Returns the time until which the lock is certainly held, even if no server replies any more.
-    /// Each reply extends it. Returns `None` if the lock is lost.
+    /// Returns the time until which the lock's session certainly lasts, even if no server replies
+    /// any more: three quarters of the session timeout after the last write or
+    /// [heartbeat](crate::ClientBuilder::sync_heartbeats) that the leader confirmed. So it also
+    /// holds if the client's server is cut off from the leader. It does not cover a deleted node.
+    /// Returns `None` if the lock is lost.
     pub fn deadline(&self) -> Option<Instant> {
         self.held.deadline()
     }
@@ -109,7 +113,7 @@ impl Hold {
     /// Waits up to `timeout` for the loss of the lock. Returns `None` if it is still held.
     ///
     /// The first call sets a watch on the node, which stays as long as the guard. That costs one
-    /// request, and one more every 20 s.
+    /// request, and one more every 20 s while the program waits or asks.
     pub fn wait_lost(&self, timeout: Duration) -> Option<Loss> {
         self.held.wait_lost(timeout)
     }

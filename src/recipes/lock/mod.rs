@@ -32,7 +32,7 @@
 //! notices that it has lost the lock. No lock over a network can prevent that, but the protected
 //! resource can, by checking the fence. The same holds if somebody deletes the holder's node: the
 //! next client gets the lock at once, and the guard
-//! [finds out afterwards](Hold#if-the-node-is-deleted).
+//! [finds out afterwards](Hold#if-the-node-is-deleted), but not by `is_held` alone.
 //!
 //! # Fencing
 //! Pass the fence to the resource that the lock protects, and let the resource reject fences

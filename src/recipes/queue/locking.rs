@@ -31,7 +31,8 @@ use crate::recipes::queue::take::Items;
 ///   or drops the item, another one gets it.
 /// * [`consume`](HeldItem::consume) removes the item only if this consumer still holds it; one
 ///   transaction does both. Even if the reply is lost, the client finds out whether it succeeded.
-/// * No item is lost. Each stays in the queue until it has been consumed.
+/// * Each item stays in the queue until it has been consumed, unless the queue's node is
+///   [deleted while in use](super#deleting-a-queue-that-is-in-use).
 ///
 /// # What it does not promise
 /// * That an item is processed only once. A consumer whose session has expired may still be working

@@ -49,10 +49,11 @@
 //!
 //! # Deleting a queue that is in use
 //!
-//! If the node of a queue is deleted and created again, the names of its items repeat. So this
-//! crate never creates that node as a container, even
-//! [with container parents](crate::Client::with_container_parents). But an operator may purge the
-//! queue, and another program may have created the node as a container.
+//! If the node of a queue is deleted and created again, the names of its items repeat. So a queue
+//! never creates that node as a container, even
+//! [with container parents](crate::Client::with_container_parents). `ensure_path` on such a handle
+//! does, so do not call it for a queue's path. An operator may also purge the queue, and another
+//! program may have created the node as a container.
 //!
 //! A consumer must then not remove a new item in place of the old one that it has read. To notice
 //! the new node, the first consumer writes the node once, with the same data, and all consumers
