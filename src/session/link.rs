@@ -365,9 +365,10 @@ impl<T, W> Link<T, W> {
 
     /// Notes that the merged reads at the front are being answered, one by one. Returns the number
     /// of results that their reply has.
-    pub(crate) fn split_merged(&mut self) -> usize {
+    pub(crate) fn split_merged(&mut self, now: Instant) -> usize {
         let Some(merged) = self.merged.pop_front() else { return 0 };
         self.joined -= merged.reads - 1;
+        self.merge_policy.merged_at(self.sent_at(0).unwrap_or(now), now);
         for sent in self.in_flight.iter().take(merged.reads).flatten() {
             if sent.kind != Kind::Repeats {
                 self.merge_policy.remove_record(sent.read);

@@ -61,6 +61,14 @@ impl IoThread {
         }
     }
 
+    /// Sends the requests that wait only for room, because credentials must not overtake them.
+    pub(super) fn flush_backlog(&mut self, now: Instant) {
+        while self.machine.is_serving() && !self.is_leaving() {
+            let Some(submit) = self.backlog.pop_front() else { break };
+            self.send(submit, now);
+        }
+    }
+
     /// Passes a request to the session, unless its caller has abandoned it.
     fn send(&mut self, submit: Submit, now: Instant) {
         if self.is_cut_off(&submit) {

@@ -37,6 +37,7 @@ impl IoThread {
             }
             Command::AddAuth { scheme, credential, token } => {
                 self.watch_deadline(&token, now);
+                self.flush_backlog(now);
                 let now = self.machine.takes_auth();
                 if !now && self.when_disconnected == WhenDisconnected::Fail {
                     return self.refuse_auth(token, Failure::ConnectionLoss { sent: false });

@@ -254,7 +254,7 @@ impl<T, W: Clone> Machine<T, W> {
         fx: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else { return Ok(()) };
-        let records = link.split_merged();
+        let records = link.split_merged(now);
         link.merge_policy.replied(body.len() / records.max(1), None, now);
         let results = (header.err == 0).then(|| Results::new(body, records));
         let mut results = results.transpose().map_err(|_| Disconnect::NoMultiRead)?;
@@ -448,7 +448,7 @@ impl<T, W: Clone> Machine<T, W> {
         link.merge_policy.replied(len, None, now);
         let reads = link.merged_reads(header.xid);
         if reads.is_some() {
-            link.split_merged();
+            link.split_merged(now);
         }
         let mut of_one = header;
         for _ in 0..reads.unwrap_or(1) {

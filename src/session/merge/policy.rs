@@ -34,6 +34,8 @@ pub(crate) struct MergePolicy {
     /// How many frames may be in flight before reads wait for others to join them. It falls when a
     /// request is answered quickly.
     at_once: usize,
+    /// Set for a while after a reply has taken long: a near server may have become slow.
+    slow_until: Option<Instant>,
     /// The size of the largest frame of merged reads.
     max_len: usize,
     /// How many records of merged frames in flight have each read.
@@ -69,6 +71,7 @@ impl MergePolicy {
             reply_len: FIRST_REPLY,
             replied_at: None,
             at_once: usize::MAX,
+            slow_until: None,
             max_len: MAX_LEN,
             in_flight: HashMap::new(),
             records: 0,
@@ -114,11 +117,11 @@ impl MergePolicy {
     }
 
     /// Whether further requests should wait for a reply, after which more reads may be merged. That
-    /// is quicker than sending them now, unless the server is distant.
+    /// is quicker than sending them now, unless the server is distant or slow.
     #[inline]
     pub(crate) fn is_saturated(&self) -> bool {
         let is_busy = || !self.has_room() || self.records > ENOUGH_FRAMES * self.max_reads();
-        self.records > 0 && self.at_once <= AT_ONCE && is_busy()
+        self.records > 0 && self.at_once <= AT_ONCE && self.slow_until.is_none() && is_busy()
     }
 
     /// Counts a record of a merged frame.
@@ -142,6 +145,14 @@ impl MergePolicy {
         if self.replied_at.take_if(|at| now > *at + RECENT).is_some() {
             self.reply_len = self.reply_len.max(FIRST_REPLY);
         }
+    }
+
+    /// Notes when the merged reads were sent whose reply has arrived. Call it before
+    /// [`replied`](Self::replied).
+    pub(crate) fn merged_at(&mut self, sent: Instant, now: Instant) {
+        let is_slow = now > self.replied_at.map_or(sent, |last| last.max(sent)) + SLOW;
+        self.slow_until =
+            is_slow.then(|| now + SLOW_FOR).or(self.slow_until).filter(|at| now < *at);
     }
 
     /// Notes the size of the reply to one read, and when it was sent if it was sent alone.
@@ -184,6 +195,10 @@ pub(crate) const MAX_RECORDS: usize = 31;
 
 /// The most records in flight that read the same node as an earlier one.
 const MAX_COPIES: usize = 32;
+
+/// A server that sends nothing for so long is not worth waiting for, for the following time.
+const SLOW: Duration = Duration::from_millis(5);
+const SLOW_FOR: Duration = Duration::from_secs(1);
 
 /// So many frames keep a near server busy.
 const ENOUGH_FRAMES: usize = 32;
