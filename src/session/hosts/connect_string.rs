@@ -166,7 +166,7 @@ fn slip(chroot: &str, hosts: &[Host]) -> Option<String> {
         Some(format!("the connect string takes no options, but `{option}` follows the chroot"))
     } else if has_comment {
         Some("a comment follows the chroot".into())
-    } else if let Some(host) = parts.find(|part| is_host(part, first, hosts)) {
+    } else if let Some(host) = parts.find(|part| is_host(part, chroot, first, hosts)) {
         Some(format!(
             "the chroot must follow the last host, but `{}` comes after it: \
              write `host1:2181,host2:2181/app`",
@@ -192,12 +192,12 @@ fn option_in(chroot: &str) -> Option<&str> {
 
 /// Whether a part of the chroot looks like one more host, as in `/app,host2:2181/app`, the syntax
 /// of some other systems. `first` is the chroot up to the first separator.
-fn is_host(part: &str, first: &str, hosts: &[Host]) -> bool {
+fn is_host(part: &str, chroot: &str, first: &str, hosts: &[Host]) -> bool {
     let (host, path) = part.split_at(part.find('/').unwrap_or(part.len()));
-    // `12:30` is a time.
-    let has_port = host.rsplit_once(':').is_some_and(|(name, port)| {
-        port.parse::<u16>().is_ok() && !name.chars().all(|c| c.is_ascii_digit() || c == ':')
-    });
+    // After a space, `12:30` is a time, and `a:1` a name.
+    let least_port = if chroot.contains(&format!(",{part}")) { 1 } else { 1024 };
+    let port = host.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
+    let has_port = port.is_some_and(|port| port >= least_port);
     has_port
         || !path.is_empty() && path == first
         || host.parse::<Ipv4Addr>().is_ok()
