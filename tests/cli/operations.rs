@@ -204,10 +204,10 @@ fn servers_are_asked_by_tls_too() {
     );
     Terminal::on(server.connect_string()).shows(&format!(
         "
-        $ zkctl {options} status --format '{{mode}}'
-        standalone
         $ zkctl {options} whoami | grep x509
         x509:CN=client
+        $ zkctl {options} --timeout 30s status --format '{{mode}}'
+        standalone
         $ zkctl -z zks://$ZKCTL_CONNECT status --format '{{mode}}' 2>&1 | cut -c1-40
         
         zkctl: [..]

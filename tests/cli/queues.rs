@@ -93,9 +93,9 @@ fn item_that_was_lost_meanwhile_is_reported() {
 fn queues_of_other_libraries_have_what_these_know() {
     Terminal::new().shows(
         "
-        $ zkctl queue put --style curator-delay /d later --delay 500ms; zkctl queue take --style curator-delay -n /d
+        $ zkctl queue put --style curator-delay /d never --delay 1h; zkctl queue take --style curator-delay -n /d
         [1]
-        $ zkctl queue take --style curator-delay --newline /d
+        $ zkctl queue put --style curator-delay /d later --delay 500ms; zkctl queue take --style curator-delay --newline /d
         later
         $ zkctl queue put /d later --delay 500ms
         zkctl: --delay needs --style curator-delay

@@ -154,6 +154,8 @@ fn chroot_with_an_unusual_character_is_no_slip() {
         "/a;b",
         "/env=prod,dc=east",
         "/backup 12:30",
+        "/logs 2024-01-01T12:30",
+        "/shard a:1",
         "/eu,us/app",
     ] {
         assert_eq!(ConnectString::parse(&format!("zk1{chroot}")).expect(chroot).chroot, chroot);

@@ -105,3 +105,23 @@ fn server_survives_merged_reads_of_nodes_that_have_grown() {
         }
     }
 }
+
+#[test]
+fn credentials_do_not_overtake_requests_that_wait_behind_merged_reads() {
+    let chroot = fresh_chroot();
+    let zk = client(&chroot);
+    for path in ["/a", "/b"] {
+        zk.create(path, "", CreateMode::Persistent).expect("empty");
+    }
+    for round in 0..10 {
+        let zk = client(&chroot);
+        // The client learns that the server is near.
+        (0..50).for_each(|_| drop(zk.get_data("/a")));
+        let read = |n: usize| zk.submit(op::GetData::new(["/a", "/b"][n % 2])).expect("room");
+        let _reads: Vec<_> = (0..600).map(read).collect();
+        let who = zk.submit(op::WhoAmI::new()).expect("room");
+        zk.add_auth("digest", "later:secret").expect("accepted");
+        let who = format!("{:?}", who.wait().expect("answered"));
+        assert!(!who.contains("later"), "round {round}: {who}");
+    }
+}

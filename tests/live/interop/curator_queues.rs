@@ -175,7 +175,7 @@ fn no_item_comes_before_its_time_on_either_side() {
     let client = env.client();
     let ours = Queue::new(&client, "/a/queue").expect("legal").kind(QueueKind::Delay);
     java.make("put", "delay", &["/a/queue", "put"]);
-    let soon = SystemTime::now() + scaled(ms(600));
+    let soon = SystemTime::now() + scaled(ms(3_000));
     let later = soon + ms(100);
     let due = |time| epoch_ms(time).to_string();
     java.ask("put", &["put", "java's", &due(later)]);

@@ -206,6 +206,19 @@ fn merged_reads_in_flight_are_bounded_however_small_their_nodes_were() {
 }
 
 #[test]
+fn requests_do_not_wait_for_a_near_server_that_has_become_slow() {
+    let mut bench = Bench::merging();
+    bench.read_first(1);
+    (0..200).for_each(|token| bench.get_at(["/a", "/b"][token as usize % 2], token));
+    assert!(bench.machine.is_saturated());
+    let first = bench.wrote().remove(0);
+    bench.pass(50);
+    bench.reply(first.xid, 1, 0, &results(&[0; 8])).unwrap();
+    (0..20).for_each(|token| bench.get_at(["/a", "/b"][token as usize % 2], token));
+    assert!(!bench.machine.is_saturated());
+}
+
+#[test]
 fn merged_reads_make_no_request_that_a_server_refuses_as_too_large() {
     for (max_request, least, most) in [(1 << 20, 10_000, 16_384), (8_000, 5_000, 8_000)] {
         let mut bench = Bench::merging_with(Options { max_request, ..options() });
@@ -426,7 +439,7 @@ fn repeated_reads_do_not_count_for_the_size_of_the_results() {
     for path in ["/a", "/b", "/c", "/c", "/d"] {
         bench.get_at(path, 0);
     }
-    assert_eq!(bench.machine.link.as_mut().unwrap().split_merged(), 4);
+    assert_eq!(bench.machine.link.as_mut().unwrap().split_merged(bench.now), 4);
 }
 
 #[test]

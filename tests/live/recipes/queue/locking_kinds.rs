@@ -47,7 +47,7 @@ fn no_item_is_held_before_its_time_and_the_earliest_is_first() {
     queue.put(Item::new("second").due(past(16))).expect("put");
     queue.put(Item::new("never").delay(HOUR)).expect("put");
     queue.put(Item::new("first").due(past(9))).expect("put");
-    let due = SystemTime::now() + scaled(ms(300));
+    let due = SystemTime::now() + scaled(ms(2_000));
     queue.put(Item::new("soon").due(due)).expect("put");
     let some = queue.try_get_many(9).expect("answered");
     assert_eq!(some.iter().map(text).collect::<Vec<_>>(), ["first", "second"]);
