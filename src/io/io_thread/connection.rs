@@ -99,8 +99,8 @@ impl IoThread {
             let room = space.len();
             match connection.transport.read(space) {
                 Ok(0) => {
-                    let why = closed_words(connection, self.machine.awaits_handshake());
-                    self.lost(Cause::Cut, why, now);
+                    let (cause, why) = why_closed(connection, self.machine.awaits_handshake());
+                    self.lost(cause, why, now);
                     return Arrived::End;
                 }
                 Ok(n) => {
@@ -256,17 +256,20 @@ impl IoThread {
 }
 
 /// Describes how the server closed the connection.
-fn closed_words(connection: &Connection, awaits_handshake: bool) -> &'static str {
+fn why_closed(connection: &Connection, awaits_handshake: bool) -> (Cause, &'static str) {
     let Connection { transport, frames, .. } = connection;
-    match frames.is_empty() {
-        _ if awaits_handshake && frames.is_tls_alert() => "the port requires TLS",
+    if awaits_handshake && frames.is_tls_alert() {
+        return (Cause::Useless, "the port requires TLS");
+    }
+    let why = match frames.is_empty() {
         false => "the server closed the connection in the middle of a frame",
         true if awaits_handshake && !transport.is_tls() => {
             "the server closed the connection without an answer: it may not be ready, or the port \
              may require TLS or not be a ZooKeeper client port"
         }
         true => "the server closed the connection",
-    }
+    };
+    (Cause::Cut, why)
 }
 
 /// Whether the poll reports each change of a socket by itself, as epoll and kqueue do. Then a short
