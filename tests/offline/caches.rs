@@ -180,6 +180,12 @@ fn observer_does_not_go_back_to_an_earlier_leader_in_the_next_session() {
 }
 
 /// With three real servers, one in fifteen passed that was asked right after a pause.
+/// The reply to either kind of list.
+fn listed(request: &Request, names: &[&str]) -> (i64, i32, Vec<u8>) {
+    let list = Out::new().strings(names);
+    (7, 0, if request.op == op::GET_CHILDREN2 { list.stat(&Stat::default()) } else { list }.0)
+}
+
 #[test]
 fn barrier_that_the_server_does_not_know_yet_is_closed() {
     type Passes = fn(&Barrier) -> bool;
@@ -260,8 +266,8 @@ fn barrier_that_the_server_does_not_know_yet_is_removed() {
 #[test]
 fn item_that_the_server_does_not_know_yet_is_removed() {
     let server = behind(|request, is_up_to_date| match request.op {
-        op::GET_CHILDREN if is_up_to_date => (7, 0, Out::new().strings(&["queue-|a|0000000001"]).0),
-        op::GET_CHILDREN => (7, 0, Out::new().strings(&[]).0),
+        op::GET_CHILDREN2 if is_up_to_date => listed(request, &["queue-|a|0000000001"]),
+        op::GET_CHILDREN2 => listed(request, &[]),
         op::MULTI => {
             let deleted = Out::new().i32(op::DELETE).bool(false).i32(0);
             (8, 0, deleted.i32(-1).bool(true).i32(-1).0)
@@ -340,10 +346,9 @@ fn nothing_free_is_missed_that_the_server_does_not_know_yet() {
                 is_up_to_date |= request.op == op::SYNC;
                 let names = if is_up_to_date { now } else { before };
                 match request.op {
-                    op::GET_CHILDREN if request.path().contains("taken") => {
-                        (7, 0, Out::new().strings(&[]).0)
+                    op::GET_CHILDREN | op::GET_CHILDREN2 => {
+                        listed(request, if request.path().contains("taken") { &[] } else { names })
                     }
-                    op::GET_CHILDREN => (7, 0, Out::new().strings(names).0),
                     op::GET_DATA => {
                         let num_children = names.len() as i32;
                         let stat = Stat { num_children, ..Stat::default() };

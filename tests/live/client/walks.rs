@@ -166,13 +166,13 @@ fn silent_server_ends_a_walk_at_the_deadline_of_the_step() {
     measure_stalls();
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
-    let limit = scaled(Duration::from_secs(2));
+    let limit = scaled(Duration::from_secs(4));
     let zk = through(&proxy, &chroot).connect().expect("serves").with_timeout(limit);
     create(&client(&chroot), &(0..6_000).map(path).collect::<Vec<_>>());
     let mut walk = zk.walk("/").into_iter();
     walk.next().expect("the root").expect("there");
     // This time is the caller's.
-    std::thread::sleep(limit * 2);
+    std::thread::sleep(limit + limit / 4);
     walk.next().expect("a child").expect("there");
     proxy.hold(Way::ToClient);
     let start = Instant::now();

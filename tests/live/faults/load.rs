@@ -186,8 +186,8 @@ fn refused_write_fails_and_is_not_in_the_log() {
 #[test]
 fn rolling_restart_of_an_ensemble_under_load_loses_no_session_and_no_call() {
     // 3.8.0 now and then fumbles the first election after a restart ("NEWLEADER ACK from a
-    // different epoch") and tries again when this time is over.
-    let ensemble = Ensemble::with(3, &Options::new().config("initLimit=6"));
+    // different epoch") and tries again when this time is over. But a follower needs it to catch up.
+    let ensemble = Ensemble::with(3, &Options::new().config("initLimit=12"));
     let clients: Vec<Client> = (0..2)
         .map(|_| {
             let client = builder(&ensemble.connect_string(), TIMEOUT).shuffle(true);

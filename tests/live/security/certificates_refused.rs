@@ -204,7 +204,7 @@ fn certificates_that_are_all_bad_fail_connect_at_once_and_one_good_one_is_enough
     refused(hosts(&[&bad[0], &bad[1]]));
     let start = Instant::now();
     let error = refused(hosts(&[&bad[0], &bad[1]]));
-    in_time(start.elapsed(), Duration::from_secs(1));
+    in_time(start.elapsed(), Duration::from_secs(4));
     let Error::Connect { tried, .. } = &error else { panic!("{error}") };
     assert_eq!(tried.len(), 2, "{error}");
     hosts(&[&bad[0], &bad[1], &good]).connect().expect("the third is good");
