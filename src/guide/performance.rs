@@ -16,7 +16,10 @@
 //! | delete a subtree | [`Client::delete_recursive`] |
 //! | send other operations without waiting for each reply | [`Client::submit_all`], or [`Client::submit`] for operations of different kinds |
 //!
-//! Reads are also merged if many threads share a client; see [`ClientBuilder::merge_reads`].
+//! Reads are also merged if many threads share a client; see [`ClientBuilder::merge_reads`]. With 64
+//! threads and 20,000 nodes, that measured 61,000 reads a second (43,000 to 76,000), 5.8 times the
+//! rate of the best other client. This is the median of 15 rounds of `scripts/bench/run --only 'real
+//! sync-get 64'`, with client and server on one CPU of a 2 GHz Xeon.
 //!
 //! # What a call costs
 //!
@@ -38,6 +41,22 @@
 //!
 //! `scripts/bench/gates/run` in the repository counts the system calls of the first two rows.
 //! `scripts/bench/RESULTS.md` has rates and latencies, beside those of other clients.
+//!
+//! # What a heartbeat costs
+//!
+//! While a client holds or waits for something, its heartbeat is a `sync`, which the leader has to
+//! answer; see [`ClientBuilder::sync_heartbeats`].
+//!
+//! | request of a follower's client | CPU time of the leader |
+//! |---|---|
+//! | ping | none that could be measured |
+//! | `sync` | 117 µs (87 to 123) |
+//! | a small write, for comparison | 537 µs (487 to 803) |
+//!
+//! With the default session timeout, 1,000 such clients send 800 heartbeats a second, which is a
+//! tenth of a CPU. A longer timeout lowers that. `scripts/bench/heartbeats` measures these figures:
+//! the median of 5 rounds at 1,000 requests a second, on ZooKeeper 3.8.0 with only Java's quick
+//! compiler, and all three servers on 2 CPUs of the same Xeon.
 //!
 //! # Memory
 //!
