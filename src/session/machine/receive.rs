@@ -395,12 +395,17 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Returns whether the connection can be kept after this reply.
+    #[inline]
     pub(super) fn check_reply(
         &mut self,
         op: OpCode,
         code: i32,
         body: &[u8],
     ) -> Result<(), Disconnect> {
+        if code == 0 && op != OpCode::Multi { Ok(()) } else { self.check_refusal(op, code, body) }
+    }
+
+    fn check_refusal(&mut self, op: OpCode, code: i32, body: &[u8]) -> Result<(), Disconnect> {
         // The reply to a refused transaction has the code in its body.
         let refusal = if op == OpCode::Multi && code == 0 { multi::refusal(body) } else { None };
         // The session has moved or has expired; the next handshake will show which.
