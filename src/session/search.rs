@@ -24,6 +24,8 @@
 
 mod diagnosis;
 mod failures;
+mod handshake;
+mod lookup;
 mod remembered;
 mod round;
 
@@ -34,7 +36,6 @@ use std::time::{Duration, Instant};
 use fastrand::Rng;
 
 pub(crate) use self::round::{DIAL_MAX, STILL_CONNECTING};
-use crate::backoff::Backoff;
 use crate::error::{FailedHost, Reason};
 use crate::session::hosts::{Host, HostList, ReconnectDelay};
 use crate::session::probing::{Probing, Question, Verdict};
@@ -303,50 +304,6 @@ impl Search {
         dials.chain(lookups).chain(start).chain(question).chain([self.report_at]).min()
     }
 
-    /// Records the result of a name lookup, whenever it arrives.
-    pub(crate) fn resolved(
-        &mut self,
-        host: &Host,
-        answer: Result<Vec<SocketAddr>, String>,
-        now: Instant,
-    ) {
-        let Some(at) = self.lookups.iter().position(|lookup| lookup.host == *host) else {
-            return;
-        };
-        let was_silent = self.lookups.swap_remove(at).awaited.is_none();
-        if let Stage::Connected(_) = self.stage {
-            // There is a connection, so no address needs to be tried.
-            self.resolve_pause = match answer {
-                Ok(addresses) if !addresses.is_empty() => {
-                    self.remember(host, addresses);
-                    RESOLVE_AHEAD
-                }
-                // The name may never resolve.
-                _ => Backoff::new(RESOLVE_AHEAD, MAX_RESOLVE_PAUSE).after(self.resolve_pause),
-            };
-            return self.plan_ahead(now);
-        }
-        let why = match answer {
-            Ok(addresses) if !addresses.is_empty() => {
-                self.confirm(host, &addresses);
-                let mut to_dial = addresses.clone();
-                let before = self.remember(host, addresses);
-                if was_silent {
-                    // These addresses have been tried in the meantime.
-                    to_dial.retain(|address| !before.contains(address));
-                }
-                self.rng.shuffle(&mut to_dial);
-                return self.queue(host, to_dial, now);
-            }
-            Ok(_) => "the host name has no address".to_owned(),
-            Err(why) => why,
-        };
-        self.failures.note_lookup(host, Some(why.clone()));
-        if was_silent || !self.use_remembered(host, now) {
-            self.note(host, why.into());
-        }
-    }
-
     /// Records a failed connection attempt.
     pub(crate) fn refused(&mut self, id: usize, why: impl Into<Reason>, now: Instant) {
         if let Some(at) = self.dials.iter().position(|dial| dial.id == id) {
@@ -414,45 +371,6 @@ impl Search {
     /// Whether a connection attempt is still running.
     pub(crate) fn is_dialing(&self, id: usize) -> bool {
         self.dials.iter().any(|dial| dial.id == id)
-    }
-
-    /// Returns how long the server may take to reply to the handshake: a third of the session
-    /// timeout, at most 5 s.
-    ///
-    /// A server that has just started may need longer, because all its clients connect at once. If
-    /// they gave up and began again, it would spend its time on sessions that no client waits for.
-    /// So the time doubles with each round in which it was too short, up to two thirds of the
-    /// session timeout.
-    ///
-    /// In the first round, it is at most the server's share of the time that the session has left.
-    /// So servers that accept connections and never reply cost no session while others are healthy.
-    /// The only address gets half of that time, since it may be that of a load balancer, which
-    /// leads the next connection to another server. `left` is `None` without a session; a new
-    /// session should be established as quickly as an old one is restored.
-    pub(crate) fn handshake_timeout(
-        &mut self,
-        left: Option<Duration>,
-        timeout: Duration,
-    ) -> Duration {
-        let time = self.compute_handshake_timeout(left, timeout);
-        if let Stage::Handshake(server) = &mut self.stage {
-            server.answer_by = server.since + time;
-        }
-        time
-    }
-
-    fn compute_handshake_timeout(&self, left: Option<Duration>, timeout: Duration) -> Duration {
-        let usual = (timeout / 3).clamp(HANDSHAKE_MIN, HANDSHAKE_MAX);
-        if !self.round.is_first {
-            let longer = Backoff::new(usual, timeout * 2 / 3).nth(self.slow_rounds);
-            return longer.clamp(usual, HANDSHAKE_LONGEST);
-        }
-        let Round { addresses, left: hosts, overtaken, .. } = &self.round;
-        let others = addresses.len() + hosts + overtaken.len();
-        let again = usize::from(others == 0 && self.count_addresses() == 1);
-        let to_try = u32::try_from(others + 1 + again).unwrap_or(u32::MAX);
-        let left = left.filter(|left| !left.is_zero()).unwrap_or(timeout);
-        (left / to_try).clamp(HANDSHAKE_MIN, usual)
     }
 
     /// Records that the server has accepted the session and all credentials. If the server is
@@ -650,21 +568,6 @@ impl Search {
     }
 }
 
-impl Round {
-    fn new(hosts: usize, begins: Instant) -> Self {
-        Self {
-            begins,
-            addresses: VecDeque::new(),
-            others: begins,
-            left: hosts,
-            overtaken: VecDeque::new(),
-            next_dial: begins,
-            is_first: false,
-            is_slow: false,
-        }
-    }
-}
-
 /// The period over which the clients of a failed server turn to the others. With a thousand
 /// clients, that is four per millisecond, and each one is connected again after an eighth of a
 /// second on average.
@@ -684,13 +587,6 @@ const GOOD_AFTER: Duration = Duration::from_secs(1);
 
 /// After this many short connections in a row, a server that cuts one is no longer tried first.
 const MAX_SHORT_CONNECTIONS: u32 = 3;
-
-/// Enough time for a busy server.
-const HANDSHAKE_MIN: Duration = Duration::from_millis(300);
-const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
-
-/// The limit after several rounds in which the time was too short.
-const HANDSHAKE_LONGEST: Duration = Duration::from_secs(20);
 
 #[cfg(test)]
 mod tests;

@@ -1,10 +1,26 @@
 //! The steps of one round: which address is tried next, and when the round is over.
 
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use crate::session::hosts::Host;
 use crate::session::search::{Dial, Lookup, Round, Search, Stage, Step};
+
+impl Round {
+    pub(super) fn new(hosts: usize, begins: Instant) -> Self {
+        Self {
+            begins,
+            addresses: VecDeque::new(),
+            others: begins,
+            left: hosts,
+            overtaken: VecDeque::new(),
+            next_dial: begins,
+            is_first: false,
+            is_slow: false,
+        }
+    }
+}
 
 impl Search {
     /// Returns the time at which the next address is tried or the next host has its turn.

@@ -1,0 +1,54 @@
+//! What the result of a name lookup changes.
+
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use crate::backoff::Backoff;
+use crate::session::hosts::Host;
+use crate::session::search::{MAX_RESOLVE_PAUSE, RESOLVE_AHEAD, Search, Stage};
+
+impl Search {
+    /// Records the result of a name lookup, whenever it arrives.
+    pub(crate) fn resolved(
+        &mut self,
+        host: &Host,
+        answer: Result<Vec<SocketAddr>, String>,
+        now: Instant,
+    ) {
+        let Some(at) = self.lookups.iter().position(|lookup| lookup.host == *host) else {
+            return;
+        };
+        let was_silent = self.lookups.swap_remove(at).awaited.is_none();
+        if let Stage::Connected(_) = self.stage {
+            // There is a connection, so no address needs to be tried.
+            self.resolve_pause = match answer {
+                Ok(addresses) if !addresses.is_empty() => {
+                    self.remember(host, addresses);
+                    RESOLVE_AHEAD
+                }
+                // The name may never resolve.
+                _ => Backoff::new(RESOLVE_AHEAD, MAX_RESOLVE_PAUSE).after(self.resolve_pause),
+            };
+            return self.plan_ahead(now);
+        }
+        let why = match answer {
+            Ok(addresses) if !addresses.is_empty() => {
+                self.confirm(host, &addresses);
+                let mut to_dial = addresses.clone();
+                let before = self.remember(host, addresses);
+                if was_silent {
+                    // These addresses have been tried in the meantime.
+                    to_dial.retain(|address| !before.contains(address));
+                }
+                self.rng.shuffle(&mut to_dial);
+                return self.queue(host, to_dial, now);
+            }
+            Ok(_) => "the host name has no address".to_owned(),
+            Err(why) => why,
+        };
+        self.failures.note_lookup(host, Some(why.clone()));
+        if was_silent || !self.use_remembered(host, now) {
+            self.note(host, why.into());
+        }
+    }
+}
