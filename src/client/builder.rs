@@ -334,7 +334,7 @@ impl ClientBuilder {
     ///
     /// The client logs in on each new connection. If every server rejects it, it ends as
     /// [`SessionState::AuthFailed`]. If some servers reject the login and the rest are down, the
-    /// client keeps trying. If that lasts for a session timeout, it gives up its session and
+    /// client keeps trying. If that lasts for a session timeout, it abandons its session and
     /// reports [`SessionState::Expired`], so that other clients can take its locks.
     #[cfg(any(feature = "sasl", feature = "gssapi"))]
     #[doc(alias("sasl_options", "zookeeper.sasl.client"))]
@@ -390,7 +390,7 @@ impl ClientBuilder {
     /// * [`Error::Start`] if the system has no threads or file descriptors left.
     ///
     /// After an error, the client's threads end. Only a lookup of a name or of a Kerberos ticket
-    /// cannot be stopped, and runs until its library gives up. A session that you wanted to
+    /// cannot be stopped, and runs until its library times out. A session that you wanted to
     /// [attach](Self::attach) remains valid until its timeout.
     ///
     /// # Blocking

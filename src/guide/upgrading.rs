@@ -68,6 +68,7 @@
 //! | `NoAuth` was the last call of the callback of a `DataWatch` or `ChildrenWatch` | it is called again when the node may be read | drop the subscription to end it |
 //! | an empty transaction or `MultiRead` was `Error::Invalid` | it succeeds | check for emptiness yourself |
 //! | `h1:2181/app,h2:2181/app` connected, with a wrong chroot | `Error::Invalid` | write the chroot once, at the end |
+//! | a chroot such as `/app,`, `/app;env=prod` or `/app'` connected | `Error::Invalid`, because it looks like a slip | append `/.` to take it as written |
 //! | a sequential `create("/")` in the chroot `/app` made `/app0000000000` | it creates a node inside the chroot | create `/app` without the chroot |
 //! | `delete_recursive` of a path below `/zookeeper` did nothing | it deletes the nodes | do not pass such a path |
 //! | each read was a request | reads that wait together go out as one `multiRead` | turn off [`ClientBuilder::merge_reads`] |

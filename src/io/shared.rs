@@ -67,7 +67,7 @@ pub(crate) struct Shared {
     outage: Mutex<Option<Arc<str>>>,
     /// The lease of the current session; it has ended while there is no session.
     lease: Mutex<Arc<SessionLease>>,
-    /// Whoever relies on the lease holds a copy of this.
+    /// Each `Session` holds a copy of this.
     pub(crate) lease_users: Arc<()>,
     /// Disconnected when the thread has ended.
     io_done: Receiver<()>,

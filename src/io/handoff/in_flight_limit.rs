@@ -71,7 +71,7 @@ impl InFlightLimit {
     }
 
     /// Waits for enough places. Returns false if there were none by `deadline`, or if `give_up`
-    /// returns true. Whoever makes it true must unpark the thread.
+    /// returns true. The code that makes it true must unpark the thread.
     pub(crate) fn enter(
         &self,
         n: usize,

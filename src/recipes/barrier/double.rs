@@ -387,7 +387,7 @@ enum Status {
 }
 
 /// Returns the transaction that created `ready`. If that node is hidden, the barrier's `node`
-/// tells: the same transaction has changed its data and its children.
+/// shows it: the same transaction has changed its data and its children.
 fn created(ready: Existence, node: &Stat) -> Option<i64> {
     let hidden = || node.mzxid.min(node.pzxid);
     ready.exists().then(|| ready.stat().map_or_else(hidden, |stat| stat.czxid))

@@ -92,7 +92,7 @@ pub(crate) struct History {
     /// The changes of settled transactions that have not been reported, and whether the node is
     /// new.
     late: BTreeMap<Arc<str>, bool>,
-    /// The servers have lost transactions that were known here, and no caller was told yet.
+    /// The servers have lost transactions that were known here, and this is not reported yet.
     has_gone_back: bool,
     /// For each node above the matching ones, as it was first read: the last transaction that
     /// changed its list of children, its path, and the transaction that created it.

@@ -222,7 +222,7 @@ impl LockQueue {
         }
     }
 
-    /// Replaces the parent, whose sequence numbers are exhausted: it gives every new node the same
+    /// Replaces the parent, whose sequence numbers are exhausted: every new child gets the same
     /// number, and only a new parent counts from 0. That is possible when `hold` is the only
     /// contender among its `children`. Returns when the caller is to try again with a new node.
     fn renew_parent(

@@ -2,7 +2,7 @@
 //!
 //! After a reconnect the server does not report what happened in the meantime, so
 //! [`PersistentWatch::compare_all`] compares every node with the server. Most are read, since
-//! dozens of reads fit into one request, and the stat tells whether there are children to list. A
+//! dozens of reads fit into one request, and the stat shows whether there are children to list. A
 //! node that is known to have much data is listed: that small answer has the stat too, and the data
 //! is read only if it has changed.
 
