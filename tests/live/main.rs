@@ -1,7 +1,8 @@
 //! Tests that need a real ZooKeeper server. Without one, they fail and say how to install it.
 //! `tests/README.md` says where a new test belongs.
 
-// With ZK_TEST_POLL=1 (see scripts/test), only the client's own tests are compiled.
+// With ZK_TEST_POLL=1 (see scripts/test), only the client's own tests are compiled, so the fixtures
+// of the others are unused.
 #![cfg_attr(mio_unsupported_force_poll_poll, allow(dead_code))]
 
 mod client;

@@ -52,6 +52,7 @@ fn types_keep_their_auto_traits() {
 }
 
 #[test]
+// The borrowed forms are what is tested.
 #[allow(clippy::needless_borrows_for_generic_args)]
 fn credentials_are_any_bytes_of_std() {
     let all = [

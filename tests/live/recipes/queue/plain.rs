@@ -409,6 +409,7 @@ fn too_many_items_are_reported_and_can_be_taken_with_a_larger_limit() {
 }
 
 #[test]
+// The borrowed forms are what is tested.
 #[allow(clippy::needless_borrows_for_generic_args)]
 fn put_takes_borrowed_and_owned_bytes() {
     struct Job;
