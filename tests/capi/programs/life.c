@@ -1,6 +1,8 @@
 /* The life of a handle: closed too early, too late, twice, and by others. */
 #include "case.h"
 
+#include <dirent.h>
+
 static void closing_twice_is_an_error(void) {
     zhandle_t *zh = open_handle();
     check_rc(zookeeper_close(zh), ZOK, "the first close");
@@ -142,12 +144,13 @@ static void wrong_hosts_are_refused_with_a_reason(void) {
     check(errno == ENOENT || errno == EINVAL, "errno %d", errno);
 }
 
-static int count_lines(const char *command) {
-    char line[400];
+/* In this process: a child that lists them may or may not see the pipe that leads to it. */
+static int count_entries(const char *directory) {
     int count = 0;
-    FILE *from = popen(command, "r");
-    while (fgets(line, sizeof line, from)) count++;
-    pclose(from);
+    DIR *entries = opendir(directory);
+    check(entries != NULL, "no %s", directory);
+    while (readdir(entries)) count++;
+    closedir(entries);
     return count;
 }
 
@@ -161,11 +164,9 @@ static long resident_kib(void) {
 
 static void closed_handles_leave_nothing(void) {
     int rounds = *argument ? atoi(argument) : 300;
-    char threads[100], descriptors[100];
-    snprintf(threads, sizeof threads, "ls -l /proc/%d/task", (int)getpid());
-    snprintf(descriptors, sizeof descriptors, "ls -l /proc/%d/fd", (int)getpid());
+    const char *const lists[] = {"/proc/self/task", "/proc/self/fd"};
     for (int i = 0; i < 100; i++) zookeeper_close(open_handle());
-    int before[] = {count_lines(threads), count_lines(descriptors)};
+    int before[] = {count_entries(lists[0]), count_entries(lists[1])};
     long memory = resident_kib();
     for (int i = 0; i < rounds; i++) {
         zhandle_t *zh = open_handle();
@@ -174,11 +175,10 @@ static void closed_handles_leave_nothing(void) {
         zookeeper_close(zh);
     }
     /* The last thread may still be ending, and closes its descriptors then. */
-    const char *const lists[] = {threads, descriptors};
     for (int list = 0; list < 2; list++) {
-        for (int i = 0; i < 200 && count_lines(lists[list]) > before[list]; i++) usleep(10000);
-        if (count_lines(lists[list]) <= before[list]) continue;
-        check(system(lists[list]) && 0, "these are left; there were %d", before[list]);
+        for (int i = 0; i < 200 && count_entries(lists[list]) > before[list]; i++) usleep(10000);
+        int more = count_entries(lists[list]) - before[list];
+        check(more <= 0, "%d more in %s", more, lists[list]);
     }
     long grown = resident_kib() - memory;
     printf("%d handles: %ld KiB more\n", rounds, grown);
