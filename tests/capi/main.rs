@@ -4,6 +4,7 @@
 //! `scripts/capi torture` runs these tests with this library and then with Apache's, and shows the
 //! results side by side. `ZK_CAPI_LIBRARY` is the directory of the library under test.
 
+mod differential;
 mod examples;
 mod locks;
 mod programs;

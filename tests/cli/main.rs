@@ -3,10 +3,12 @@
 
 mod access;
 mod barriers_and_counters;
+mod copies;
 mod elections;
 mod help;
 mod interactive;
 mod interrupted;
+mod lines;
 mod lock_faults;
 mod locks;
 mod members;
@@ -15,6 +17,7 @@ mod operations;
 mod private_nodes;
 mod queues;
 mod refusals;
+mod saved;
 mod screen;
 mod scripts;
 mod shell;
@@ -22,6 +25,7 @@ mod subtrees;
 #[path = "../support/mod.rs"]
 mod support;
 mod terminal;
+mod text;
 mod transfer;
 mod ui;
 mod waiting;

@@ -1,0 +1,1 @@
+//! Random sequences of calls, on this library and on Apache's.

@@ -1,0 +1,1 @@
+//! Copies, mirrors and imports that lose nothing.

@@ -1,0 +1,1 @@
+//! Lines of scripts, among them those of zkCli.sh.

@@ -1,0 +1,1 @@
+//! Names and data that look like syntax.
