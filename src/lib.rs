@@ -205,6 +205,7 @@
 // | `error.rs` | whether a failed call may have been applied |
 // | `path.rs` | which paths are valid, and how the numbers of sequential nodes are sorted |
 // | `secret.rs` | how passwords are kept in memory |
+// | `text.rs` | how text files are decoded, and their limits |
 // | `capi` | what C programs get: a crate of its own |
 // | `internal` | what the fuzz targets and the counting gates call |
 //
@@ -230,6 +231,9 @@ mod proto;
 pub mod recipes;
 mod secret;
 mod session;
+// Public only for `zkctl`. No stability is promised.
+#[doc(hidden)]
+pub mod text;
 
 pub use client::builder::{ClientBuilder, ExpiryPolicy};
 pub use client::bulk::walk::{Walk, WalkNodes, WalkPaths};

@@ -21,6 +21,7 @@
 //! | [`servers`] | queries each server of the ensemble separately |
 //! | [`shell`] | the interactive shell |
 //! | [`signals`] | Ctrl-C closes the session |
+//! | [`text_file`] | opens text files and stdin |
 //! | [`ui`] | the screen of `zkctl ui` |
 //! | [`walk`], [`transfer`] | visits each node of a subtree; copies and compares subtrees |
 //! | [`zkcli`] | the options of zkCli.sh |
@@ -56,6 +57,7 @@ mod servers;
 mod shell;
 mod signals;
 mod style;
+mod text_file;
 mod transfer;
 mod ui;
 mod walk;

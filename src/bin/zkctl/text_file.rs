@@ -1,0 +1,125 @@
+//! Opens the text files that users name, and stdin. The library's `text` decodes them.
+
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, StdinLock};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use flate2::bufread::MultiGzDecoder;
+use zeroize::Zeroizing;
+use zookeeper_blocking::text::{self, Latin1, TextError};
+
+use crate::failure::Failure;
+
+/// Replaces a leading `~`, which no shell has done in a profile, in a script or after `@`.
+pub(crate) fn expand(path: impl AsRef<Path>) -> PathBuf {
+    let path = path.as_ref();
+    match (path.strip_prefix("~"), std::env::var_os("HOME")) {
+        (Ok(rest), Some(home)) if !path.exists() => Path::new(&home).join(rest),
+        _ => path.to_owned(),
+    }
+}
+
+/// Reads a small file, which may be secret. Each line of the result ends with LF.
+pub(crate) fn read(path: impl AsRef<Path>) -> Result<Zeroizing<String>, Failure> {
+    let path = expand(path);
+    let text = File::open(&path).map_err(TextError::from);
+    text.and_then(|file| text::read_all(file, Latin1::InComments))
+        .map_err(|error| failure(path.display(), error))
+}
+
+/// The lines of a file or of stdin with their numbers, without their ends.
+pub(crate) struct Lines {
+    lines: text::Lines<Box<dyn BufRead>>,
+    name: String,
+}
+
+impl Lines {
+    /// Opens a file, or stdin if the name is `-`. Unpacks gzip.
+    pub(crate) fn open(name: &str) -> Result<Self, Failure> {
+        let (reader, name): (Box<dyn BufRead>, _) = match name {
+            "-" | "/dev/stdin" => (Box::new(stdin()?), "stdin"),
+            name => {
+                let file = File::open(expand(name)).map_err(|error| Failure::io(name, error))?;
+                (Box::new(BufReader::with_capacity(BUFFER, file)), name)
+            }
+        };
+        let lines = unpacked(reader).map_err(TextError::from);
+        let lines = lines.and_then(|reader| text::Lines::new(reader, Latin1::InComments));
+        Ok(Self { lines: lines.map_err(|error| failure(name, error))?, name: name.to_owned() })
+    }
+
+    /// The name for messages: that of the file, or `stdin`.
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+}
+
+impl Iterator for Lines {
+    type Item = Result<(usize, String), Failure>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        Some(self.lines.next()?.map_err(|error| failure(&self.name, error)))
+    }
+}
+
+const BUFFER: usize = 1 << 16;
+
+fn unpacked(mut reader: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
+    // No text begins with this control character.
+    Ok(match reader.fill_buf()? {
+        [0x1f, ..] => Box::new(BufReader::with_capacity(BUFFER, MultiGzDecoder::new(reader))),
+        // Reading again would wait at a terminal.
+        [] => Box::new(io::empty()),
+        _ => reader,
+    })
+}
+
+fn failure(name: impl Display, error: TextError) -> Failure {
+    use io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
+    match error {
+        TextError::Io(error) if error.kind() == UnexpectedEof => {
+            Failure::usage(format!("{name}: the compressed file is cut off"))
+        }
+        TextError::Io(error) if !matches!(error.kind(), InvalidData | InvalidInput) => {
+            Failure::io(name, error)
+        }
+        error => Failure::usage(format!("{name}: {error}")),
+    }
+}
+
+/// Stdin, which has one reader at a time.
+pub(crate) struct Stdin(StdinLock<'static>);
+
+static IS_READ: AtomicBool = AtomicBool::new(false);
+
+/// Fails while stdin has another reader, such as the script of which this command is a line.
+pub(crate) fn stdin() -> Result<Stdin, Failure> {
+    match IS_READ.swap(true, Ordering::Acquire) {
+        true => Err(Failure::usage("stdin cannot be read here, since it is being read already")),
+        false => Ok(Stdin(io::stdin().lock())),
+    }
+}
+
+impl Read for Stdin {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer)
+    }
+}
+
+impl BufRead for Stdin {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        self.0.fill_buf()
+    }
+
+    fn consume(&mut self, len: usize) {
+        self.0.consume(len);
+    }
+}
+
+impl Drop for Stdin {
+    fn drop(&mut self) {
+        IS_READ.store(false, Ordering::Release);
+    }
+}
