@@ -1,10 +1,10 @@
-use std::cell::Cell;
-
 use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::transfer::{Different, Location, Other, Rules, Scope, copy};
+use crate::transfer::{
+    CopyArgs, Different, Location, Other, Rules, Selection, SelectionArgs, copy,
+};
 
 /// Copy a node or a subtree, also from one ensemble to another
 ///
@@ -28,31 +28,19 @@ pub(crate) struct Cp {
     #[arg(short, long)]
     force: bool,
 
-    /// Let everybody do everything with the copies, instead of copying the ACLs too. That is faster
-    #[arg(long)]
-    no_acl: bool,
+    #[command(flatten)]
+    selection: SelectionArgs,
 
-    /// Only print what would be done
-    #[arg(short = 'n', long)]
-    dry_run: bool,
+    #[command(flatten)]
+    args: CopyArgs,
 }
 
 impl Cp {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let scope = Scope { recursive: self.recursive, acl: !self.no_acl };
         let different = if self.force { Different::Overwrite } else { Different::Fail };
-        let rules = Rules { scope, different, other: Other::Keep, dry_run: self.dry_run };
+        let rules = Rules { different, other: Other::Keep, args: self.args };
         self.from.check_apart(&self.to, context)?;
-        let (_, records) = self.from.read(context, scope)?;
-        let has_children = Cell::new(false);
-        let records = records.inspect(|record| {
-            has_children.set(record.as_ref().is_ok_and(|record| record.has_children));
-        });
-        let (ensemble, root) = self.to.open(context)?;
-        copy(context, Box::new(records), &ensemble, &root, rules)?;
-        match has_children.get() && !self.recursive {
-            true => context.note(format_args!("{root}: without the children (-r copies them too)")),
-            false => Ok(()),
-        }
+        let (source, mut target) = (self.from.source(context)?, self.to.target(context)?);
+        copy(context, &*source, &mut *target, Selection::new(self.selection, self.recursive), rules)
     }
 }

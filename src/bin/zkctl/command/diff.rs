@@ -2,7 +2,7 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::transfer::{Change, Location, Scope, compare, print};
+use crate::transfer::{Location, Selection, SelectionArgs, compare, print};
 
 /// Print how two subtrees differ, and exit with 1 if they do
 ///
@@ -22,21 +22,21 @@ pub(crate) struct Diff {
     #[arg(short, long)]
     data: bool,
 
-    /// Do not compare the ACLs. That is faster
-    #[arg(long)]
-    no_acl: bool,
+    #[command(flatten)]
+    selection: SelectionArgs,
 }
 
 impl Diff {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let scope = Scope { recursive: true, acl: !self.no_acl };
-        let (root, first) = self.first.read(context, scope)?;
-        let (_, second) = self.second.read(context, scope)?;
+        let (first, second) = (self.first.source(context)?, self.second.source(context)?);
+        let selection =
+            Selection::new(self.selection, true).with_source(&*first).with_source(&*second);
         let mut is_different = false;
-        for change in compare(first, second) {
+        for change in compare(selection.read(context, &*first)?, selection.read(context, &*second)?)
+        {
             let change = change?;
-            is_different |= !matches!(change, Change::Same(_));
-            print(context, &root, &change, self.data)?;
+            is_different |= change.is_difference();
+            print(context, first.root(), &change, self.data)?;
         }
         if is_different { Err(Failure::No) } else { Ok(()) }
     }

@@ -3,7 +3,7 @@ use clap::Args;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::progress::Progress;
-use crate::transfer::{Line, Location, Scope};
+use crate::transfer::{Entry, Line, Location, Selection, SelectionArgs};
 
 /// Write a subtree to stdout, from which `import` creates it again
 ///
@@ -17,19 +17,21 @@ pub(crate) struct Export {
     #[arg(default_value = ".")]
     path: String,
 
-    /// Leave the ACLs out. That is faster
-    #[arg(long)]
-    no_acl: bool,
+    #[command(flatten)]
+    selection: SelectionArgs,
 }
 
 impl Export {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let scope = Scope { recursive: true, acl: !self.no_acl };
-        let (root, records) = Location::Here(self.path).read(context, scope)?;
+        let source = Location::Here(self.path).source(context)?;
+        let selection = Selection::new(self.selection, true).with_source(&*source);
+        let root = source.root();
         let progress = Progress::beside_records(context, format!("exporting {root}"));
-        for record in records {
-            context.output.json(&Line::new(&root, &record?))?;
-            progress.add(1);
+        for entry in selection.read(context, &*source)? {
+            if let Entry::Node(record) = entry? {
+                context.output.json(&Line::new(root, &record))?;
+                progress.add(1);
+            }
         }
         progress.end();
         Ok(())

@@ -2,7 +2,9 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::transfer::{Different, Location, Other, Rules, Scope, copy};
+use crate::transfer::{
+    CopyArgs, Different, Location, Other, Rules, Selection, SelectionArgs, copy,
+};
 
 /// Create the nodes of an export
 ///
@@ -20,18 +22,20 @@ pub(crate) struct Import {
     #[arg(short, long)]
     force: bool,
 
-    /// Only print what would be done
-    #[arg(short = 'n', long)]
-    dry_run: bool,
+    #[command(flatten)]
+    selection: SelectionArgs,
+
+    #[command(flatten)]
+    args: CopyArgs,
 }
 
 impl Import {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let scope = Scope { recursive: true, acl: true };
         let different = if self.force { Different::Overwrite } else { Different::Fail };
-        let rules = Rules { scope, different, other: Other::Keep, dry_run: self.dry_run };
-        let (root, records) = Location::File(self.file).read(context, scope)?;
-        let (ensemble, root) = Location::Here(self.path.unwrap_or(root)).open(context)?;
-        copy(context, records, &ensemble, &root, rules)
+        let rules = Rules { different, other: Other::Keep, args: self.args };
+        let source = Location::File(self.file).source(context)?;
+        let root = self.path.unwrap_or_else(|| source.root().to_owned());
+        let mut target = Location::Here(root).target(context)?;
+        copy(context, &*source, &mut *target, Selection::new(self.selection, true), rules)
     }
 }

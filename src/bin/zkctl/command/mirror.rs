@@ -2,7 +2,9 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::transfer::{Different, Location, Other, Rules, Scope, copy};
+use crate::transfer::{
+    CopyArgs, Different, Location, Other, Rules, Selection, SelectionArgs, copy,
+};
 
 /// Make one subtree the same as another: create, overwrite, and delete what the other does not have
 ///
@@ -16,27 +18,27 @@ pub(crate) struct Mirror {
     /// The copy: /PATH, zk://SERVERS/PATH or PROFILE:/PATH
     to: Location,
 
-    /// Delete nodes without a question
+    /// Overwrite and delete nodes without a question
     #[arg(short, long)]
     yes: bool,
 
-    /// Let everybody do everything with the copies, instead of copying the ACLs too. That is faster
+    /// Delete nodes even if FROM is an export that is incomplete or was edited
     #[arg(long)]
-    no_acl: bool,
+    allow_incomplete: bool,
 
-    /// Only print what would be done
-    #[arg(short = 'n', long)]
-    dry_run: bool,
+    #[command(flatten)]
+    selection: SelectionArgs,
+
+    #[command(flatten)]
+    args: CopyArgs,
 }
 
 impl Mirror {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let scope = Scope { recursive: true, acl: !self.no_acl };
-        let other = if self.yes { Other::Delete } else { Other::Confirm };
-        let rules = Rules { scope, different: Different::Overwrite, other, dry_run: self.dry_run };
+        let other = Other::Delete { ask: !self.yes, if_incomplete: self.allow_incomplete };
+        let rules = Rules { different: Different::Overwrite, other, args: self.args };
         self.from.check_apart(&self.to, context)?;
-        let (_, records) = self.from.read(context, scope)?;
-        let (ensemble, root) = self.to.open(context)?;
-        copy(context, records, &ensemble, &root, rules)
+        let (source, mut target) = (self.from.source(context)?, self.to.target(context)?);
+        copy(context, &*source, &mut *target, Selection::new(self.selection, true), rules)
     }
 }

@@ -22,14 +22,17 @@ impl Access {
 
     /// Returns the ACL for a node while its children are written.
     pub(super) fn enter(&mut self, record: &Record) -> Result<Vec<Acl>, Error> {
+        let acl = self.widened(record)?;
+        if acl != record.acl {
+            self.waiting.push((record.path.clone(), record.acl.clone()));
+        }
+        Ok(acl)
+    }
+
+    pub(super) fn widened(&mut self, record: &Record) -> Result<Vec<Acl>, Error> {
         let mut acl = record.acl.clone();
-        let everything = Acl::open();
-        if record.has_children && !acl.contains(&everything) {
-            let machine = self.machine()?;
-            if !machine.is_empty() {
-                acl.extend_from_slice(machine);
-                self.waiting.push((record.path.clone(), record.acl.clone()));
-            }
+        if record.has_children && !acl.contains(&Acl::open()) {
+            acl.extend_from_slice(self.machine()?);
         }
         Ok(acl)
     }

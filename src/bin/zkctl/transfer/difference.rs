@@ -26,15 +26,16 @@ pub(crate) fn print(
     values: bool,
 ) -> Result<(), Failure> {
     let (sign, color, name, record) = match change {
-        Change::Same(_) => return Ok(()),
+        Change::Both(one, other) if one.is_like(other) => return Ok(()),
+        Change::LeftOut(_) | Change::Occupied(_) => return Ok(()),
         Change::OnlyFirst(record) => ("-", AnsiColor::Red, "removed", record),
         Change::OnlySecond(record) => ("+", AnsiColor::Green, "added", record),
-        Change::Differs(record, _) => ("~", AnsiColor::Yellow, "changed", record),
+        Change::Both(record, _) => ("~", AnsiColor::Yellow, "changed", record),
     };
     let path = place(root, &record.path);
     let mut text = context.output.paint(color, format_args!("{sign} {path}"));
     let mut fields = Vec::new();
-    if let Change::Differs(before, after) = change {
+    if let Change::Both(before, after) = change {
         let mut differing = Vec::new();
         if before.bytes() != after.bytes() {
             differing.push(("data", shortened(before.bytes()), shortened(after.bytes())));

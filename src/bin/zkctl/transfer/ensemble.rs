@@ -2,6 +2,7 @@
 
 use zookeeper_blocking::{Client, WhenDisconnected};
 
+use super::{Entries, Scope, Source, tree};
 use crate::connection::ConnectionArgs;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -21,5 +22,21 @@ impl Ensemble {
         let client = builder.when_disconnected(WhenDisconnected::Fail).start()?;
         context.signals.close_at_exit(&client);
         Ok(client)
+    }
+}
+
+/// A subtree of an ensemble.
+pub(super) struct Subtree {
+    pub(super) ensemble: Ensemble,
+    pub(super) root: String,
+}
+
+impl Source for Subtree {
+    fn root(&self) -> &str {
+        &self.root
+    }
+
+    fn read<'a>(&self, context: &'a Context, scope: Scope) -> Result<Entries<'a>, Failure> {
+        Ok(tree::read(context, &self.ensemble, &self.root, scope, false))
     }
 }

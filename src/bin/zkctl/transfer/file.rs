@@ -4,16 +4,41 @@ use std::cmp::Ordering;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 
-use super::Records;
-use super::record::{Line, Record, is_below, order};
+use super::line::Line;
+use super::record::{Entry, Record, is_below, order};
+use super::{Entries, Scope, Source};
+use crate::context::Context;
 use crate::failure::Failure;
+
+/// The nodes of a file.
+pub(super) struct Export {
+    root: String,
+    records: Vec<Record>,
+}
+
+impl Export {
+    pub(super) fn open(_: &Context, name: &str) -> Result<Self, Failure> {
+        let (root, records) = read(name)?;
+        Ok(Self { root, records: records.collect::<Result<_, _>>()? })
+    }
+}
+
+impl Source for Export {
+    fn root(&self) -> &str {
+        &self.root
+    }
+
+    fn read<'a>(&self, _: &'a Context, _: Scope) -> Result<Entries<'a>, Failure> {
+        Ok(Box::new(self.records.clone().into_iter().map(Entry::Node).map(Ok)))
+    }
+}
 
 /// Opens an export, or reads it from stdin if the name is `-`. Returns the path of its root, and
 /// the nodes.
 ///
 /// They must be in the order of a walk, so that they can be compared with another subtree without
 /// having all in memory.
-pub(crate) fn read(name: &str) -> Result<(String, Records<'static>), Failure> {
+fn read(name: &str) -> Result<(String, impl Iterator<Item = Result<Record, Failure>>), Failure> {
     let reader: Box<dyn BufRead> = match name {
         "-" => Box::new(io::stdin().lock()),
         name => {
@@ -36,7 +61,7 @@ pub(crate) fn read(name: &str) -> Result<(String, Records<'static>), Failure> {
         }
         Some(record)
     });
-    Ok((root, Box::new(with_children)))
+    Ok((root, with_children))
 }
 
 struct Lines {

@@ -2,10 +2,10 @@
 
 use std::str::FromStr;
 
-use super::Records;
-use super::ensemble::Ensemble;
-use super::file;
-use super::tree::{self, Scope};
+use super::ensemble::{Ensemble, Subtree};
+use super::file::Export;
+use super::tree_target::TreeTarget;
+use super::{Source, Target};
 use crate::connection::ConnectionArgs;
 use crate::context::{Context, absolute_path, split_servers};
 use crate::failure::Failure;
@@ -51,20 +51,19 @@ fn names_servers(text: &str) -> bool {
 }
 
 impl Location {
-    /// Returns the path of the root, and the nodes.
-    pub(crate) fn read<'a>(
-        &self,
-        context: &'a Context,
-        scope: Scope,
-    ) -> Result<(String, Records<'a>), Failure> {
+    /// Opens the subtree for reading.
+    pub(crate) fn source(&self, context: &Context) -> Result<Box<dyn Source>, Failure> {
         if let Self::File(name) = self {
-            let (root, records) = file::read(name)?;
-            let nodes = if scope.recursive { usize::MAX } else { 1 };
-            return Ok((root, Box::new(records.take(nodes))));
+            return Ok(Box::new(Export::open(context, name)?));
         }
         let (ensemble, root) = self.open(context)?;
-        let records = tree::read(context, &ensemble, &root, scope, false);
-        Ok((root, records))
+        Ok(Box::new(Subtree { ensemble, root }))
+    }
+
+    /// Opens the subtree for writing. Nothing is written yet.
+    pub(crate) fn target(&self, context: &Context) -> Result<Box<dyn Target>, Failure> {
+        let (ensemble, root) = self.open(context)?;
+        Ok(Box::new(TreeTarget::new(Subtree { ensemble, root })))
     }
 
     /// A subtree that contains its own copy would grow while it is copied.

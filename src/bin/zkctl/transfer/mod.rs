@@ -1,11 +1,10 @@
 //! Transfers of subtrees: `export`, `import`, `cp`, `mirror` and `diff`.
 //!
 //! ```text
-//! ensemble ─┬─► records ─► lines of an export
-//! file ─────┘      │
-//!                  ▼
-//! what is there ► compare ─► changes ─┬─► writer ─► ensemble
-//!                                     └─► lines of a difference
+//! source ─► selection ─┬─► lines of an export
+//!                      ▼
+//! target ─► selection ─► compare ─┬─► copy ─► target
+//!                                 └─► lines of a difference
 //! ```
 //!
 //! All of them stream: only a few thousand nodes are in memory.
@@ -14,23 +13,26 @@ mod access;
 mod acl_reader;
 mod compare;
 mod copy;
+mod counters;
 mod difference;
 mod ensemble;
 mod file;
+mod line;
 mod location;
 mod record;
+mod selection;
+mod sides;
+mod summary;
 mod tree;
+mod tree_target;
 mod writer;
 
 pub(crate) use compare::{Change, compare};
-pub(crate) use copy::{Different, Other, Rules, copy};
+pub(crate) use copy::{CopyArgs, Different, Other, Rules, copy};
 pub(crate) use difference::print;
+pub(crate) use line::Line;
 pub(crate) use location::Location;
-pub(crate) use record::{Line, Record, place};
-pub(crate) use tree::Scope;
-pub(crate) use writer::Writer;
-
-use crate::failure::Failure;
-
-/// Nodes in the order of a walk.
-pub(crate) type Records<'a> = Box<dyn Iterator<Item = Result<Record, Failure>> + 'a>;
+pub(crate) use record::{Entry, Record, Why, place};
+pub(crate) use selection::{Selection, SelectionArgs};
+pub(crate) use sides::{Entries, Scope, Source, Target};
+pub(crate) use summary::Summary;

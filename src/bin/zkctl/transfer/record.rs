@@ -1,18 +1,44 @@
-//! A node with all that is needed to create it again, and its form in a file.
+//! A node with all that is needed to create it again.
 
-use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use serde::{Deserialize, Serialize};
 use zookeeper_blocking::{Acl, CreateMode, op};
 
-use crate::acl::AclList;
+use crate::failure::Failure;
+
+/// What a subtree has at a path.
+#[derive(Debug)]
+pub(crate) enum Entry {
+    Node(Record),
+    /// There is a node, but it is not transferred, and neither is anything below it. That is not
+    /// the same as no node: the other side is left as it is there.
+    LeftOut {
+        path: String,
+        why: Why,
+    },
+}
+
+/// Why a node is left out.
+#[derive(Debug)]
+pub(crate) enum Why {
+    /// It belongs to the session that created it.
+    Ephemeral,
+    Excluded,
+    Unreadable(Failure),
+}
+
+impl Entry {
+    /// The path below the root of the subtree.
+    pub(crate) fn path(&self) -> &str {
+        match self {
+            Self::Node(Record { path, .. }) | Self::LeftOut { path, .. } => path,
+        }
+    }
+}
 
 /// A node of a subtree.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Record {
     /// The path below the root of the subtree, such as `/a/b`. It is empty for the root itself.
     pub(crate) path: String,
@@ -21,6 +47,12 @@ pub(crate) struct Record {
     pub(crate) acl: Vec<Acl>,
     pub(crate) kind: Kind,
     pub(crate) has_children: bool,
+    /// The number that the next sequential child gets.
+    pub(crate) counter: u32,
+    /// Whether the source says what the data is. If not, an existing node keeps its own.
+    pub(crate) has_data: bool,
+    /// The same for the ACL.
+    pub(crate) has_acl: bool,
 }
 
 /// Servers do not report which nodes are containers or have a TTL, so an export never has these
@@ -33,6 +65,35 @@ pub(crate) enum Kind {
 }
 
 impl Record {
+    /// Returns a node of which only the path is known. It is created without data, and open.
+    pub(crate) fn new(path: String) -> Self {
+        Self {
+            path,
+            data: None,
+            acl: vec![Acl::open()],
+            kind: Kind::Persistent,
+            has_children: false,
+            counter: 0,
+            has_data: false,
+            has_acl: false,
+        }
+    }
+
+    /// Whether the data and the ACL are the same.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        self.bytes() == other.bytes() && self.acl == other.acl
+    }
+
+    /// Takes from an existing node what the source does not say.
+    pub(crate) fn fill_from(&mut self, old: &Self) {
+        if !self.has_data {
+            self.data.clone_from(&old.data);
+        }
+        if !self.has_acl {
+            self.acl.clone_from(&old.acl);
+        }
+    }
+
     /// Returns the data. None and empty data are the same here, as they are for most users.
     pub(crate) fn bytes(&self) -> &[u8] {
         self.data.as_deref().unwrap_or_default()
@@ -72,71 +133,8 @@ pub(crate) fn place(root: &str, path: &str) -> String {
     }
 }
 
-/// A line of an export: `{"path":"/a","data":"x","acl":"world:anyone:r"}`.
-///
-/// Binary data is in `data_b64`; without both, the node has none. Without `acl`, everybody may do
-/// everything.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Line<'a> {
-    pub(crate) path: Cow<'a, str>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    data: Option<Cow<'a, str>>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    data_b64: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    acl: Option<String>,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    container: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    ttl_ms: Option<u64>,
-}
-
-impl<'a> Line<'a> {
-    /// Returns the line for a node whose subtree has this root.
-    pub(crate) fn new(root: &str, record: &'a Record) -> Self {
-        let text = record.data.as_deref().map(std::str::from_utf8);
-        let is_open = record.acl == [Acl::open()];
-        Self {
-            path: place(root, &record.path).into(),
-            data: text.and_then(Result::ok).map(Cow::from),
-            data_b64: match (&record.data, text) {
-                (Some(data), Some(Err(_))) => Some(STANDARD.encode(data)),
-                _ => None,
-            },
-            acl: (!is_open).then(|| AclList::text(&record.acl)),
-            container: record.kind == Kind::Container,
-            ttl_ms: match record.kind {
-                Kind::Ttl(ttl) => ttl.as_millis().try_into().ok(),
-                _ => None,
-            },
-        }
-    }
-
-    /// Returns the node, with its path as it is in the file.
-    pub(crate) fn into_record(self) -> Result<Record, String> {
-        let data = match (self.data, self.data_b64) {
-            (Some(data), None) => Some(data.into_owned().into_bytes()),
-            (None, Some(data)) => Some(STANDARD.decode(data).map_err(|error| error.to_string())?),
-            (None, None) => None,
-            (Some(_), Some(_)) => return Err("there are both data and data_b64".into()),
-        };
-        let acl = match self.acl {
-            Some(acl) => acl.parse::<AclList>()?.into_entries(),
-            None => vec![Acl::open()],
-        };
-        let kind = match self.ttl_ms {
-            Some(ttl) => Kind::Ttl(Duration::from_millis(ttl)),
-            None if self.container => Kind::Container,
-            None => Kind::Persistent,
-        };
-        Ok(Record { path: self.path.into_owned(), data, acl, kind, has_children: false })
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use zookeeper_blocking::Permissions;
-
     use super::*;
 
     #[test]
@@ -144,32 +142,6 @@ mod tests {
         let in_order = ["", "/a", "/a/b", "/a/b/c", "/a/d", "/a!", "/a-b", "/b"];
         for pair in in_order.windows(2) {
             assert_eq!(order(pair[0], pair[1]), Ordering::Less, "{pair:?}");
-        }
-    }
-
-    #[test]
-    fn nodes_come_back_from_their_lines() {
-        let two = vec![Acl::read_open(), Acl::ip("::1", Permissions::ALL)];
-        for (data, acl, kind, line) in [
-            (None, vec![Acl::open()], Kind::Persistent, r#"{"path":"/r/a"}"#),
-            (
-                Some("".into()),
-                vec![Acl::open()],
-                Kind::Container,
-                r#"{"path":"/r/a","data":"","container":true}"#,
-            ),
-            (
-                Some(b"\xff\0".to_vec()),
-                two,
-                Kind::Ttl(Duration::from_secs(2)),
-                r#"{"path":"/r/a","data_b64":"/wA=","acl":"world:anyone:r,ip:::1:cdrwa","ttl_ms":2000}"#,
-            ),
-        ] {
-            let record = Record { path: "/a".into(), data, acl, kind, has_children: false };
-            assert_eq!(serde_json::to_string(&Line::new("/r", &record)).unwrap(), line);
-            let read = serde_json::from_str::<Line<'_>>(line).unwrap().into_record().unwrap();
-            assert_eq!((read.path.as_str(), read.data), ("/r/a", record.data));
-            assert_eq!((read.acl, read.kind), (record.acl, record.kind));
         }
     }
 }

@@ -4,39 +4,26 @@ use std::collections::VecDeque;
 
 use zookeeper_blocking::{Acl, Client, Error, PendingAll, Stat, WalkNodes, op};
 
-use super::Records;
 use super::acl_reader::{AclReader, Node, PendingAcls, has_hidden_hash};
+use super::counters;
 use super::ensemble::Ensemble;
-use super::record::{Kind, Record, is_below};
+use super::record::{Entry, Kind, Record, Why, is_below};
+use super::{Entries, Scope};
 use crate::context::Context;
 use crate::failure::{Failure, NOT_ALLOWED};
-use crate::output::counted;
 use crate::walk::refused_path;
 
-/// What to copy of a subtree.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Scope {
-    /// Not only the root.
-    pub(crate) recursive: bool,
-    /// The ACLs too, which cost a request for each node.
-    pub(crate) acl: bool,
-}
-
-/// Returns the nodes of a subtree, without the ephemeral ones: they belong to the sessions that
-/// created them.
-///
-/// Without a root there are none, if `may_be_missing`.
-pub(crate) fn read<'a>(
+/// Returns the nodes of a subtree. Without a root there are none, if `may_be_missing`.
+pub(super) fn read<'a>(
     context: &'a Context,
     ensemble: &Ensemble,
     root: &str,
     scope: Scope,
     may_be_missing: bool,
-) -> Records<'a> {
+) -> Entries<'a> {
     let client = &ensemble.client;
     let levels = if scope.recursive { usize::MAX } else { 0 };
     Box::new(Tree {
-        context,
         client: client.clone(),
         acls: scope.acl.then(|| AclReader::new(context, ensemble.clone())),
         root: root.to_owned(),
@@ -45,13 +32,11 @@ pub(crate) fn read<'a>(
         in_flight: VecDeque::new(),
         ready: VecDeque::new(),
         gone: None,
-        ephemeral: 0,
         is_over: false,
     })
 }
 
 struct Tree<'a> {
-    context: &'a Context,
     client: Client,
     /// Nothing if the ACLs are left out.
     acls: Option<AclReader<'a>>,
@@ -60,16 +45,17 @@ struct Tree<'a> {
     nodes: WalkNodes,
     /// The oldest first.
     in_flight: VecDeque<Batch>,
-    ready: VecDeque<Record>,
-    /// The last node that was deleted meanwhile. What the walk found below it is gone too.
+    ready: VecDeque<Entry>,
+    /// The last node that was deleted meanwhile or left out. That goes for all below it too.
     gone: Option<String>,
-    ephemeral: usize,
     is_over: bool,
 }
 
 /// Nodes, and the pending requests for what the walk does not return.
 struct Batch {
     nodes: Vec<Node>,
+    /// The paths that are left out, each with the number of `nodes` before it.
+    left_out: VecDeque<(usize, String, Why)>,
     /// One entry for each part of the nodes, in order.
     acls: Vec<PendingAcls>,
     /// Whether the nodes without bytes have empty data or null data.
@@ -79,26 +65,29 @@ struct Batch {
 impl Tree<'_> {
     /// Takes the next nodes from the walk, and requests the rest of their fields.
     fn send(&mut self) -> Result<(), Failure> {
-        let (mut nodes, mut bytes) = (Vec::new(), 0);
-        while nodes.len() < MAX_NODES && bytes < ENOUGH_BYTES {
-            let (path, data, stat) = match self.nodes.next() {
-                Some(Ok(node)) => node,
-                Some(Err(error)) if refused_path(&error).is_some() => {
-                    self.context.report(&error.into())?;
-                    continue;
+        let (mut nodes, mut left_out, mut bytes) = (Vec::new(), VecDeque::new(), 0);
+        while nodes.len() + left_out.len() < MAX_NODES && bytes < ENOUGH_BYTES {
+            match self.nodes.next() {
+                Some(Ok((path, ..))) if self.is_system(&path) => {}
+                Some(Ok((path, _, stat))) if stat.is_ephemeral() => {
+                    left_out.push_back((nodes.len(), path, Why::Ephemeral));
                 }
-                Some(Err(error)) if error.is_no_node() && self.may_be_missing => continue,
-                Some(Err(error)) => return Err(error.into()),
+                Some(Ok(node)) => {
+                    bytes += node.1.len();
+                    nodes.push(node);
+                }
+                Some(Err(error)) => match refused_path(&error).map(str::to_owned) {
+                    Some(path) if self.is_system(&path) => {}
+                    Some(path) => {
+                        left_out.push_back((nodes.len(), path, Why::Unreadable(error.into())));
+                    }
+                    None if error.is_no_node() && self.may_be_missing => {}
+                    None => return Err(error.into()),
+                },
                 None => {
                     self.is_over = true;
                     break;
                 }
-            };
-            if stat.is_ephemeral() {
-                self.ephemeral += 1;
-            } else if !self.is_system(&path) {
-                bytes += data.len();
-                nodes.push((path, data, stat));
             }
         }
         let acls = match &mut self.acls {
@@ -108,7 +97,7 @@ impl Tree<'_> {
         let empty = nodes.iter().filter(|(_, data, _)| data.is_empty());
         let empty = empty.map(|(path, ..)| op::GetDataOrNull::new(path));
         let empty = self.client.submit_all(empty)?;
-        self.in_flight.push_back(Batch { nodes, acls, empty });
+        self.in_flight.push_back(Batch { nodes, left_out, acls, empty });
         Ok(())
     }
 
@@ -118,33 +107,60 @@ impl Tree<'_> {
             None => Vec::new(),
         };
         let mut acls = acls.into_iter();
-        for (path, data, stat) in batch.nodes {
-            let acl = match self.acls {
-                Some(_) => self.answer(&path, acls.next(), |client| client.get_acl(&path))?,
-                None => Some((vec![Acl::open()], stat)),
-            };
-            if let Some((acl, _)) = &acl {
-                check_hashes(&path, acl)?;
+        for (index, (path, data, stat)) in batch.nodes.into_iter().enumerate() {
+            while batch.left_out.front().is_some_and(|(before, ..)| *before == index) {
+                if let Some((_, path, why)) = batch.left_out.pop_front() {
+                    self.leave_out(path, why);
+                }
             }
+            let acl = match self.acls {
+                Some(_) => self.answer(&path, acls.next(), |client| client.get_acl(&path)),
+                None => Ok(Some((vec![Acl::open()], stat))),
+            };
             let data = match data.is_empty() {
                 true => {
                     let again = |client: &Client| client.call(op::GetDataOrNull::new(&path));
-                    self.answer(&path, batch.empty.next(), again)?.map(|(data, _)| data)
+                    let answer = self.answer(&path, batch.empty.next(), again);
+                    answer.map(|answer| answer.map(|(data, _)| data))
                 }
-                false => Some(Some(data)),
+                false => Ok(Some(Some(data))),
             };
-            let is_gone = self.gone.as_ref().is_some_and(|gone| is_below(&path, gone));
             match (acl, data) {
-                (Some((acl, _)), Some(data)) if !is_gone => {
-                    let path = self.below_root(path);
-                    let (kind, has_children) = (Kind::Persistent, stat.num_children > 0);
-                    self.ready.push_back(Record { path, data, acl, kind, has_children });
+                _ if self.is_gone(&path) => {}
+                (Err(error), _) | (_, Err(error)) if refused_path(&error).is_some() => {
+                    self.leave_out(path, Why::Unreadable(error.into()));
                 }
-                (Some(_), Some(_)) => {}
+                (Err(error), _) | (_, Err(error)) => return Err(error.into()),
+                (Ok(Some((acl, _))), _) if has_hidden_hash(&acl) => {
+                    let why = Why::Unreadable(hidden_hashes(&path));
+                    self.leave_out(path, why);
+                }
+                (Ok(Some((acl, _))), Ok(Some(data))) => self.ready.push_back(Entry::Node(Record {
+                    path: self.below_root(path),
+                    data,
+                    acl,
+                    kind: Kind::Persistent,
+                    has_children: stat.num_children > 0,
+                    counter: counters::of(&stat),
+                    has_data: true,
+                    has_acl: self.acls.is_some(),
+                })),
                 _ => self.gone = Some(path),
             }
         }
+        batch.left_out.into_iter().for_each(|(_, path, why)| self.leave_out(path, why));
         Ok(())
+    }
+
+    fn leave_out(&mut self, path: String, why: Why) {
+        if !self.is_gone(&path) {
+            self.gone = Some(path.clone());
+            self.ready.push_back(Entry::LeftOut { path: self.below_root(path), why });
+        }
+    }
+
+    fn is_gone(&self, path: &str) -> bool {
+        self.gone.as_ref().is_some_and(|gone| gone == "/" || is_below(path, gone))
     }
 
     /// Returns `None` if the node is gone. A request whose reply was lost is sent again.
@@ -153,7 +169,7 @@ impl Tree<'_> {
         path: &str,
         answer: Option<Result<T, Error>>,
         again: impl Fn(&Client) -> Result<T, Error>,
-    ) -> Result<Option<T>, Failure> {
+    ) -> Result<Option<T>, Error> {
         let answer = match answer {
             Some(Err(error)) if error.is_transient() => again(&self.client),
             Some(answer) => answer,
@@ -162,7 +178,7 @@ impl Tree<'_> {
         match answer {
             Ok(answer) => Ok(Some(answer)),
             Err(error) if error.is_no_node() && path != self.root => Ok(None),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(error),
         }
     }
 
@@ -182,42 +198,33 @@ impl Tree<'_> {
     }
 }
 
-/// Fails if the ACL lacks a password hash: a copy of it would lock everybody out.
-fn check_hashes(path: &str, acl: &[Acl]) -> Result<(), Failure> {
-    if !has_hidden_hash(acl) {
-        return Ok(());
-    }
+/// A copy of an ACL that lacks its password hashes would lock everybody out.
+fn hidden_hashes(path: &str) -> Failure {
     let why = format!(
         "{path}: the ACL has password hashes, which only those see who may change it (see --auth-file and --no-acl)"
     );
-    Err(Failure::Refused { code: NOT_ALLOWED, why })
+    Failure::Refused { code: NOT_ALLOWED, why }
 }
 
 impl Iterator for Tree<'_> {
-    type Item = Result<Record, Failure>;
+    type Item = Result<Entry, Failure>;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(record) = self.ready.pop_front() {
-                return Some(Ok(record));
+            if let Some(entry) = self.ready.pop_front() {
+                return Some(Ok(entry));
             }
             let read = match self.is_over {
                 false if self.in_flight.len() < BATCHES => self.send(),
-                _ => match self.in_flight.pop_front() {
-                    Some(batch) => self.receive(batch),
-                    None => match std::mem::take(&mut self.ephemeral) {
-                        0 => return None,
-                        count => {
-                            let count = counted(count, "ephemeral node");
-                            self.context.note(format_args!("{}: {count} left out", self.root))
-                        }
-                    },
-                },
+                _ => {
+                    let batch = self.in_flight.pop_front()?;
+                    self.receive(batch)
+                }
             };
             if let Err(failure) = read {
                 self.is_over = true;
                 self.in_flight.clear();
-                self.ephemeral = 0;
+                self.ready.clear();
                 return Some(Err(failure));
             }
         }

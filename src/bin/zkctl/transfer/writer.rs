@@ -6,10 +6,10 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use zookeeper_blocking::{Client, Error, TransactionOp, op};
 
 use crate::failure::Failure;
-use crate::progress::Progress;
 
 /// Collects operations, and sends them in bulk from a thread of its own.
 pub(crate) struct Writer {
+    client: Client,
     next: Work,
     /// The number of bytes in `next`.
     bytes: usize,
@@ -26,14 +26,19 @@ struct Work {
 }
 
 impl Writer {
-    pub(crate) fn start(client: &Client, progress: &Progress) -> Result<Self, Failure> {
-        let (client, progress) = (client.clone(), progress.clone());
+    pub(crate) fn new(client: &Client) -> Self {
+        Self { client: client.clone(), next: Work::default(), bytes: 0, work: None, thread: None }
+    }
+
+    pub(crate) fn start(&mut self) -> Result<(), Failure> {
+        let client = self.client.clone();
         let (work, received) = bounded(1);
         let thread = thread::Builder::new()
             .name("writer".into())
-            .spawn(move || write_all(&client, &progress, &received))
+            .spawn(move || write_all(&client, &received))
             .map_err(|error| Failure::io("a thread", error))?;
-        Ok(Self { next: Work::default(), bytes: 0, work: Some(work), thread: Some(thread) })
+        (self.work, self.thread) = (Some(work), Some(thread));
+        Ok(())
     }
 
     /// Performs an operation soon, after those before it on which it depends. `bytes` is its size.
@@ -69,7 +74,7 @@ impl Writer {
     }
 
     /// Waits until everything is written.
-    pub(crate) fn finish(mut self) -> Result<(), Failure> {
+    pub(crate) fn finish(&mut self) -> Result<(), Failure> {
         self.send()?;
         self.join()
     }
@@ -85,12 +90,10 @@ impl Writer {
 }
 
 /// Ends at the first error, after the operations that were sent with it.
-fn write_all(client: &Client, progress: &Progress, received: &Receiver<Work>) -> Result<(), Error> {
+fn write_all(client: &Client, received: &Receiver<Work>) -> Result<(), Error> {
     for work in received {
-        let count = work.operations.len();
         write(client, work.operations)?;
         client.submit_all(work.acls)?.try_for_each(|set| set.map(drop))?;
-        progress.add(count as u64);
     }
     Ok(())
 }
