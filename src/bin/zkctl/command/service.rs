@@ -54,7 +54,7 @@ struct Register {
     #[arg(long)]
     id: Option<String>,
 
-    /// Any other data, as JSON
+    /// Any other data, as JSON with at most 32 levels
     #[arg(long, value_name = "JSON")]
     payload: Option<String>,
 

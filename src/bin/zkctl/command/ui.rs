@@ -9,6 +9,9 @@ use crate::ui;
 ///
 /// All keys are on the screen. Changes light up when they happen. Nothing is written without a
 /// question, and with --read-only nothing can be written.
+///
+/// JSON and XML are indented, unless they have more than 128 levels or would then take more than
+/// 16 MiB. Control characters are shown as escapes, such as \x1b.
 #[derive(Args, Debug)]
 pub(crate) struct Ui {
     /// Only show this subtree

@@ -4,8 +4,18 @@ use std::fmt::Write;
 
 /// Lines as `hexdump -C` prints them, without a newline at the end.
 pub(crate) fn hex_dump(data: &[u8]) -> String {
+    hex_dump_within(data, usize::MAX)
+}
+
+/// The same with fewer bytes on a line, if 16 need more than this many columns.
+pub(crate) fn hex_dump_within(data: &[u8], columns: usize) -> String {
+    let (count, width) = match columns {
+        78.. => (16, 49),
+        45.. => (8, 24),
+        _ => (4, 12),
+    };
     let mut dump = String::new();
-    for (row, bytes) in data.chunks(16).enumerate() {
+    for (row, bytes) in data.chunks(count).enumerate() {
         let mut hex = String::new();
         for (column, byte) in bytes.iter().enumerate() {
             let gap = if column == 8 { "  " } else { " " };
@@ -14,7 +24,7 @@ pub(crate) fn hex_dump(data: &[u8]) -> String {
         }
         let text: String = bytes.iter().map(|&byte| readable(byte)).collect();
         let end = if row == 0 { "" } else { "\n" };
-        let _ = write!(dump, "{end}{:08x} {hex:<49}  |{text}|", row * 16);
+        let _ = write!(dump, "{end}{:08x} {hex:<width$}  |{text}|", row * count);
     }
     dump
 }

@@ -1,5 +1,6 @@
 //! What a command prints: text, JSON or a template, one record after the other.
 
+mod escape;
 mod hex;
 mod node;
 mod pretty;
@@ -13,7 +14,8 @@ use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
-pub(crate) use hex::hex_dump;
+pub(crate) use escape::{Stderr, escaped, is_control};
+pub(crate) use hex::{hex_dump, hex_dump_within};
 pub(crate) use node::{Hex, Node, counted, parse_id, shortened, time, write_stat};
 pub(crate) use pretty::pretty;
 pub(crate) use table::{Row, or_dash};
@@ -29,8 +31,8 @@ pub(crate) struct OutputArgs {
     #[arg(long, global = true)]
     json: bool,
 
-    /// Print each record by this template, such as '{path}\t{version}'; the names are those of
-    /// --json
+    /// Print each record by this template, such as '{path}\t{version}' for find or stat; the names
+    /// are those that the command prints with --json
     #[arg(long, global = true, value_name = "TEMPLATE", conflicts_with = "json")]
     format: Option<Template>,
 
@@ -72,7 +74,7 @@ pub(crate) enum AnsiColor {
     Grey = 90,
 }
 
-/// Buffers what is printed until [`Output::flush`].
+/// Buffers what is printed until [`Output::flush`]. A terminal gets control characters as text.
 pub(crate) struct Output {
     style: Style,
     /// The last character of each record.
@@ -136,10 +138,11 @@ impl Output {
     ) -> Result<(), Failure> {
         self.write(|writer| {
             match &self.style {
-                Style::Text => write!(writer, "{text}")?,
-                Style::Json => serde_json::to_writer(&mut *writer, record)?,
+                Style::Text => self.escape(writer, text.to_string().as_bytes())?,
+                Style::Json => self.escape(writer, &serde_json::to_vec(record)?)?,
                 Style::Template(template) => {
-                    template.write(&serde_json::to_value(record)?, writer)?
+                    let field = |line: &mut Vec<u8>, value: &[u8]| self.escape(line, value);
+                    writer.write_all(&template.fill(&serde_json::to_value(record)?, field)?)?;
                 }
             }
             writer.write_all(&[self.end])
@@ -149,7 +152,7 @@ impl Output {
     /// Colours a part of a text, if there are colours.
     pub(crate) fn paint(&self, color: AnsiColor, text: impl Display) -> String {
         match self.has_colors {
-            true => format!("\x1b[{}m{text}\x1b[0m", color as u8),
+            true => escape::colored(self.is_terminal, color as u8, text),
             false => text.to_string(),
         }
     }
@@ -157,7 +160,7 @@ impl Output {
     /// Prints a line of JSON, whatever the options are.
     pub(crate) fn json(&self, record: &impl Serialize) -> Result<(), Failure> {
         self.write(|writer| {
-            serde_json::to_writer(&mut *writer, record)?;
+            self.escape(writer, &serde_json::to_vec(record)?)?;
             writer.write_all(b"\n")
         })
     }
@@ -167,10 +170,10 @@ impl Output {
         matches!(self.style, Style::Text)
     }
 
-    /// Prints exactly these bytes.
+    /// Prints these bytes, and nothing after them.
     pub(crate) fn bytes(&self, bytes: &[u8]) -> Result<(), Failure> {
         self.is_in_line.set(bytes.last().is_some_and(|last| *last != b'\n'));
-        self.write(|writer| writer.write_all(bytes))
+        self.write(|writer| self.escape(writer, bytes))
     }
 
     /// Ends the line if data without a newline was printed, before a prompt overwrites it.
@@ -181,6 +184,10 @@ impl Output {
     /// Writes the buffered output. A command that prints events calls this after each.
     pub(crate) fn flush(&self) -> Result<(), Failure> {
         self.write(|writer| writer.flush())
+    }
+
+    fn escape(&self, to: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+        escape::write(to, self.is_terminal, bytes)
     }
 
     fn write(

@@ -2,7 +2,8 @@
 
 use serde::de::IgnoredAny;
 
-/// Returns nothing if the text is neither an object or array of JSON, nor XML.
+/// Returns nothing if the text is neither an object or array of JSON, nor XML, or if it exceeds
+/// [`MAX_DEPTH`] or [`MAX_BYTES`].
 pub(crate) fn pretty(text: &str) -> Option<String> {
     match text.trim_start().chars().next()? {
         '{' | '[' => json(text),
@@ -10,6 +11,12 @@ pub(crate) fn pretty(text: &str) -> Option<String> {
         _ => None,
     }
 }
+
+/// The most levels of nesting. The size of the indentation is quadratic in them.
+const MAX_DEPTH: usize = 128;
+
+/// The size at which a result is given up.
+const MAX_BYTES: usize = 16 << 20;
 
 /// Changes nothing but the white space between the values, so that numbers keep all their digits.
 fn json(text: &str) -> Option<String> {
@@ -36,16 +43,16 @@ fn json(text: &str) -> Option<String> {
             '{' | '[' => {
                 pretty.text.push_str(token);
                 pretty.depth += 1;
-                pretty.new_line();
+                pretty.new_line()?;
             }
             '}' | ']' => {
                 pretty.depth = pretty.depth.saturating_sub(1);
-                pretty.new_line();
+                pretty.new_line()?;
                 pretty.text.push_str(token);
             }
             ',' => {
                 pretty.text.push_str(token);
-                pretty.new_line();
+                pretty.new_line()?;
             }
             ':' => pretty.text.push_str(": "),
             _ => pretty.text.push_str(token),
@@ -85,11 +92,11 @@ fn xml(text: &str) -> Option<String> {
             }
             pretty.depth -= 1;
             if !is_text {
-                pretty.new_line();
+                pretty.new_line()?;
             }
             is_text = false;
         } else if is_tag {
-            pretty.new_line();
+            pretty.new_line()?;
             is_text =
                 !token.starts_with("<!") && !token.starts_with("<?") && !token.ends_with("/>");
             if is_text {
@@ -98,7 +105,7 @@ fn xml(text: &str) -> Option<String> {
                 pretty.depth += 1;
             }
         } else if !is_text && !token.trim().is_empty() {
-            pretty.new_line();
+            pretty.new_line()?;
         }
         pretty.text.push_str(token.trim());
     }
@@ -122,11 +129,13 @@ struct Pretty {
 }
 
 impl Pretty {
-    fn new_line(&mut self) {
+    /// Returns nothing past the limits.
+    fn new_line(&mut self) -> Option<()> {
         if !self.text.is_empty() {
             self.text.push('\n');
         }
-        self.text.extend(std::iter::repeat_n("  ", self.depth));
+        self.text.push_str(&"  ".repeat(self.depth));
+        (self.depth <= MAX_DEPTH && self.text.len() <= MAX_BYTES).then_some(())
     }
 }
 
@@ -168,6 +177,17 @@ mod tests {
         for wrong in ["<a>", "<a></b>", "<a", "</a>", "<>", "< 5"] {
             assert_eq!(pretty(wrong), None, "{wrong}");
         }
+    }
+
+    #[test]
+    fn nesting_and_size_are_limited() {
+        for (open, inner, close) in [("[", "1", "]"), ("<a>", "<b/>", "</a>")] {
+            let nested = |depth: usize| open.repeat(depth) + inner + &close.repeat(depth);
+            assert!(pretty(&nested(128)).is_some());
+            assert_eq!(pretty(&nested(129)), None);
+        }
+        let wide = "[".repeat(128) + &"1,".repeat(70_000) + "1" + &"]".repeat(128);
+        assert!(pretty(&wide).is_none());
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The templates of `--format`: `{path}\t{version}`.
 
-use std::io::{self, Write};
+use std::io;
 use std::str::FromStr;
 
 use serde_json::Value;
@@ -48,14 +48,20 @@ impl FromStr for Template {
 }
 
 impl Template {
-    pub(crate) fn write(&self, record: &Value, writer: &mut impl Write) -> io::Result<()> {
+    /// Returns the text for a record. `field` appends the value of a field.
+    pub(crate) fn fill(
+        &self,
+        record: &Value,
+        field: impl Fn(&mut Vec<u8>, &[u8]) -> io::Result<()>,
+    ) -> io::Result<Vec<u8>> {
+        let mut line = Vec::new();
         for part in &self.0 {
             match part {
-                Part::Text(text) => writer.write_all(text.as_bytes())?,
+                Part::Text(text) => line.extend(text.as_bytes()),
                 Part::Field(name) => match find(record, name) {
-                    Some(Value::String(text)) => writer.write_all(text.as_bytes())?,
+                    Some(Value::String(text)) => field(&mut line, text.as_bytes())?,
                     Some(Value::Null) => {}
-                    Some(value) => write!(writer, "{value}")?,
+                    Some(value) => field(&mut line, value.to_string().as_bytes())?,
                     None => {
                         return Err(io::Error::other(format!(
                             "--format: there is no field {name:?} in {record}"
@@ -64,7 +70,7 @@ impl Template {
                 },
             }
         }
-        Ok(())
+        Ok(line)
     }
 }
 
@@ -82,16 +88,17 @@ fn find<'a>(record: &'a Value, name: &str) -> Option<&'a Value> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
+
     use serde_json::json;
 
     use super::Template;
 
     fn format(template: &str) -> Result<String, String> {
         let record = json!({"path": "/a", "data": null, "stat": {"version": 3}});
-        let mut text = Vec::new();
-        template
+        let text = template
             .parse::<Template>()?
-            .write(&record, &mut text)
+            .fill(&record, |line, value| line.write_all(value))
             .map_err(|error| error.to_string())?;
         String::from_utf8(text).map_err(|error| error.to_string())
     }

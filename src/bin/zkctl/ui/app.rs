@@ -151,7 +151,7 @@ impl App {
             Err(error) => return self.refused(&read, error),
         };
         match (read, answer) {
-            (Read::Acl(path), Answer::Acl(acl)) if path == self.node.path => self.node.acl = acl,
+            (Read::Acl(path), Answer::Acl(acl)) if path == self.node.path => self.node.set_acl(acl),
             (Read::Children(path), Answer::Children(names, stat)) => {
                 self.set_stat(&path, stat);
                 self.tree.set_children(&path, names);
@@ -355,17 +355,19 @@ impl App {
 
     /// Returns false if the key does something else.
     fn scroll(&mut self, key: Key) -> bool {
-        self.node.scroll(match key {
-            Key::Up => -1,
-            Key::Down => 1,
-            Key::PageUp => -PAGE,
-            Key::PageDown => PAGE,
-            Key::Home => i16::MIN,
-            Key::End => i16::MAX,
+        let pager = &mut self.node.pager;
+        match key {
+            Key::Up => pager.scroll(-1),
+            Key::Down => pager.scroll(1),
+            Key::PageUp => pager.scroll(-isize::from(PAGE)),
+            Key::PageDown => pager.scroll(isize::from(PAGE)),
+            Key::Home => pager.go_to_start(),
+            Key::End => pager.go_to_end(),
+            Key::Char('a') => self.node.toggle_path_and_acl(),
             // They belong to the tree.
-            Key::Left | Key::Right | Key::Char('\n') => 0,
+            Key::Left | Key::Right | Key::Char('\n') => {}
             _ => return false,
-        });
+        }
         true
     }
 

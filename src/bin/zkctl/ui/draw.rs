@@ -49,25 +49,35 @@ fn draw_tree(frame: &mut Frame<'_>, area: Rect, app: &mut App, style: Styles) {
     let title = app.place();
     let root = depth(&app.root);
     let (rows, selected) = app.tree.window(height);
+    // In a deep tree the rows move to the left, so that the selected name stays on the screen.
+    let levels = rows.get(selected).map_or(0, |row| depth(&row.path).saturating_sub(root));
+    let hidden = levels.saturating_sub(usize::from(area.width / 4));
     let lines: Vec<Line<'_>> = rows
         .iter()
         .enumerate()
-        .map(|(number, row)| tree_line(row, root, number == selected, style))
+        .map(|(number, row)| tree_line(row, (root, hidden), number == selected, style))
         .collect();
     let block = style.block(&title, !app.is_in_data);
     frame.render_widget(Paragraph::new(lines).block(block), area);
     app.read_stats(height);
 }
 
-fn tree_line(row: &Row, root: usize, is_selected: bool, style: Styles) -> Line<'static> {
-    let indentation = "  ".repeat(depth(&row.path).saturating_sub(root));
+/// `root` is the depth of the first node, and `hidden` the number of levels without indentation.
+fn tree_line(
+    row: &Row,
+    (root, hidden): (usize, usize),
+    is_selected: bool,
+    style: Styles,
+) -> Line<'static> {
+    let level = depth(&row.path).saturating_sub(root);
+    let indentation = "  ".repeat(level.saturating_sub(hidden));
     let stat = row.stat.unwrap_or_default();
     let (mark, count) = match stat.num_children {
         _ if row.is_open => ("▾ ", String::new()),
         0 => ("  ", String::new()),
         count => ("▸ ", format!(" {count}")),
     };
-    let name = if indentation.is_empty() { &row.path } else { path::name(&row.path) };
+    let name = if level == 0 { &row.path } else { path::name(&row.path) };
     let name_style = match () {
         () if is_selected => style.selected,
         () if row.is_highlighted() => style.highlighted,
@@ -101,20 +111,30 @@ fn draw_found(frame: &mut Frame<'_>, area: Rect, search: &Search, style: Styles)
     frame.render_widget(Paragraph::new(lines).block(style.block(&title, true)), area);
 }
 
-fn draw_data(frame: &mut Frame<'_>, area: Rect, app: &App, style: Styles) {
-    let node = &app.node;
+fn draw_data(frame: &mut Frame<'_>, area: Rect, app: &mut App, style: Styles) {
+    let node = &mut app.node;
     let form = match node.form {
         Form::Pretty => "",
         Form::Text => " (as text)",
         Form::Hex => " (in hexadecimal)",
+        Form::PathAndAcl => " (path and ACL)",
     };
-    let block = style.block(&format!("{}{form}", node.path), app.is_in_data);
-    let text = match &node.refusal {
-        Some(why) => Text::styled(why.as_str(), style.problem),
-        None => Text::raw(node.text.as_str()),
+    let title = format!("{}{form}", node.path);
+    let block = style.block(&tail(&title, area.width.saturating_sub(4)), app.is_in_data);
+    let inner = block.inner(area);
+    let data = match node.refusal.clone().filter(|_| node.form != Form::PathAndAcl) {
+        Some(why) => Paragraph::new(Text::styled(why, style.problem)).wrap(Wrap { trim: false }),
+        None => Paragraph::new(Text::from_iter(node.rows(inner.width.into(), inner.height.into()))),
     };
-    let data = Paragraph::new(text).wrap(Wrap { trim: false }).scroll((node.scrolled, 0));
     frame.render_widget(data.block(block), area);
+}
+
+/// The end of a text, if the whole has more characters than this.
+fn tail(text: &str, most: u16) -> String {
+    match text.chars().count().saturating_sub(most.into()) {
+        0 => text.to_owned(),
+        excess => std::iter::once('…').chain(text.chars().skip(excess + 1)).collect(),
+    }
 }
 
 fn facts(app: &App, style: Styles) -> Vec<Line<'static>> {
@@ -172,9 +192,13 @@ fn keys(app: &App, style: Styles) -> Line<'static> {
         Mode::Confirm(_) => &[("y", "yes"), ("any other key", "no")],
         Mode::Type { .. } => &[("Enter", "done"), ("Esc", "back")],
         Mode::Find(_) => &[("↑↓ PgUp PgDn", "move"), ("Enter", "go there"), ("Esc", "back")],
-        Mode::Walk if app.is_in_data => {
-            &[("↑↓ PgUp PgDn Home End", "scroll"), ("v", "view"), ("Tab", "tree"), ("q", "quit")]
-        }
+        Mode::Walk if app.is_in_data => &[
+            ("↑↓ PgUp PgDn Home End", "scroll"),
+            ("v", "view"),
+            ("a", "path and ACL"),
+            ("Tab", "tree"),
+            ("q", "quit"),
+        ],
         Mode::Walk => &[
             ("↑↓ PgUp PgDn Home End", "move"),
             ("→", "open"),

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`app`] | what each event means |
 //! | [`tree`], [`node`], [`servers`], [`search`] | what the parts of the screen show |
+//! | [`pager`] | wraps and scrolls the data |
 //! | [`reads`], [`change`] | reads nodes; writes them, after a confirmation |
 //! | [`draw`], [`screen`] | draws all that on the terminal |
 
@@ -14,6 +15,7 @@ mod app;
 mod change;
 mod draw;
 mod node;
+mod pager;
 mod reads;
 mod screen;
 mod search;

@@ -2,24 +2,22 @@
 
 use zookeeper_blocking::{Acl, Stat};
 
-use crate::output::{hex_dump, pretty, time};
+use super::pager::Pager;
+use crate::output::{escaped, hex_dump_within, pretty, time};
 
 pub(super) struct Node {
     pub(super) path: String,
-    pub(super) data: Vec<u8>,
+    data: Vec<u8>,
     /// Nothing until a server has answered.
     pub(super) stat: Option<Stat>,
-    pub(super) acl: Vec<Acl>,
+    acl: Vec<Acl>,
     /// Why the node cannot be read.
     pub(super) refusal: Option<String>,
     pub(super) form: Form,
-    /// The data in this form.
-    pub(super) text: String,
-    /// How many lines of it are above the screen.
-    pub(super) scrolled: u16,
+    pub(super) pager: Pager,
 }
 
-/// How data is shown.
+/// How a node is shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Form {
     /// JSON and XML with line breaks, and binary data in hexadecimal.
@@ -27,6 +25,8 @@ pub(super) enum Form {
     Pretty,
     Text,
     Hex,
+    /// The path and the ACL, which may be too long for their own places on the screen.
+    PathAndAcl,
 }
 
 impl Node {
@@ -39,41 +39,57 @@ impl Node {
             acl: Vec::new(),
             refusal: None,
             form,
-            text: String::new(),
-            scrolled: 0,
+            pager: Pager::default(),
         }
     }
 
     pub(super) fn set_data(&mut self, data: Vec<u8>, stat: Stat) {
         (self.data, self.stat, self.refusal) = (data, Some(stat), None);
-        self.set_form(self.form);
+        self.pager.invalidate();
+    }
+
+    pub(super) fn set_acl(&mut self, acl: Vec<Acl>) {
+        self.acl = acl;
+        if self.form == Form::PathAndAcl {
+            self.pager.invalidate();
+        }
     }
 
     pub(super) fn next_form(&mut self) {
-        self.scrolled = 0;
         self.set_form(match self.form {
             Form::Pretty => Form::Text,
             Form::Text => Form::Hex,
-            Form::Hex => Form::Pretty,
+            Form::Hex | Form::PathAndAcl => Form::Pretty,
         });
     }
 
-    fn set_form(&mut self, form: Form) {
-        self.form = form;
-        let text = std::str::from_utf8(&self.data);
-        self.text = match (form, text) {
-            (Form::Hex, _) | (Form::Pretty, Err(_)) => hex_dump(&self.data),
-            (Form::Pretty, Ok(text)) => pretty(text).unwrap_or_else(|| text.to_owned()),
-            (Form::Text, _) => String::from_utf8_lossy(&self.data).into_owned(),
-        };
-        // Control characters would move the cursor.
-        let visible = |ch: char| if ch.is_control() && ch != '\n' { '\u{fffd}' } else { ch };
-        self.text = self.text.replace('\t', "    ").chars().map(visible).collect();
+    pub(super) fn toggle_path_and_acl(&mut self) {
+        self.set_form(if self.form == Form::PathAndAcl { Form::Pretty } else { Form::PathAndAcl });
     }
 
-    pub(super) fn scroll(&mut self, lines: i16) {
-        let last = u16::try_from(self.text.lines().count().saturating_sub(1)).unwrap_or(u16::MAX);
-        self.scrolled = self.scrolled.saturating_add_signed(lines).min(last);
+    fn set_form(&mut self, form: Form) {
+        (self.form, self.pager) = (form, Pager::default());
+    }
+
+    /// The rows that are visible in a pane of this size.
+    pub(super) fn rows(&mut self, width: usize, height: usize) -> Vec<&str> {
+        if !self.pager.has_text_for(width) {
+            self.pager.set_text(self.text(width), width);
+        }
+        self.pager.window(height)
+    }
+
+    fn text(&self, width: usize) -> String {
+        let text = match (self.form, std::str::from_utf8(&self.data)) {
+            (Form::Hex, _) | (Form::Pretty, Err(_)) => return hex_dump_within(&self.data, width),
+            (Form::Pretty, Ok(text)) => escaped(pretty(text).as_deref().unwrap_or(text).as_bytes()),
+            (Form::Text, _) => escaped(&self.data),
+            (Form::PathAndAcl, _) => {
+                let acl: Vec<String> = self.acl.iter().map(ToString::to_string).collect();
+                escaped(format!("{}\n\n{}", self.path, acl.join("\n")).as_bytes())
+            }
+        };
+        text.replace('\t', "    ")
     }
 
     /// Returns the metadata as names and values. `address` is that of the owner's client.
@@ -105,16 +121,20 @@ mod tests {
     fn forms_follow_each_other() {
         let mut node = Node::new("/a", Form::Pretty);
         node.set_data(b"[1]".to_vec(), Stat::default());
-        assert_eq!(node.text, "[\n  1\n]");
+        assert_eq!(node.rows(80, 9), ["[", "  1", "]"]);
         node.next_form();
-        assert_eq!(node.text, "[1]");
+        assert_eq!(node.rows(80, 9), ["[1]"]);
         node.next_form();
-        assert_eq!(node.text, "00000000  5b 31 5d                                          |[1]|");
+        assert_eq!(
+            node.rows(80, 9),
+            ["00000000  5b 31 5d                                          |[1]|"]
+        );
+        assert_eq!(node.rows(46, 9), ["00000000  5b 31 5d                 |[1]|"]);
         node.next_form();
         assert_eq!(node.form, Form::Pretty);
         node.set_data(b"\xff\x1b".to_vec(), Stat::default());
-        assert!(node.text.starts_with("00000000  ff 1b"), "binary data");
+        assert!(node.rows(80, 9)[0].starts_with("00000000  ff 1b"), "binary data");
         node.next_form();
-        assert_eq!(node.text, "\u{fffd}\u{fffd}", "nothing that a terminal obeys");
+        assert_eq!(node.rows(80, 9), [r"\xff\x1b"], "nothing that a terminal obeys");
     }
 }

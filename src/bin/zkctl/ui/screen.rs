@@ -13,6 +13,7 @@ use ratatui::{Frame, Terminal};
 
 use super::Event;
 use crate::failure::Failure;
+use crate::output::is_control;
 
 type Backend = TermionBackend<AlternateScreen<RawTerminal<Stdout>>>;
 
@@ -38,8 +39,17 @@ impl Screen {
         open().map_err(failure)
     }
 
+    /// No control character of what is drawn reaches the terminal.
     pub(super) fn draw(&mut self, draw: impl FnOnce(&mut Frame<'_>)) -> Result<(), Failure> {
-        self.terminal.draw(draw).map(drop).map_err(failure)
+        let drawn = self.terminal.draw(|frame| {
+            draw(frame);
+            for cell in &mut frame.buffer_mut().content {
+                if cell.symbol().contains(is_control) {
+                    cell.set_char(char::REPLACEMENT_CHARACTER);
+                }
+            }
+        });
+        drawn.map(drop).map_err(failure)
     }
 }
 
