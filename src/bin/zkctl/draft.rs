@@ -84,7 +84,12 @@ impl TemporaryFile {
     /// The name ends like that of the node, so that the editor knows the language.
     fn new(node: &str, data: &[u8]) -> Result<Self, Failure> {
         let mut path = std::env::temp_dir().join(format!("zkctl-{:016x}", fastrand::u64(..)));
-        if let Some(extension) = Path::new(node).extension() {
+        // Editors and their wrappers expand some characters in the name of a file.
+        let is_plain = |extension: &&str| {
+            extension.len() <= 32 && extension.bytes().all(|byte| byte.is_ascii_alphanumeric())
+        };
+        let extension = Path::new(node).extension().and_then(|extension| extension.to_str());
+        if let Some(extension) = extension.filter(is_plain) {
             path.set_extension(extension);
         }
         OpenOptions::new()

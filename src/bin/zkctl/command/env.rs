@@ -1,4 +1,7 @@
-use std::io;
+mod reserved;
+
+use std::collections::HashMap;
+use std::io::ErrorKind;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
@@ -7,12 +10,19 @@ use serde::Serialize;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::walk;
+use reserved::is_reserved;
 
 /// Run a command with the data of a subtree as environment variables
 ///
-/// The data of /app/db/host is in DB_HOST, for the path /app. Nodes without data are left out.
-/// Without a command, the variables are printed as for `eval`.
+/// The data of /app/db/host is in DB_HOST, for the path /app. Nodes without data or with binary
+/// data are left out. Without a command, the variables are printed as for `eval`.
+///
+/// Nothing runs and nothing is printed if a node may not be read, or if two nodes give one variable
+/// different values.
+///
+/// Variables that decide which code runs are left out with a warning, unless --allow names them:
+/// PATH, HOME, LD_*, DYLD_*, ZKCTL_*, and those of shells and interpreters, such as BASH_ENV,
+/// PYTHONPATH and NODE_OPTIONS. No such list is complete: use --prefix for nodes that others write.
 #[derive(Args, Debug)]
 pub(crate) struct Env {
     /// The node
@@ -30,6 +40,14 @@ pub(crate) struct Env {
     #[arg(short, long)]
     ignore_environment: bool,
 
+    /// Let nodes set these variables too: PATH,LD_LIBRARY_PATH
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    allow: Vec<String>,
+
+    /// Print `export` before each variable, so that commands get them after `eval`
+    #[arg(long, conflicts_with = "command")]
+    export: bool,
+
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
@@ -38,26 +56,22 @@ pub(crate) struct Env {
 struct Variable {
     name: String,
     value: String,
+    #[serde(skip)]
+    path: String,
 }
 
 impl Env {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let variables = self.variables(context)?;
+        check_collisions(&variables)?;
         let Some((program, args)) = self.command.split_first() else {
-            for variable in variables {
-                let quoted = shlex::try_quote(&variable.value)
-                    .map_err(|error| Failure::usage(format!("{}: {error}", variable.name)))?;
-                context.output.record(&variable, format_args!("{}={quoted}", variable.name))?;
-            }
-            return Ok(());
+            return variables.iter().try_for_each(|variable| self.print(context, variable));
         };
         let mut command = Command::new(program);
         if self.ignore_environment {
             command.env_clear();
         }
-        command
-            .args(args)
-            .envs(variables.into_iter().map(|variable| (variable.name, variable.value)));
+        command.args(args).envs(variables.iter().map(|variable| (&variable.name, &variable.value)));
         let error = if context.is_line {
             context.output.flush()?;
             match command.status() {
@@ -69,27 +83,46 @@ impl Env {
             context.close();
             command.exec()
         };
-        eprintln!("zkctl: {program}: {error}");
-        Err(Failure::Child(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 }))
+        let largest = variables.iter().max_by_key(|variable| variable.value.len());
+        if let (ErrorKind::ArgumentListTooLong, Some(largest)) = (error.kind(), largest) {
+            let (path, bytes) = (&largest.path, largest.value.len());
+            context.note(format_args!(
+                "the variables are too large for this system; {path} has {bytes} bytes"
+            ))?;
+        }
+        Err(Failure::not_started(program.as_ref(), error))
     }
 
+    fn print(&self, context: &Context, variable: &Variable) -> Result<(), Failure> {
+        let Variable { name, value, .. } = variable;
+        let quoted =
+            shlex::try_quote(value).map_err(|error| Failure::usage(format!("{name}: {error}")))?;
+        let export = if self.export { "export " } else { "" };
+        context.output.record(variable, format_args!("{export}{name}={quoted}"))
+    }
+
+    /// Fails if any node cannot be read: a command must not run with a part of its settings.
     fn variables(&self, context: &Context) -> Result<Vec<Variable>, Failure> {
         let root = context.path(&self.path);
         let mut variables = Vec::new();
-        walk::for_each(context, &root, None, |entry| {
-            let name = entry.path.strip_prefix(&root).unwrap_or(&entry.path).trim_matches('/');
-            let data = entry.data;
-            if name.is_empty() || data.is_empty() {
-                return Ok(());
+        for node in context.client()?.walk(&root) {
+            let (path, data, _) = node?;
+            let below = path.strip_prefix(&root).unwrap_or(&path).trim_matches('/');
+            if below.is_empty() || data.is_empty() {
+                continue;
             }
-            match String::from_utf8(data) {
-                Ok(value) if !value.contains('\0') => {
-                    variables.push(Variable { name: self.name(name), value });
-                    Ok(())
+            let name = self.name(below);
+            match String::from_utf8(data).ok().filter(|value| !value.contains('\0')) {
+                None => context.note(format_args!("{path}: left out, because it is binary"))?,
+                Some(value) if is_reserved(&name, &value) && !self.allow.contains(&name) => {
+                    context.note(format_args!(
+                        "{path}: left out, because {name} can decide which code runs \
+                         (--allow {name} sets it)"
+                    ))?;
                 }
-                _ => context.note(format_args!("{}: left out, because it is binary", entry.path)),
+                Some(value) => variables.push(Variable { name, value, path }),
             }
-        })?;
+        }
         Ok(variables)
     }
 
@@ -103,4 +136,18 @@ impl Env {
         let name: String = self.prefix.chars().chain(path.chars().map(legal)).collect();
         if name.starts_with(|ch: char| ch.is_ascii_digit()) { format!("_{name}") } else { name }
     }
+}
+
+fn check_collisions(variables: &[Variable]) -> Result<(), Failure> {
+    let mut by_name = HashMap::new();
+    for variable in variables {
+        let first: &Variable = by_name.entry(&variable.name).or_insert(variable);
+        if first.value != variable.value {
+            return Err(Failure::usage(format!(
+                "{} and {} give {} different values",
+                first.path, variable.path, variable.name
+            )));
+        }
+    }
+    Ok(())
 }
