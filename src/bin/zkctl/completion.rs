@@ -1,15 +1,29 @@
 //! Completes the paths of nodes that exist, for shells and for `zkctl shell`.
 
+mod shells;
+mod typed;
+
 use std::ffi::{OsStr, OsString};
+use std::sync::Arc;
 use std::time::Duration;
 
-use clap::{Command, FromArgMatches};
-use clap_complete::{ArgValueCompleter, CompletionCandidate};
+use clap::{Arg, Command, FromArgMatches};
+use clap_complete::engine::ValueCompleter;
+use clap_complete::{ArgValueCompleter, CompleteEnv, CompletionCandidate, PathCompleter};
 use zookeeper_blocking::{Client, op, path};
+
+pub(crate) use shells::{SHELLS, candidates};
+pub(crate) use typed::Typed;
 
 use crate::args::Args;
 use crate::connection::ConnectionArgs;
 use crate::context::absolute_path;
+use crate::output::is_control;
+
+/// Answers a shell's request for completions and ends the process. Returns if there is none.
+pub(crate) fn answer() {
+    CompleteEnv::with_factory(definition).shells(SHELLS).complete();
+}
 
 /// Returns the commands for a shell's completion request. The line to complete also selects the
 /// servers.
@@ -21,32 +35,67 @@ pub(crate) fn definition() -> Command {
         Args::definition().mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg });
     with_nodes(definition, move |typed| {
         // The options may be incomplete too.
-        let matches = Args::definition().ignore_errors(true).try_get_matches_from(&words);
+        let words = words.iter().map(|word| Typed::new(word).word);
+        let matches = Args::definition().ignore_errors(true).try_get_matches_from(words);
         let connection = matches.and_then(|matches| ConnectionArgs::from_arg_matches(&matches));
         let client = connect(connection.unwrap_or_default());
         client.map(|client| nodes(&client, "/", typed)).unwrap_or_default()
     })
 }
 
-/// Makes all path arguments complete with what `nodes` returns for the typed prefix.
+/// Makes all path arguments complete with what `nodes` returns for the typed prefix, and the
+/// arguments that name files with those.
 pub(crate) fn with_nodes(
     command: Command,
     nodes: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
 ) -> Command {
-    let candidates = move |typed: &OsStr| {
-        let paths = typed.to_str().map(&nodes).unwrap_or_default();
-        paths.into_iter().map(CompletionCandidate::new).collect()
-    };
-    add_completer(command, &ArgValueCompleter::new(candidates))
+    add_completers(command, &(Arc::new(nodes) as Arc<Source>))
 }
 
-fn add_completer(command: Command, completer: &ArgValueCompleter) -> Command {
-    command
-        .mut_args(|arg| match arg.get_id().as_str() {
-            "path" | "paths" | "from" | "to" => arg.add(completer.clone()),
-            _ => arg,
-        })
-        .mut_subcommands(|command| add_completer(command, completer))
+/// Returns the candidates for a typed prefix.
+type Source = dyn Fn(&str) -> Vec<String> + Send + Sync;
+
+fn add_completers(command: Command, nodes: &Arc<Source>) -> Command {
+    let add = |arg: Arg| {
+        let complete: fn(&Source, &str) -> Vec<String> = match arg.get_id().as_str() {
+            "path" | "paths" => |nodes, typed| nodes(typed),
+            "from" | "to" => locations,
+            "file" => |_, typed| files(typed),
+            "data" | "items" if arg.is_positional() => |_, typed| files_after_at(typed),
+            _ => return arg,
+        };
+        let nodes = Arc::clone(nodes);
+        arg.add(ArgValueCompleter::new(move |typed: &OsStr| {
+            let found = typed.to_str().map(|typed| complete(&*nodes, typed)).unwrap_or_default();
+            let found = found.into_iter().filter(|text| !text.contains(is_control));
+            found.map(CompletionCandidate::new).collect()
+        }))
+    };
+    command.mut_args(add).mut_subcommands(|command| add_completers(command, nodes))
+}
+
+/// Nodes by their absolute paths, since other words can mean servers, a profile or a file.
+fn locations(nodes: &Source, typed: &str) -> Vec<String> {
+    match typed.chars().next() {
+        None => nodes("/"),
+        Some('@') => files_after_at(typed),
+        _ => {
+            let mut paths = nodes(typed);
+            paths.retain(|path| path.starts_with('/') || !path.contains(':'));
+            paths
+        }
+    }
+}
+
+fn files_after_at(typed: &str) -> Vec<String> {
+    let files = typed.strip_prefix('@').map(files).unwrap_or_default();
+    files.iter().map(|file| format!("@{file}")).collect()
+}
+
+fn files(typed: &str) -> Vec<String> {
+    let found = PathCompleter::file().complete(typed.as_ref());
+    let found = found.iter().filter(|file| !file.is_hide_set());
+    found.filter_map(|file| file.get_value().to_str()).map(str::to_owned).collect()
 }
 
 /// The nodes whose paths begin like this, sorted. Those that have children end with a slash, so
@@ -57,7 +106,12 @@ pub(crate) fn nodes(client: &Client, directory: &str, typed: &str) -> Vec<String
     let mut names = client.get_children(&whole).unwrap_or_default();
     names.retain(|name| name.starts_with(beginning));
     names.sort_unstable();
-    let mut paths: Vec<String> = names.iter().map(|name| format!("{parent}{name}")).collect();
+    let path = |name: &String| match parent.is_empty() && name.starts_with(['-', '@']) {
+        // By itself it would be an option or a file.
+        true => path::join(&whole, name),
+        false => format!("{parent}{name}"),
+    };
+    let mut paths: Vec<String> = names.iter().map(path).collect();
     if names.len() <= MAX_WITH_SLASH {
         let read = names.iter().map(|name| op::Exists::new(path::join(&whole, name)));
         for (path, stat) in paths.iter_mut().zip(client.submit_all(read).into_iter().flatten()) {
@@ -66,6 +120,7 @@ pub(crate) fn nodes(client: &Client, directory: &str, typed: &str) -> Vec<String
             }
         }
     }
+    paths.retain(|path| path.starts_with(typed));
     paths
 }
 
@@ -78,13 +133,14 @@ fn connect(mut connection: ConnectionArgs) -> Option<Client> {
 }
 
 /// Shells split words at colons and equals signs too: `localhost`, `:`, `2181`.
-fn joined(words: Vec<OsString>) -> Vec<OsString> {
-    let mut joined: Vec<OsString> = Vec::new();
+fn joined(words: Vec<OsString>) -> Vec<String> {
+    let mut joined: Vec<String> = Vec::new();
     let mut is_open = false;
     for word in words {
+        let word = word.to_string_lossy().into_owned();
         let is_sign = word == ":" || word == "=";
         match joined.last_mut() {
-            Some(last) if is_sign || is_open => last.push(&word),
+            Some(last) if is_sign || is_open => last.push_str(&word),
             _ => joined.push(word),
         }
         is_open = is_sign;

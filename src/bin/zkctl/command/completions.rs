@@ -1,14 +1,16 @@
 use clap::Args;
 use clap_complete::Shell;
-use clap_complete::env::Shells;
 
 use crate::args;
+use crate::completion::SHELLS;
 use crate::context::Context;
 use crate::failure::Failure;
 
 /// Print a script for your shell that completes commands, options, and the paths of live nodes
 ///
 /// For bash, add this line to ~/.bashrc: source <(zkctl completions bash)
+///
+/// Names are inserted with the quoting that they need. PowerShell gets only those that need none.
 #[derive(Args, Debug)]
 pub(crate) struct Completions {
     shell: Shell,
@@ -23,7 +25,7 @@ impl Completions {
         let mut script = Vec::new();
         if self.is_static {
             clap_complete::generate(self.shell, &mut args::Args::definition(), NAME, &mut script);
-        } else if let Some(shell) = Shells::builtins().completer(&self.shell.to_string()) {
+        } else if let Some(shell) = SHELLS.completer(&self.shell.to_string()) {
             shell
                 .write_registration("COMPLETE", NAME, NAME, NAME, &mut script)
                 .map_err(|error| Failure::io("completions", error))?;

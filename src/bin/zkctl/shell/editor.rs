@@ -1,12 +1,10 @@
 //! Line editing and completion in the shell.
 
 use std::cell::RefCell;
-use std::ffi::OsString;
 use std::fs;
 use std::path::PathBuf;
 
 use clap::CommandFactory;
-use clap_complete::engine::complete;
 use rustyline::completion::{Completer, Pair};
 use rustyline::error::ReadlineError;
 use rustyline::highlight::Highlighter;
@@ -16,9 +14,10 @@ use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Helper};
 
 use super::line::{ShellLine, is_kept};
-use crate::completion;
+use crate::completion::{self, Typed};
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::output::escaped;
 use crate::script;
 
 pub(super) struct Editor {
@@ -75,7 +74,7 @@ fn prompt(context: &Context) -> Result<String, Failure> {
         Some(profile) => format!("{profile}:"),
         None => context.client()?.connected_host().unwrap_or_else(|| "(no connection)".into()),
     };
-    Ok(format!("{place}{}> ", context.path("")))
+    Ok(escaped(format!("{place}{}> ", context.path("")).as_bytes()))
 }
 
 /// `~/.local/state/zkctl/history`
@@ -111,22 +110,20 @@ impl Completer for Words {
         position: usize,
         _: &rustyline::Context<'_>,
     ) -> rustyline::Result<(usize, Vec<Pair>)> {
-        let typed = line.get(..position).unwrap_or(line);
-        let start = typed.rfind(char::is_whitespace).map_or(0, |at| at + 1);
-        let (before, word) = typed.split_at(start);
-        let mut words: Vec<OsString> =
-            script::words(before).unwrap_or_default().into_iter().map(Into::into).collect();
-        words.push(word.into());
-        let last = words.len() - 1;
-        let found = complete(&mut self.0.borrow_mut(), words, last, None).unwrap_or_default();
-        let found = found.iter().filter_map(|candidate| candidate.get_value().to_str());
-        let found = found.filter(|value| !word.is_empty() || !value.starts_with('-'));
-        let pair = |value: &str| Pair {
-            display: value.to_owned(),
+        let line = line.get(..position).unwrap_or(line);
+        let typed = Typed::new(line);
+        let word = line.get(typed.start..).unwrap_or_default();
+        let found = completion::candidates(&mut self.0.borrow_mut(), &typed, Some(".".as_ref()));
+        let found = found.into_iter().filter(|value| !word.is_empty() || !value.starts_with('-'));
+        let pair = |display: String| {
+            let mut replacement = typed.complete(word, &display)?;
             // After a slash, the name of a child can follow.
-            replacement: if value.ends_with('/') { value.into() } else { format!("{value} ") },
+            if !display.ends_with('/') {
+                replacement.extend(typed.quote.into_iter().chain([' ']));
+            }
+            Some(Pair { display, replacement })
         };
-        Ok((start, found.map(pair).collect()))
+        Ok((typed.start, found.filter_map(pair).collect()))
     }
 }
 

@@ -1,0 +1,142 @@
+//! How each shell asks for candidates, and how it gets them so that they stay text.
+//!
+//! zsh, fish and elvish quote what they insert. bash and PowerShell insert it as it is.
+
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::path::Path;
+
+use clap::Command;
+use clap_complete::engine::complete;
+use clap_complete::env::{Bash, Elvish, EnvCompleter, Fish, Powershell, Shells, Zsh};
+
+use super::joined;
+use super::typed::{Typed, is_plain};
+use crate::output::is_control;
+
+pub(crate) const SHELLS: Shells<'static> =
+    Shells(&[&Shell::Bash, &Elvish, &Shell::Fish, &Shell::Powershell, &Shell::Zsh]);
+
+/// The shells for which the adapter of `clap_complete` is not enough.
+enum Shell {
+    Bash,
+    Fish,
+    Powershell,
+    Zsh,
+}
+
+impl Shell {
+    fn adapter(&self) -> &'static dyn EnvCompleter {
+        match self {
+            Self::Bash => &Bash,
+            Self::Fish => &Fish,
+            Self::Powershell => &Powershell,
+            Self::Zsh => &Zsh,
+        }
+    }
+}
+
+impl EnvCompleter for Shell {
+    fn name(&self) -> &'static str {
+        self.adapter().name()
+    }
+
+    fn is(&self, name: &str) -> bool {
+        self.adapter().is(name)
+    }
+
+    fn write_registration(
+        &self,
+        variable: &str,
+        name: &str,
+        bin: &str,
+        completer: &str,
+        to: &mut dyn Write,
+    ) -> io::Result<()> {
+        let Self::Bash = self else {
+            return self.adapter().write_registration(variable, name, bin, completer, to);
+        };
+        let completer = shlex::try_quote(completer).map_err(io::Error::other)?;
+        to.write_all(include_str!("zkctl.bash").replace("COMPLETER", &completer).as_bytes())
+    }
+
+    fn write_complete(
+        &self,
+        command: &mut Command,
+        mut words: Vec<OsString>,
+        directory: Option<&Path>,
+        to: &mut dyn Write,
+    ) -> io::Result<()> {
+        let unquote = |word: &mut OsString| *word = Typed::new(&word.to_string_lossy()).word.into();
+        match self {
+            Self::Bash => return complete_bash(command, words, directory, to),
+            Self::Powershell => return complete_powershell(command, words, directory, to),
+            Self::Fish => words.last_mut().into_iter().for_each(unquote),
+            Self::Zsh => words.iter_mut().for_each(unquote),
+        }
+        self.adapter().write_complete(command, words, directory, to)
+    }
+}
+
+/// bash replaces only the end of a word: what follows a colon or an open quote.
+fn complete_bash(
+    command: &mut Command,
+    mut words: Vec<OsString>,
+    directory: Option<&Path>,
+    to: &mut dyn Write,
+) -> io::Result<()> {
+    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    // A script that an earlier release has printed passes all words, and not the line.
+    if let Some(index) = variable("_CLAP_COMPLETE_INDEX").and_then(|text| text.parse().ok()) {
+        words.truncate(usize::saturating_add(index, 1));
+    }
+    let separator = variable("_CLAP_IFS").unwrap_or_else(|| "\n".into());
+    let end = words.last().and_then(|end| end.to_str()).unwrap_or_default().to_owned();
+    let line = variable("_ZKCTL_LINE").unwrap_or_else(|| joined(words).join(" "));
+    let typed = Typed::new(&line);
+    if typed.expands || !line.ends_with(&end) {
+        return Ok(());
+    }
+    for candidate in candidates(command, &typed, directory) {
+        let Some(mut text) = typed.complete(&end, &candidate) else { continue };
+        if let Some(quote) = typed.quote {
+            // Readline takes a quote at the start for the one that is open, and after a quote at
+            // the end it does not add the closing one.
+            if text.ends_with(quote) {
+                text.push(quote);
+            }
+            if text.starts_with(quote) {
+                text.insert(0, quote);
+            }
+        }
+        write!(to, "{text}{separator}")?;
+    }
+    Ok(())
+}
+
+/// Leaves out the candidates that would need quotes.
+fn complete_powershell(
+    command: &mut Command,
+    words: Vec<OsString>,
+    directory: Option<&Path>,
+    to: &mut dyn Write,
+) -> io::Result<()> {
+    let mut all = Vec::new();
+    Powershell.write_complete(command, words, directory, &mut all)?;
+    // The help follows after a tab.
+    let is_offered = |line: &&str| line.chars().take_while(|ch| *ch != '\t').all(is_plain);
+    let all = String::from_utf8_lossy(&all);
+    all.lines().filter(is_offered).try_for_each(|line| writeln!(to, "{line}"))
+}
+
+/// Returns what the last word could be, without quotes. Control characters cannot be typed.
+pub(crate) fn candidates(
+    command: &mut Command,
+    typed: &Typed,
+    directory: Option<&Path>,
+) -> Vec<String> {
+    let words = typed.before.iter().chain([&typed.word]).map(Into::into).collect();
+    let found = complete(command, words, typed.before.len(), directory).unwrap_or_default();
+    let found = found.iter().filter_map(|candidate| candidate.get_value().to_str());
+    found.filter(|value| !value.contains(is_control)).map(str::to_owned).collect()
+}
