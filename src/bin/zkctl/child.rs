@@ -9,6 +9,7 @@
 //! | zkctl is killed | SIGKILL |
 //! | zkctl gets a signal | the same signal |
 
+mod members;
 mod process_table;
 mod processes;
 mod programs;

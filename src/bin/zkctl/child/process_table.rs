@@ -1,49 +1,111 @@
-//! The processes of the system, read from /proc.
+//! The processes of the system: from /proc on Linux, and from `ps` on macOS.
 
-use std::fs;
+use std::ffi::{OsStr, OsString};
+use std::io::{self, Read};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use std::{env, fs, thread};
 
-use rustix::process::{Pid, test_kill_process_group};
+use crossbeam_channel::bounded;
+use rustix::process::RawPid;
 
-struct Entry {
-    pid: Pid,
-    parent: Pid,
-    group: Pid,
-    /// The process has ended, but was not reaped. In a container without an init process it may
-    /// never be.
-    is_zombie: bool,
+/// A process that has not ended. In a container without an init process, one that has may never be
+/// reaped.
+pub(super) struct Entry {
+    pub(super) pid: RawPid,
+    pub(super) parent: RawPid,
+    pub(super) group: RawPid,
+    /// The arguments and the environment, if `ps` has listed them.
+    listed: Option<String>,
 }
 
-/// Whether a process of this group still runs.
-pub(super) fn has_group(group: Pid) -> bool {
-    test_kill_process_group(group).is_ok()
-        && entries().any(|entry| entry.group == group && !entry.is_zombie)
-}
-
-/// A process, and those that it and its children have started.
-pub(super) fn with_descendants(first: Pid) -> Vec<Pid> {
-    let entries: Vec<Entry> = entries().collect();
-    let mut found = vec![first];
-    let mut next = 0;
-    while let Some(parent) = found.get(next).copied() {
-        found.extend(entries.iter().filter(|entry| entry.parent == parent).map(|entry| entry.pid));
-        next += 1;
+impl Entry {
+    /// Whether the process was started with this `NAME=VALUE` in its environment.
+    pub(super) fn has_variable(&self, variable: &str) -> bool {
+        match &self.listed {
+            Some(listed) => listed.contains(variable),
+            None => fs::read(format!("/proc/{}/environ", self.pid)).is_ok_and(|all| {
+                all.split(|byte| *byte == 0).any(|one| one == variable.as_bytes())
+            }),
+        }
     }
-    found
 }
 
-fn entries() -> impl Iterator<Item = Entry> {
-    fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(|process| {
-        let stat = fs::read_to_string(process.path().join("stat")).ok()?;
+/// The `ps` to use, or `None` on Linux. With `ZKCTL_TEST_PS`, tests run the code for macOS there.
+pub(super) fn ps() -> Option<OsString> {
+    env::var_os("ZKCTL_TEST_PS").or_else(|| (!cfg!(target_os = "linux")).then(|| "/bin/ps".into()))
+}
+
+/// Returns the group of this process, and all processes. A list without this process is an error,
+/// and never means that the others have ended.
+pub(super) fn read() -> io::Result<(RawPid, Vec<Entry>)> {
+    let (source, entries) = match ps() {
+        Some(ps) => (ps.to_string_lossy().into_owned(), from_ps(&ps)),
+        None => ("/proc".into(), from_proc()),
+    };
+    let failed = |why: String| io::Error::other(format!("{source}: {why}"));
+    let entries = entries.map_err(|error| failed(error.to_string()))?;
+    let own = entries.iter().find(|entry| entry.pid.unsigned_abs() == std::process::id());
+    Ok((own.ok_or_else(|| failed("it does not list zkctl itself".into()))?.group, entries))
+}
+
+fn from_proc() -> io::Result<Vec<Entry>> {
+    let entries = fs::read_dir("/proc")?.flatten().filter_map(|process| {
+        let pid = process.file_name().to_str()?.parse().ok()?;
         // The name, in parentheses, can contain anything.
-        let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
-        let is_zombie = matches!(fields.next()?, "Z" | "X");
-        let pid = |text: &str| Pid::from_raw(text.parse().ok()?);
-        Some(Entry {
-            pid: pid(process.file_name().to_str()?)?,
-            // The first processes have the parent and the group 0.
-            parent: pid(fields.next()?)?,
-            group: pid(fields.next()?)?,
-            is_zombie,
-        })
+        let stat = fs::read(process.path().join("stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        entry(pid, stat.rsplit_once(')')?.1, None)
+    });
+    Ok(entries.collect())
+}
+
+fn from_ps(ps: &OsStr) -> io::Result<Vec<Entry>> {
+    // All processes, with their environments, on lines of any length.
+    let all = if cfg!(target_os = "linux") { "axeww" } else { "-AEww" };
+    let columns = ["pid=", "stat=", "ppid=", "pgid=", "command="].map(|column| ["-o", column]);
+    let mut command = Command::new(ps);
+    command.arg(all).args(columns.as_flattened()).env_clear();
+    // Ctrl-C must not reach it.
+    command.process_group(0);
+    let mut ps =
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+    let (sender, receiver) = bounded(1);
+    if let Some(mut stdout) = ps.stdout.take() {
+        // Without a thread the sender is dropped, which the receiver reports.
+        let _ = thread::Builder::new().spawn(move || {
+            let mut text = Vec::new();
+            let _ = sender.send(stdout.read_to_end(&mut text).map(|_| text));
+        });
+    }
+    let text = receiver.recv_timeout(PS_TIMEOUT).map_err(|_| io::Error::other("no answer"));
+    if text.is_err() {
+        ps.kill()?;
+    }
+    let status = ps.wait()?;
+    let text = text??;
+    if !status.success() {
+        return Err(io::Error::other(status.to_string()));
+    }
+    Ok(String::from_utf8_lossy(&text).lines().filter_map(from_line).collect())
+}
+
+fn from_line(line: &str) -> Option<Entry> {
+    let (pid, rest) = line.trim_start().split_once(' ')?;
+    entry(pid.parse().ok()?, rest, Some(rest.to_owned()))
+}
+
+/// `fields` begins with the state, the parent and the group.
+fn entry(pid: RawPid, fields: &str, listed: Option<String>) -> Option<Entry> {
+    let mut fields = fields.split_whitespace();
+    fields.next().filter(|state| !state.starts_with(['Z', 'X']))?;
+    Some(Entry {
+        pid,
+        parent: fields.next()?.parse().ok()?,
+        group: fields.next()?.parse().ok()?,
+        listed,
     })
 }
+
+const PS_TIMEOUT: Duration = Duration::from_secs(10);

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, at, bounded, select};
 use rustix::io::Errno;
-use rustix::process::{
-    Pid, Signal, WaitId, WaitIdOptions, kill_process, kill_process_group, waitid,
-};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
-use super::{process_table, programs};
+use super::members::{self, MARKED, Members};
+use super::process_table;
+use super::programs::{self, Watchdog};
 use crate::failure::Failure;
 
 /// A command that runs, with the processes that it has started.
@@ -25,8 +25,9 @@ pub(crate) struct Processes {
     first: Child,
     pid: Pid,
     has_group: bool,
-    /// Kills the group if this process is killed.
-    watchdog: Option<Child>,
+    members: Members,
+    /// Kills the members if this process is killed.
+    watchdog: Watchdog,
     /// Receives a message when the first process has ended.
     pub(crate) ended: Receiver<()>,
     is_end_requested: bool,
@@ -44,28 +45,33 @@ impl Processes {
     ) -> Result<Self, Failure> {
         let failed = |error| Failure::io("cannot start a process", error);
         let has_group = input.is_some() || !io::stdin().is_terminal();
-        let mut tied = programs::tied(command);
-        tied.envs(variables.iter().map(|(name, value)| (name, value)));
+        // Without a group of their own, only the list of processes says which ones to end.
+        let shared = (!has_group).then(process_table::read).transpose().map_err(|error| {
+            Failure::io("the command was not started, since it could not be stopped", error)
+        })?;
+        let mark = members::new_mark();
+        let mut watchdog = Watchdog::start(&mark).map_err(failed)?;
+        let mut tied = programs::tied(command).map_err(failed)?;
+        tied.envs(variables.iter().map(|(name, value)| (name, value))).env(&mark, MARKED);
         tied.stdin(if input.is_some() { Stdio::piped() } else { Stdio::inherit() });
         if has_group {
             tied.process_group(0);
         }
-        let mut first = tied.spawn().map_err(failed)?;
+        let mut first = tied.spawn().inspect_err(|_| watchdog.end()).map_err(failed)?;
+        let pid = Pid::from_child(&first);
+        let group = shared.map_or_else(|| pid.as_raw_pid(), |(group, _)| group);
+        watchdog.watch(pid.as_raw_pid(), group);
         if let (Some(input), Some(mut stdin)) = (input, first.stdin.take()) {
             // The command need not read it, and may end before it has.
             thread::spawn(move || drop(stdin.write_all(&input)));
         }
-        let pid = Pid::from_child(&first);
-        let watchdog = has_group.then(|| programs::watchdog(pid).spawn()).transpose();
         let (sender, ended) = bounded(1);
         thread::spawn(move || {
-            // The process stays a zombie, so that its id is not reused before `wait`.
-            let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-            while matches!(waitid(WaitId::Pid(pid), options), Err(Errno::INTR)) {}
+            wait_for_end(pid);
             let _ = sender.send(());
         });
-        let watchdog = watchdog.map_err(failed)?;
-        Ok(Self { first, pid, has_group, watchdog, ended, is_end_requested: false })
+        let members = Members::new(&mark, Some((pid.as_raw_pid(), group)));
+        Ok(Self { first, pid, has_group, members, watchdog, ended, is_end_requested: false })
     }
 
     /// Passes on a signal that this process got.
@@ -80,7 +86,7 @@ impl Processes {
         // Other signals, such as HUP for "reload your configuration", are meant only for a server's
         // first process.
         if is_for_all {
-            self.signal(signal);
+            self.members.signal(signal);
         } else {
             let _ = kill_process(self.pid, signal);
         }
@@ -92,19 +98,19 @@ impl Processes {
     }
 
     /// Stops all processes until [`resume`](Self::resume).
-    pub(crate) fn pause(&self) {
-        self.signal(Signal::STOP);
+    pub(crate) fn pause(&mut self) {
+        self.members.signal(Signal::STOP);
     }
 
-    pub(crate) fn resume(&self) {
-        self.signal(Signal::CONT);
+    pub(crate) fn resume(&mut self) {
+        self.members.signal(Signal::CONT);
     }
 
     /// Ends all processes: SIGTERM first, and SIGKILL at `deadline`, or when `gone` receives a
     /// message.
     pub(crate) fn end(&mut self, deadline: Instant, gone: &Receiver<()>) {
         if Instant::now() < deadline {
-            self.signal(Signal::TERM);
+            self.members.signal(Signal::TERM);
             // A paused process does not handle other signals.
             self.resume();
             select! {
@@ -113,9 +119,9 @@ impl Processes {
                 recv(at(deadline)) -> _ => {}
             }
         }
-        self.signal(Signal::KILL);
+        self.members.signal(Signal::KILL);
         let _ = self.first.wait();
-        self.end_watchdog();
+        self.watchdog.end();
     }
 
     /// Returns the exit status of the first process, which has ended. If a signal ended it, the
@@ -129,44 +135,38 @@ impl Processes {
         let status = self.first.wait().map_err(|error| Failure::io("wait", error))?;
         let was_killed = status.signal().is_some();
         if was_killed && !self.is_end_requested {
-            self.signal(Signal::TERM);
+            self.members.signal(Signal::TERM);
         }
         if was_killed || self.is_end_requested {
             self.wait_for_others(deadline, gone);
-            self.signal(Signal::KILL);
+            self.members.signal(Signal::KILL);
         }
-        self.end_watchdog();
+        self.watchdog.end();
         Ok(status)
     }
 
-    /// Waits until no process of the group is left, after the first one has ended.
+    /// Waits until no process is left, after the first one has ended.
     fn wait_for_others(&mut self, deadline: Instant, gone: &Receiver<()>) {
         // A process that was not reaped still counts.
         let _ = self.first.wait();
-        while self.has_group
-            && process_table::has_group(self.pid)
-            && Instant::now() < deadline
-            && gone.is_empty()
-        {
-            thread::sleep(Duration::from_millis(10));
+        while Instant::now() < deadline && gone.is_empty() && self.members.is_running() {
+            thread::sleep(POLL_INTERVAL);
         }
-    }
-
-    /// Sends a signal to all processes. Errors mean that they have ended.
-    fn signal(&self, signal: Signal) {
-        if self.has_group {
-            let _ = kill_process_group(self.pid, signal);
-            return;
-        }
-        for pid in process_table::with_descendants(self.pid) {
-            let _ = kill_process(pid, signal);
-        }
-    }
-
-    fn end_watchdog(&mut self) {
-        let Some(mut watchdog) = self.watchdog.take() else { return };
-        // Both only fail if it has ended already.
-        let _ = watchdog.stdin.take().map(|mut input| input.write_all(b"."));
-        let _ = watchdog.wait();
     }
 }
+
+/// The process stays a zombie, so that its id is not reused before `wait`.
+fn wait_for_end(pid: Pid) {
+    loop {
+        match waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT) {
+            Err(Errno::INTR) => {}
+            // macOS may report these too.
+            Ok(Some(status)) if status.stopped() || status.continued() => {
+                thread::sleep(POLL_INTERVAL);
+            }
+            _ => return,
+        }
+    }
+}
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);

@@ -1,53 +1,82 @@
-//! Helper processes of `lock`: one that the kernel kills with its parent, and a watchdog. zkctl
-//! starts itself as such a process, which needs no unsafe code between `fork` and `exec`.
+//! Helper processes of `lock`: one that Linux kills with its parent, and a watchdog. zkctl starts
+//! itself as such a process, which needs no unsafe code between `fork` and `exec`.
 
 use std::ffi::{OsStr, OsString};
-use std::io::Read;
+use std::io::{self, Read, Write};
 use std::os::unix::process::CommandExt;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Child, Command, ExitCode, Stdio};
 
-use rustix::process::{Pid, Signal, getppid, kill_process_group, set_parent_process_death_signal};
+use rustix::process::{Pid, RawPid, Signal, getppid};
 
+use super::members::Members;
+use super::process_table;
 use crate::failure::Failure;
 
 /// The names of the programs, as their first argument.
 const TIED: &str = "__tied";
 const WATCHDOG: &str = "__watchdog";
 
-/// The program without its options.
-const OWN: &str = "/proc/self/exe";
-
-/// A command that the kernel kills when the thread that starts it ends, for whatever reason.
-pub(super) fn tied(command: &[OsString]) -> Command {
-    let mut tied = Command::new(OWN);
-    tied.arg(TIED).arg(std::process::id().to_string()).args(command);
-    tied
+/// This program without its options.
+fn own() -> io::Result<Command> {
+    Ok(match process_table::ps() {
+        // It is there even if the file has been replaced.
+        None => Command::new("/proc/self/exe"),
+        Some(_) => Command::new(std::env::current_exe()?),
+    })
 }
 
-/// A program that kills a process group when its stdin ends without a message.
+/// A command that Linux kills when the thread that starts it ends, for whatever reason.
+pub(super) fn tied(command: &[OsString]) -> io::Result<Command> {
+    let mut tied = own()?;
+    tied.arg(TIED).arg(std::process::id().to_string()).args(command);
+    Ok(tied)
+}
+
+/// A process that kills all processes of a command when its stdin ends before [`Watchdog::end`].
 ///
-/// The kernel only kills the first process of a [`tied`] command, and not those that a shell script
-/// started.
-pub(super) fn watchdog(group: Pid) -> Command {
-    let mut watchdog = Command::new(OWN);
-    watchdog.arg(WATCHDOG).arg(group.to_string());
-    watchdog.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-    // Signals from the terminal, such as Ctrl-C, must not reach it.
-    watchdog.process_group(0);
-    watchdog
+/// Linux only kills the first process of a [`tied`] command, and macOS none.
+pub(super) struct Watchdog(Child);
+
+/// What the watchdog reads last if it has nothing to do.
+const ENDED: &str = "ended";
+
+impl Watchdog {
+    /// Starts it before the command with this mark, which thus never runs without one.
+    pub(super) fn start(mark: &str) -> io::Result<Self> {
+        let mut watchdog = own()?;
+        watchdog.args([WATCHDOG, mark]);
+        watchdog.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        // Signals from the terminal, such as Ctrl-C, must not reach it.
+        watchdog.process_group(0).spawn().map(Self)
+    }
+
+    /// Names the first process of the command, and its group.
+    pub(super) fn watch(&mut self, first: RawPid, group: RawPid) {
+        self.send(&format!("{first} {group} "));
+    }
+
+    pub(super) fn end(&mut self) {
+        self.send(ENDED);
+        // This closes its stdin.
+        let _ = self.0.wait();
+    }
+
+    fn send(&mut self, message: &str) {
+        // It only fails if the watchdog has ended already.
+        let _ = self.0.stdin.as_mut().map(|input| input.write_all(message.as_bytes()));
+    }
 }
 
 /// Runs one of these helper programs, if the arguments select one.
 pub(crate) fn run_helper() -> Option<ExitCode> {
     let mut args = std::env::args_os().skip(1);
     let program = args.next()?;
-    let pid = |arg: Option<OsString>| Pid::from_raw(arg?.to_str()?.parse().ok()?);
     if program == OsStr::new(TIED) {
-        let parent = pid(args.next());
+        let parent = args.next().and_then(|pid| Pid::from_raw(pid.to_str()?.parse().ok()?));
         return Some(run_tied(parent, args.next()?, args).report().into());
     }
     if program == OsStr::new(WATCHDOG) {
-        watch(pid(args.next())?);
+        watch(args.next()?.to_str()?);
         return Some(ExitCode::SUCCESS);
     }
     None
@@ -59,8 +88,11 @@ fn run_tied(
     program: OsString,
     args: impl Iterator<Item = OsString>,
 ) -> Failure {
-    if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
-        return Failure::io("prctl", error.into());
+    #[cfg(target_os = "linux")]
+    if process_table::ps().is_none() {
+        if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::KILL)) {
+            return Failure::io("prctl", error.into());
+        }
     }
     // It may have ended before.
     if getppid() != parent {
@@ -70,10 +102,12 @@ fn run_tied(
     Failure::not_started(&program, error)
 }
 
-fn watch(group: Pid) {
-    let message = std::io::stdin().read(&mut [0]);
-    if !matches!(message, Ok(1)) {
-        // An error means that there is nothing left to kill.
-        let _ = kill_process_group(group, Signal::KILL);
+fn watch(mark: &str) {
+    let mut messages = String::new();
+    // After an error the command ends too.
+    let _ = io::stdin().read_to_string(&mut messages);
+    if !messages.ends_with(ENDED) {
+        let mut ids = messages.split(' ').filter_map(|id| id.parse().ok());
+        Members::new(mark, ids.next().zip(ids.next())).signal(Signal::KILL);
     }
 }

@@ -19,6 +19,11 @@ use crate::failure::Failure;
 /// The command finds ZKCTL_LOCK_PATH, ZKCTL_LOCK_NODE, ZKCTL_SESSION_ID and ZKCTL_LOCK_TOKEN in its
 /// environment. The token is larger than those of all earlier holders: let what you protect refuse
 /// smaller ones.
+///
+/// Stopping the command includes the processes that it has started, except daemons, which leave its
+/// process group, and those of other users. On a terminal, zkctl finds them in /proc or, on macOS,
+/// with ps; if it cannot, the command does not run. There it misses a process that has cleared its
+/// environment and also lost its parent.
 #[derive(Args, Debug)]
 #[command(override_usage = "zkctl lock [OPTIONS] <PATH> -- <COMMAND>...")]
 pub(crate) struct Lock {
