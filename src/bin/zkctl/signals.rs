@@ -20,13 +20,32 @@ pub(crate) struct Signals(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// Closed before the process ends.
-    clients: Vec<WeakClient>,
+    closing: Closing,
     /// Gets the signals while a command handles them itself.
     taken_by: Option<Sender<i32>>,
     /// Whether a command has received a termination signal.
     is_end_requested: bool,
     is_ending: bool,
+}
+
+/// What is done before a signal ends the process or a line of the shell.
+#[derive(Default)]
+struct Closing {
+    /// Runs before the clients are closed.
+    clean_up: Option<Box<dyn FnOnce() + Send>>,
+    clients: Vec<WeakClient>,
+}
+
+/// Cancels a [clean-up](Signals::before_closing) when it is dropped.
+#[must_use = "dropping it cancels the clean-up"]
+pub(crate) struct CleanUp(Signals);
+
+impl Drop for CleanUp {
+    fn drop(&mut self) {
+        let clean_up = self.0.0.lock().closing.clean_up.take();
+        // Not under the lock: it may own a client.
+        drop(clean_up);
+    }
 }
 
 impl Signals {
@@ -47,7 +66,14 @@ impl Signals {
 
     /// Closes this client when a signal ends the process.
     pub(crate) fn close_at_exit(&self, client: &Client) {
-        self.0.lock().clients.push(client.downgrade());
+        self.0.lock().closing.clients.push(client.downgrade());
+    }
+
+    /// Runs `clean_up` on another thread if a signal ends the command, while the clients still
+    /// work. It must have a deadline of its own.
+    pub(crate) fn before_closing(&self, clean_up: impl FnOnce() + Send + 'static) -> CleanUp {
+        self.0.lock().closing.clean_up = Some(Box::new(clean_up));
+        CleanUp(self.clone())
     }
 
     /// Receives the signals instead of ending the process, until the receiver is dropped.
@@ -65,8 +91,8 @@ impl Signals {
 
     /// Closes all clients, so that a command that uses one ends. Returns whether there was any.
     pub(crate) fn interrupt(&self) -> bool {
-        let clients = std::mem::take(&mut self.0.lock().clients);
-        close(&clients) > 0
+        let closing = std::mem::take(&mut self.0.lock().closing);
+        close(closing) > 0
     }
 
     /// Blocks for ever if a signal is ending the process. Errors that the command would then print,
@@ -93,11 +119,11 @@ impl Signals {
         if std::mem::replace(&mut state.is_ending, true) {
             std::process::exit(128 + signal);
         }
-        let clients = std::mem::take(&mut state.clients);
+        let closing = std::mem::take(&mut state.closing);
         drop(state);
         // In a thread of its own, so that a second signal is not held up.
         let end = move || {
-            close(&clients);
+            close(closing);
             std::process::exit(128 + signal);
         };
         if thread::Builder::new().spawn(end).is_err() {
@@ -106,8 +132,11 @@ impl Signals {
     }
 }
 
-/// Closes all clients within one [`CLOSE_TIMEOUT`]. Returns how many still existed.
-fn close(clients: &[WeakClient]) -> usize {
+/// Cleans up, and closes all clients within one [`CLOSE_TIMEOUT`]. Returns how many still existed.
+fn close(Closing { clean_up, clients }: Closing) -> usize {
+    if let Some(clean_up) = clean_up {
+        clean_up();
+    }
     let (start, mut closed) = (Instant::now(), 0);
     for client in clients.iter().filter_map(WeakClient::upgrade) {
         // The session expires by itself if no server answers.
