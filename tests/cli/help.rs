@@ -1,5 +1,6 @@
 //! Completions and manual pages, which are made from the same definitions as the help.
 
+use crate::lines::ClosedPort;
 use crate::terminal::Terminal;
 
 /// What bash offers for the last word of a line.
@@ -36,9 +37,6 @@ fn live_nodes_are_completed() {
         --recursive
         $ . $TMP/bashrc; offer zkctl ls --conn
         --connect
-        $ . $TMP/bashrc; unset ZKCTL_CONNECT ZKCTL_TIMEOUT; offer zkctl -z localhost : 1 get /a; echo nothing
-        
-        nothing
         "#,
     );
     // As bash splits the words, and without the variable.
@@ -50,8 +48,13 @@ fn live_nodes_are_completed() {
         .map(|(a, b)| (a.to_owned(), b.to_owned()))
         .expect("a port");
     let chroot = terminal.chroot.path();
+    let closed_port = ClosedPort::new();
+    let closed = closed_port.address().port();
     terminal.shows(&format!(
         "
+        $ . $TMP/bashrc; unset ZKCTL_CONNECT ZKCTL_TIMEOUT; offer zkctl -z 127.0.0.1 : {closed} get /a; echo nothing
+
+        nothing
         $ . $TMP/bashrc; unset ZKCTL_CONNECT; offer zkctl -z {host} : {port}{chroot} get /a
         /app/
         "

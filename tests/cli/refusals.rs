@@ -1,6 +1,7 @@
 //! Coordination commands whose servers refuse or are unreachable. A command that passes on the exit
 //! code of its child exits with 125.
 
+use crate::lines::ClosedPort;
 use crate::terminal::Terminal;
 
 const COMMANDS: [(&str, bool); 9] = [
@@ -17,12 +18,14 @@ const COMMANDS: [(&str, bool); 9] = [
 
 #[test]
 fn exit_code_says_that_no_server_can_be_reached() {
+    let port = ClosedPort::new();
+    let closed = port.address();
     for (command, has_command) in COMMANDS {
         let code = if has_command { 125 } else { 8 };
         Terminal::new().shows(&format!(
             "
-            $ zkctl -z localhost:1 --timeout 100ms {command}
-            zkctl: cannot connect: localhost:1 (Connection refused (os error 111))
+            $ zkctl -z {closed} --timeout 100ms {command}
+            zkctl: cannot connect: {closed} (Connection refused (os error 111))
             [{code}]
             ",
         ));

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::lines::ClosedPort;
 use crate::screen::Screen;
 use crate::support::server::{Options, Server};
 use crate::support::wait::eventually;
@@ -129,7 +130,9 @@ fn ctrl_c_ends_a_command_and_ctrl_d_the_shell() {
 
 #[test]
 fn lines_come_from_a_pipe_too() {
-    Terminal::new().shows(
+    let port = ClosedPort::new();
+    let closed = port.address();
+    Terminal::new().shows(&format!(
         r#"
         $ printf 'create /a x\ncd /a\npwd\nget /b\nversion\nquit\nls\n' | zkctl shell
         /a
@@ -137,7 +140,7 @@ fn lines_come_from_a_pipe_too() {
         zkctl: line 4: /b: no such node
         zkctl [..]
         [3]
-        $ printf 'addauth digest me:secret\nwhoami\nconnect localhost:1\nwhoami\n' | zkctl --timeout 3s shell
+        $ printf 'addauth digest me:secret\nwhoami\nconnect {closed}\nwhoami\n' | zkctl --timeout 3s shell
         digest:me
         ip:127.0.0.1
         zkctl: line 3: [..]
@@ -147,7 +150,7 @@ fn lines_come_from_a_pipe_too() {
         $ echo help get | zkctl shell | head -1
         Write the data of a node to stdout, byte by byte as it is
         "#,
-    );
+    ));
 }
 
 #[test]

@@ -3,12 +3,14 @@
 use std::ffi::OsString;
 
 use clap::builder::NonEmptyStringValueParser;
-use clap::{CommandFactory, FromArgMatches, Parser};
+use clap::error::ErrorKind;
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 
 use crate::command::{self, Command};
 use crate::connection::ConnectionArgs;
 use crate::help::{EXIT_CODES, GLOBAL, SETTINGS};
 use crate::output::OutputArgs;
+use crate::{script, zkcli};
 
 /// Apache ZooKeeper from the command line: data, locks, and the state of an ensemble
 #[derive(Parser, Debug)]
@@ -38,9 +40,32 @@ pub(crate) struct Args {
 
 impl Args {
     /// Reads the arguments, or prints the help or an error and ends the process.
-    pub(crate) fn read(args: impl IntoIterator<Item = OsString>) -> Self {
-        let matches = Self::definition().get_matches_from(args);
-        Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+    pub(crate) fn read(args: Vec<OsString>) -> Self {
+        let matches = Self::definition().try_get_matches_from(&args);
+        let matches = matches.or_else(|error| Self::read_as_zkcli(args, error));
+        matches
+            .and_then(|matches| Self::from_arg_matches(&matches))
+            .unwrap_or_else(|error| error.exit())
+    }
+
+    /// Reads a command line that has no command of zkctl as zkCli.sh would.
+    fn read_as_zkcli(
+        mut args: Vec<OsString>,
+        error: clap::Error,
+    ) -> Result<ArgMatches, clap::Error> {
+        if error.kind() == ErrorKind::MissingSubcommand && args.len() > 1 {
+            args.push("zkcli".into());
+            return Self::definition().try_get_matches_from(args).map_err(|_| error);
+        }
+        let Some(name) = script::unknown_command(&error) else { return Err(error) };
+        let Some(at) = args.iter().position(|arg| arg == name) else { return Err(error) };
+        if !matches!(name, "help" | "version") {
+            let tip = zkcli::tip(name).map(|tip| clap::Error::raw(error.kind(), tip + "\n"));
+            return Err(tip.unwrap_or(error));
+        }
+        args.remove(at);
+        args.push(format!("--{name}").into());
+        Self::definition().try_get_matches_from(args)
     }
 
     /// Returns the definition of all options and commands. `-h` omits the many global options;

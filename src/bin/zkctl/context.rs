@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::fmt::Display;
-use std::io::{self, IsTerminal};
+use std::io::{self, BufRead, IsTerminal};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use crate::connection::ConnectionArgs;
 use crate::failure::Failure;
 use crate::output::{Output, OutputArgs};
 use crate::signals::{CLOSE_TIMEOUT, Signals};
+use crate::text_file;
 
 pub(crate) struct Context {
     pub(crate) connection: ConnectionArgs,
@@ -24,6 +25,8 @@ pub(crate) struct Context {
     /// Whether the command is a line of a script or of the shell. Then others follow in the same
     /// session.
     pub(crate) is_line: bool,
+    /// How many scripts run, each as a line of the one before.
+    scripts: usize,
     /// The exit code of the first failure that did not end the command.
     reported: Cell<Option<u8>>,
 }
@@ -37,6 +40,7 @@ impl Context {
             client: Rc::default(),
             directory: RefCell::new("/".into()),
             is_line: false,
+            scripts: 0,
             reported: Cell::new(None),
         })
     }
@@ -50,8 +54,17 @@ impl Context {
             client: Rc::clone(&self.client),
             directory: self.directory.clone(),
             is_line: true,
+            scripts: self.scripts,
             reported: Cell::new(None),
         }
+    }
+
+    /// A context for a script, with a directory of its own. The client stays the same.
+    pub(crate) fn for_script(&self) -> Result<Self, Failure> {
+        if self.scripts == MAX_SCRIPTS {
+            return Err(Failure::usage(format!("scripts are nested more than {MAX_SCRIPTS} deep")));
+        }
+        Ok(Self { scripts: self.scripts + 1, ..self.for_line(&OutputArgs::default()) })
     }
 
     /// A context with a client of its own, for the same servers or for others.
@@ -147,13 +160,14 @@ impl Context {
 
     /// Asks for confirmation of something that cannot be undone. Fails without a terminal.
     pub(crate) fn confirm(&self, what: &str) -> Result<(), Failure> {
-        if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
+        let is_terminal = io::stdin().is_terminal() && io::stderr().is_terminal();
+        let Some(mut stdin) = text_file::stdin().ok().filter(|_| is_terminal) else {
             return Err(Failure::usage(format!("this would {what}; add --yes to do it")));
-        }
+        };
         self.output.flush()?;
         eprint!("zkctl: {what}? [y/N] ");
         let mut answer = String::new();
-        io::stdin().read_line(&mut answer).map_err(|error| Failure::io("stdin", error))?;
+        stdin.read_line(&mut answer).map_err(|error| Failure::io("stdin", error))?;
         if answer.trim().eq_ignore_ascii_case("y") { Ok(()) } else { Err(Failure::No) }
     }
 
@@ -194,6 +208,9 @@ pub(crate) fn split_servers(connect: &str) -> (&str, &str) {
     let path = connect.get(hosts..).and_then(|hosts| hosts.find('/')).map(|path| hosts + path);
     connect.split_at(path.unwrap_or(connect.len()))
 }
+
+/// Ends a script that runs itself.
+const MAX_SCRIPTS: usize = 32;
 
 /// Most servers grant up to 40 s.
 const LONG_SESSION_TIMEOUT: Duration = Duration::from_secs(30);

@@ -1,28 +1,46 @@
 //! Data that is written: an argument, a file, stdin, or base64.
 
-use std::fs;
-use std::io::{self, Read};
+use std::fs::File;
+use std::io::{self, IsTerminal, Read};
+use std::process::Stdio;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 
 use crate::failure::Failure;
+use crate::text_file;
+
+/// The most bytes of a file or of stdin. Servers take 1 MB, unless they are set up for more.
+pub(crate) const MAX_DATA: usize = 64 << 20;
 
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct DataArgs {
     /// The data is base64
     #[arg(short, long)]
     pub(crate) base64: bool,
+
+    /// Take the data as it is typed, also @NAME and -. Put -- before data that looks like an option
+    ///
+    /// Without this, zkctl reads the file or stdin byte by byte as it is, and refuses more than
+    /// 64 MiB. Servers usually take 1 MB.
+    #[arg(long)]
+    literal: bool,
 }
 
 impl DataArgs {
     /// Reads the data that an argument means: `@file`, `-` for stdin, or the argument itself.
     pub(crate) fn read(&self, argument: &str) -> Result<Vec<u8>, Failure> {
-        let data = match argument.strip_prefix('@') {
-            _ if argument == "-" => read_stdin()?,
-            Some("-") => read_stdin()?,
-            Some(file) => fs::read(file).map_err(|error| Failure::io(file, error))?,
+        let data = match argument.strip_prefix('@').filter(|_| !self.literal) {
+            _ if self.is_stdin(argument) => {
+                let taken = "the data cannot come from stdin, which is being read already; \
+                             --literal takes it as it is typed";
+                read_all("stdin", text_file::stdin().map_err(|_| Failure::usage(taken))?)?
+            }
+            Some(name) => {
+                let file = File::open(text_file::expand(name));
+                read_all(name, file.map_err(|error| Failure::io(name, error))?)?
+            }
             None => argument.as_bytes().to_vec(),
         };
         if !self.base64 {
@@ -34,10 +52,26 @@ impl DataArgs {
             .decode(text)
             .map_err(|error| Failure::usage(format!("the data is not base64: {error}")))
     }
+
+    pub(crate) fn is_stdin(&self, argument: &str) -> bool {
+        !self.literal && matches!(argument, "-" | "@-" | "@/dev/stdin")
+    }
 }
 
-fn read_stdin() -> Result<Vec<u8>, Failure> {
+fn read_all(name: &str, reader: impl Read) -> Result<Vec<u8>, Failure> {
     let mut data = Vec::new();
-    io::stdin().read_to_end(&mut data).map_err(|error| Failure::io("stdin", error))?;
+    let read = reader.take(MAX_DATA as u64 + 1).read_to_end(&mut data);
+    if read.map_err(|error| Failure::io(name, error))? > MAX_DATA {
+        let limit = MAX_DATA >> 20;
+        return Err(Failure::usage(format!("{name}: the data is larger than {limit} MiB")));
+    }
     Ok(data)
+}
+
+/// The stdin of a child process: that of zkctl, unless the rest of a script is in it.
+pub(crate) fn child_stdin() -> Stdio {
+    match io::stdin().is_terminal() || text_file::stdin().is_ok() {
+        true => Stdio::inherit(),
+        false => Stdio::null(),
+    }
 }

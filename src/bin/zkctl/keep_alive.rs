@@ -14,6 +14,7 @@ use crate::child::{self, CommandArgs};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::Node;
+use crate::text_file;
 
 /// Runs the command while the node exists. Without a command, prints the node and waits for a
 /// signal or the end of stdin.
@@ -54,7 +55,7 @@ pub(crate) fn until_end(
     });
     // A parent program keeps this one alive through a pipe. Without such a parent, stdin is a
     // terminal or /dev/null.
-    if is_stdin_free && stdin_is_pipe() {
+    if is_stdin_free && stdin_is_pipe() && text_file::stdin().is_ok() {
         let wait = move || {
             let _ = io::copy(&mut io::stdin(), &mut io::sink());
             let _ = end.send(());

@@ -18,13 +18,14 @@
 //! | [`failure`] | exit codes, error messages and what to do next |
 //! | [`acl`], [`script`] | arguments with a syntax of their own, and lines with commands |
 //! | [`progress`], [`samples`] | progress bars, and measured durations |
+//! | [`request`] | commands that are one request, which a script can overlap |
 //! | [`servers`] | queries each server of the ensemble separately |
-//! | [`shell`] | the interactive shell |
+//! | [`shell`] | runs lines in one session: typed ones, and scripts |
 //! | [`signals`] | Ctrl-C closes the session |
 //! | [`text_file`] | opens text files and stdin |
 //! | [`ui`] | the screen of `zkctl ui` |
 //! | [`walk`], [`transfer`] | visits each node of a subtree; copies and compares subtrees |
-//! | [`zkcli`] | the options of zkCli.sh |
+//! | [`zkcli`] | the options, paths and lines of zkCli.sh |
 //!
 //! To add a command, copy one of the small files in `command`, and add it to the list there.
 
@@ -51,6 +52,7 @@ mod keep_alive;
 mod output;
 mod profile;
 mod progress;
+mod request;
 mod samples;
 mod script;
 mod servers;

@@ -1,107 +1,67 @@
-//! Lines of commands, as `batch` and `txn` read them.
+//! Lines of commands, as `batch`, `txn` and `shell` read them.
 
-use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+mod words;
 
-use clap::Parser;
+use std::marker::PhantomData;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+
+pub(crate) use words::{Refusal, split};
 
 use crate::args::without_empty_paths;
-use crate::command::Command;
-use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::OutputArgs;
-use crate::zkcli::long_options;
+use crate::zkcli;
 
-/// The lines of a file or of stdin, as their numbers and words.
-///
-/// Quotes, backslashes and comments are those of a shell; there are no variables.
-pub(crate) struct Script {
-    reader: Box<dyn BufRead>,
-    number: usize,
-}
+/// The most words of a line.
+pub(crate) const MAX_WORDS: usize = 100_000;
 
-impl Script {
-    /// Opens a file, or stdin if its name is `-`.
-    pub(crate) fn open(file: &str) -> Result<Self, Failure> {
-        let reader: Box<dyn BufRead> = match file {
-            "-" => Box::new(io::stdin().lock()),
-            file => Box::new(BufReader::new(
-                File::open(file).map_err(|error| Failure::io(file, error))?,
-            )),
-        };
-        Ok(Self { reader, number: 0 })
-    }
+/// The end of the help of the commands that read such lines.
+pub(crate) const SYNTAX: &str = "\
+Quotes, backslashes and comments are those of a shell; there are no variables. JSON and a word such
+as it's need no quotes. A line is refused if its data would lose characters unasked, as #ff0000 and
+C:\\data would: put such data in single quotes.
 
-    fn next_line(&mut self) -> Result<Option<(usize, Vec<String>)>, Failure> {
-        loop {
-            let mut line = String::new();
-            let len = self.reader.read_line(&mut line);
-            if len.map_err(|error| Failure::io("reading the commands", error))? == 0 {
-                return Ok(None);
-            }
-            self.number += 1;
-            let words = words(&line).map_err(|failure| failure.at_line(self.number))?;
-            if !words.is_empty() {
-                return Ok(Some((self.number, words)));
-            }
-        }
-    }
-}
-
-impl Iterator for Script {
-    type Item = Result<(usize, Vec<String>), Failure>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        self.next_line().transpose()
-    }
-}
+A script is UTF-8 or UTF-16, with any kind of line end. A line has up to 128 MiB and 100,000 words.";
 
 /// Splits a line as a shell does.
 pub(crate) fn words(line: &str) -> Result<Vec<String>, Failure> {
-    shlex::split(line).ok_or_else(|| Failure::usage("a quote has no end"))
+    Ok(split(line)?)
 }
 
-/// A command of `zkctl` on a line: without the options for the connection, which exists already.
-#[derive(Parser, Debug)]
-#[command(name = "zkctl", no_binary_name = true)]
-pub(crate) struct Line {
-    #[command(flatten)]
-    output: OutputArgs,
-
-    #[command(subcommand)]
-    command: Command,
+/// Reads the words of many lines. Building the definition takes far longer than reading a line.
+pub(crate) struct Parser<T> {
+    definition: clap::Command,
+    line: PhantomData<T>,
 }
 
-impl Line {
-    pub(crate) fn run(words: &[String], context: &Context) -> Result<(), Failure> {
-        let Some(line) = parse_or_help::<Self>(words)? else { return Ok(()) };
-        let context = context.for_line(&line.output);
-        context.end(line.command.run(&context))
+impl<T: clap::Parser> Parser<T> {
+    pub(crate) fn new() -> Self {
+        Self { definition: without_empty_paths(T::command()), line: PhantomData }
+    }
+
+    /// Returns the command, or the help that the words ask for.
+    pub(crate) fn parse(&mut self, words: Vec<String>) -> Result<T, clap::Error> {
+        let mut matches = self.definition.try_get_matches_from_mut(zkcli::long_options(words))?;
+        T::from_arg_matches_mut(&mut matches)
     }
 }
 
-/// Reads a command, or returns nothing after it has printed the help that the words ask for.
-pub(crate) fn parse_or_help<T: Parser>(words: &[String]) -> Result<Option<T>, Failure> {
-    let words = long_options(words.to_vec());
-    match try_parse::<T>(&words) {
-        Err(help) if !help.use_stderr() => {
-            help.print().map_err(|error| Failure::io("stdout", error))?;
-            Ok(None)
-        }
-        _ => parse(&words).map(Some),
+/// Returns the cause in one line, without the usage that follows it.
+pub(crate) fn failure(error: &clap::Error) -> Failure {
+    if let Some(tip) = unknown_command(error).and_then(zkcli::tip) {
+        return Failure::usage(tip);
     }
+    let message = error.to_string();
+    let cause: Vec<_> =
+        message.lines().take_while(|line| !line.is_empty()).map(str::trim).collect();
+    let cause = cause.join(" ");
+    Failure::usage(cause.strip_prefix("error: ").unwrap_or(&cause))
 }
 
-/// Reads arguments that are not those of the process.
-pub(crate) fn parse<T: Parser>(words: &[String]) -> Result<T, Failure> {
-    try_parse(words).map_err(|error| {
-        let message = error.to_string();
-        let first = message.lines().next().unwrap_or_default();
-        Failure::usage(first.strip_prefix("error: ").unwrap_or(first))
-    })
-}
-
-fn try_parse<T: Parser>(words: &[String]) -> Result<T, clap::Error> {
-    let matches = without_empty_paths(T::command()).try_get_matches_from(words)?;
-    T::from_arg_matches(&matches)
+/// Returns the word that is no command, if that is the error.
+pub(crate) fn unknown_command(error: &clap::Error) -> Option<&str> {
+    match (error.kind(), error.get(ContextKind::InvalidSubcommand)?) {
+        (ErrorKind::InvalidSubcommand, ContextValue::String(name)) => Some(name),
+        _ => None,
+    }
 }

@@ -1,11 +1,19 @@
-//! The options of zkCli.sh before its command, such as `-server host:2181`, so that its scripts
-//! only need the program's name replaced.
+//! What zkCli.sh accepts, so that its scripts only need the program's name replaced: the options
+//! before its command, such as `-server host:2181`, its paths, and its lines.
+
+mod line;
 
 use std::ffi::OsString;
 
+pub(crate) use line::Line;
+
+use crate::failure::Failure;
+
 /// What users of zkCli.sh look for.
 pub(crate) const TABLE: &str = "\
-The commands and options of zkCli.sh work here and on the command line. These are their other names:
+The commands and options of zkCli.sh work here. They work on the command line too, except those that
+only affect later lines: addauth, connect, close, quit, history, redo, printwatches and
+removewatches. For whole scripts, see `zkctl zkcli --help`. These are the names in zkctl:
 
   zkCli.sh                        zkctl
   addauth SCHEME CREDENTIALS      --auth-file FILE
@@ -26,7 +34,51 @@ The commands and options of zkCli.sh work here and on the command line. These ar
   setquota -n COUNT PATH          quota set PATH -n COUNT
   stat -w PATH, get -w PATH       wait PATH --changed
 
-`watch` prints changes until Ctrl-C, so nothing needs printwatches and removewatches.";
+addWatch prints changes while the next lines run; -w has no effect. delete and deleteall refuse a
+path with an empty name, . or .., as in /app/$EMPTY.";
+
+/// Says what to do instead of a command of zkCli.sh that is unknown where it was used.
+pub(crate) fn tip(command: &str) -> Option<String> {
+    Some(match command {
+        "rmr" => "zkCli.sh has dropped rmr, and zkctl lacks it too: use deleteall".into(),
+        "ls2" => "zkCli.sh has dropped ls2, and zkctl lacks it too: use ls -s".into(),
+        "addauth" => "addauth is a line of `zkctl shell` or `zkctl batch`; elsewhere, log in with \
+                      --auth-file or $ZKCTL_AUTH"
+            .into(),
+        "connect" | "close" | "quit" | "history" | "redo" | "printwatches" | "removewatches" => {
+            format!("{command} is only a line of `zkctl shell` or `zkctl batch`")
+        }
+        _ => return None,
+    })
+}
+
+/// Refuses what zkCli.sh refuses in a path, and zkctl's own commands tidy up. An empty name usually
+/// comes from a variable without a value.
+pub(crate) fn check_path(path: &str) -> Result<(), Failure> {
+    let why = match path.strip_prefix('/') {
+        None => "must begin with /",
+        Some("") => return Ok(()),
+        Some(names) if names.ends_with('/') => "must not end with /",
+        Some(names) => match names.split('/').find(|name| matches!(*name, "" | "." | "..")) {
+            Some("") => "must not have an empty name",
+            Some(_) => "must not have . or .. as a name",
+            None => return Ok(()),
+        },
+    };
+    Err(Failure::usage(format!("{}: the path {why}, as in zkCli.sh", path.escape_debug())))
+}
+
+/// The options of `get`, `ls` and `stat` that ask zkCli.sh for a watch. They have no effect.
+#[derive(clap::Args, Clone, Debug)]
+#[command(about = None, long_about = None)]
+pub(crate) struct WatchArgs {
+    #[arg(short, hide = true)]
+    watch: bool,
+
+    // As in ZooKeeper 3.4: get PATH true
+    #[arg(hide = true, value_name = "WATCH", value_parser = ["true", "false", "watch"])]
+    old_watch: Option<String>,
+}
 
 /// Returns the arguments with zkCli.sh's options replaced by those of `zkctl`.
 pub(crate) fn translate(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
@@ -91,7 +143,7 @@ mod tests {
         let args = crate::args::Args::command();
         let names: Vec<&str> = TABLE
             .lines()
-            .skip(3)
+            .skip_while(|line| !line.starts_with("  addauth"))
             .take_while(|line| !line.is_empty())
             .flat_map(|line| line.get(34..).unwrap_or_default().split(", "))
             .filter_map(|line| line.split(' ').next())

@@ -1,10 +1,11 @@
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use zookeeper_blocking::{Acl as Entry, Client, Code, Error, Version};
+use zookeeper_blocking::{Acl as Entry, Client, Code, Error, Version, op};
 
 use crate::acl::AclList;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::request::{Request, Submit};
 use crate::walk;
 
 /// Show or change who may do what with a node
@@ -128,6 +129,16 @@ impl Change {
             Err(error) if error.is_no_node() && entry.path != path => Ok(()),
             changed => Ok(changed?),
         })
+    }
+}
+
+impl Submit for Change {
+    /// Replaces all entries of one node.
+    fn submit(&self, context: &Context) -> Result<Request, Failure> {
+        self.acl.check_hashes()?;
+        let version = self.version.map_or(Version::Any, Version::from);
+        let write = op::SetAcl::new(context.path(&self.path), self.acl.entries()).version(version);
+        Request::send(context, write, Request::SMALL, |_, _| Ok(()))
     }
 }
 

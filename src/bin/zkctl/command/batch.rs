@@ -2,32 +2,35 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::script::{Line, Script};
+use crate::script;
+use crate::shell::{self, Kind};
 
 /// Run many commands in one session
 ///
-/// Each line is a command with its arguments, without `zkctl`. Quotes and comments are those of a
-/// shell. Ephemeral nodes are deleted at the end.
+/// Each line is a command with its arguments, without `zkctl`. Those of `zkctl shell` work too, such
+/// as addauth, cd and quit. Ephemeral nodes are deleted at the end. A line cannot read stdin while the
+/// script does. Scripts can run others, up to 32 deep.
 #[derive(Args, Debug)]
+#[command(after_long_help = script::SYNTAX)]
 pub(crate) struct Batch {
     /// The file with the commands, or - for stdin
     #[arg(default_value = "-")]
     file: String,
 
     /// Go on after a command has failed
+    ///
+    /// The exit code is that of the first failure. A quote without an end still ends the script.
+    ///
+    /// A long script is faster like this: up to 128 lines are sent before their replies have arrived,
+    /// unless the servers have quotas. They take effect in order. If the connection is lost, each of
+    /// those lines fails.
     #[arg(short, long)]
     keep_going: bool,
 }
 
 impl Batch {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        for line in Script::open(&self.file)? {
-            let (number, words) = line?;
-            match Line::run(&words, context) {
-                Err(failure) if self.keep_going => context.report(&failure.at_line(number))?,
-                ended => ended.map_err(|failure| failure.at_line(number))?,
-            }
-        }
-        Ok(())
+        let kind = if self.keep_going { Kind::KeepGoing } else { Kind::Batch };
+        shell::run_script(context, &self.file, kind)
     }
 }

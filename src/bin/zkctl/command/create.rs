@@ -11,6 +11,7 @@ use crate::failure::Failure;
 use crate::input::DataArgs;
 use crate::keep_alive;
 use crate::output::Node;
+use crate::request::{Request, Submit};
 
 /// Create a node and print its path
 #[derive(Args, Debug)]
@@ -49,19 +50,23 @@ pub(crate) struct Create {
     /// Create the missing parents too
     #[arg(short, long)]
     pub(crate) parents: bool,
+
+    /// Without data, store null instead of no bytes, as zkCli.sh does
+    #[arg(long, hide = true)]
+    zkcli: bool,
 }
 
 impl Create {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         // An ephemeral node must not be created in a later session than the one that is watched.
         let session = context.client()?.session()?;
-        let create = self.operation(context)?;
+        let (create, _) = self.operation(context)?;
         let created = if self.parents {
             session.create_with_parents(create)?
         } else {
             session.call(create)?
         };
-        context.output.record(&Node { path: &created.path, ..Node::default() }, &created.path)?;
+        print(context, &created.path)?;
         if self.ephemeral && !context.is_line {
             context.output.flush()?;
             self.hold(&session, &created.path)?;
@@ -69,8 +74,11 @@ impl Create {
         Ok(())
     }
 
-    /// Returns the operation to send, here or in a transaction.
-    pub(crate) fn operation(&self, context: &Context) -> Result<op::Create<'static>, Failure> {
+    /// Returns the operation to send, here or in a transaction, and the size of its data.
+    pub(crate) fn operation(
+        &self,
+        context: &Context,
+    ) -> Result<(op::Create<'static>, usize), Failure> {
         let mode = match (self.ephemeral, self.sequential) {
             _ if self.container => CreateMode::Container,
             (false, false) => CreateMode::Persistent,
@@ -83,10 +91,14 @@ impl Create {
             // The name is only the number.
             path.push('/');
         }
-        let mut create = op::Create::new(path).mode(mode);
-        if let Some(data) = &self.data {
-            create = create.data(self.input.read(data)?);
-        }
+        let create = op::Create::new(path).mode(mode);
+        let data = self.data.as_deref().map(|data| self.input.read(data)).transpose()?;
+        let size = data.as_ref().map_or(0, Vec::len);
+        let mut create = match data {
+            Some(data) => create.data(data),
+            None if self.zkcli => create.null_data(),
+            None => create,
+        };
         if let Some(acl) = &self.acl {
             acl.check_hashes()?;
             create = create.acl(acl.entries());
@@ -94,15 +106,26 @@ impl Create {
         if let Some(ttl) = self.ttl {
             create = create.ttl(ttl);
         }
-        Ok(create)
+        Ok((create, size))
     }
 
     /// Returns when stdin has ended, and fails if the session is lost. Signals end the process.
     fn hold(&self, session: &Session, path: &str) -> Result<(), Failure> {
-        let reads_stdin = self.data.as_deref() == Some("-");
+        let reads_stdin = self.data.as_deref().is_some_and(|data| self.input.is_stdin(data));
         let own = session.clone();
         keep_alive::until_end(session, !reads_stdin, move || !own.is_alive())?;
         // Returns the reason if the session is lost.
         exists(session, path).map(drop).map_err(Failure::from)
     }
+}
+
+impl Submit for Create {
+    fn submit(&self, context: &Context) -> Result<Request, Failure> {
+        let (create, size) = self.operation(context)?;
+        Request::send(context, create, size, |context, created| print(context, &created.path))
+    }
+}
+
+fn print(context: &Context, path: &str) -> Result<(), Failure> {
+    context.output.record(&Node { path, ..Node::default() }, path)
 }

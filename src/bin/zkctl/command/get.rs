@@ -1,13 +1,16 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use zookeeper_blocking::{Stat, op};
 
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{Node, hex_dump, write_stat};
+use crate::request::{Request, Submit};
+use crate::zkcli::WatchArgs;
 
 /// Write the data of a node to stdout, byte by byte as it is
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub(crate) struct Get {
     /// The node
     path: String,
@@ -29,15 +32,24 @@ pub(crate) struct Get {
     #[arg(short = 'x', long)]
     hex: bool,
 
-    /// Accepted from scripts for zkCli.sh, where it has no effect either
-    #[arg(short, hide = true)]
-    watch: bool,
+    #[command(flatten)]
+    watch: WatchArgs,
+}
+
+impl Submit for Get {
+    fn submit(&self, context: &Context) -> Result<Request, Failure> {
+        let (get, read) = (self.clone(), op::GetData::new(context.path(&self.path)));
+        Request::send(context, read, Request::READ, move |context, reply| get.print(context, reply))
+    }
 }
 
 impl Get {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        self.submit(context)?.finish(context)
+    }
+
+    fn print(&self, context: &Context, (data, stat): (Vec<u8>, Stat)) -> Result<(), Failure> {
         let path = context.path(&self.path);
-        let (data, stat) = context.client()?.get_data(&path)?;
         if !context.output.is_text() {
             let node = Node {
                 path: &path,

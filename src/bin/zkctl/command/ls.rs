@@ -1,9 +1,13 @@
 use clap::Args;
+use zookeeper_blocking::op;
 
+use super::stat::print_stat;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::{Node, write_stat};
+use crate::output::Node;
+use crate::request::{Request, Submit};
 use crate::walk;
+use crate::zkcli::WatchArgs;
 
 /// List the children of a node, one per line, sorted
 #[derive(Args, Debug)]
@@ -14,38 +18,48 @@ pub(crate) struct Ls {
 
     /// List the whole subtree, as absolute paths
     #[arg(short = 'R', long)]
-    recursive: bool,
+    pub(crate) recursive: bool,
 
     /// Also print the node's metadata
     #[arg(short, long)]
     stat: bool,
 
-    /// Accepted from scripts for zkCli.sh, where it has no effect either
-    #[arg(short, hide = true)]
-    watch: bool,
+    /// Print [a, b], as zkCli.sh does
+    #[arg(long, hide = true)]
+    zkcli: bool,
+
+    #[command(flatten)]
+    watch: WatchArgs,
 }
 
 impl Ls {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let (client, path) = (context.client()?, context.path(&self.path));
-        if self.recursive {
-            return walk::for_each(context, &path, None, |entry| {
-                let stat = entry.stat.as_ref().filter(|_| self.stat).map(Into::into);
-                context.output.record(&Node { path: &entry.path, data: None, stat }, &entry.path)
-            });
+        if !self.recursive {
+            return self.submit(context)?.finish(context);
         }
-        let (mut names, stat) = client.get_children_with_stat(&path)?;
-        names.sort_unstable();
-        for name in &names {
-            let path = zookeeper_blocking::path::join(&path, name);
-            context.output.record(&Node { path: &path, ..Node::default() }, name)?;
-        }
-        if self.stat {
-            context.output.record(
-                &Node { path: &path, data: None, stat: Some((&stat).into()) },
-                write_stat(&stat),
-            )?;
-        }
-        Ok(())
+        walk::for_each(context, &context.path(&self.path), None, |entry| {
+            let stat = entry.stat.as_ref().filter(|_| self.stat).map(Into::into);
+            context.output.record(&Node { path: &entry.path, data: None, stat }, &entry.path)
+        })
+    }
+}
+
+impl Submit for Ls {
+    fn submit(&self, context: &Context) -> Result<Request, Failure> {
+        let (path, is_one_line, has_stat) = (context.path(&self.path), self.zkcli, self.stat);
+        let read = op::GetChildrenWithStat::new(path.clone());
+        Request::send(context, read, Request::READ, move |context, (names, stat)| {
+            let mut names: Vec<String> = names.into();
+            names.sort_unstable();
+            if is_one_line && context.output.is_text() {
+                context.output.record(&names, format_args!("[{}]", names.join(", ")))?;
+            } else {
+                for name in &names {
+                    let path = zookeeper_blocking::path::join(&path, name);
+                    context.output.record(&Node { path: &path, ..Node::default() }, name)?;
+                }
+            }
+            if has_stat { print_stat(context, &path, &stat) } else { Ok(()) }
+        })
     }
 }

@@ -51,6 +51,7 @@ pub(crate) use status::MAX_BEHIND;
 
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::request::Submit;
 
 /// Declares [`Command`], with one line per command: its variant, which is its name, and its module.
 macro_rules! commands {
@@ -104,7 +105,7 @@ commands! {
     Queue(queue),
     Quota(quota),
     Reconfig(reconfig),
-    #[command(aliases = ["delete", "del"])]
+    #[command(alias = "del")]
     Rm(rm),
     Service(service),
     Set(set),
@@ -116,11 +117,16 @@ commands! {
     Txn(txn),
     Ui(ui),
     Wait(wait),
-    #[command(alias = "addWatch")]
     Watch(watch),
     #[command(name = "whoami")]
     WhoAmI(whoami),
+    #[command(name = "zkcli")]
+    ZkCli(zkcli),
 
+    #[command(name = "addWatch", hide = true)]
+    AddWatch(zkcli),
+    #[command(hide = true)]
+    Delete(zkcli),
     #[command(name = "deleteall", hide = true)]
     DeleteAll(zkcli),
     #[command(name = "getAcl", hide = true)]
@@ -137,6 +143,23 @@ commands! {
     SetQuota(zkcli),
     #[command(name = "delquota", hide = true)]
     DelQuota(zkcli),
+}
+
+impl Command {
+    /// Returns the command if, as a line of a script, it is one request.
+    pub(crate) fn as_request(&self) -> Option<&dyn Submit> {
+        match self {
+            Self::Create(create) if !create.parents => Some(create),
+            Self::Delete(delete) if delete.rm.is_one_request() => Some(delete),
+            Self::Get(get) => Some(get),
+            Self::Ls(ls) if !ls.recursive => Some(ls),
+            Self::Rm(rm) if rm.is_one_request() => Some(rm),
+            Self::Set(set) if !set.create => Some(set),
+            Self::SetAcl(set_acl) => set_acl.as_request(),
+            Self::Stat(stat) => Some(stat),
+            _ => None,
+        }
+    }
 }
 
 /// The commands in groups. Tests check that each is named, and that the lines fit on every
@@ -162,7 +185,7 @@ Subtrees:
 
 Scripts:
   batch    many commands in one session   txn      all of several writes or none
-  env      the data as environment
+  env      the data as environment        zkcli    a script for zkCli.sh
 
 Coordination:
   lock     run a command under a lock     elect    run a command as the leader

@@ -5,10 +5,11 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{Node, counted};
 use crate::progress::Progress;
-use crate::walk;
+use crate::request::{Request, Submit};
+use crate::{walk, zkcli};
 
 /// Delete nodes
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub(crate) struct Rm {
     /// The nodes
     #[arg(required = true, value_name = "PATH")]
@@ -53,6 +54,22 @@ impl Rm {
         }
     }
 
+    /// The same command under the name that zkCli.sh has for it: with its strict paths, and a
+    /// number after the path is the version, as in ZooKeeper 3.4.
+    pub(crate) fn for_zkcli(&self, context: &Context) -> Result<Self, Failure> {
+        let mut rm = self.clone();
+        if let ([_, last], None, false) = (rm.paths.as_slice(), rm.version, rm.recursive) {
+            rm.version = last.parse().ok();
+            rm.paths.truncate(if rm.version.is_some() { 1 } else { 2 });
+        }
+        rm.paths.iter().try_for_each(|path| check_deleted(context, path))?;
+        Ok(rm)
+    }
+
+    pub(crate) fn is_one_request(&self) -> bool {
+        self.paths.len() == 1 && !(self.recursive || self.force || self.dry_run)
+    }
+
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client()?;
         for path in &self.paths {
@@ -64,6 +81,10 @@ impl Rm {
         Ok(())
     }
 
+    fn operation(&self, path: String) -> op::Delete<'static> {
+        op::Delete::new(path).version(self.version.map_or(Version::Any, Version::from))
+    }
+
     fn delete(&self, context: &Context, client: &Client, path: &str) -> Result<(), Failure> {
         if self.dry_run {
             let levels = if self.recursive { None } else { Some(0) };
@@ -72,7 +93,7 @@ impl Rm {
             });
         }
         if !self.recursive {
-            return Ok(client.delete(path, self.version.map_or(Version::Any, Version::from))?);
+            return Ok(client.call(self.operation(path.to_owned()))?);
         }
         let below = count_below(client, path)?;
         let whole = format!("{}{path}", client.chroot());
@@ -86,6 +107,22 @@ impl Rm {
         client.delete_recursive(path)?;
         progress.end();
         Ok(())
+    }
+}
+
+impl Submit for Rm {
+    fn submit(&self, context: &Context) -> Result<Request, Failure> {
+        let path = self.paths.first().map(|path| context.path(path)).unwrap_or_default();
+        Request::send(context, self.operation(path), Request::SMALL, |_, ()| Ok(()))
+    }
+}
+
+/// Refuses the paths that `delete` and `deleteall` of zkCli.sh refuse. After `cd`, which zkCli.sh
+/// lacks, a path may be relative.
+pub(crate) fn check_deleted(context: &Context, path: &str) -> Result<(), Failure> {
+    match context.path("") {
+        directory if directory == "/" || path.starts_with('/') => zkcli::check_path(path),
+        directory => zkcli::check_path(&format!("{directory}/{path}")),
     }
 }
 

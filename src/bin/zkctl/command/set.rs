@@ -1,10 +1,11 @@
 use clap::Args;
 use zookeeper_blocking::{Version, op};
 
+use super::stat::print_stat;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::DataArgs;
-use crate::output::{Node, write_stat};
+use crate::request::{Request, Submit};
 
 /// Write the data of a node
 #[derive(Args, Debug)]
@@ -16,6 +17,10 @@ pub(crate) struct Set {
     #[arg(value_name = "DATA", allow_hyphen_values = true)]
     data: String,
 
+    /// --version, as ZooKeeper 3.4 takes it
+    #[arg(hide = true, value_name = "VERSION", conflicts_with_all = ["version", "create"])]
+    old_version: Option<i32>,
+
     #[command(flatten)]
     input: DataArgs,
 
@@ -25,7 +30,7 @@ pub(crate) struct Set {
 
     /// Create the node, and its parents, if it does not exist
     #[arg(short, long, conflicts_with = "version")]
-    create: bool,
+    pub(crate) create: bool,
 
     /// Print the node's new metadata
     #[arg(short, long)]
@@ -34,12 +39,14 @@ pub(crate) struct Set {
 
 impl Set {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        if !self.create {
+            return self.submit(context)?.finish(context);
+        }
         let (client, path) = (context.client()?, context.path(&self.path));
         let data = self.input.read(&self.data)?;
-        let version = self.version.map_or(Version::Any, Version::from);
         let stat = loop {
-            match client.set_data(&path, &data, version) {
-                Err(error) if self.create && error.is_no_node() => {}
+            match client.set_data(&path, &data, Version::Any) {
+                Err(error) if error.is_no_node() => {}
                 written => break written?,
             }
             match client.create_with_parents(op::Create::new(&path).data(&data).with_stat()) {
@@ -48,10 +55,18 @@ impl Set {
                 created => break created?.stat.unwrap_or_default(),
             }
         };
-        if !self.stat {
-            return Ok(());
-        }
-        let node = Node { path: &path, data: None, stat: Some((&stat).into()) };
-        context.output.record(&node, write_stat(&stat))
+        if self.stat { print_stat(context, &path, &stat) } else { Ok(()) }
+    }
+}
+
+impl Submit for Set {
+    fn submit(&self, context: &Context) -> Result<Request, Failure> {
+        let (path, data) = (context.path(&self.path), self.input.read(&self.data)?);
+        let (size, has_stat) = (data.len(), self.stat);
+        let version = self.version.or(self.old_version).map_or(Version::Any, Version::from);
+        let write = op::SetData::new(path.clone(), data).version(version);
+        Request::send(context, write, size, move |context, stat| {
+            if has_stat { print_stat(context, &path, &stat) } else { Ok(()) }
+        })
     }
 }

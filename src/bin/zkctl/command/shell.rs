@@ -2,18 +2,20 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::{shell, zkcli};
+use crate::shell::{self, Kind};
+use crate::{script, zkcli};
 
 /// Type commands, with a history, relative paths, and completion by Tab
 ///
 /// Ctrl-C ends a command that runs, and with it the session; Ctrl-D ends the shell. If stdin is not
-/// a terminal, it contains the commands.
+/// a terminal, it contains the commands. They run as in `zkctl batch -k`, and the data of `get` ends
+/// with a newline.
 #[derive(Args, Debug)]
-#[command(after_long_help = zkcli::TABLE)]
+#[command(after_long_help = format!("{}\n\n{}", script::SYNTAX, zkcli::TABLE))]
 pub(crate) struct Shell {}
 
 impl Shell {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        shell::run(context)
+        shell::run(context, Kind::Shell)
     }
 }

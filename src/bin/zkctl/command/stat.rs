@@ -1,8 +1,11 @@
 use clap::Args;
+use zookeeper_blocking::op;
 
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{Node, write_stat};
+use crate::request::{Request, Submit};
+use crate::zkcli::WatchArgs;
 
 /// Print the metadata of a node: its version, times, owner, and number of children
 #[derive(Args, Debug)]
@@ -10,18 +13,31 @@ pub(crate) struct Stat {
     /// The node
     path: String,
 
-    /// Accepted from scripts for zkCli.sh, where it has no effect either
-    #[arg(short, hide = true)]
-    watch: bool,
+    #[command(flatten)]
+    watch: WatchArgs,
 }
 
 impl Stat {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let path = context.path(&self.path);
-        let (_, stat) = context.client()?.get_children_with_stat(&path)?;
-        context.output.record(
-            &Node { path: &path, data: None, stat: Some((&stat).into()) },
-            write_stat(&stat),
-        )
+        self.submit(context)?.finish(context)
     }
+}
+
+impl Submit for Stat {
+    fn submit(&self, context: &Context) -> Result<Request, Failure> {
+        let path = context.path(&self.path);
+        let read = op::GetChildrenWithStat::new(path.clone());
+        Request::send(context, read, Request::READ, move |context, (_, stat)| {
+            print_stat(context, &path, &stat)
+        })
+    }
+}
+
+/// Prints the metadata of a node.
+pub(crate) fn print_stat(
+    context: &Context,
+    path: &str,
+    stat: &zookeeper_blocking::Stat,
+) -> Result<(), Failure> {
+    context.output.record(&Node { path, data: None, stat: Some(stat.into()) }, write_stat(stat))
 }

@@ -3,16 +3,20 @@ use serde::Serialize;
 use zookeeper_blocking::{ClientTransaction, Error, OpResult, Version};
 
 use super::create::Create;
+use super::rm::check_deleted;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::input::DataArgs;
-use crate::script::{self, Script};
+use crate::input::{DataArgs, MAX_DATA};
+use crate::script;
+use crate::text_file::Lines;
 
 /// Write several nodes at once, or none of them
 ///
 /// Each line is one of: create [OPTIONS] PATH [DATA], set [-v VERSION] PATH DATA, rm [-v VERSION]
-/// PATH, check PATH VERSION. Quotes and comments are those of a shell.
+/// PATH, check PATH VERSION. zkctl reads up to 100,000 lines and 64 MiB of text, and as much data.
+/// Servers usually take 1 MB.
 #[derive(Args, Debug)]
+#[command(after_long_help = script::SYNTAX)]
 pub(crate) struct Txn {
     /// The file with the operations, or - for stdin
     #[arg(default_value = "-")]
@@ -32,17 +36,24 @@ enum Operation {
         #[arg(short = 'v', long)]
         version: Option<i32>,
     },
-    #[command(alias = "delete")]
-    Rm {
-        path: String,
-        #[arg(short = 'v', long)]
-        version: Option<i32>,
-    },
+    Rm(Deletion),
+    #[command(hide = true)]
+    Delete(Deletion),
     Check {
         path: String,
         version: i32,
     },
 }
+
+#[derive(Args, Debug)]
+struct Deletion {
+    path: String,
+    #[arg(short = 'v', long)]
+    version: Option<i32>,
+}
+
+/// More than fit into the 1 MB that servers take.
+const MAX_LINES: usize = 100_000;
 
 /// What happened to a node.
 #[derive(Serialize)]
@@ -55,16 +66,25 @@ struct Done<'a> {
 
 impl Txn {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        // It stays open, so that no line takes the end of stdin for empty data.
+        let mut file = Lines::open(&self.file)?;
+        let texts = read(&mut file)?;
         let mut transaction = context.client()?.transaction();
-        let mut lines = Vec::new();
-        for line in Script::open(&self.file)? {
-            let (number, words) = line?;
-            let added = script::parse::<Operation>(&words).and_then(|operation| {
-                let path = operation.path(context);
-                Ok((operation.add_to(transaction, &path, context)?, path))
-            });
-            let path;
-            (transaction, path) = added.map_err(|failure| failure.at_line(number))?;
+        let (mut parser, mut lines, mut size) = (script::Parser::<Operation>::new(), Vec::new(), 0);
+        for (number, text) in texts {
+            let at_line = |failure: Failure| failure.at_line(number);
+            let words = script::words(&text).map_err(at_line)?;
+            if words.is_empty() {
+                continue;
+            }
+            let operation =
+                parser.parse(words).map_err(|error| at_line(script::failure(&error)))?;
+            let added;
+            let path = operation.path(context);
+            (transaction, added) =
+                operation.add_to(transaction, &path, context).map_err(at_line)?;
+            size += added;
+            check_size(size)?;
             lines.push((number, path));
         }
         let results = transaction.commit().map_err(|error| match error {
@@ -88,22 +108,43 @@ impl Txn {
     }
 }
 
+/// Reads all lines first, so that input without an end is refused at once.
+fn read(file: &mut Lines) -> Result<Vec<(usize, String)>, Failure> {
+    let mut size = 0;
+    let within_limits = |line: Result<(usize, String), Failure>| {
+        let (number, text) = line?;
+        size += text.len();
+        if number > MAX_LINES {
+            return Err(Failure::usage(format!("a transaction has at most {MAX_LINES} lines")));
+        }
+        check_size(size).map(|()| (number, text))
+    };
+    file.map(within_limits).collect()
+}
+
+fn check_size(size: usize) -> Result<(), Failure> {
+    match size > MAX_DATA {
+        true => Err(Failure::usage(format!("a transaction has at most {} MiB", MAX_DATA >> 20))),
+        false => Ok(()),
+    }
+}
+
 impl Operation {
     fn path(&self, context: &Context) -> String {
         match self {
             Self::Create(create) => context.path(&create.path),
-            Self::Set { path, .. } | Self::Rm { path, .. } | Self::Check { path, .. } => {
-                context.path(path)
-            }
+            Self::Rm(deletion) | Self::Delete(deletion) => context.path(&deletion.path),
+            Self::Set { path, .. } | Self::Check { path, .. } => context.path(path),
         }
     }
 
+    /// Also returns the size of the data.
     fn add_to<'a>(
         self,
         transaction: ClientTransaction<'a>,
         path: &str,
         context: &Context,
-    ) -> Result<ClientTransaction<'a>, Failure> {
+    ) -> Result<(ClientTransaction<'a>, usize), Failure> {
         let path = path.to_owned();
         let expected = |version: Option<i32>| version.map_or(Version::Any, Version::from);
         Ok(match self {
@@ -115,12 +156,21 @@ impl Operation {
                     "the node of -e would be deleted at once; see `zkctl batch`",
                 ));
             }
-            Self::Create(create) => transaction.op(create.operation(context)?),
-            Self::Set { data, input, version, .. } => {
-                transaction.set_data(path, input.read(&data)?, expected(version))
+            Self::Create(create) => {
+                let (create, size) = create.operation(context)?;
+                (transaction.op(create), size)
             }
-            Self::Rm { version, .. } => transaction.delete(path, expected(version)),
-            Self::Check { version, .. } => transaction.check(path, version),
+            Self::Set { data, input, version, .. } => {
+                let data = input.read(&data)?;
+                let size = data.len();
+                (transaction.set_data(path, data, expected(version)), size)
+            }
+            Self::Rm(deletion) => (transaction.delete(path, expected(deletion.version)), 0),
+            Self::Delete(deletion) => {
+                check_deleted(context, &deletion.path)?;
+                (transaction.delete(path, expected(deletion.version)), 0)
+            }
+            Self::Check { version, .. } => (transaction.check(path, version), 0),
         })
     }
 }

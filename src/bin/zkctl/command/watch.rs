@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use crossbeam_channel::{Receiver, at, never, select, unbounded};
 use serde::Serialize;
-use zookeeper_blocking::Error;
 use zookeeper_blocking::recipes::Cache;
 use zookeeper_blocking::recipes::cache::{CacheEvent, CacheEvents};
 use zookeeper_blocking::recipes::watch::NodeData;
+use zookeeper_blocking::{Error, WatchMode};
 
 use crate::child::{CommandArgs, KILL_AFTER, Processes};
 use crate::connection::duration;
@@ -49,7 +49,7 @@ pub(crate) struct Watch {
     #[arg(short, long)]
     restart: bool,
 
-    /// Accepted from scripts for zkCli.sh: the whole subtree is watched
+    /// For addWatch as a line: PERSISTENT watches only the node and which children it has
     #[arg(short, hide = true)]
     mode: Option<String>,
 
@@ -91,6 +91,16 @@ impl Watch {
                 change.print(context, self.data)?;
             }
         }
+    }
+
+    /// Returns the path and the mode, if there are only the options of zkCli.sh's `addWatch`.
+    pub(crate) fn for_zkcli(&self) -> Option<(&str, WatchMode)> {
+        let mode = match &self.mode {
+            Some(mode) if mode.eq_ignore_ascii_case("persistent") => WatchMode::Persistent,
+            _ => WatchMode::Recursive,
+        };
+        let is_plain = !(self.initial || self.data) && self.command.words().is_none();
+        is_plain.then_some((&self.path, mode))
     }
 
     /// Runs the command whenever there is something new.

@@ -1,14 +1,75 @@
 //! The commands of zkCli.sh that have another name here, with their options, so that old scripts
-//! only need the program's name replaced. The help does not list them.
+//! only need the program's name replaced. The help lists only `zkcli`.
 
 use clap::Args;
 
-use super::{acl, quota, rm};
+use super::{acl, quota, rm, stat, watch};
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::{Node, write_stat};
+use crate::output::Node;
+use crate::request::{Request, Submit};
+use crate::shell::{self, Kind};
 
-/// zkctl rm -r -y
+/// Run a script that was written for zkCli.sh, from stdin
+///
+/// This is also what zkctl does with options but no command: zkctl -server HOST <<EOF
+///
+/// The lines have the syntax of zkCli.sh, and store the same bytes. A quote counts only at the start
+/// of a word. Backslashes, #, @NAME and - are text, and words that a command has no use for are
+/// ignored, with a warning. Only the commands of zkCli.sh are known, and a line that begins with # is
+/// skipped. At a terminal, this is `zkctl shell`.
+///
+/// After a failure the next line runs. If only the server has refused lines, the exit code is that of
+/// the last line, as in zkCli.sh. Any other failure, such as a malformed line or a lost connection,
+/// decides the exit code wherever it is.
+///
+/// Unlike zkCli.sh, zkctl refuses an ACL that is malformed in part, or has a password in place of its
+/// hash, and has no history for redo in a script. get and ls print what zkCli.sh prints, but nothing
+/// for null data; the other commands print what they print in zkctl.
+///
+/// A line has up to 128 MiB and 100,000 words.
+#[derive(Args, Debug)]
+pub(crate) struct ZkCli {}
+
+impl ZkCli {
+    pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        shell::run(context, Kind::ZkCli)
+    }
+}
+
+/// zkctl watch; as a line, it prints changes while the next lines run
+#[derive(Args, Debug)]
+pub(crate) struct AddWatch {
+    #[command(flatten)]
+    pub(crate) watch: watch::Watch,
+}
+
+impl AddWatch {
+    pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        self.watch.run(context)
+    }
+}
+
+/// zkctl rm, but it refuses the paths that zkCli.sh refuses
+#[derive(Args, Debug)]
+pub(crate) struct Delete {
+    #[command(flatten)]
+    pub(super) rm: rm::Rm,
+}
+
+impl Delete {
+    pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        self.rm.for_zkcli(context)?.run(context)
+    }
+}
+
+impl Submit for Delete {
+    fn submit(&self, context: &Context) -> Result<Request, Failure> {
+        self.rm.for_zkcli(context)?.submit(context)
+    }
+}
+
+/// zkctl rm -r -y, but it refuses the paths that zkCli.sh refuses
 #[derive(Args, Debug)]
 pub(crate) struct DeleteAll {
     path: String,
@@ -19,6 +80,7 @@ pub(crate) struct DeleteAll {
 
 impl DeleteAll {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        rm::check_deleted(context, &self.path)?;
         rm::Rm::subtree(self.path).run(context)
     }
 }
@@ -50,6 +112,10 @@ pub(crate) struct SetAcl {
 }
 
 impl SetAcl {
+    pub(super) fn as_request(&self) -> Option<&dyn Submit> {
+        (!self.stat && !self.change.recursive).then_some(&self.change)
+    }
+
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let path = self.change.path.clone();
         self.change.set(context)?;
@@ -60,8 +126,7 @@ impl SetAcl {
 fn print_stat(context: &Context, path: &str) -> Result<(), Failure> {
     let path = context.path(path);
     let (_, stat) = context.client()?.get_acl(&path)?;
-    let node = Node { path: &path, data: None, stat: Some((&stat).into()) };
-    context.output.record(&node, write_stat(&stat))
+    stat::print_stat(context, &path, &stat)
 }
 
 /// Print how many nodes there are below a node

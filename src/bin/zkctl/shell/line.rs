@@ -3,10 +3,11 @@
 use clap::{Parser, Subcommand};
 
 use super::State;
+use super::watches::Watches;
 use crate::command::Command;
 use crate::failure::Failure;
 use crate::output::OutputArgs;
-use crate::script::parse_or_help;
+use crate::request::Submit;
 
 /// What comes after a line.
 pub(super) enum Next {
@@ -18,7 +19,7 @@ pub(super) enum Next {
 #[command(name = "zkctl", no_binary_name = true, help_template = TEMPLATE)]
 pub(super) struct ShellLine {
     #[command(flatten)]
-    output: OutputArgs,
+    pub(super) output: OutputArgs,
 
     #[command(subcommand)]
     command: ShellCommand,
@@ -38,7 +39,7 @@ enum ShellCommand {
     /// Run a line of the history again
     Redo { number: usize },
     /// Use other servers: host:port,host:port/chroot
-    Connect { servers: String },
+    Connect { servers: Option<String> },
     /// Log in with more credentials: digest user:password
     #[command(name = "addauth")]
     AddAuth { scheme: String, credentials: Option<String> },
@@ -50,9 +51,20 @@ enum ShellCommand {
     /// End the session
     #[command(hide = true)]
     Close,
-    /// Accepted from users of zkCli.sh: `watch` prints changes
+    /// Whether the watches of addWatch print changes: on or off
     #[command(name = "printwatches", hide = true)]
     PrintWatches { switch: Option<String> },
+    /// End the watches that addWatch has set on a node
+    #[command(name = "removewatches", hide = true)]
+    RemoveWatches {
+        path: String,
+        /// Only those of ls -w and get -w, which set none here
+        #[arg(short = 'c', short_alias = 'd')]
+        one_time: bool,
+        /// Ignored
+        #[arg(short = 'a', short_aliases = ['l', 'p', 'r'], action = clap::ArgAction::Count)]
+        any: u8,
+    },
 
     #[command(flatten)]
     Command(Command),
@@ -70,12 +82,21 @@ And all commands of zkctl:
 {subcommands}";
 
 impl ShellLine {
-    pub(super) fn run(words: &[String], state: &mut State) -> Result<Next, Failure> {
-        let Some(line) = parse_or_help::<Self>(words)? else { return Ok(Next::Line) };
-        let context = state.context.for_line(&line.output);
+    /// Returns the line and its command, if that is one request.
+    pub(super) fn as_request(&self) -> Option<(&Self, &dyn Submit)> {
+        let ShellCommand::Command(command) = &self.command else { return None };
+        Some((self, command.as_request()?))
+    }
+
+    pub(super) fn run(self, state: &mut State) -> Result<Next, Failure> {
+        let context = state.context.for_line(&self.output);
         let print = |text: &str| context.output.record(&text, text);
         let mut next = Next::Line;
-        let ended = match line.command {
+        let ended = match self.command {
+            ShellCommand::Command(Command::AddWatch(add)) => match add.watch.for_zkcli() {
+                Some((path, mode)) => state.watches.add(&context, path, mode),
+                None => add.run(&context),
+            },
             ShellCommand::Command(command) => command.run(&context),
             ShellCommand::Cd { path } => state.context.enter(&path),
             ShellCommand::Pwd => print(&context.path("")),
@@ -84,25 +105,27 @@ impl ShellLine {
                 lines.try_for_each(|(number, line)| print(&format!("{number}  {line}")))
             }
             ShellCommand::Redo { number } => return state.redo(number),
-            ShellCommand::Connect { servers } => state.connect(&servers),
+            ShellCommand::Connect { servers } => state.connect(servers.as_deref()),
             ShellCommand::AddAuth { scheme, credentials } => context
                 .client()
                 .and_then(|client| Ok(client.add_auth(scheme, credentials.unwrap_or_default())?)),
             ShellCommand::Version => print(concat!("zkctl ", env!("CARGO_PKG_VERSION"))),
-            ShellCommand::Close => {
-                context.close();
+            // Without a client to close, the next line would open one.
+            ShellCommand::Close => context.client().map(|_| context.close()),
+            ShellCommand::PrintWatches { switch } => {
+                if let Some(switch) = switch {
+                    state.watches.set_quiet(switch != "on");
+                }
                 Ok(())
             }
-            ShellCommand::PrintWatches { .. } => Ok(()),
+            ShellCommand::RemoveWatches { one_time: true, .. } => Ok(()),
+            ShellCommand::RemoveWatches { path, .. } => Watches::remove(&context, &path),
             ShellCommand::Quit => {
                 next = Next::End;
                 Ok(())
             }
         };
-        if context.output.is_terminal {
-            context.output.end_line()?;
-        }
-        context.end(ended).map(|()| next)
+        state.end(&context, ended).map(|()| next)
     }
 }
 

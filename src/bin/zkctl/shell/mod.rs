@@ -1,26 +1,37 @@
-//! The interactive shell: reads lines, completes them, and runs them in one session.
+//! Runs lines in one session: those that are typed, with completion, and those of scripts.
 
 mod editor;
 mod line;
+mod runner;
+mod watches;
 
 use std::io::{self, IsTerminal};
 use std::thread;
 
 use signal_hook::consts::SIGINT;
+use zookeeper_blocking::{Code, Error};
+
+pub(crate) use runner::{Kind, run_script};
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::script::{Script, words};
+use crate::script::{self, Parser, words};
 use editor::Editor;
 use line::{Next, ShellLine};
-use zookeeper_blocking::{Code, Error};
+use watches::Watches;
 
-/// Runs commands until the end of the input, or until `quit`.
-pub(crate) fn run(context: &Context) -> Result<(), Failure> {
-    let mut state = State { context: context.again(None), history: Vec::new() };
+/// Runs the commands of stdin until its end, or until `quit`. Without a terminal, they are a script
+/// of this kind.
+pub(crate) fn run(context: &Context, kind: Kind) -> Result<(), Failure> {
+    let context = context.again(None);
     if !(io::stdin().is_terminal() && io::stdout().is_terminal()) {
-        return run_script(&mut state, context);
+        let ended = run_script(&context, "-", kind);
+        context.close();
+        return ended;
     }
+    // A script that is typed may be reading it.
+    drop(crate::text_file::stdin()?);
+    let mut state = State::new(context.for_script()?, Kind::Shell);
     // The user should see a mistyped server name before the first command.
     state.context.client()?;
     let mut editor = Editor::new();
@@ -38,29 +49,26 @@ pub(crate) fn run(context: &Context) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Runs the lines of stdin. After a failure the next line runs; the exit code is that of the first
-/// failure.
-fn run_script(state: &mut State, context: &Context) -> Result<(), Failure> {
-    for line in Script::open("-")? {
-        let (number, words) = line?;
-        match state.run(&words) {
-            Ok(Next::End) => break,
-            Ok(Next::Line) => {}
-            Err(failure) => context.report(&failure.at_line(number))?,
-        }
-        state.renew()?;
-    }
-    state.context.close();
-    Ok(())
-}
-
 struct State {
     /// The client and the directory.
     context: Context,
+    kind: Kind,
+    parser: Parser<ShellLine>,
     history: Vec<String>,
+    watches: Watches,
 }
 
 impl State {
+    fn new(context: Context, kind: Kind) -> Self {
+        Self {
+            context,
+            kind,
+            parser: Parser::new(),
+            history: Vec::new(),
+            watches: Watches::default(),
+        }
+    }
+
     fn run_line(&mut self, line: &str) -> Result<Next, Failure> {
         let words = words(line)?;
         if words.is_empty() {
@@ -70,31 +78,49 @@ impl State {
             self.history.push(line.to_owned());
         }
         self.end_on_interrupt()?;
-        self.run(&words)
+        self.run(words)
     }
 
-    fn run(&mut self, words: &[String]) -> Result<Next, Failure> {
+    fn run(&mut self, words: Vec<String>) -> Result<Next, Failure> {
+        let line = self.parser.parse(words);
+        self.run_parsed(line)
+    }
+
+    fn run_parsed(&mut self, line: Result<ShellLine, clap::Error>) -> Result<Next, Failure> {
         // The client may have ended at the prompt, for example in a completion.
         self.renew()?;
-        let ended = ShellLine::run(words, self);
+        match line {
+            Ok(line) => line.run(self),
+            Err(error) if error.use_stderr() => Err(script::failure(&error)),
+            Err(help) => {
+                help.print().map(|()| Next::Line).map_err(|error| Failure::io("stdout", error))
+            }
+        }
+    }
+
+    /// Ends a line that has run in this context.
+    fn end(&self, context: &Context, ended: Result<(), Failure>) -> Result<(), Failure> {
         // This client is about to end, and the next line may be the login.
         let is_login = |error: &Error| error.code() == Some(Code::SessionClosedRequireSaslAuth);
         if matches!(&ended, Err(Failure::Client(error)) if is_login(error)) {
-            self.context.close();
+            context.close();
         }
-        ended
+        if self.kind == Kind::Shell {
+            context.output.end_line()?;
+        }
+        context.end(ended)
     }
 
     /// Runs a line of the history again.
     fn redo(&mut self, number: usize) -> Result<Next, Failure> {
         let line = self.history.get(number).cloned();
         let line = line.ok_or_else(|| Failure::usage(format!("there is no line {number}")))?;
-        self.run(&words(&line)?)
+        self.run(words(&line)?)
     }
 
-    /// Uses other servers, if they answer.
-    fn connect(&mut self, servers: &str) -> Result<(), Failure> {
-        let other = self.context.again(Some(servers));
+    /// Uses other servers, or the same in a new session, if they answer.
+    fn connect(&mut self, servers: Option<&str>) -> Result<(), Failure> {
+        let other = self.context.again(servers);
         other.client()?;
         self.context.close();
         self.context = other;
@@ -117,9 +143,9 @@ impl State {
         spawned.map(drop).map_err(|error| Failure::io("signals", error))
     }
 
-    /// Continues with a new session after an interrupt, or when the old one has ended.
+    /// The shell continues with a new session after an interrupt, or when the old one has ended.
     fn renew(&mut self) -> Result<(), Failure> {
-        if self.context.is_closed() {
+        if self.kind == Kind::Shell && self.context.is_closed() {
             self.context = self.context.again(None);
             self.context
                 .note("there is a new session; the ephemeral nodes of the old one are gone")?;

@@ -1,0 +1,62 @@
+//! The watches of `addWatch`, which print changes while the next lines run.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde::Serialize;
+use zookeeper_blocking::{Code, EventKind, WatchMode, WatchedEvent, WatcherType};
+
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::output::OutputArgs;
+
+#[derive(Default)]
+pub(super) struct Watches {
+    is_quiet: Arc<AtomicBool>,
+}
+
+#[derive(Serialize)]
+struct Record<'a> {
+    event: &'static str,
+    path: &'a str,
+}
+
+impl Watches {
+    pub(super) fn add(
+        &self,
+        context: &Context,
+        path: &str,
+        mode: WatchMode,
+    ) -> Result<(), Failure> {
+        let output = context.output.with(&OutputArgs::default());
+        let is_quiet = Arc::clone(&self.is_quiet);
+        let print = move |WatchedEvent { kind, path, .. }| {
+            let event = match kind {
+                EventKind::Created => "created",
+                EventKind::DataChanged => "changed",
+                EventKind::Deleted => "deleted",
+                EventKind::ChildrenChanged => "children",
+                _ => return,
+            };
+            if !is_quiet.load(Ordering::Relaxed) {
+                let record = Record { event, path: &path };
+                // The next line that prints reports a broken stdout.
+                let printed = output.record(&record, format_args!("{event} {path}"));
+                let _ = printed.and_then(|()| output.flush());
+            }
+        };
+        Ok(context.client()?.add_watch_with(&context.path(path), mode, print)?)
+    }
+
+    pub(super) fn remove(context: &Context, path: &str) -> Result<(), Failure> {
+        match context.client()?.remove_watches(&context.path(path), WatcherType::Any) {
+            // It may be meant for `get -w`, which sets none here.
+            Err(error) if error.code() == Some(Code::NoWatcher) => Ok(()),
+            removed => Ok(removed?),
+        }
+    }
+
+    pub(super) fn set_quiet(&self, is_quiet: bool) {
+        self.is_quiet.store(is_quiet, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,170 @@
+//! Turns a line of a script for zkCli.sh into the words of the same command of zkctl.
+//!
+//! The rules are those of `ZooKeeperMain` and the classes in `org.apache.zookeeper.cli`, 3.8 and 3.9.
+
+use super::{check_path, tip};
+use crate::failure::Failure;
+use crate::script::{MAX_WORDS, Refusal};
+
+/// A line in the words of zkctl.
+#[derive(Debug, Default)]
+pub(crate) struct Line {
+    /// Empty if the line does nothing.
+    pub(crate) words: Vec<String>,
+    /// How many words at the end zkCli.sh ignores.
+    pub(crate) ignored: usize,
+}
+
+/// What a command of zkCli.sh takes.
+struct Usage {
+    /// The letters of the options without a value, and of those with one.
+    flags: &'static str,
+    valued: &'static str,
+    arguments: usize,
+    /// The options with which zkctl's command does the same.
+    added: &'static [&'static str],
+}
+
+/// Returns the usage of a command whose first argument, if it has any, is a path.
+fn usage(command: &str) -> Option<Usage> {
+    let (flags, valued, arguments, added): (_, _, _, &[&str]) = match command {
+        "create" => ("sec", "t", 3, &["--literal", "--zkcli"]),
+        "set" => ("sb", "v", 2, &["--literal"]),
+        "get" => ("swbx", "", 1, &["--newline"]),
+        "ls" => ("swR", "", 1, &["--zkcli"]),
+        "stat" => ("w", "", 1, &[]),
+        "delete" => ("", "v", 1, &[]),
+        "deleteall" => ("", "b", 1, &[]),
+        "getAcl" => ("s", "", 1, &[]),
+        "setAcl" => ("sR", "v", 2, &[]),
+        "setquota" => ("", "nbNB", 1, &[]),
+        "delquota" => ("nbNB", "", 1, &[]),
+        "addWatch" => ("", "m", 1, &[]),
+        "removewatches" => ("cdpral", "", 1, &[]),
+        "listquota" | "sync" | "getEphemerals" | "getAllChildrenNumber" => ("", "", 1, &[]),
+        "config" => ("cws", "", 0, &[]),
+        "whoami" | "version" | "history" | "close" | "quit" | "exit" => ("", "", 0, &[]),
+        _ => return None,
+    };
+    Some(Usage { flags, valued, arguments, added })
+}
+
+impl Line {
+    pub(crate) fn read(text: &str) -> Result<Self, Failure> {
+        let typed: Vec<&str> = split(text).take(MAX_WORDS + 1).collect();
+        if typed.len() > MAX_WORDS {
+            return Err(Refusal::TooMany.into());
+        }
+        // zkCli.sh has no comments, but it goes on after a command that it does not know.
+        let Some((&command, rest)) = typed.split_first().filter(|(word, _)| !word.starts_with('#'))
+        else {
+            return Ok(Self::default());
+        };
+        let Some(usage) = usage(command) else { return Self::without_path(command, rest) };
+        let mut words = vec![command.to_owned()];
+        words.extend(usage.added.iter().map(|&option| option.to_owned()));
+        let arguments = usage.take_options(rest, &mut words)?;
+        if let Some(path) = arguments.first().filter(|_| usage.arguments > 0) {
+            let is_sequential = command == "create" && words.iter().any(|word| word == "-s");
+            // The server appends a number, so the last name may be empty.
+            check_path(&format!("{path}{}", if is_sequential { "0" } else { "" }))?;
+        }
+        Ok(Self::with_arguments(words, &arguments, usage.arguments))
+    }
+
+    fn without_path(command: &str, rest: &[&str]) -> Result<Self, Failure> {
+        let mut words = vec![command.to_owned()];
+        match command {
+            "addauth" => Ok(Self::with_arguments(words, rest, 2)),
+            "connect" | "redo" | "printwatches" | "help" => {
+                Ok(Self::with_arguments(words, rest, 1))
+            }
+            "reconfig" => {
+                words.extend(rest.iter().map(|&word| word.to_owned()));
+                Ok(Self { words, ignored: 0 })
+            }
+            // Not even those of zkctl: a stray `rm -rf /tmp` does nothing in zkCli.sh.
+            _ => Err(Failure::usage(tip(command).unwrap_or_else(|| {
+                let command = command.escape_debug();
+                format!("zkCli.sh has no command '{command}'; `zkctl batch` runs those of zkctl")
+            }))),
+        }
+    }
+
+    fn with_arguments(mut words: Vec<String>, arguments: &[&str], most: usize) -> Self {
+        let used = arguments.iter().take(most);
+        if used.clone().any(|argument| argument.starts_with('-')) {
+            words.push("--".into());
+        }
+        words.extend(used.map(|&argument| argument.to_owned()));
+        Self { words, ignored: arguments.len().saturating_sub(most) }
+    }
+}
+
+impl Usage {
+    /// Adds the options to `words`, and returns the arguments. Options may stand anywhere before
+    /// `--`.
+    fn take_options<'a>(
+        &self,
+        typed: &[&'a str],
+        words: &mut Vec<String>,
+    ) -> Result<Vec<&'a str>, Failure> {
+        let (mut typed, mut arguments) = (typed.iter().copied(), Vec::new());
+        while let Some(word) = typed.next() {
+            let mut letters = match word.strip_prefix('-') {
+                Some("-") => break,
+                Some(letters) if !letters.is_empty() => letters.chars(),
+                _ => {
+                    arguments.push(word);
+                    continue;
+                }
+            };
+            while let Some(letter) = letters.next() {
+                let option = if self.flags.contains(letter) {
+                    format!("-{letter}")
+                } else if self.valued.contains(letter) {
+                    let value = match letters.as_str() {
+                        "" => typed.next().unwrap_or_default(),
+                        joined => joined.strip_prefix('=').unwrap_or(joined),
+                    };
+                    letters = "".chars();
+                    format!("-{letter}={value}")
+                } else {
+                    return Err(Failure::usage(format!(
+                        "zkCli.sh has no option -{} here; put -- before data that begins with -",
+                        letter.escape_debug()
+                    )));
+                };
+                // Version -1 is any version.
+                if option != "-v=-1" && !words.contains(&option) {
+                    words.push(option);
+                }
+            }
+        }
+        arguments.extend(typed);
+        Ok(arguments)
+    }
+}
+
+/// The spaces of Java's regular expressions.
+const SPACES: [char; 6] = [' ', '\t', '\n', '\x0b', '\x0c', '\r'];
+
+/// A quote counts only at the start of a word, and the word ends with the next quote of its kind.
+/// Without one, the quote is dropped. Backslashes and `#` are text.
+fn split(mut rest: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        loop {
+            rest = rest.trim_start_matches(SPACES);
+            let first = rest.chars().next()?;
+            let word;
+            if let Some(opened) = rest.strip_prefix(['"', '\'']) {
+                rest = opened;
+                let Some(parts) = opened.split_once(first) else { continue };
+                (word, rest) = parts;
+            } else {
+                (word, rest) = rest.split_once(SPACES).unwrap_or((rest, ""));
+            }
+            return Some(word);
+        }
+    })
+}

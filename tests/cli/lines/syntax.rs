@@ -1,0 +1,123 @@
+//! The lines of `batch`, `txn` and `shell`.
+
+use std::fs;
+
+use crate::terminal::Terminal;
+
+#[test]
+fn data_is_what_was_meant_or_the_line_is_refused() {
+    for how in ["batch", "txn", "shell"] {
+        let terminal = Terminal::new();
+        let script = r#"
+            create /json {"a":{"b":"c\n"}}
+            create /spaced {"a": ["b c"]} # a comment
+            create /apostrophe it's
+            create /quoted '#1 '"C:\data"\ x
+            create /none # a comment
+        "#;
+        fs::write(terminal.directory.join("script"), script).expect("our own directory");
+        terminal.shows(&format!(
+            r#"
+            $ zkctl {how} <$TMP/script >/dev/null && for node in json spaced apostrophe quoted none; do zkctl get -n /$node; done; echo end
+            {{"a":{{"b":"c\n"}}}}
+            {{"a": ["b c"]}}
+            it's
+            #1 C:\data x
+
+            end
+            $ for data in '#ff0000' 'C:\data' '{{"a":b}}'; do echo "create /a $data" | zkctl {how}; done; zkctl exists /a
+            zkctl: line 1: the data would be a comment; [..]
+            zkctl: line 1: a backslash before a letter or digit would be lost; [..]
+            zkctl: line 1: the data would lose its quotes; [..]
+            [1]
+            "#
+        ));
+    }
+}
+
+#[test]
+fn script_goes_on_after_a_refused_line_but_not_inside_a_quote() {
+    Terminal::new().shows(
+        r#"
+        $ printf 'create /a #1\ncreate /a 1\nstat\nset /a "2\nrm /a\n"\n' | zkctl shell
+        zkctl: line 1: the data would be a comment; [..]
+        /a
+        zkctl: line 3: the following required arguments were not provided: <PATH>
+        zkctl: line 4: a quote has no end
+        [2]
+        $ printf 'get /a\nget /a\n' | zkctl shell
+        1
+        1
+        $ printf 'addauth digest me:secret\nwhoami\nget /a\nget /a\nquit\nrm /a\n' | zkctl batch && zkctl exists /a
+        digest:me
+        ip:127.0.0.1
+        11
+        "#,
+    );
+}
+
+#[test]
+fn script_is_read_as_editors_save_it() {
+    let terminal = Terminal::new();
+    let text = |end: &str| format!("# é{end}{end}set / é{end}");
+    let utf16 = |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
+    for (name, bytes) in [
+        ("crlf", text("\r\n").into_bytes()),
+        ("cr", text("\r").into_bytes()),
+        ("bom", format!("\u{feff}{}", text("\n")).into_bytes()),
+        ("utf16", utf16(format!("\u{feff}{}", text("\r\n")))),
+    ] {
+        fs::write(terminal.directory.join(name), bytes).expect("our own directory");
+        terminal.shows(&format!(
+            "
+            $ for how in batch txn shell zkcli; do zkctl set / - </dev/null; zkctl $how <$TMP/{name} >/dev/null; zkctl get / | od -An -tx1; done
+             c3 a9
+             c3 a9
+             c3 a9
+             c3 a9
+            "
+        ));
+    }
+}
+
+#[test]
+fn line_cannot_read_the_stdin_of_its_script() {
+    Terminal::new().shows(
+        r"
+        $ for how in batch txn shell; do echo 'set / -' | timeout 20 zkctl $how; done
+        zkctl: line 1: the data cannot come from stdin, which is being read already; --literal takes it as it is typed
+        zkctl: line 1: the data cannot come from stdin, [..]
+        zkctl: line 1: the data cannot come from stdin, [..]
+        [2]
+        $ printf '%s\n' txn batch shell 'queue put /q @/dev/stdin' | timeout 20 zkctl batch -k
+        zkctl: line 1: stdin cannot be read here, [..]
+        zkctl: line 2: stdin cannot be read here, [..]
+        zkctl: line 3: stdin cannot be read here, [..]
+        zkctl: line 4: the data cannot come from stdin, [..]
+        [2]
+        $ printf 'set / -\nget /\n' >$TMP/script; echo data | zkctl batch $TMP/script
+        data
+        ",
+    );
+}
+
+#[test]
+fn script_without_an_end_is_refused() {
+    Terminal::new().shows(
+        r#"
+        $ yes 'check / 0' | timeout 20 zkctl txn
+        zkctl: a transaction has at most 100000 lines
+        [2]
+        $ head -c 9000000 /dev/zero >$TMP/data; yes "set / @$TMP/data" | head -100 | zkctl txn
+        zkctl: a transaction has at most 64 MiB
+        [2]
+        $ for how in batch zkcli; do yes ls | head -100001 | tr '\n' ' ' | zkctl $how; done
+        zkctl: line 1: the line has more than 100000 words
+        zkctl: line 1: the line has more than 100000 words
+        [2]
+        $ echo "batch $TMP/self" >$TMP/self; zkctl batch $TMP/self
+        zkctl: line 1: line 1: [..]: scripts are nested more than 32 deep
+        [2]
+        "#,
+    );
+}
