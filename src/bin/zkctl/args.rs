@@ -9,7 +9,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use crate::command::{self, Command};
 use crate::connection::ConnectionArgs;
 use crate::help::{EXIT_CODES, GLOBAL, SETTINGS};
-use crate::output::OutputArgs;
+use crate::output::{OutputArgs, Stderr};
 use crate::{script, zkcli};
 
 /// Apache ZooKeeper from the command line: data, locks, and the state of an ensemble
@@ -45,7 +45,7 @@ impl Args {
         let matches = matches.or_else(|error| Self::read_as_zkcli(args, error));
         matches
             .and_then(|matches| Self::from_arg_matches(&matches))
-            .unwrap_or_else(|error| error.exit())
+            .unwrap_or_else(|error| exit(&error))
     }
 
     /// Reads a command line that has no command of zkctl as zkCli.sh would.
@@ -79,9 +79,19 @@ impl Args {
 
     pub(crate) fn start_log(&self) {
         if let Some(level) = self.log {
-            env_logger::Builder::new().filter_level(level).init();
+            let stderr = env_logger::Target::Pipe(Box::new(Stderr));
+            env_logger::Builder::new().filter_level(level).target(stderr).init();
         }
     }
+}
+
+/// Prints the help or the error. An error can quote any argument, so it is printed as other text is.
+fn exit(error: &clap::Error) -> ! {
+    if !error.use_stderr() {
+        error.exit();
+    }
+    Stderr::print(error);
+    std::process::exit(error.exit_code())
 }
 
 /// Refuses empty paths: they come from variables without a value, and would mean the root.

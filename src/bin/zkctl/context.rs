@@ -10,7 +10,7 @@ use zookeeper_blocking::{Client, ClientBuilder, ExpiryPolicy};
 
 use crate::connection::ConnectionArgs;
 use crate::failure::Failure;
-use crate::output::{Output, OutputArgs};
+use crate::output::{Output, OutputArgs, Stderr};
 use crate::signals::{CLOSE_TIMEOUT, Signals};
 use crate::text_file;
 
@@ -154,7 +154,7 @@ impl Context {
     /// Prints a message to stderr, after the output so far.
     pub(crate) fn note(&self, message: impl Display) -> Result<(), Failure> {
         self.output.flush()?;
-        eprintln!("zkctl: {message}");
+        Stderr::print(format_args!("zkctl: {message}\n"));
         Ok(())
     }
 
@@ -165,7 +165,7 @@ impl Context {
             return Err(Failure::usage(format!("this would {what}; add --yes to do it")));
         };
         self.output.flush()?;
-        eprint!("zkctl: {what}? [y/N] ");
+        Stderr::print(format_args!("zkctl: {what}? [y/N] "));
         let mut answer = String::new();
         stdin.read_line(&mut answer).map_err(|error| Failure::io("stdin", error))?;
         if answer.trim().eq_ignore_ascii_case("y") { Ok(()) } else { Err(Failure::No) }

@@ -8,6 +8,8 @@ use std::process::ExitStatus;
 
 use zookeeper_blocking::{Code, Error, RecipeError};
 
+use crate::output::Stderr;
+
 #[derive(Debug)]
 pub(crate) enum Failure {
     /// The answer is "no", which the exit code says: nothing is printed.
@@ -79,7 +81,7 @@ impl Failure {
     /// Prints the message to stderr and returns the exit code.
     pub(crate) fn report(&self) -> u8 {
         if let Some(message) = self.message() {
-            eprintln!("zkctl: {message}");
+            Stderr::print(format_args!("zkctl: {message}\n"));
         }
         self.exit_code()
     }

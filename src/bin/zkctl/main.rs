@@ -33,6 +33,11 @@
     not(test),
     deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)
 )]
+// All text passes `output`, which keeps a terminal from obeying it.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
+compile_error!("zkctl runs on Linux and macOS only; the library needs no feature `cli`");
 
 mod acl;
 mod args;
@@ -75,7 +80,7 @@ fn main() -> ExitCode {
         return code;
     }
     // Answers the shell's requests for completions, and continues if there is none.
-    clap_complete::CompleteEnv::with_factory(completion::definition).complete();
+    completion::answer();
 
     let args = Args::read(zkcli::translate(std::env::args_os()));
     args.start_log();
