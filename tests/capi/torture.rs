@@ -53,7 +53,11 @@ cases! {
         flag_sets_the_session_watcher
         previous_watcher_can_be_called_even_if_there_was_none
         watcher_can_be_taken_back
-        watcher_is_taken_back_locally_with_a_completion;
+        watcher_is_taken_back_locally_with_a_completion
+        removal_spares_the_watcher_of_a_later_call
+        removed_watcher_is_not_told_of_an_event_that_was_due
+        close_does_not_report_the_deletion_of_its_nodes
+        session_watcher_is_told_last;
     "processes":
         forked_child_is_refused_and_its_parent_goes_on
         forked_child_can_open_its_own_handle

@@ -3,10 +3,11 @@
 //! The client has a callback for each watch that a call has set. The callback holds an [`Armed`],
 //! which keeps the watcher in the handle's table as long as the callback exists.
 
+use std::cell::Cell;
 use std::ffi::c_int;
 use std::sync::Arc;
 
-use zookeeper_blocking::WatchedEvent;
+use zookeeper_blocking::{EventKind, SessionState, WatchedEvent};
 
 use crate::arguments::Context;
 use crate::handle::Handle;
@@ -15,7 +16,7 @@ use crate::watchers::{Registration, Watcher, WatcherFn};
 /// The watcher that a call asks for.
 #[derive(Clone, Copy)]
 pub(crate) enum Watch {
-    /// The session watcher, if the flag is set.
+    /// The session watcher, if the flag is set. The watch is set even if there is none.
     Flag(c_int),
     /// This watcher, if it has a function.
     By(Watcher),
@@ -27,12 +28,11 @@ impl Watch {
     }
 
     pub(crate) fn watcher(self, handle: &Handle) -> Option<Watcher> {
-        let watcher = match self {
-            Self::Flag(0) => return None,
-            Self::Flag(_) => *handle.session_watcher.lock(),
-            Self::By(watcher) => watcher,
-        };
-        watcher.call.is_some().then_some(watcher)
+        match self {
+            Self::Flag(0) => None,
+            Self::Flag(_) => Some(*handle.session_watcher.lock()),
+            Self::By(watcher) => watcher.call.is_some().then_some(watcher),
+        }
     }
 }
 
@@ -41,22 +41,32 @@ pub(crate) struct Armed {
     handle: Arc<Handle>,
     path: Arc<str>,
     registration: Arc<Registration>,
+    /// The session has ended. The watcher stays in the table, for a program that removes it then.
+    stays: Cell<bool>,
 }
 
 impl Armed {
     pub(crate) fn new(handle: Arc<Handle>, path: &str, kind: c_int, watcher: Watcher) -> Self {
         let (path, registration) = handle.watchers.register(path, kind, watcher);
-        Self { handle, path, registration }
+        Self { handle, path, registration, stays: Cell::new(false) }
+    }
+
+    pub(crate) fn registration(&self) -> Arc<Registration> {
+        self.registration.clone()
     }
 
     /// Handles an event of the client, on the event thread.
     pub(crate) fn on_event(&self, event: &WatchedEvent) {
-        self.handle.watchers.on_event(self.handle.zh(), &self.registration, event);
+        let is_over = matches!(event.state, SessionState::Expired | SessionState::AuthFailed);
+        self.stays.set(is_over && event.kind == EventKind::Ended);
+        self.handle.on_event(&self.path, &self.registration, event);
     }
 }
 
 impl Drop for Armed {
     fn drop(&mut self) {
-        self.handle.watchers.unregister(&self.path, &self.registration);
+        if !self.stays.get() {
+            self.handle.watchers.unregister(&self.path, &self.registration);
+        }
     }
 }

@@ -14,6 +14,7 @@ pub(crate) const ZOPERATIONTIMEOUT: c_int = -7;
 pub(crate) const ZBADARGUMENTS: c_int = -8;
 pub(crate) const ZINVALIDSTATE: c_int = -9;
 pub(crate) const ZNONODE: c_int = -101;
+pub(crate) const ZSESSIONEXPIRED: c_int = -112;
 pub(crate) const ZAUTHFAILED: c_int = -115;
 pub(crate) const ZCLOSING: c_int = -116;
 pub(crate) const ZNOWATCHER: c_int = -121;
@@ -29,6 +30,7 @@ pub(crate) const AUTH_FAILED: c_int = -113;
 
 /// The event of a session's state. Its path is empty.
 pub(crate) const SESSION_EVENT: c_int = -1;
+pub(crate) const DELETED_EVENT: c_int = 2;
 
 /// Returns the code of a failed call.
 pub(crate) fn of_error(error: &Error) -> c_int {
@@ -67,7 +69,7 @@ pub(crate) fn of_state(state: SessionState) -> Option<c_int> {
 pub(crate) fn of_event(kind: EventKind) -> Option<c_int> {
     match kind {
         EventKind::Created => Some(1),
-        EventKind::Deleted => Some(2),
+        EventKind::Deleted => Some(DELETED_EVENT),
         EventKind::DataChanged => Some(3),
         EventKind::ChildrenChanged => Some(4),
         EventKind::Unknown(other) => Some(other),

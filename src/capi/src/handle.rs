@@ -1,5 +1,7 @@
 //! What a `zhandle_t` stands for: a client, and what the C API adds to it.
 
+mod order;
+
 use std::collections::HashMap;
 use std::ffi::c_int;
 use std::net::SocketAddr;
@@ -11,7 +13,8 @@ use zookeeper_blocking::op::Operation;
 use zookeeper_blocking::recipes::lock::LockGuard;
 use zookeeper_blocking::{Client, Error, SessionState};
 
-use crate::codes::{self, ZBADARGUMENTS, ZCLOSING, ZINVALIDSTATE};
+use self::order::Order;
+use crate::codes::{self, ZBADARGUMENTS, ZINVALIDSTATE, ZSESSIONEXPIRED};
 use crate::completions::Result;
 use crate::log_lines::{self, ERROR, INFO, LogFn};
 use crate::session_id::SessionId;
@@ -50,8 +53,7 @@ pub(crate) struct Handle {
     is_closing: AtomicBool,
     /// The state in which the session has ended, or 0.
     end: AtomicI32,
-    /// Completions that are called after the session watcher has reported the lost connection.
-    held: Mutex<Vec<Box<dyn FnOnce() + Send>>>,
+    order: Order,
     /// How many users still need the ticket: the program until it closes the handle, and the event
     /// thread for its last callback.
     users: AtomicU8,
@@ -76,7 +78,7 @@ impl Handle {
             requested_timeout,
             is_closing: AtomicBool::new(false),
             end: AtomicI32::new(0),
-            held: Mutex::new(Vec::new()),
+            order: Order::default(),
             users: AtomicU8::new(2),
         });
         forget_handles_after_fork();
@@ -122,7 +124,28 @@ impl Handle {
 
     /// Performs an operation and waits for its reply.
     pub(crate) fn call<O: Operation>(&self, op: O) -> Result<O::Reply> {
-        self.usable()?.call(op).map_err(|error| self.code(&error))
+        self.call_raw(op)?.map_err(|error| self.code(&error))
+    }
+
+    /// Like [`call`](Self::call). If the handle takes the call, its error is the client's own.
+    pub(crate) fn call_raw<O: Operation>(
+        &self,
+        op: O,
+    ) -> Result<zookeeper_blocking::Result<O::Reply>> {
+        match self.usable() {
+            Ok(client) => Ok(client.call(op)),
+            Err(_) => Err(self.refusal(op)),
+        }
+    }
+
+    /// Returns the code of a call after the end of the session. Wrong arguments go first.
+    #[cold]
+    fn refusal(&self, op: impl Operation) -> c_int {
+        // The client checks them, and sends nothing any more.
+        match self.client().map(|client| client.submit(op)) {
+            Ok(Err(Error::Invalid { .. })) => ZBADARGUMENTS,
+            _ => ZINVALIDSTATE,
+        }
     }
 
     /// Sends an operation. `done` gets its reply on the event thread.
@@ -143,25 +166,24 @@ impl Handle {
     ) -> Result {
         let handle = self.clone();
         let finish = move |reply: zookeeper_blocking::Result<O::Reply>| {
-            // The client reports a lost connection after the requests that were lost with it. C
-            // programs are used to the other order.
-            let is_early = matches!(
+            handle.call_gathered();
+            let is_lost = matches!(
                 reply,
                 Err(Error::ConnectionLoss { sent: true, .. } | Error::AuthFailed { sent: true, .. })
             );
-            if is_early {
-                handle.held.lock().push(Box::new(move || done(reply)));
+            if is_lost {
+                handle.hold(Box::new(move || done(reply)));
             } else {
                 done(reply);
             }
         };
-        self.usable()?.submit_with(op, finish).map_err(|error| self.code(&error))
+        let Ok(client) = self.usable() else { return Err(self.refusal(op)) };
+        client.submit_with(op, finish).map_err(|error| self.code(&error))
     }
 
     pub(crate) fn code(&self, error: &Error) -> c_int {
         match error {
-            Error::Closed { .. } if self.is_closing.load(SeqCst) => ZCLOSING,
-            Error::Closed { .. } => ZINVALIDSTATE,
+            Error::Closed { .. } if self.state() == codes::EXPIRED => ZSESSIONEXPIRED,
             error => codes::of_error(error),
         }
     }
@@ -178,22 +200,25 @@ impl Handle {
         }
     }
 
-    /// Calls the session watcher. Runs on the event thread.
-    pub(crate) fn on_state(&self, state: SessionState) {
-        if let Some(code) = codes::of_state(state) {
-            if code < 0 {
-                self.end.store(code, SeqCst);
-            }
-            if let (true, Ok(client)) = (state.is_connected(), self.client()) {
-                self.session_id.refresh(client);
-            }
-            self.log_state(state);
-            let watcher = *self.session_watcher.lock();
-            self.watchers.begin_state();
-            self.watchers.notify_state(self.zh(), watcher, code);
+    /// Handles a state of the client, on the event thread.
+    pub(crate) fn on_state(self: &Arc<Self>, state: SessionState) {
+        self.call_gathered();
+        let Some(code) = codes::of_state(state) else { return self.call_held() };
+        if code < 0 {
+            self.end.store(code, SeqCst);
         }
-        let held = std::mem::take(&mut *self.held.lock());
-        held.into_iter().for_each(|done| done());
+        if let (true, Ok(client)) = (state.is_connected(), self.client()) {
+            self.session_id.refresh(client);
+        }
+        self.log_state(state);
+        self.announce(code);
+    }
+
+    /// Makes the callbacks that are left when the event thread ends.
+    pub(crate) fn on_last_callback(&self) {
+        self.call_gathered();
+        self.call_held();
+        self.release();
     }
 
     /// Logs the lines that scripts look for. The client has logged the state in its own words.

@@ -87,7 +87,10 @@ pub(crate) fn acl(of: In<'_, ACL_vector>) -> Vec<Acl> {
     let text = |text: *mut c_char| Text::new(text).get();
     let convert = |one: &ACL| {
         let permissions = Permissions::from_bits(one.perms);
-        Some(Acl::new(permissions, text(one.id.scheme)?, text(one.id.id)?))
+        let scheme = text(one.id.scheme)?;
+        // The servers do not look at the id of this scheme.
+        let id = text(one.id.id).or((scheme == "auth").then_some(""))?;
+        Some(Acl::new(permissions, scheme, id))
     };
     of.get()
         .and_then(|list| In::new(list.data.cast_const()).array(list.count).ok())

@@ -181,6 +181,8 @@ static void watcher_can_be_taken_back(void) {
     check_rc(zoo_wexists(zh, "/back", hear, &gone, &stat), ZOK, "wexists");
     check_rc(zoo_aremove_watches(zh, "/back", ZWATCHTYPE_DATA, hear, &gone, 0, (void_completion_t *)on_void, NULL), ZOK, "aremove_watches");
     check(reaches(&completions, 1) && last_rc == ZOK, "rc %d", last_rc);
+    check_rc(zoo_remove_watches(zh, "/back", ZWATCHTYPE_ANY, hear, &gone, 0), ZNOWATCHER, "again");
+    check_rc(zoo_remove_all_watches(zh, "/back", ZWATCHTYPE_ANY, 0), ZOK, "the watch on the server");
     check_rc(zoo_remove_all_watches(zh, "/back", ZWATCHTYPE_ANY, 0), ZNOWATCHER, "none is left");
     check_rc(zoo_set(zh, "/back", "x", 1, -1), ZOK, "set");
     usleep(100000);
@@ -201,6 +203,81 @@ static void watcher_is_taken_back_locally_with_a_completion(void) {
     zookeeper_close(zh);
 }
 
+/* Returns after the callbacks of all that has happened. */
+static void settle(zhandle_t *zh) {
+    int before = completions;
+    check_rc(zoo_aexists(zh, "/", 0, on_stat, NULL), ZOK, "aexists");
+    check(reaches(&completions, before + 1), "no completion");
+}
+
+/* Keeps later callbacks waiting. */
+static volatile int may_go_on;
+static void keep_waiting(int rc, const struct Stat *stat, const void *data) {
+    (void)rc, (void)stat, (void)data;
+    check(reaches(&may_go_on, 1), "kept for ever");
+}
+
+static void ignore(int rc, const void *data) { (void)rc, (void)data; }
+
+static void removal_spares_the_watcher_of_a_later_call(void) {
+    zhandle_t *zh = open_handle();
+    struct heard one = {0}, all = {0};
+    create(zh, "/later-one", "");
+    create(zh, "/later-all", "");
+    check_rc(zoo_wexists(zh, "/later-one", hear, &one, NULL), ZOK, "wexists");
+    check_rc(zoo_wexists(zh, "/later-all", hear, &one, NULL), ZOK, "wexists");
+    check_rc(zoo_aexists(zh, "/", 0, keep_waiting, NULL), ZOK, "aexists");
+    check_rc(zoo_aremove_watches(zh, "/later-one", ZWATCHTYPE_DATA, hear, &one, 0, (void_completion_t *)ignore, NULL), ZOK, "aremove");
+    check_rc(zoo_aremove_all_watches(zh, "/later-all", ZWATCHTYPE_DATA, 0, (void_completion_t *)ignore, NULL), ZOK, "aremove_all");
+    check_rc(zoo_wexists(zh, "/later-one", hear, &one, NULL), ZOK, "wexists");
+    check_rc(zoo_wexists(zh, "/later-all", hear, &all, NULL), ZOK, "wexists");
+    may_go_on = 1;
+    check_rc(zoo_set(zh, "/later-one", "x", 1, -1), ZOK, "set");
+    check_rc(zoo_set(zh, "/later-all", "x", 1, -1), ZOK, "set");
+    settle(zh);
+    check(one.events == 1 && all.events == 1, "%d and %d events", one.events, all.events);
+    zookeeper_close(zh);
+}
+
+static void removed_watcher_is_not_told_of_an_event_that_was_due(void) {
+    zhandle_t *zh = open_handle();
+    struct heard heard = {0};
+    check_rc(zoo_aexists(zh, "/", 0, keep_waiting, NULL), ZOK, "aexists");
+    check_rc(zoo_wexists(zh, "/due", hear, &heard, NULL), ZNONODE, "wexists");
+    create(zh, "/due", "");
+    int rc = zoo_remove_watches(zh, "/due", ZWATCHTYPE_DATA, hear, &heard, 1);
+    may_go_on = 1;
+    settle(zh);
+    check(rc == ZOK && !heard.events, "rc %d, %d events", rc, heard.events);
+    zookeeper_close(zh);
+}
+
+static void close_does_not_report_the_deletion_of_its_nodes(void) {
+    zhandle_t *zh = open_handle();
+    struct heard heard = {0};
+    check_rc(zoo_create(zh, "/own", "", 0, &ZOO_OPEN_ACL_UNSAFE, ZOO_EPHEMERAL, NULL, 0), ZOK, "create");
+    check_rc(zoo_wexists(zh, "/own", hear, &heard, NULL), ZOK, "wexists");
+    zookeeper_close(zh);
+    check(!heard.events && !heard.states, "%d events, %d states", heard.events, heard.states);
+}
+
+static volatile int states_before_the_end;
+static void note_end(zhandle_t *zh, int type, int now, const char *path, void *heard) {
+    if (now == ZOO_AUTH_FAILED_STATE) states_before_the_end = ((struct heard *)heard)->states, completions++;
+    on_session(zh, type, now, path, NULL);
+}
+
+static void session_watcher_is_told_last(void) {
+    struct heard heard = {0};
+    zhandle_t *zh = zookeeper_init(host, note_end, 10000, NULL, &heard, 0);
+    check(zh && reaches(&connections, 1), "not connected");
+    check_rc(zoo_wexists(zh, "/last", hear, &heard, NULL), ZNONODE, "wexists");
+    check_rc(zoo_add_auth(zh, "unknown", "x", 1, NULL, NULL), ZOK, "add_auth");
+    check(reaches(&completions, 1), "the session has not ended");
+    check(states_before_the_end == 1, "the node's watcher was told %d times before", states_before_the_end);
+    zookeeper_close(zh);
+}
+
 static const struct named cases[] = {
     CASE(watcher_is_told_once_however_often_it_was_set),
     CASE(watcher_that_is_set_again_is_told_again),
@@ -211,6 +288,10 @@ static const struct named cases[] = {
     CASE(previous_watcher_can_be_called_even_if_there_was_none),
     CASE(watcher_can_be_taken_back),
     CASE(watcher_is_taken_back_locally_with_a_completion),
+    CASE(removal_spares_the_watcher_of_a_later_call),
+    CASE(removed_watcher_is_not_told_of_an_event_that_was_due),
+    CASE(close_does_not_report_the_deletion_of_its_nodes),
+    CASE(session_watcher_is_told_last),
     {0},
 };
 

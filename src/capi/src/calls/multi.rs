@@ -194,7 +194,7 @@ fn transaction<'a>(
 
 /// Writes the results. If the transaction was refused, the operation that caused it has its code,
 /// the ones before it `ZOK`, and the ones after it `ZRUNTIMEINCONSISTENCY`. None of them was
-/// applied.
+/// applied, and no result points to a path or a `Stat`.
 fn fill(
     handle: &Handle,
     places: Vec<Place>,
@@ -222,7 +222,8 @@ fn fill(
             (Err(code), _) => *code,
         };
         let Place { result, path, room, stat } = place;
-        result.put(OperationResult { code, value: path, len: room, stat });
+        let (value, stat) = if reply.is_ok() { (path, stat) } else { (Out::NONE, Out::NONE) };
+        result.put(OperationResult { code, value, len: room, stat });
     }
     reply.map(drop)
 }
@@ -245,7 +246,7 @@ extern "C" fn zoo_multi<'a>(
         let handle = zh.open()?;
         let (transaction, places) = transaction(count, operations, results)?;
         log(&handle, count);
-        let reply = handle.usable()?.call(transaction);
+        let reply = handle.call_raw(transaction)?;
         fill(&handle, places, reply)
     })
 }

@@ -4,7 +4,8 @@
 use std::ffi::c_int;
 use std::sync::Arc;
 
-use zookeeper_blocking::{WatchedEvent, op};
+use zookeeper_blocking::WatchedEvent;
+use zookeeper_blocking::op::{self, Operation};
 
 use super::log;
 use crate::arguments::{Context, Out, Text};
@@ -15,10 +16,10 @@ use crate::completions::{AclFn, Completion, DataFn, Result, StatFn, StringsFn, S
 use crate::handle::Handle;
 use crate::records::{ACL_vector, Stat, String_vector};
 use crate::tickets::Zh;
-use crate::watchers::{CHILDREN, DATA, WatcherFn};
+use crate::watchers::{CHILDREN, DATA, Registration, WatcherFn};
 
 /// A read that may set a watch.
-trait Read<'a>: Sized {
+trait Read<'a>: Operation + Sized {
     /// What the watch is on.
     const KIND: c_int;
     /// The asynchronous function.
@@ -53,31 +54,41 @@ reads! {
     GetChildrenWithStat CHILDREN "zoo_awget_children2_"
 }
 
-/// Returns the handle of a call, and its operation.
-fn read<'a, R: Read<'a>>(zh: Zh, path: Text<'a>, watch: Watch) -> Result<(Arc<Handle>, R)> {
+/// The handle of a call, its operation, and the watcher that it sets.
+type Prepared<R> = (Arc<Handle>, R, Option<Arc<Registration>>);
+
+fn read<'a, R: Read<'a>>(zh: Zh, path: Text<'a>, watch: Watch) -> Result<Prepared<R>> {
     let (handle, path) = (zh.open()?, path.required()?);
     log(&handle, R::FUNCTION, path);
-    let mut read = R::of(path);
-    if let Some(watcher) = watch.watcher(&handle) {
-        let armed = Armed::new(handle.clone(), path, R::KIND, watcher);
-        read = read.watch(move |event| armed.on_event(&event));
+    let Some(watcher) = watch.watcher(&handle) else { return Ok((handle, R::of(path), None)) };
+    let armed = Armed::new(handle.clone(), path, R::KIND, watcher);
+    let registration = armed.registration();
+    Ok((handle, R::of(path).watch(move |event| armed.on_event(&event)), Some(registration)))
+}
+
+/// Reads, and waits for the reply.
+fn call<'a, R: Read<'a>>(zh: Zh, path: Text<'a>, watch: Watch) -> Result<R::Reply> {
+    let (handle, read, registration) = read::<R>(zh, path, watch)?;
+    let reply = handle.call(read);
+    if let (Err(_), Some(registration)) = (&reply, registration) {
+        // The event thread, which takes it out of the table, may be busy.
+        registration.unset();
     }
-    Ok((handle, read))
+    reply
 }
 
 // Whether a node exists.
 
 fn exists(zh: Zh, path: Text<'_>, watch: Watch, stat: Out<Stat>) -> c_int {
     guard(|| {
-        let (handle, read) = read::<op::Exists<'_>>(zh, path, watch)?;
-        stat.put(handle.call(read)?.ok_or(ZNONODE)?.into());
+        stat.put(call::<op::Exists<'_>>(zh, path, watch)?.ok_or(ZNONODE)?.into());
         Ok(())
     })
 }
 
 fn exists_async(zh: Zh, path: Text<'_>, watch: Watch, done: Completion<StatFn>) -> c_int {
     guard(|| {
-        let (handle, read) = read::<op::Exists<'_>>(zh, path, watch)?;
+        let (handle, read, _) = read::<op::Exists<'_>>(zh, path, watch)?;
         handle.submit(read, move |found| done.run(found.and_then(|stat| stat.ok_or(ZNONODE))))
     })
 }
@@ -149,15 +160,14 @@ impl DataOut {
 fn get(zh: Zh, path: Text<'_>, watch: Watch, to: DataOut) -> c_int {
     guard(|| {
         to.room()?;
-        let (handle, read) = read::<op::GetDataOrNull<'_>>(zh, path, watch)?;
-        let (data, stat) = handle.call(read)?;
+        let (data, stat) = call::<op::GetDataOrNull<'_>>(zh, path, watch)?;
         to.put(data.as_deref(), stat)
     })
 }
 
 fn get_async(zh: Zh, path: Text<'_>, watch: Watch, done: Completion<DataFn>) -> c_int {
     guard(|| {
-        let (handle, read) = read::<op::GetDataOrNull<'_>>(zh, path, watch)?;
+        let (handle, read, _) = read::<op::GetDataOrNull<'_>>(zh, path, watch)?;
         handle.submit(read, move |found| done.run(found))
     })
 }
@@ -214,8 +224,7 @@ extern "C" fn zoo_awget(
 
 fn children(zh: Zh, path: Text<'_>, watch: Watch, names: Out<String_vector>) -> c_int {
     guard(|| {
-        let (handle, read) = read::<op::GetChildren<'_>>(zh, path, watch)?;
-        let found = handle.call(read)?;
+        let found = call::<op::GetChildren<'_>>(zh, path, watch)?;
         names.put_new(|| (&found).into());
         Ok(())
     })
@@ -223,7 +232,7 @@ fn children(zh: Zh, path: Text<'_>, watch: Watch, names: Out<String_vector>) -> 
 
 fn children_async(zh: Zh, path: Text<'_>, watch: Watch, done: Completion<StringsFn>) -> c_int {
     guard(|| {
-        let (handle, read) = read::<op::GetChildren<'_>>(zh, path, watch)?;
+        let (handle, read, _) = read::<op::GetChildren<'_>>(zh, path, watch)?;
         handle.submit(read, move |found| done.run(found))
     })
 }
@@ -282,8 +291,7 @@ fn children2(
     stat: Out<Stat>,
 ) -> c_int {
     guard(|| {
-        let (handle, read) = read::<op::GetChildrenWithStat<'_>>(zh, path, watch)?;
-        let (found, of) = handle.call(read)?;
+        let (found, of) = call::<op::GetChildrenWithStat<'_>>(zh, path, watch)?;
         names.put_new(|| (&found).into());
         stat.put(of.into());
         Ok(())
@@ -292,7 +300,7 @@ fn children2(
 
 fn children2_async(zh: Zh, path: Text<'_>, watch: Watch, done: Completion<StringsStatFn>) -> c_int {
     guard(|| {
-        let (handle, read) = read::<op::GetChildrenWithStat<'_>>(zh, path, watch)?;
+        let (handle, read, _) = read::<op::GetChildrenWithStat<'_>>(zh, path, watch)?;
         handle.submit(read, move |found| done.run(found))
     })
 }

@@ -1,9 +1,10 @@
 //! Removing watchers.
 //!
-//! A server knows paths, not watchers. So the watches of a path are removed there with its last
-//! watcher; before that, the server is only asked whether it has them.
+//! A removal affects the watchers of the calls that were made before it.
+//!
+//! A server knows paths, not watchers. So it removes its watches only for the functions that remove
+//! all watchers. For the others, it is asked whether it has them.
 
-use std::borrow::Cow;
 use std::ffi::c_int;
 use std::sync::Arc;
 
@@ -15,57 +16,96 @@ use crate::codes::{ZBADARGUMENTS, ZNOWATCHER};
 use crate::completions::{Completion, Result, VoidFn};
 use crate::handle::Handle;
 use crate::tickets::Zh;
-use crate::watchers::{CHILDREN, DATA, Watcher, WatcherFn};
+use crate::watchers::{CHILDREN, DATA, Registration, Watcher, WatcherFn};
+
+/// What a program wants to have removed.
+#[derive(Clone, Copy)]
+enum Target {
+    /// All watchers, and the watches on the server.
+    All,
+    /// One watcher. As in Apache's library, one without a function stands for all watchers.
+    Watcher(Watcher),
+}
+
+/// What a removal needs of the server.
+enum Request {
+    Nothing,
+    Check(WatcherType),
+    Remove(WatcherType),
+}
 
 /// The watchers to remove.
-struct Removal<'a> {
+struct Removal {
     handle: Arc<Handle>,
-    path: Cow<'a, str>,
-    kind: c_int,
-    /// `None` stands for all.
-    watcher: Option<Watcher>,
+    path: String,
+    registrations: Vec<Arc<Registration>>,
 }
 
-impl<'a> Removal<'a> {
-    fn new(zh: Zh, path: Text<'a>, kind: c_int, watcher: Option<Watcher>) -> Result<Self> {
+impl Removal {
+    /// `local` is not 0 if the watchers are to be removed even if no server can be reached.
+    fn new(
+        zh: Zh,
+        path: Text<'_>,
+        kind: c_int,
+        target: Target,
+        local: c_int,
+    ) -> Result<(Self, Request)> {
         let (handle, path) = (zh.open()?, path.required()?);
-        if !handle.watchers.has(path, kind, watcher) {
+        // Checks the path, for which there may be no request.
+        handle.client()?.with_chroot(path).map_err(|_| ZBADARGUMENTS)?;
+        if local == 0 {
+            handle.usable()?;
+        }
+        let of = watcher_type(kind).ok_or(ZNOWATCHER)?;
+        let watcher = match target {
+            Target::Watcher(watcher) if watcher.call.is_some() => Some(watcher),
+            _ => None,
+        };
+        let registrations = handle.watchers.find(path, kind, watcher);
+        if watcher.is_some() && registrations.is_empty() {
             return Err(ZNOWATCHER);
         }
-        Ok(Self { handle, path: path.into(), kind, watcher })
+        let request = match target {
+            _ if local != 0 => Request::Nothing,
+            Target::All => Request::Remove(of),
+            Target::Watcher(_) => Request::Check(of),
+        };
+        Ok((Self { handle, path: path.into(), registrations }, request))
     }
 
-    /// Whether no other watcher needs the watches on the server.
-    fn is_last(&self) -> bool {
-        !self.handle.watchers.has_others(&self.path, self.kind, self.watcher)
-    }
-
-    fn finish(&self) {
-        self.handle.watchers.remove(&self.path, self.kind, self.watcher);
+    fn finish(self) {
+        for registration in &self.registrations {
+            registration.unset();
+        }
+        let Ok(client) = self.handle.usable() else { return };
+        for (kind, of) in [(CHILDREN, WatcherType::Children), (DATA, WatcherType::Data)] {
+            // The client would keep their watches, and set them on each new connection. After an
+            // error it does so until the node changes.
+            let discard = || drop(client.remove_watches_local(&self.path, of));
+            self.handle.watchers.if_all_unset(&self.path, kind, discard);
+        }
     }
 }
 
-fn watcher_type(kind: c_int) -> Result<WatcherType> {
+fn watcher_type(kind: c_int) -> Option<WatcherType> {
     match kind {
-        CHILDREN => Ok(WatcherType::Children),
-        DATA => Ok(WatcherType::Data),
-        ANY => Ok(WatcherType::Any),
-        _ => Err(ZBADARGUMENTS),
+        CHILDREN => Some(WatcherType::Children),
+        DATA => Some(WatcherType::Data),
+        ANY => Some(WatcherType::Any),
+        _ => None,
     }
 }
 
 const ANY: c_int = CHILDREN | DATA;
 
-/// `local` is not 0 if the watchers are to be removed even if no server can be reached.
-fn remove(zh: Zh, path: Text<'_>, kind: c_int, watcher: Option<Watcher>, local: c_int) -> c_int {
+fn remove(zh: Zh, path: Text<'_>, kind: c_int, target: Target, local: c_int) -> c_int {
     guard(|| {
-        let of = watcher_type(kind)?;
-        let removal = Removal::new(zh, path, kind, watcher)?;
-        let path = &*removal.path;
-        if local == 0 && removal.is_last() {
-            removal.handle.call(op::RemoveWatches::new(path, of))?;
-        } else if local == 0 {
-            is_set(removal.handle.call(op::CheckWatches::new(path, of))?)?;
+        let (removal, request) = Removal::new(zh, path, kind, target, local)?;
+        let (handle, path) = (&removal.handle, path.required()?);
+        match request {
+            Request::Nothing => {}
+            Request::Check(of) => is_set(handle.call(op::CheckWatches::new(path, of))?)?,
+            Request::Remove(of) => handle.call(op::RemoveWatches::new(path, of))?,
         }
         removal.finish();
         Ok(())
@@ -76,33 +116,27 @@ fn remove_async(
     zh: Zh,
     path: Text<'_>,
     kind: c_int,
-    watcher: Option<Watcher>,
+    target: Target,
     local: c_int,
     done: Completion<VoidFn>,
 ) -> c_int {
     guard(|| {
-        let of = watcher_type(kind)?;
-        let removal = Removal::new(zh, path, kind, watcher)?;
-        let handle = removal.handle.clone();
-        if local != 0 {
-            removal.finish();
-            // Nothing is sent for an empty list. Its result comes on the event thread.
-            return handle.submit(op::MultiRead::new(), move |_| done.run(Ok(())));
-        }
-        let is_last = removal.is_last();
-        let path = removal.path.clone();
-        let removal = Removal { path: path.to_string().into(), ..removal };
-        let finish = move |result: Result| {
-            if result.is_ok() {
-                removal.finish();
-            }
-            done.run(result);
+        let (removal, request) = Removal::new(zh, path, kind, target, local)?;
+        let (handle, path) = (removal.handle.clone(), path.required()?);
+        let finish = move |removal: Removal, result: Result| {
+            done.run(result.map(|()| removal.finish()));
         };
-        if is_last {
-            handle.submit(op::RemoveWatches::new(path, of), finish)
-        } else {
-            let finish = move |found: Result<bool>| finish(found.and_then(is_set));
-            handle.submit(op::CheckWatches::new(path, of), finish)
+        match request {
+            Request::Nothing => {
+                removal.finish();
+                // Nothing is sent for an empty list. Its result comes on the event thread.
+                handle.submit(op::MultiRead::new(), move |_| done.run(Ok(())))
+            }
+            Request::Check(of) => handle.submit(op::CheckWatches::new(path, of), move |found| {
+                finish(removal, found.and_then(is_set));
+            }),
+            Request::Remove(of) => handle
+                .submit(op::RemoveWatches::new(path, of), move |result| finish(removal, result)),
         }
     })
 }
@@ -120,12 +154,12 @@ extern "C" fn zoo_remove_watches(
     context: Context,
     local: c_int,
 ) -> c_int {
-    remove(zh, path, kind, one(watcher, context), local)
+    remove(zh, path, kind, Target::Watcher(Watcher { call: watcher, context }), local)
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_remove_all_watches(zh: Zh, path: Text<'_>, kind: c_int, local: c_int) -> c_int {
-    remove(zh, path, kind, None, local)
+    remove(zh, path, kind, Target::All, local)
 }
 
 #[unsafe(no_mangle)]
@@ -140,7 +174,7 @@ extern "C" fn zoo_aremove_watches(
     data: Context,
 ) -> c_int {
     let done = Completion::new(done, data);
-    remove_async(zh, path, kind, one(watcher, context), local, done)
+    remove_async(zh, path, kind, Target::Watcher(Watcher { call: watcher, context }), local, done)
 }
 
 #[unsafe(no_mangle)]
@@ -152,10 +186,5 @@ extern "C" fn zoo_aremove_all_watches(
     done: Option<VoidFn>,
     data: Context,
 ) -> c_int {
-    remove_async(zh, path, kind, None, local, Completion::new(done, data))
-}
-
-/// A null function stands for all watchers, as it does in Apache's library.
-fn one(call: Option<WatcherFn>, context: Context) -> Option<Watcher> {
-    call.is_some().then_some(Watcher { call, context })
+    remove_async(zh, path, kind, Target::All, local, Completion::new(done, data))
 }
