@@ -1,0 +1,118 @@
+/* The proxy between the handle under test and the server. It loses messages and cuts connections. */
+#include <arpa/inet.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+
+/* The path of the last request before a cut. The reply to a `sync` repeats it. */
+#define LAST_PATH "/the-last-request"
+
+enum loss { NOTHING, REPLIES, REQUESTS };
+
+/* Credentials and their replies always pass. */
+static _Atomic enum loss loses;
+/* Posted when the last request, or the reply to it, has been lost. */
+static sem_t last_is_lost;
+
+struct frame {
+    size_t len;
+    char bytes[8192];
+};
+
+static int listener, to_client, to_server;
+static struct frame handshake;
+static pthread_t pumps[2];
+
+static int read_frame(int from, struct frame *frame) {
+    uint32_t len;
+    if (recv(from, &len, 4, MSG_WAITALL) != 4) return 0;
+    memcpy(frame->bytes, &len, 4);
+    len = ntohl(len);
+    check(len >= 4 && len <= sizeof frame->bytes - 4, "a frame of %u bytes", len);
+    frame->len = len + 4;
+    return recv(from, frame->bytes + 4, len, MSG_WAITALL) == (ssize_t)len;
+}
+
+/* The pump of the other direction notices a closed socket. */
+static void write_frame(int to, const struct frame *frame) { send(to, frame->bytes, frame->len, MSG_NOSIGNAL); }
+
+static int prepared(int connection) {
+    struct timeval patience = {.tv_sec = PATIENCE_S};
+    check(connection >= 0, "no socket: %s", strerror(errno));
+    setsockopt(connection, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+    setsockopt(connection, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+    return connection;
+}
+
+static struct sockaddr_in loopback(int port) {
+    return (struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+}
+
+/* Returns a connection to the server, on which the client's handshake has been sent. */
+static int greet_server(void) {
+    struct sockaddr_in server = loopback(atoi(strrchr(host, ':') + 1));
+    int connection = prepared(socket(AF_INET, SOCK_STREAM, 0));
+    check(!connect(connection, (void *)&server, sizeof server), "no server: %s", strerror(errno));
+    write_frame(connection, &handshake);
+    return connection;
+}
+
+static void *pump(void *source) {
+    int is_request = source == &to_client;
+    int from = is_request ? to_client : to_server, to = is_request ? to_server : to_client;
+    struct frame frame;
+    while (read_frame(from, &frame)) {
+        int is_auth = !memcmp(frame.bytes + 4, "\xff\xff\xff\xfc", 4);
+        if (is_auth || loses == NOTHING || (loses == REPLIES && is_request)) write_frame(to, &frame);
+        else if (memmem(frame.bytes, frame.len, LAST_PATH, strlen(LAST_PATH))) sem_post(&last_is_lost);
+    }
+    shutdown(to, SHUT_WR);
+    return NULL;
+}
+
+/* Returns the port of the proxy. */
+static int proxy_listen(void) {
+    struct sockaddr_in address = loopback(0);
+    socklen_t len = sizeof address;
+    listener = prepared(socket(AF_INET, SOCK_STREAM, 0));
+    check(!bind(listener, (void *)&address, len) && !listen(listener, 8), "no port: %s", strerror(errno));
+    getsockname(listener, (void *)&address, &len);
+    return ntohs(address.sin_port);
+}
+
+/* Waits for the client's next handshake, and keeps it. */
+static void proxy_accept(void) {
+    to_client = prepared(accept(listener, NULL, NULL));
+    check(read_frame(to_client, &handshake), "no handshake");
+}
+
+/* Ends the session of that handshake, from a connection of its own. */
+static void proxy_expire(void) {
+    static const struct frame close_session = {12, "\0\0\0\x08\0\0\0\x01\xff\xff\xff\xf5"};
+    struct frame reply;
+    int connection = greet_server();
+    check(read_frame(connection, &reply), "the session was not continued");
+    write_frame(connection, &close_session);
+    check(read_frame(connection, &reply), "the session was not closed");
+    close(connection);
+}
+
+/* Passes the handshake on, and all that follows. */
+static void proxy_connect(void) {
+    loses = NOTHING;
+    to_server = greet_server();
+    pthread_create(&pumps[0], NULL, pump, &to_client);
+    pthread_create(&pumps[1], NULL, pump, &to_server);
+}
+
+/* Waits until both sides have closed the connection. */
+static void proxy_await_end(void) {
+    pthread_join(pumps[0], NULL);
+    pthread_join(pumps[1], NULL);
+    close(to_client);
+    close(to_server);
+}
+
+static void proxy_cut(void) {
+    shutdown(to_client, SHUT_RDWR);
+    proxy_await_end();
+}
