@@ -177,7 +177,7 @@ struct LastCallback(Arc<Handle>);
 
 impl Drop for LastCallback {
     fn drop(&mut self) {
-        self.0.release();
+        self.0.on_last_callback();
     }
 }
 
