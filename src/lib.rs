@@ -230,7 +230,11 @@ pub mod path;
 mod proto;
 pub mod recipes;
 mod secret;
+#[cfg(feature = "testing")]
+mod server;
 mod session;
+#[cfg(feature = "testing")]
+pub mod testing;
 // Public only for `zkctl`. No stability is promised.
 #[doc(hidden)]
 pub mod text;

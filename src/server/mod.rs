@@ -1,0 +1,1 @@
+//! A ZooKeeper ensemble without sockets, threads or a clock.

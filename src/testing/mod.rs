@@ -1,0 +1,1 @@
+//! A ZooKeeper server in the process, for tests and development.

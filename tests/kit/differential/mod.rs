@@ -1,0 +1,1 @@
+//! Compares the server of the feature `testing` with Apache's.
