@@ -78,7 +78,7 @@ impl ConnectResponse {
         })
     }
 
-    #[cfg(any(test, feature = "_fuzz"))]
+    #[cfg(any(test, feature = "_fuzz", feature = "testing"))]
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let mut w = Writer::new(out);
         w.i32(PROTOCOL_VERSION);

@@ -63,7 +63,7 @@ impl<'a> WatcherEvent<'a> {
         Ok(Self { kind: r.i32()?, state: r.i32()?, path: r.text()? })
     }
 
-    #[cfg(any(test, feature = "_fuzz"))]
+    #[cfg(any(test, feature = "_fuzz", feature = "testing"))]
     pub(crate) fn encode(&self, w: &mut Writer<'_>) {
         w.i32(self.kind);
         w.i32(self.state);

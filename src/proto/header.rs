@@ -39,7 +39,7 @@ impl ReplyHeader {
         Ok(Self { xid: r.i32()?, zxid: r.i64()?, err: r.i32()? })
     }
 
-    #[cfg(any(test, feature = "_fuzz"))]
+    #[cfg(any(test, feature = "_fuzz", feature = "testing"))]
     pub(crate) fn encode(&self, w: &mut Writer<'_>) {
         w.i32(self.xid);
         w.i64(self.zxid);

@@ -1,0 +1,172 @@
+//! Who a connection is, and what ACLs allow it.
+
+use std::collections::HashSet;
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use super::settings::{Release, Settings};
+use crate::proto::acl::{Acl, Permissions};
+use crate::proto::code::Code;
+
+const MAX_IDENTITIES: usize = 1000;
+
+pub(super) struct Identities {
+    address: IpAddr,
+    /// Ids of the form `user:hash`.
+    digests: Vec<String>,
+    is_super: bool,
+}
+
+impl Identities {
+    pub(super) fn new(address: IpAddr) -> Self {
+        Self { address: address.to_canonical(), digests: Vec::new(), is_super: false }
+    }
+
+    /// Answers an auth packet. Any password is accepted: a wrong one is just another identity.
+    pub(super) fn add(
+        &mut self,
+        scheme: &str,
+        credentials: Option<&[u8]>,
+        settings: &Settings,
+    ) -> Result<(), Code> {
+        let text = match (scheme, credentials) {
+            ("ip", _) => return Ok(()),
+            ("digest", Some(credentials)) => String::from_utf8_lossy(credentials),
+            _ => return Err(Code::AuthFailed),
+        };
+        let hash = STANDARD.encode(sha1_smol::Sha1::from(text.as_bytes()).digest().bytes());
+        let id = format!("{}:{hash}", user(&text));
+        if !self.digests.contains(&id) {
+            if self.digests.len() >= MAX_IDENTITIES {
+                return Err(Code::AuthFailed);
+            }
+            let super_id = settings.super_digest.as_ref();
+            self.is_super |= super_id.is_some_and(|secret| secret.expose() == id.as_bytes());
+            self.digests.push(id);
+        }
+        Ok(())
+    }
+
+    /// The schemes and users, for whoAmI.
+    pub(super) fn list(&self) -> Vec<(&'static str, String)> {
+        let mut list = vec![("ip", java_address(self.address))];
+        list.extend(self.is_super.then(|| ("super", String::new())));
+        list.extend(self.digests.iter().map(|id| ("digest", user(id).to_owned())));
+        list
+    }
+
+    /// Succeeds if the ACL grants any one of the permissions.
+    pub(super) fn check(&self, acl: &[Acl], any_of: Permissions) -> Result<(), Code> {
+        let grants = |entry: &Acl| entry.permissions.bits() & any_of.bits() != 0 && self.is(entry);
+        if self.is_super || acl.iter().any(grants) { Ok(()) } else { Err(Code::NoAuth) }
+    }
+
+    fn is(&self, entry: &Acl) -> bool {
+        match entry.scheme.as_str() {
+            "world" => true,
+            "digest" => self.digests.contains(&entry.id),
+            "ip" => Network::parse(&entry.id).is_some_and(|network| network.contains(self.address)),
+            _ => false,
+        }
+    }
+
+    /// Turns the ACL of a request into the one that is stored. Its bytes are taken from `room`,
+    /// because one entry of the scheme `auth` becomes one for each identity.
+    pub(super) fn resolve(
+        &self,
+        requested: &[Acl],
+        release: Release,
+        room: &mut usize,
+    ) -> Result<Arc<[Acl]>, Code> {
+        let mut seen = HashSet::new();
+        let mut acl = Vec::new();
+        for entry in requested.iter().filter(|entry| requested.len() == 1 || seen.insert(*entry)) {
+            let mut push = |scheme: &str, id: &str| {
+                *room = room.checked_sub(12 + scheme.len() + id.len()).ok_or(Code::InvalidAcl)?;
+                acl.push(Acl::new(entry.permissions, scheme, id));
+                Ok(())
+            };
+            if entry.scheme == "auth" && !self.digests.is_empty() {
+                self.digests.iter().try_for_each(|id| push("digest", id))?;
+            } else if is_valid(entry, release) {
+                push(&entry.scheme, &entry.id)?;
+            } else {
+                return Err(Code::InvalidAcl);
+            }
+        }
+        if acl.is_empty() { Err(Code::InvalidAcl) } else { Ok(acl.into()) }
+    }
+}
+
+/// Leaves out the hashes of passwords.
+impl fmt::Debug for Identities {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.list()).finish()
+    }
+}
+
+/// What getACL shows to a client that lacks the permission ADMIN.
+pub(super) fn without_hash(entry: &Acl) -> Acl {
+    match entry.scheme.as_str() {
+        "digest" => Acl::new(entry.permissions, "digest", format!("{}:x", user(&entry.id))),
+        _ => entry.clone(),
+    }
+}
+
+/// Java does not shorten the zeros of an IPv6 address.
+pub(super) fn java_address(address: IpAddr) -> String {
+    match address.to_canonical() {
+        IpAddr::V4(address) => address.to_string(),
+        IpAddr::V6(address) => address.segments().map(|part| format!("{part:x}")).join(":"),
+    }
+}
+
+fn user(id: &str) -> &str {
+    id.split_once(':').map_or(id, |(user, _)| user)
+}
+
+fn is_valid(entry: &Acl, release: Release) -> bool {
+    match entry.scheme.as_str() {
+        "world" => entry.id == "anyone",
+        // Apache's server ignores colons at the end.
+        "digest" => entry.id.trim_end_matches(':').split(':').count() == 2,
+        "ip" => Network::parse(&entry.id)
+            .is_some_and(|network| network.address.is_ipv4() || release >= Release::V3_9),
+        _ => false,
+    }
+}
+
+/// An id of the scheme `ip`: an address, and optionally the length of a prefix.
+struct Network {
+    address: IpAddr,
+    /// How many bits at the end may differ.
+    free_bits: u32,
+}
+
+impl Network {
+    fn parse(id: &str) -> Option<Self> {
+        let (address, prefix) = id.split_once('/').map_or((id, None), |(a, b)| (a, Some(b)));
+        let (address, bits): (IpAddr, u32) = if address.contains('.') {
+            // Unlike the parser of std, Apache's accepts leading zeros.
+            let octets: Option<Vec<u8>> = address.split('.').map(|n| n.parse().ok()).collect();
+            (Ipv4Addr::from(<[u8; 4]>::try_from(octets?).ok()?).into(), 32)
+        } else {
+            (IpAddr::V6(address.parse().ok()?), 128)
+        };
+        let prefix = prefix.map_or(Some(bits), |prefix| prefix.parse().ok())?;
+        Some(Self { address, free_bits: bits.checked_sub(prefix)? })
+    }
+
+    fn contains(&self, address: IpAddr) -> bool {
+        let differing = match (self.address, address) {
+            (IpAddr::V4(ours), IpAddr::V4(theirs)) => u128::from(ours.to_bits() ^ theirs.to_bits()),
+            (IpAddr::V6(ours), IpAddr::V6(theirs)) => ours.to_bits() ^ theirs.to_bits(),
+            _ => return false,
+        };
+        differing.checked_shr(self.free_bits).unwrap_or(0) == 0
+    }
+}

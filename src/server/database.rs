@@ -1,0 +1,330 @@
+//! The nodes and sessions at one position of the log.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::settings::{Release, Settings, millis};
+use super::transaction::{Change, NodeKind, Transaction};
+use super::watches::{Event, Trigger};
+use crate::path;
+use crate::proto::acl::Acl;
+use crate::proto::jute::length;
+use crate::proto::stat::Stat;
+use crate::secret::Secret;
+
+/// The nodes that cannot be deleted, parents first.
+pub(super) const RESERVED: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", CONFIG];
+const CONFIG: &str = "/zookeeper/config";
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Database {
+    pub(super) zxid: i64,
+    /// Never iterated, because its order is not decided by the seed.
+    nodes: HashMap<Arc<str>, Box<Node>>,
+    pub(super) sessions: BTreeMap<i64, Session>,
+    /// The containers and TTL nodes.
+    sweepable: BTreeSet<Arc<str>>,
+    /// The bytes of all paths and data.
+    size: usize,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Node {
+    pub(super) data: Option<Arc<[u8]>>,
+    pub(super) acl: Arc<[Acl]>,
+    pub(super) kind: NodeKind,
+    pub(super) czxid: i64,
+    pub(super) mzxid: i64,
+    pub(super) pzxid: i64,
+    pub(super) ctime_ms: i64,
+    pub(super) mtime_ms: i64,
+    pub(super) version: i32,
+    pub(super) aversion: i32,
+    /// How many children were ever created, which is the number of the next sequential one.
+    pub(super) sequence: i32,
+    /// Whole paths, which share their memory with the keys of the nodes.
+    pub(super) children: BTreeSet<Arc<str>>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Session {
+    /// The timeout that it was created with.
+    pub(super) timeout: Duration,
+    pub(super) password: Secret,
+    pub(super) ephemerals: BTreeSet<Arc<str>>,
+}
+
+/// What follows from a transaction.
+#[derive(Debug, Default)]
+pub(super) struct Applied {
+    /// For each change, the stat of its node just after it, if there is one.
+    pub(super) stats: Vec<Stat>,
+    pub(super) triggers: Vec<Trigger>,
+}
+
+/// Why a change does not fit the database. Only damaged files hold such changes.
+pub(super) type Misfit = &'static str;
+
+impl Node {
+    fn new(data: Option<Arc<[u8]>>, acl: Arc<[Acl]>, kind: NodeKind, zxid: i64, time: i64) -> Self {
+        Self {
+            data,
+            acl,
+            kind,
+            czxid: zxid,
+            mzxid: zxid,
+            pzxid: zxid,
+            ctime_ms: time,
+            mtime_ms: time,
+            version: 0,
+            aversion: 0,
+            sequence: 0,
+            children: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn stat(&self) -> Stat {
+        let num_children = length(self.children.len());
+        Stat {
+            czxid: self.czxid,
+            mzxid: self.mzxid,
+            pzxid: self.pzxid,
+            ctime_ms: self.ctime_ms,
+            mtime_ms: self.mtime_ms,
+            version: self.version,
+            // The creates and the deletes, which are the creates of children that are gone.
+            cversion: self.sequence.wrapping_mul(2).wrapping_sub(num_children),
+            aversion: self.aversion,
+            ephemeral_owner: if let NodeKind::Ephemeral(owner) = self.kind { owner } else { 0 },
+            data_length: length(self.data_len()),
+            num_children,
+        }
+    }
+
+    pub(super) fn child_names(&self) -> impl Iterator<Item = &str> {
+        self.children.iter().map(|child| path::name(child))
+    }
+
+    fn data_len(&self) -> usize {
+        self.data.as_ref().map_or(0, |data| data.len())
+    }
+}
+
+impl Database {
+    /// The database of a server that was just installed.
+    pub(super) fn new(settings: &Settings) -> Self {
+        let mut database = Self::default();
+        for path in RESERVED {
+            let acl = if path == CONFIG { Acl::read_open() } else { Acl::open() };
+            let mut node = Node::new(Some([].into()), [acl].into(), NodeKind::Persistent, 0, 0);
+            node.aversion = if path == CONFIG { -1 } else { 0 };
+            if path != CONFIG || settings.release > Release::V3_4 {
+                // Parents come first, so each one fits.
+                let _ = database.insert(path, node);
+            }
+        }
+        database.publish_membership(settings);
+        database
+    }
+
+    pub(super) fn publish_membership(&mut self, settings: &Settings) {
+        // 3.4 has no such node.
+        let _ = self.replace_data(CONFIG, Some(settings.membership().as_bytes().into()));
+    }
+
+    /// As on Apache's server, the empty path is another name of the root.
+    pub(super) fn node(&self, path: &str) -> Option<&Node> {
+        self.nodes.get(if path.is_empty() { "/" } else { path }).map(|node| &**node)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.nodes.len()
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.size
+    }
+
+    /// The node and all below it, parents first.
+    pub(super) fn walk<'a>(&'a self, top: &'a str) -> impl Iterator<Item = (&'a str, &'a Node)> {
+        let mut upcoming = vec![top];
+        std::iter::from_fn(move || {
+            let path = upcoming.pop()?;
+            let node = self.node(path)?;
+            upcoming.extend(node.children.iter().rev().map(|child| &**child));
+            Some((path, node))
+        })
+    }
+
+    pub(super) fn has_sweepable(&self) -> bool {
+        !self.sweepable.is_empty()
+    }
+
+    /// The nodes that a sweep at this time deletes.
+    pub(super) fn due_for_sweep(&self, time_ms: i64) -> Vec<String> {
+        let is_due = |node: &Node| match node.kind {
+            _ if !node.children.is_empty() => false,
+            NodeKind::Ttl(ttl) => time_ms.saturating_sub(node.mtime_ms) > millis(ttl),
+            _ => node.sequence > 0,
+        };
+        let due = self.sweepable.iter().filter(|path| self.node(path).is_some_and(is_due));
+        due.map(|path| path.to_string()).collect()
+    }
+
+    pub(super) fn apply(&mut self, transaction: &Transaction) -> Result<Applied, Misfit> {
+        self.zxid = transaction.zxid;
+        let mut applied = Applied::default();
+        for change in &transaction.changes {
+            let stat = self.change(change, transaction.time_ms, &mut applied.triggers)?;
+            applied.stats.push(stat.unwrap_or_default());
+        }
+        Ok(applied)
+    }
+
+    fn change(
+        &mut self,
+        change: &Change,
+        time_ms: i64,
+        triggers: &mut Vec<Trigger>,
+    ) -> Result<Option<Stat>, Misfit> {
+        let zxid = self.zxid;
+        let mut trigger = |event, path: &str, node: &Node| {
+            triggers.push(Trigger { event, path: path.to_owned(), acl: Arc::clone(&node.acl) });
+        };
+        match change {
+            Change::Create { path, data, acl, kind } => {
+                let node = Node::new(data.clone(), Arc::clone(acl), *kind, zxid, time_ms);
+                let stat = node.stat();
+                trigger(Event::Created, path, &node);
+                self.insert(path, node)?;
+                let (parent_path, parent) = self.parent_mut(path)?;
+                // At the end of the numbers, Apache's counter sticks, and the pzxid with it.
+                if let Some(next) = parent.sequence.checked_add(1) {
+                    (parent.sequence, parent.pzxid) = (next, zxid);
+                }
+                trigger(Event::ChildrenChanged, parent_path, parent);
+                return Ok(Some(stat));
+            }
+            Change::Delete { path } => {
+                trigger(Event::Deleted, path, &*self.remove(path)?);
+                let (parent_path, parent) = self.parent_mut(path)?;
+                parent.pzxid = zxid;
+                trigger(Event::ChildrenChanged, parent_path, parent);
+            }
+            Change::SetData { path, data } => {
+                let node = self.replace_data(path, data.clone())?;
+                (node.mzxid, node.mtime_ms) = (zxid, time_ms);
+                node.version = node.version.wrapping_add(1);
+                trigger(Event::DataChanged, path, node);
+                return Ok(Some(node.stat()));
+            }
+            Change::SetAcl { path, acl } => {
+                let node = self.node_mut(path)?;
+                node.acl = Arc::clone(acl);
+                node.aversion = node.aversion.wrapping_add(1);
+                return Ok(Some(node.stat()));
+            }
+            Change::SetSequence { path, next } => self.node_mut(path)?.sequence = *next,
+            Change::OpenSession { id, timeout, password } => {
+                self.open_session(*id, *timeout, password.clone())?;
+            }
+            Change::CloseSession { id } => {
+                if self.sessions.remove(id).is_some_and(|session| !session.ephemerals.is_empty()) {
+                    return Err("a session ends before its nodes");
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) fn open_session(
+        &mut self,
+        id: i64,
+        timeout: Duration,
+        password: Secret,
+    ) -> Result<(), Misfit> {
+        let session = Session { timeout, password, ephemerals: BTreeSet::new() };
+        self.sessions.insert(id, session).map_or(Ok(()), |_| Err("a session begins twice"))
+    }
+
+    /// Adds a node, and leaves the counters of its parent as they are.
+    pub(super) fn insert(&mut self, path: &str, mut node: Node) -> Result<(), Misfit> {
+        if path::validate(path).is_err() || self.nodes.contains_key(path) {
+            return Err("a new node has an invalid path, or exists already");
+        }
+        let key = Arc::<str>::from(path);
+        if path != "/" {
+            let (_, parent) = self.parent_mut(path)?;
+            if matches!(parent.kind, NodeKind::Ephemeral(_)) {
+                return Err("an ephemeral node has a child");
+            }
+            parent.children.insert(Arc::clone(&key));
+            // Most nodes have the ACL of their parent, and need no memory for it.
+            if parent.acl == node.acl {
+                node.acl = Arc::clone(&parent.acl);
+            }
+        }
+        if let Some(index) = self.index_of(node.kind)? {
+            if RESERVED.contains(&path) {
+                return Err("a reserved node is not persistent");
+            }
+            index.insert(Arc::clone(&key));
+        }
+        self.size += path.len() + node.data_len();
+        self.nodes.insert(key, Box::new(node));
+        Ok(())
+    }
+
+    fn remove(&mut self, path: &str) -> Result<Box<Node>, Misfit> {
+        let node = self.nodes.remove(path).ok_or(NO_NODE)?;
+        if !node.children.is_empty() || RESERVED.contains(&path) {
+            return Err("a deleted node has children, or is reserved");
+        }
+        self.parent_mut(path)?.1.children.remove(path);
+        if let Some(index) = self.index_of(node.kind)? {
+            index.remove(path);
+        }
+        self.size -= path.len() + node.data_len();
+        Ok(node)
+    }
+
+    fn replace_data(&mut self, path: &str, data: Option<Arc<[u8]>>) -> Result<&mut Node, Misfit> {
+        let node = self.nodes.get_mut(path).ok_or(NO_NODE)?;
+        self.size -= node.data_len();
+        node.data = data;
+        self.size += node.data_len();
+        Ok(node)
+    }
+
+    /// The set that lists the nodes of this kind.
+    fn index_of(&mut self, kind: NodeKind) -> Result<Option<&mut BTreeSet<Arc<str>>>, Misfit> {
+        Ok(match kind {
+            NodeKind::Persistent => None,
+            NodeKind::Container | NodeKind::Ttl(_) => Some(&mut self.sweepable),
+            NodeKind::Ephemeral(owner) => {
+                let session = self.sessions.get_mut(&owner);
+                Some(&mut session.ok_or("an ephemeral node has no session")?.ephemerals)
+            }
+        })
+    }
+
+    fn node_mut(&mut self, path: &str) -> Result<&mut Node, Misfit> {
+        self.nodes.get_mut(path).map(|node| &mut **node).ok_or(NO_NODE)
+    }
+
+    fn parent_mut<'a>(&mut self, path: &'a str) -> Result<(&'a str, &mut Node), Misfit> {
+        let parent = path::parent(path).ok_or(NO_NODE)?;
+        Ok((parent, self.node_mut(parent)?))
+    }
+}
+
+const NO_NODE: Misfit = "a node or its parent is missing";
+
+/// Puts a list into an order that the seed decides, where Apache's server has that of a hash
+/// table. A sorted list would hide the bugs of programs that forget to sort.
+pub(super) fn shuffled<T>(items: impl Iterator<Item = T>, seed: u64, salt: i64) -> Vec<T> {
+    let mut items: Vec<T> = items.collect();
+    fastrand::Rng::with_seed(seed ^ (salt as u64).rotate_left(32)).shuffle(&mut items);
+    items
+}

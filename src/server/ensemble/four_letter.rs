@@ -1,0 +1,299 @@
+//! The four-letter words, in the form of Apache's server. No time passes inside a request, so
+//! all latencies are 0.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use super::connection::{Connection, Counters};
+use super::inspect::Role;
+use super::quorum::Member;
+use super::{Effect, Ensemble};
+use crate::proto::opcode::OpCode;
+use crate::server::auth::java_address;
+use crate::server::settings::Release;
+use crate::server::watches::ConnectionId;
+
+const WORDS: [&str; 18] = [
+    "conf", "cons", "crst", "dirs", "dump", "envi", "gtmk", "hash", "isro", "mntr", "ruok", "srst",
+    "srvr", "stat", "stmk", "wchc", "wchp", "wchs",
+];
+
+impl Ensemble {
+    /// If these first bytes of a connection are a word, answers it and closes the connection.
+    pub(super) fn four_letter_word(&mut self, id: ConnectionId, bytes: &[u8; 4]) -> bool {
+        let Some(word) = WORDS.into_iter().find(|word| word.as_bytes() == bytes) else {
+            return false;
+        };
+        let Some(connection) = self.connections.get_mut(&id) else { return false };
+        let number = connection.member;
+        connection.counters.received += 1;
+        self.note_word(number, word);
+        let answer = self.members.get(&number).and_then(|member| {
+            Report { ensemble: self, number, member, role: self.role(number) }.answer(word)
+        });
+        let answer = answer.unwrap_or_else(|| {
+            let what = format!("the four-letter word {word} is not implemented");
+            self.effects.push_back(Effect::Unimplemented(what));
+            // Programs know this sentence as the refusal of a word.
+            format!("{word} is not executed because it is not in the whitelist.\n")
+        });
+        self.send(id, answer.into_bytes());
+        self.close(id);
+        true
+    }
+
+    /// Counts a word, or resets the counters if it asks for that.
+    fn note_word(&mut self, number: usize, word: &str) {
+        let Some(member) = self.members.get_mut(&number) else { return };
+        member.received += 1;
+        if word == "srst" {
+            (member.received, member.sent) = (0, 0);
+        } else if word == "crst" {
+            for connection in self.connections.values_mut().filter(|it| it.member == number) {
+                let established_ms = connection.counters.established_ms;
+                connection.counters = Counters { established_ms, ..Counters::default() };
+            }
+        }
+    }
+}
+
+struct Report<'a> {
+    ensemble: &'a Ensemble,
+    number: usize,
+    member: &'a Member,
+    role: Role,
+}
+
+impl Report<'_> {
+    fn answer(&self, word: &str) -> Option<String> {
+        Some(match (word, self.role) {
+            ("ruok", _) => "imok".to_owned(),
+            ("envi", _) => self.environment(),
+            ("isro", Role::Looking) => "null".to_owned(),
+            ("isro", Role::ReadOnly) => "ro".to_owned(),
+            ("isro", _) => "rw".to_owned(),
+            (_, Role::Looking) => {
+                "This ZooKeeper instance is not currently serving requests\n".to_owned()
+            }
+            ("srvr", _) => self.status(""),
+            ("stat", _) => self.status(&format!("Clients:\n{}", self.clients(false))),
+            ("cons", _) => self.clients(true),
+            ("mntr", _) => self.metrics(),
+            ("conf", _) => self.configuration(),
+            ("dump", _) => self.dump(),
+            ("wchs", _) => self.watch_summary(),
+            ("wchc", _) => grouped(self.watches().map(|(path, session)| (session, path))) + "\n",
+            ("wchp", _) => grouped(self.watches()) + "\n",
+            ("srst", _) => "Server stats reset.\n".to_owned(),
+            ("crst", _) => "Connection stats reset.\n".to_owned(),
+            _ => return None,
+        })
+    }
+
+    /// Go's client demands this form of the date.
+    fn version(&self) -> String {
+        let number = self.ensemble.settings.release.number();
+        format!("{number}-zookeeper-blocking-testing, built on 01/01/1970 00:00 UTC")
+    }
+
+    fn mode(&self) -> &'static str {
+        match self.role {
+            Role::Leader => "leader",
+            Role::Follower => "follower",
+            Role::ReadOnly => "read-only",
+            _ => "standalone",
+        }
+    }
+
+    fn average_latency(&self) -> &'static str {
+        if self.ensemble.settings.release == Release::V3_4 { "0" } else { "0.0" }
+    }
+
+    /// Apache's server counts the root twice, as it has two names.
+    fn node_count(&self) -> usize {
+        self.ensemble.view(self.member).len() + 1
+    }
+
+    fn connections(&self) -> impl Iterator<Item = &Connection> {
+        self.member.connections.iter().filter_map(|id| self.ensemble.connections.get(id))
+    }
+
+    fn outstanding(&self) -> usize {
+        self.connections().map(Connection::waiting_requests).sum()
+    }
+
+    fn environment(&self) -> String {
+        let (version, os, arch) = (self.version(), std::env::consts::OS, std::env::consts::ARCH);
+        format!(
+            "Environment:\nzookeeper.version={version}\nhost.name=localhost\njava.version=<NA>\n\
+             os.name={os}\nos.arch={arch}\n"
+        )
+    }
+
+    fn status(&self, clients: &str) -> String {
+        let Member { received, sent, zxid, .. } = self.member;
+        let (notice, proposals) = match self.role {
+            Role::ReadOnly => ("READ-ONLY mode; serving only read-only clients\n", ""),
+            Role::Leader => ("", "Proposal sizes last/min/max: -1/-1/-1\n"),
+            _ => ("", ""),
+        };
+        format!(
+            "Zookeeper version: {}\n{notice}{clients}Latency min/avg/max: 0/{}/0\n\
+             Received: {received}\nSent: {sent}\nConnections: {}\nOutstanding: {}\n\
+             Zxid: {zxid:#x}\nMode: {}\nNode count: {}\n{proposals}",
+            self.version(),
+            self.average_latency(),
+            self.member.connections.len(),
+            self.outstanding(),
+            self.mode(),
+            self.node_count(),
+        )
+    }
+
+    fn clients(&self, in_full: bool) -> String {
+        let line = |connection: &Connection| {
+            let Counters { received, sent, .. } = connection.counters;
+            let (host, port) = (java_address(connection.peer.ip()), connection.peer.port());
+            let host = if host.contains(':') { format!("[{host}]") } else { host };
+            let interest = u8::from(connection.session.is_some());
+            let queued = connection.waiting_requests();
+            let session = connection.session.filter(|_| in_full);
+            let more = session.map(|id| self.session_fields(connection, id)).unwrap_or_default();
+            format!(
+                " /{host}:{port}[{interest}](queued={queued},recved={received},sent={sent}{more})\n"
+            )
+        };
+        self.connections().map(line).collect::<String>() + "\n"
+    }
+
+    fn session_fields(&self, connection: &Connection, session: i64) -> String {
+        let Counters { established_ms, last_opcode, last_xid, .. } = connection.counters;
+        format!(
+            ",sid={session:#x},lop={},est={established_ms},to={},lcxid={:#x},lzxid={:#x},lresp={},\
+             llat=0,minlat=0,avglat=0,maxlat=0",
+            last_opcode.map_or("SESS", abbreviation),
+            connection.timeout,
+            last_xid.unwrap_or(0),
+            self.member.zxid,
+            self.ensemble.start_unix_ms.saturating_add(connection.heard),
+        )
+    }
+
+    fn metrics(&self) -> String {
+        let (ensemble, member) = (self.ensemble, self.member);
+        let database = ensemble.view(member);
+        let ephemerals: usize = database.sessions.values().map(|it| it.ephemerals.len()).sum();
+        let mut metrics = vec![
+            ("version", self.version()),
+            ("server_state", self.mode().to_owned()),
+            ("avg_latency", self.average_latency().to_owned()),
+            ("max_latency", "0".to_owned()),
+            ("min_latency", "0".to_owned()),
+            ("packets_received", member.received.to_string()),
+            ("packets_sent", member.sent.to_string()),
+            ("num_alive_connections", member.connections.len().to_string()),
+            ("outstanding_requests", self.outstanding().to_string()),
+            ("znode_count", self.node_count().to_string()),
+            ("watch_count", member.watches.len().to_string()),
+            ("ephemerals_count", ephemerals.to_string()),
+            ("approximate_data_size", database.size().to_string()),
+            ("global_sessions", database.sessions.len().to_string()),
+            ("uptime", ensemble.now.to_string()),
+        ];
+        if self.role == Role::Leader {
+            let others = ensemble.members.keys().filter(|number| **number != self.number);
+            let followers = others.filter(|number| ensemble.is_linked(**number)).count();
+            let is_old = ensemble.settings.release == Release::V3_4;
+            metrics.push((if is_old { "followers" } else { "learners" }, followers.to_string()));
+            metrics.push(("synced_followers", followers.to_string()));
+            metrics.push(("pending_syncs", "0".to_owned()));
+        }
+        metrics.iter().map(|(name, value)| format!("zk_{name}\t{value}\n")).collect()
+    }
+
+    fn configuration(&self) -> String {
+        let settings = &self.ensemble.settings;
+        let port = settings.addresses.get(self.number - 1).map_or(0, SocketAddr::port);
+        let (tick, (min, max)) = (settings.tick_ms(), settings.session_timeouts());
+        let id = if settings.members == 1 { 0 } else { self.number };
+        let mut text = format!(
+            "clientPort={port}\nsecureClientPort=-1\ndataDir=\ndataDirSize=0\ndataLogDir=\n\
+             dataLogSize=0\ntickTime={tick}\nmaxClientCnxns={}\nminSessionTimeout={min}\n\
+             maxSessionTimeout={max}\nclientPortListenBacklog=-1\nserverId={id}\n",
+            settings.max_connections,
+        );
+        if settings.members > 1 {
+            let (limit, membership) = (settings.sync_limit, settings.membership());
+            text += &format!(
+                "initLimit={limit}\nsyncLimit={limit}\nelectionAlg=3\nelectionPort=3888\n\
+                 quorumPort=2888\npeerType=0\nmembership: \n{membership}"
+            );
+        }
+        text
+    }
+
+    fn dump(&self) -> String {
+        let sessions = &self.ensemble.view(self.member).sessions;
+        let ids: String = sessions.keys().map(|id| format!("\t{id:#x}\n")).collect();
+        let owners = sessions.values().filter(|session| !session.ephemerals.is_empty()).count();
+        let nodes = sessions.iter().flat_map(|(id, session)| {
+            session.ephemerals.iter().map(move |path| (format!("{id:#x}:"), path.to_string()))
+        });
+        format!(
+            "SessionTracker dump:\nGlobal Sessions({}):\n{ids}ephemeral nodes dump:\n\
+             Sessions with Ephemerals ({owners}):\n{}Connections dump:\n",
+            sessions.len(),
+            grouped(nodes),
+        )
+    }
+
+    /// The path and the session of each watch.
+    fn watches(&self) -> impl Iterator<Item = (String, String)> {
+        let session = |id| format!("{:#x}", self.ensemble.session_of(id).unwrap_or(0));
+        self.member.watches.data_table().map(move |(path, id)| (path.to_owned(), session(id)))
+    }
+
+    fn watch_summary(&self) -> String {
+        let table = || self.member.watches.data_table();
+        let (paths, connections): (BTreeSet<_>, BTreeSet<_>) = table().unzip();
+        let (connections, paths, total) = (connections.len(), paths.len(), table().count());
+        format!("{connections} connections watching {paths} paths\nTotal watches:{total}\n")
+    }
+}
+
+/// Each heading on a line, and its items indented below it.
+fn grouped(items: impl Iterator<Item = (String, String)>) -> String {
+    let mut groups = BTreeMap::<String, String>::new();
+    for (heading, item) in items {
+        *groups.entry(heading).or_default() += &format!("\t{item}\n");
+    }
+    groups.iter().map(|(heading, items)| format!("{heading}\n{items}")).collect()
+}
+
+fn abbreviation(opcode: i32) -> &'static str {
+    use OpCode::*;
+    match OpCode::from_raw(opcode) {
+        Some(Create | Create2 | CreateContainer | CreateTtl) => "CREA",
+        Some(Delete) => "DELE",
+        Some(Exists) => "EXIS",
+        Some(GetData) => "GETD",
+        Some(SetData) => "SETD",
+        Some(GetAcl) => "GETA",
+        Some(SetAcl) => "SETA",
+        Some(GetChildren | GetChildren2) => "GETC",
+        Some(GetAllChildrenNumber) => "GETACN",
+        Some(GetEphemerals) => "GETE",
+        Some(Sync) => "SYNC",
+        Some(Ping) => "PING",
+        Some(Multi) => "MULT",
+        Some(MultiRead) => "MLTR",
+        Some(SetWatches) => "SETW",
+        Some(SetWatches2) => "STW2",
+        Some(AddWatch) => "ADDW",
+        Some(CheckWatches) => "CHKW",
+        Some(RemoveWatches) => "REMW",
+        Some(WhoAmI) => "HOMI",
+        Some(CloseSession) => "CLOS",
+        Some(Check | Reconfig | Auth | Sasl) | None => "NA",
+    }
+}

@@ -1,0 +1,182 @@
+//! What a test can look at. Nodes and sessions are the committed ones, whichever members lag.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Ensemble;
+use super::quorum::{Member, Status};
+use crate::proto::acl::Acl;
+use crate::proto::stat::Stat;
+use crate::server::database::{Database, Node};
+use crate::server::settings::{Result, ServerError};
+use crate::server::transaction::{NodeKind, Transaction};
+use crate::server::watches::{ConnectionId, WatchKind};
+
+/// What a member takes itself for. One that is cut off keeps its role until it notices.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Role {
+    /// The only member.
+    Standalone,
+    /// It orders the writes, and expires sessions.
+    Leader,
+    /// It answers reads, and passes writes on to the leader.
+    Follower,
+    /// It has no quorum, and answers the reads of clients that accept that.
+    ReadOnly,
+    /// It has no quorum, and answers only four-letter words.
+    Looking,
+    /// It does not run.
+    Stopped,
+}
+
+/// The state of a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberInfo {
+    /// What it takes itself for.
+    pub role: Role,
+    /// The last transaction that it has applied.
+    pub zxid: i64,
+    /// How many connections of clients it has.
+    pub connections: usize,
+    /// Whether it was told to lag.
+    pub lagging: bool,
+    /// Whether it is cut off from the other members.
+    pub isolated: bool,
+}
+
+/// A node, as the server has it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NodeInfo {
+    /// `None` is null, which differs from empty.
+    pub data: Option<Vec<u8>>,
+    /// What a client would get.
+    pub stat: Stat,
+    /// With the hashes of passwords.
+    pub acl: Vec<Acl>,
+    /// What ends its life. Clients cannot tell containers and TTL nodes from persistent ones.
+    pub kind: NodeKind,
+}
+
+/// A session that has not ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SessionInfo {
+    /// Its id.
+    pub id: i64,
+    /// The timeout that it was created with.
+    pub timeout: Duration,
+    /// The member of its newest connection, if it has one.
+    pub member: Option<usize>,
+    /// The paths of its ephemeral nodes, sorted.
+    pub ephemerals: Vec<String>,
+}
+
+/// A watch that is set at the server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WatchInfo {
+    /// The session whose connection has set it.
+    pub session: i64,
+    /// The member that holds it.
+    pub member: usize,
+    /// What it watches.
+    pub path: String,
+    /// What it waits for.
+    pub kind: WatchKind,
+}
+
+impl NodeInfo {
+    fn of(node: &Node) -> Self {
+        let data = node.data.as_deref().map(<[u8]>::to_vec);
+        Self { data, stat: node.stat(), acl: node.acl.to_vec(), kind: node.kind }
+    }
+}
+
+impl Ensemble {
+    pub(crate) fn zxid(&self) -> i64 {
+        self.database.zxid
+    }
+
+    pub(crate) fn leader(&self) -> Option<usize> {
+        self.leader
+    }
+
+    pub(crate) fn member(&self, number: usize) -> Result<MemberInfo> {
+        let member = self.members.get(&number).ok_or(ServerError::NoMember(number))?;
+        Ok(MemberInfo {
+            role: self.role(number),
+            zxid: member.zxid,
+            connections: member.connections.len(),
+            lagging: member.lag.is_some(),
+            isolated: member.isolated,
+        })
+    }
+
+    pub(crate) fn node(&self, path: &str) -> Option<NodeInfo> {
+        self.database.node(path).map(NodeInfo::of)
+    }
+
+    /// Sorted.
+    pub(crate) fn children(&self, path: &str) -> Option<Vec<String>> {
+        Some(self.database.node(path)?.child_names().map(str::to_owned).collect())
+    }
+
+    pub(crate) fn tree(&self) -> BTreeMap<String, NodeInfo> {
+        self.database.walk("/").map(|(path, node)| (path.to_owned(), NodeInfo::of(node))).collect()
+    }
+
+    /// Without the sessions of read-only members, which the ensemble does not know.
+    pub(crate) fn sessions(&self) -> Vec<SessionInfo> {
+        let member_of = |id| {
+            let connected =
+                self.members.iter().filter_map(|(n, it)| Some((it.sessions.get(id)?, *n)));
+            connected.max().map(|(_, number)| number)
+        };
+        let sessions = self.database.sessions.iter().map(|(id, session)| SessionInfo {
+            id: *id,
+            timeout: session.timeout,
+            member: member_of(id),
+            ephemerals: session.ephemerals.iter().map(|path| path.to_string()).collect(),
+        });
+        sessions.collect()
+    }
+
+    pub(crate) fn session_of(&self, id: ConnectionId) -> Option<i64> {
+        self.connections.get(&id)?.session
+    }
+
+    pub(crate) fn watches(&self) -> Vec<WatchInfo> {
+        let all = self.members.iter().flat_map(|(number, member)| {
+            member.watches.all().filter_map(|(path, id, kind)| {
+                let session = self.session_of(id)?;
+                Some(WatchInfo { session, member: *number, path: path.to_owned(), kind })
+            })
+        });
+        all.collect()
+    }
+
+    /// Empty, unless the settings ask for it. After a restore, its zxids may go back.
+    pub(crate) fn history(&self) -> &[Transaction] {
+        &self.history
+    }
+
+    pub(super) fn role(&self, number: usize) -> Role {
+        match self.status(number) {
+            Status::Stopped => Role::Stopped,
+            Status::Looking if self.is_read_only(number) => Role::ReadOnly,
+            Status::Looking => Role::Looking,
+            Status::Joined if self.members.len() == 1 => Role::Standalone,
+            Status::Joined if self.leader == Some(number) => Role::Leader,
+            Status::Outdated { was_leader: true } => Role::Leader,
+            Status::Joined | Status::Outdated { .. } => Role::Follower,
+        }
+    }
+
+    /// The database that a member answers from.
+    pub(super) fn view<'a>(&'a self, member: &'a Member) -> &'a Database {
+        member.copy.as_ref().unwrap_or(&self.database)
+    }
+}

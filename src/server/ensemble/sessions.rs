@@ -1,0 +1,226 @@
+//! Handshakes, and the life of sessions.
+//!
+//! Only the leader expires sessions. It hears of a session through the member that the client
+//! talks to, as long as the two are in touch.
+
+use std::time::Instant;
+
+use super::connection::{Progress, Turn};
+use super::{Ensemble, Origin, Timer};
+use crate::proto::connect::{ConnectRequest, ConnectResponse};
+use crate::proto::frame::{begin_frame, end_frame};
+use crate::proto::opcode::OpCode;
+use crate::secret::Secret;
+use crate::server::database::shuffled;
+use crate::server::request;
+use crate::server::settings::{Release, Result, ServerError, duration, millis};
+use crate::server::transaction::Change;
+use crate::server::watches::ConnectionId;
+
+const CREATE_SESSION: i32 = -10;
+const PASSWORD_LEN: usize = 16;
+
+impl Ensemble {
+    /// Expires a session now. Its client learns of it as it would from Apache's server: the
+    /// connection closes, and the next handshake is refused.
+    pub(crate) fn expire(&mut self, session: i64, now: Instant) -> Result<()> {
+        self.tick(now);
+        for number in 1..=self.members.len() {
+            if self.timers.get(Timer::LocalSession(number, session)).is_some() {
+                self.timers.cancel(Timer::LocalSession(number, session));
+                self.disconnect_session(number, session);
+                return Ok(());
+            }
+        }
+        if !self.database.sessions.contains_key(&session) {
+            return Err(ServerError::NoSession(session));
+        }
+        self.require_quorum()?;
+        self.end_session(session, 0);
+        Ok(())
+    }
+
+    pub(super) fn handshake(&mut self, id: ConnectionId, number: usize, body: &[u8]) -> Progress {
+        let (request, has_flag) = match self.admit(number, body) {
+            Ok(admitted) => admitted,
+            Err(why) => {
+                self.reject(id, why);
+                return Progress::Done;
+            }
+        };
+        let (is_new, read_only) = (request.session_id == 0, self.is_read_only(number));
+        if !(read_only || self.is_linked(number) && (!is_new || self.has_quorum())) {
+            return Progress::NeedsLeader;
+        }
+        let (min, max) = self.settings.session_timeouts();
+        let timeout = i64::from(request.timeout_ms).clamp(min, max);
+        let granted = if is_new {
+            Some(self.open_session(number, timeout))
+        } else {
+            // Apache's server does this before it looks at the password.
+            let member = self.members.get(&number);
+            if let Some(old) = member.and_then(|member| member.sessions.get(&request.session_id)) {
+                self.close(*old);
+            }
+            self.find_session(number, &request)
+        };
+        let mut response = ConnectResponse {
+            timeout_ms: 0,
+            session_id: 0,
+            password: vec![0; PASSWORD_LEN],
+            read_only: (has_flag || self.settings.release == Release::V3_8_0).then_some(read_only),
+        };
+        if let Some((session, password)) = &granted {
+            response.timeout_ms = i32::try_from(timeout).unwrap_or(i32::MAX);
+            (response.session_id, response.password) = (*session, password.expose().to_vec());
+            self.attach(id, number, *session, timeout);
+        }
+        let mut frame = Vec::new();
+        let start = begin_frame(&mut frame);
+        response.encode(&mut frame);
+        end_frame(&mut frame, start);
+        let after = if is_new && !read_only { self.database.zxid } else { 0 };
+        self.enqueue(id, after, Turn::Frame(frame));
+        if granted.is_none() {
+            self.enqueue(id, after, Turn::Close);
+        }
+        Progress::Done
+    }
+
+    /// Decodes a handshake, or says why the member closes the connection without a word.
+    fn admit<'a>(
+        &self,
+        number: usize,
+        body: &'a [u8],
+    ) -> std::result::Result<(ConnectRequest<'a>, bool), String> {
+        let read_only = self.is_read_only(number);
+        let member = self.members.get(&number).filter(|member| member.is_serving() || read_only);
+        let member = member.ok_or("the member has no quorum")?;
+        let (request, has_flag) =
+            request::handshake(body).map_err(|error| format!("bad handshake: {error}"))?;
+        let (seen, zxid) = (request.last_zxid, member.zxid);
+        if read_only && !request.read_only {
+            Err("the member is read-only, and the client does not accept that".to_owned())
+        } else if seen > zxid {
+            Err(format!("the client has seen zxid {seen:#x}, and the member only {zxid:#x}"))
+        } else if read_only && self.view(member).sessions.contains_key(&request.session_id) {
+            Err("a read-only member cannot continue a session of the ensemble".to_owned())
+        } else {
+            Ok((request, has_flag))
+        }
+    }
+
+    fn open_session(&mut self, number: usize, timeout: i64) -> (i64, Secret) {
+        // As in Apache's ids, the member is in the first byte, and the time in the next five. So
+        // a server that is started again does not hand out the ids of its last run.
+        let id = loop {
+            self.last_session = (self.last_session + 1).max((self.unix_ms() << 16) & LOWER_BYTES);
+            let id = (number as i64) << 56 | self.last_session & LOWER_BYTES;
+            if !self.database.sessions.contains_key(&id) {
+                break id;
+            }
+        };
+        let password = self.password_of(id);
+        if !self.is_read_only(number) {
+            let (timeout, password) = (duration(timeout), password.clone());
+            let origin = Origin { session: id, xid: 0, opcode: CREATE_SESSION };
+            self.commit(origin, Ok(vec![Change::OpenSession { id, timeout, password }]));
+        }
+        (id, password)
+    }
+
+    fn password_of(&self, session: i64) -> Secret {
+        let input = [self.settings.seed.to_be_bytes(), session.to_be_bytes()];
+        let hash = sha1_smol::Sha1::from(input.as_flattened()).digest().bytes();
+        hash.into_iter().take(PASSWORD_LEN).collect::<Vec<_>>().into()
+    }
+
+    fn find_session(&self, number: usize, request: &ConnectRequest<'_>) -> Option<(i64, Secret)> {
+        let id = request.session_id;
+        let password = if self.is_read_only(number) {
+            self.timers.get(Timer::LocalSession(number, id)).map(|_| self.password_of(id))?
+        } else {
+            self.database.sessions.get(&id)?.password.clone()
+        };
+        (password.expose() == request.password).then_some((id, password))
+    }
+
+    fn attach(&mut self, id: ConnectionId, number: usize, session: i64, timeout: i64) {
+        let (Some(connection), Some(member)) =
+            (self.connections.get_mut(&id), self.members.get_mut(&number))
+        else {
+            return;
+        };
+        (connection.session, connection.timeout) = (Some(session), timeout);
+        member.sessions.insert(session, id);
+        if !self.is_read_only(number) {
+            self.owners.insert(session, number);
+        }
+        self.timers.cancel(Timer::Handshake(id));
+        self.timers.set(self.session_timer(number, session), self.expiry(self.now, timeout));
+    }
+
+    fn session_timer(&self, number: usize, id: i64) -> Timer {
+        if self.is_read_only(number) { Timer::LocalSession(number, id) } else { Timer::Session(id) }
+    }
+
+    /// Rounds up to a tick, so that a session never expires before its timeout.
+    fn expiry(&self, heard: i64, timeout: i64) -> i64 {
+        let tick = self.settings.tick_ms();
+        ((heard + timeout) / tick + 1) * tick
+    }
+
+    /// Counts the last frame of a connection as a sign of life, if the leader can hear of it.
+    pub(super) fn renew(&mut self, id: ConnectionId) {
+        let Some(connection) = self.connections.get(&id) else { return };
+        let Some(session) = connection.session else { return };
+        let timer = self.session_timer(connection.member, session);
+        let due = self.expiry(connection.heard, connection.timeout);
+        let is_heard = self.is_linked(connection.member) || self.is_read_only(connection.member);
+        if is_heard && self.timers.get(timer).is_some_and(|old| old < due) {
+            self.timers.set(timer, due);
+        }
+    }
+
+    /// A member that is in touch again tells the leader whom it has heard meanwhile.
+    pub(super) fn report_sessions(&mut self, number: usize) {
+        let connections = self.members.get(&number).map(|member| member.connections.clone());
+        for id in connections.unwrap_or_default() {
+            self.renew(id);
+        }
+    }
+
+    /// A new leader gives each session the whole timeout that it was created with.
+    pub(super) fn adopt_sessions(&mut self) {
+        for (id, session) in &self.database.sessions {
+            self.timers.set(Timer::Session(*id), self.expiry(self.now, millis(session.timeout)));
+        }
+    }
+
+    /// Without a leader, nothing expires.
+    pub(super) fn forget_sessions(&mut self) {
+        self.timers.retain(|timer| !matches!(timer, Timer::Session(_)));
+        self.owners.clear();
+    }
+
+    /// Ends a session and deletes its nodes, in one transaction. There must be a quorum.
+    pub(super) fn end_session(&mut self, id: i64, xid: i32) {
+        self.timers.cancel(Timer::Session(id));
+        self.owners.remove(&id);
+        let nodes = self.database.sessions.get(&id).into_iter().flat_map(|it| &it.ephemerals);
+        let deletes = nodes.map(|path| Change::Delete { path: path.to_string() });
+        let mut changes = shuffled(deletes, self.settings.seed, self.database.zxid);
+        changes.push(Change::CloseSession { id });
+        self.commit(Origin { session: id, xid, opcode: OpCode::CloseSession.raw() }, Ok(changes));
+    }
+
+    /// Closes the connection of a session that has ended, unless it awaits its last reply.
+    pub(super) fn disconnect_session(&mut self, number: usize, session: i64) {
+        let id = self.members.get(&number).and_then(|member| member.sessions.get(&session));
+        if let Some(id) = id.filter(|id| self.connections.get(id).is_some_and(|it| !it.closing)) {
+            self.close(*id);
+        }
+    }
+}
+
+const LOWER_BYTES: i64 = (1 << 56) - 1;

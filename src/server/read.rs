@@ -1,0 +1,172 @@
+//! Answers reads from the database of one member, and sets their watches.
+
+use std::borrow::Cow;
+
+use super::auth::{Identities, without_hash};
+use super::database::{Database, shuffled};
+use super::reply::{multi_end, multi_error, multi_item};
+use super::request::{NodeRead, Read};
+use super::settings::{Release, Settings};
+use super::watches::{ConnectionId, Event, WatchKind, Watches};
+use crate::proto::acl::{Acl, Permissions};
+use crate::proto::code::Code;
+use crate::proto::jute::{Writer, length};
+use crate::proto::opcode::OpCode;
+
+/// How many of the largest frames the reply to a multiRead may fill. Without a limit, one
+/// request could name a large node 50,000 times.
+const MULTI_READ_FRAMES: usize = 256;
+
+pub(super) struct Reading<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) database: &'a Database,
+    pub(super) watches: &'a mut Watches,
+    pub(super) connection: ConnectionId,
+    pub(super) session: i64,
+    pub(super) identities: &'a Identities,
+    /// The frames of the events that go out before the reply.
+    pub(super) events: Vec<Vec<u8>>,
+}
+
+impl Reading<'_> {
+    /// Appends the body of the reply.
+    pub(super) fn answer(&mut self, read: &Read<'_>, out: &mut Vec<u8>) -> Result<(), Code> {
+        let (id, release) = (self.connection, self.settings.release);
+        let mut w = Writer::new(out);
+        match read {
+            Read::Ping => {}
+            Read::Refused(code) => return Err(*code),
+            Read::Node(read) => self.node(read, &mut w)?,
+            Read::Multi(reads) => self.multi(reads, out)?,
+            Read::SetWatches { zxid, lists } => self.restore_watches(*zxid, lists),
+            Read::AddWatch { path, mode } => {
+                match mode {
+                    0 => self.watch(path, WatchKind::Persistent),
+                    1 => self.watch(path, WatchKind::Recursive),
+                    _ => return Err(Code::MarshallingError),
+                }
+                w.i32(Code::Ok.raw());
+            }
+            Read::CheckWatches { path, watcher_type } => {
+                self.watches.check(id, path, *watcher_type, release)?;
+            }
+            Read::RemoveWatches { path, watcher_type } => {
+                self.watches.remove(id, path, *watcher_type, release)?;
+            }
+            Read::Ephemerals { prefix } => {
+                let wants_all = matches!(prefix.trim_matches(|c| c <= ' '), "" | "/");
+                let session = self.database.sessions.get(&self.session);
+                let all = session.into_iter().flat_map(|session| &session.ephemerals);
+                let wanted = all.filter(|path| wants_all || path.starts_with(&**prefix));
+                self.list(wanted.map(|path| &**path), 0, &mut w);
+            }
+            Read::WhoAmI => {
+                let identities = self.identities.list();
+                w.count(identities.len());
+                for (scheme, user) in identities {
+                    w.string(scheme);
+                    w.string(&user);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn node(&mut self, read: &NodeRead<'_>, w: &mut Writer<'_>) -> Result<(), Code> {
+        let NodeRead { op, path, watch } = read;
+        let node = self.database.node(path);
+        if *op == OpCode::Exists {
+            if path.contains('\0') {
+                return Err(Code::BadArguments);
+            }
+            if let Some(node) = node.filter(|_| self.settings.release >= Release::V3_9) {
+                self.identities.check(&node.acl, Permissions::READ)?;
+            }
+            if *watch {
+                self.watch(path, WatchKind::Data);
+            }
+            node.ok_or(Code::NoNode)?.stat().encode(w);
+            return Ok(());
+        }
+        let node = node.ok_or(Code::NoNode)?;
+        let is_admin = || self.identities.check(&node.acl, Permissions::ADMIN).is_ok();
+        if *op == OpCode::GetAcl && is_admin() {
+            Acl::encode_all(&node.acl, w);
+        } else {
+            self.identities.check(&node.acl, Permissions::READ)?;
+            match op {
+                OpCode::GetData => w.buffer(node.data.as_deref()),
+                OpCode::GetAcl => {
+                    Acl::encode_all(&node.acl.iter().map(without_hash).collect::<Vec<_>>(), w);
+                }
+                OpCode::GetAllChildrenNumber => w.i32(length(match &**path {
+                    // Apache's server counts the paths that begin with this one and a slash.
+                    "" => self.database.len(),
+                    "/" => self.database.len() - 1,
+                    _ => self.database.walk(path).skip(1).count(),
+                })),
+                _ => self.list(node.child_names(), node.pzxid, w),
+            }
+        }
+        if matches!(op, OpCode::GetData | OpCode::GetAcl | OpCode::GetChildren2) {
+            node.stat().encode(w);
+        }
+        if *watch {
+            self.watch(
+                path,
+                if *op == OpCode::GetData { WatchKind::Data } else { WatchKind::Children },
+            );
+        }
+        Ok(())
+    }
+
+    fn multi(&mut self, reads: &[NodeRead<'_>], out: &mut Vec<u8>) -> Result<(), Code> {
+        for read in reads {
+            let start = out.len();
+            if start / MULTI_READ_FRAMES > self.settings.max_frame {
+                return Err(Code::MarshallingError);
+            }
+            multi_item(&mut Writer::new(out), read.op.raw());
+            if let Err(code) = self.node(read, &mut Writer::new(out)) {
+                out.truncate(start);
+                multi_error(&mut Writer::new(out), code);
+            }
+        }
+        multi_end(&mut Writer::new(out));
+        Ok(())
+    }
+
+    /// Fires the one-time watches whose nodes have changed after `seen`, and sets all others.
+    fn restore_watches(&mut self, seen: i64, lists: &[Vec<Cow<'_, str>>; 5]) {
+        use WatchKind::*;
+        // `None` is the list of watches on missing nodes.
+        let kinds = [Some(Data), None, Some(Children), Some(Persistent), Some(Recursive)];
+        for (kind, paths) in kinds.into_iter().zip(lists) {
+            for path in paths {
+                let missed = match (kind, self.database.node(path)) {
+                    (None, Some(_)) => Event::Created,
+                    (Some(Data | Children), None) => Event::Deleted,
+                    (Some(Data), Some(node)) if node.mzxid > seen => Event::DataChanged,
+                    (Some(Children), Some(node)) if node.pzxid > seen => Event::ChildrenChanged,
+                    _ => {
+                        self.watch(path, kind.unwrap_or(Data));
+                        continue;
+                    }
+                };
+                self.events.push(missed.frame(path, -1));
+            }
+        }
+    }
+
+    fn watch(&mut self, path: &str, kind: WatchKind) {
+        self.watches.add(self.connection, path, kind, self.settings.release);
+    }
+
+    fn list<'n>(&self, names: impl Iterator<Item = &'n str>, salt: i64, w: &mut Writer<'_>) {
+        let names = shuffled(names, self.settings.seed, salt);
+        w.count(names.len());
+        for name in names {
+            w.string(name);
+        }
+    }
+}

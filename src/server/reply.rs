@@ -1,0 +1,64 @@
+//! Builds the frames of replies.
+
+use crate::proto::code::Code;
+use crate::proto::frame::{begin_frame, end_frame};
+use crate::proto::header::ReplyHeader;
+use crate::proto::jute::Writer;
+
+/// A reply that lacks only its zxid, which is that of the member at the time of sending.
+pub(super) struct Reply(Vec<u8>);
+
+impl Reply {
+    /// If `body` fails, the reply has its code and no body.
+    pub(super) fn new(xid: i32, body: impl FnOnce(&mut Vec<u8>) -> Result<(), Code>) -> Self {
+        let mut frame = Self::begin(xid, Code::Ok, 128);
+        match body(&mut frame) {
+            Ok(()) => Self(frame),
+            Err(code) => Self::empty(xid, code),
+        }
+    }
+
+    pub(super) fn empty(xid: i32, code: Code) -> Self {
+        Self(Self::begin(xid, code, 4 + ReplyHeader::LEN))
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn finish(mut self, zxid: i64) -> Vec<u8> {
+        if let Some(field) = self.0.get_mut(8..16) {
+            field.copy_from_slice(&zxid.to_be_bytes());
+        }
+        end_frame(&mut self.0, 0);
+        self.0
+    }
+
+    fn begin(xid: i32, code: Code, capacity: usize) -> Vec<u8> {
+        let mut frame = Vec::with_capacity(capacity);
+        begin_frame(&mut frame);
+        ReplyHeader { xid, zxid: 0, err: code.raw() }.encode(&mut Writer::new(&mut frame));
+        frame
+    }
+}
+
+/// Begins the result of one operation of a multi.
+pub(super) fn multi_item(w: &mut Writer<'_>, opcode: i32) {
+    multi_header(w, opcode, false, 0);
+}
+
+/// Writes the whole result of an operation of a multi that was not applied.
+pub(super) fn multi_error(w: &mut Writer<'_>, code: Code) {
+    multi_header(w, -1, false, code.raw());
+    w.i32(code.raw());
+}
+
+pub(super) fn multi_end(w: &mut Writer<'_>) {
+    multi_header(w, -1, true, -1);
+}
+
+fn multi_header(w: &mut Writer<'_>, opcode: i32, done: bool, err: i32) {
+    w.i32(opcode);
+    w.bool(done);
+    w.i32(err);
+}

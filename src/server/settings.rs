@@ -1,0 +1,171 @@
+//! What an ensemble is started with, and why it refuses a setting or a verb.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use crate::secret::Secret;
+
+/// The release of Apache ZooKeeper that the server behaves as.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Release {
+    /// 3.4.14. It has no containers, TTL nodes, persistent watches or multiRead.
+    V3_4,
+    /// 3.8.0. `exists` and events need no permission, events carry no zxid, and a new watch
+    /// replaces one of another mode on the same path.
+    V3_8_0,
+    /// 3.9.5.
+    #[default]
+    V3_9,
+}
+
+impl Release {
+    pub(super) fn number(self) -> &'static str {
+        match self {
+            Self::V3_4 => "3.4.14",
+            Self::V3_8_0 => "3.8.0",
+            Self::V3_9 => "3.9.5",
+        }
+    }
+}
+
+/// Why the server did not start, or did not do what a test asked of it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ServerError {
+    /// A setting is outside its limits.
+    #[error("{0}")]
+    Setting(&'static str),
+    /// The ensemble has no member with this number.
+    #[error("there is no member {0}")]
+    NoMember(usize),
+    /// The session does not exist, or has ended.
+    #[error("there is no session {0:#x}")]
+    NoSession(i64),
+    /// The node does not exist.
+    #[error("there is no node {0:?}")]
+    NoNode(String),
+    /// Nothing can be committed, because no leader reaches a majority.
+    #[error("the ensemble has no quorum")]
+    NoQuorum,
+    /// The member is in a state in which this is not possible.
+    #[error("{0}")]
+    State(&'static str),
+    /// A snapshot or a stored transaction cannot be read.
+    #[error("{0}")]
+    Data(String),
+}
+
+pub(super) type Result<T> = std::result::Result<T, ServerError>;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    /// One member is a standalone server.
+    pub(crate) members: usize,
+    pub(crate) release: Release,
+    /// Decides the order of children, and the passwords of sessions.
+    pub(crate) seed: u64,
+    pub(crate) tick: Duration,
+    /// By default 2 ticks.
+    pub(crate) min_session_timeout: Option<Duration>,
+    /// By default 20 ticks.
+    pub(crate) max_session_timeout: Option<Duration>,
+    /// For how many ticks a member that is cut off goes on serving.
+    pub(crate) sync_limit: u32,
+    /// How often the leader deletes containers and TTL nodes. With `None`, it waits to be told.
+    pub(crate) sweep_interval: Option<Duration>,
+    /// Apache's `jute.maxbuffer`.
+    pub(crate) max_frame: usize,
+    /// For each member.
+    pub(crate) max_connections: usize,
+    /// How many paths one connection may watch.
+    pub(crate) max_watches: usize,
+    /// Apache's `extendedTypesEnabled`.
+    pub(crate) ttl_nodes: bool,
+    /// Whether members without a quorum serve reads.
+    pub(crate) read_only: bool,
+    /// The `digest` id that passes every ACL.
+    pub(crate) super_digest: Option<Secret>,
+    /// Where clients reach each member, for `conf` and `/zookeeper/config`. May be empty.
+    pub(crate) addresses: Vec<SocketAddr>,
+    /// Whether all transactions are kept.
+    pub(crate) history: bool,
+    /// Whether each transaction is reported as an effect.
+    pub(crate) journal: bool,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            members: 1,
+            release: Release::default(),
+            seed: 0,
+            tick: Duration::from_secs(2),
+            min_session_timeout: None,
+            max_session_timeout: None,
+            sync_limit: 5,
+            sweep_interval: Some(Duration::from_secs(60)),
+            max_frame: 0xfffff,
+            max_connections: 10_000,
+            max_watches: 4_000_000,
+            ttl_nodes: true,
+            read_only: false,
+            super_digest: None,
+            addresses: Vec::new(),
+            history: false,
+            journal: false,
+        }
+    }
+}
+
+impl Settings {
+    pub(super) fn validate(&self) -> Result<()> {
+        let require = |holds: bool, rule| holds.then_some(()).ok_or(ServerError::Setting(rule));
+        let fits = |time: i64| (1..=i64::from(i32::MAX)).contains(&time);
+        let (min, max) = self.session_timeouts();
+        require((1..=9).contains(&self.members), "an ensemble must have 1 to 9 members")?;
+        require((1..=3_600_000).contains(&self.tick_ms()), "a tick must last 1 ms to 1 hour")?;
+        require(fits(min) && fits(max), "a session timeout must be 1 ms to 24 days")?;
+        require(min <= max, "the shortest session timeout must not exceed the longest")?;
+        require(self.sync_limit > 0, "the sync limit must be at least 1 tick")?;
+        let sweeps = self.sweep_interval.map(millis).is_none_or(fits);
+        require(sweeps, "the interval of sweeps must be 1 ms to 24 days")?;
+        let frames = (1 << 10..=1 << 30).contains(&self.max_frame);
+        require(frames, "the limit on frames must be 1 KiB to 1 GiB")?;
+        require(self.max_connections > 0, "the limit on connections must be at least 1")?;
+        let addresses = [0, self.members].contains(&self.addresses.len());
+        require(addresses, "there must be one address for each member")
+    }
+
+    pub(super) fn tick_ms(&self) -> i64 {
+        millis(self.tick)
+    }
+
+    /// The shortest and the longest, in milliseconds.
+    pub(super) fn session_timeouts(&self) -> (i64, i64) {
+        let or_ticks = |given: Option<_>, ticks| {
+            millis(given.unwrap_or_else(|| self.tick.saturating_mul(ticks)))
+        };
+        (or_ticks(self.min_session_timeout, 2), or_ticks(self.max_session_timeout, 20))
+    }
+
+    /// The text of `/zookeeper/config`. Its form demands ports for the members' own traffic, so
+    /// it names the usual ones, although nothing listens there.
+    pub(super) fn membership(&self) -> String {
+        if self.members == 1 {
+            return String::new();
+        }
+        let line = |(number, address): (usize, &SocketAddr)| {
+            let quorum = SocketAddr::new(address.ip(), 2888);
+            format!("server.{number}={quorum}:3888:participant;{address}\n")
+        };
+        (1..).zip(&self.addresses).map(line).collect::<String>() + "version=100000000"
+    }
+}
+
+pub(super) fn millis(time: Duration) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
+}
+
+pub(super) fn duration(millis: i64) -> Duration {
+    Duration::from_millis(u64::try_from(millis).unwrap_or(0))
+}

@@ -1,0 +1,100 @@
+//! The entries of the log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::proto::acl::Acl;
+use crate::proto::code::Code;
+use crate::secret::Secret;
+
+/// What ends the life of a node, apart from a delete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum NodeKind {
+    /// Nothing.
+    Persistent,
+    /// The end of the session with this id.
+    Ephemeral(i64),
+    /// A sweep, once it has had children and has none left.
+    Container,
+    /// A sweep, once it has no children and has not been written for this long.
+    Ttl(Duration),
+}
+
+/// A write that the leader has ordered. A refused write takes a zxid too, as on Apache's server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Transaction {
+    /// Its position in the log. The upper 32 bits are the epoch of the leader.
+    pub zxid: i64,
+    /// When it was committed, in milliseconds since 1970.
+    pub time_ms: i64,
+    /// The session that it belongs to, or 0 if the server acted by itself.
+    pub session: i64,
+    /// The number that the client gave to the request, or 0.
+    pub xid: i32,
+    /// The operation of the request, as on the wire. -10 opens a session, -11 ends one, 20 is the
+    /// delete of a sweep, and 0 sets a sequence counter.
+    pub opcode: i32,
+    /// [`Code::Ok`], or why the write was refused.
+    pub code: Code,
+    /// What it changed, in order. A refused write changes nothing.
+    pub changes: Vec<Change>,
+}
+
+/// One step of a [`Transaction`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Change {
+    /// A node was created.
+    Create {
+        /// With the number, if the node is sequential.
+        path: String,
+        /// `None` is null, which differs from empty.
+        data: Option<Arc<[u8]>>,
+        /// With the scheme `auth` expanded.
+        acl: Arc<[Acl]>,
+        /// What ends its life.
+        kind: NodeKind,
+    },
+    /// A node was deleted.
+    Delete {
+        /// The node.
+        path: String,
+    },
+    /// The data of a node was written.
+    SetData {
+        /// The node.
+        path: String,
+        /// `None` is null, which differs from empty.
+        data: Option<Arc<[u8]>>,
+    },
+    /// The ACL of a node was written.
+    SetAcl {
+        /// The node.
+        path: String,
+        /// With the scheme `auth` expanded.
+        acl: Arc<[Acl]>,
+    },
+    /// A test set the counter for the sequential children of a node.
+    SetSequence {
+        /// The parent.
+        path: String,
+        /// The number of the next child.
+        next: i32,
+    },
+    /// A session began.
+    OpenSession {
+        /// Its id.
+        id: i64,
+        /// The timeout that the server granted.
+        timeout: Duration,
+        /// What a client must show to continue it.
+        password: Secret,
+    },
+    /// A session was closed or expired. The deletes of its ephemeral nodes come before this.
+    CloseSession {
+        /// Its id.
+        id: i64,
+    },
+}

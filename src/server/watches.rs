@@ -1,0 +1,239 @@
+//! The watches that the connections of one member have set.
+//!
+//! Apache's server has one table for data watches and one for child watches. A persistent watch
+//! is in both, and a recursive one only in the first. Here they are two groups of bits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::settings::Release;
+use crate::path;
+use crate::proto::acl::Acl;
+use crate::proto::code::Code;
+use crate::proto::event::WatcherEvent;
+use crate::proto::frame::{begin_frame, end_frame};
+use crate::proto::header::{ReplyHeader, XID_NOTIFICATION};
+use crate::proto::jute::Writer;
+
+/// Names a connection of a client. No number is used twice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct ConnectionId(pub(crate) u64);
+
+/// What a watch at the server waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum WatchKind {
+    /// The next create, write or delete of the node. `exists` and `getData` set it.
+    Data,
+    /// The next change of its children, or its delete.
+    Children,
+    /// Every change of the node and of its list of children.
+    Persistent,
+    /// Every create, write and delete at or below the path.
+    Recursive,
+}
+
+/// The discriminants are the numbers on the wire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Event {
+    Created = 1,
+    Deleted = 2,
+    DataChanged = 3,
+    ChildrenChanged = 4,
+}
+
+/// A change that watches may wait for.
+#[derive(Debug)]
+pub(super) struct Trigger {
+    pub(super) event: Event,
+    pub(super) path: String,
+    /// Decides who may hear of it.
+    pub(super) acl: Arc<[Acl]>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Watches {
+    by_path: BTreeMap<Arc<str>, BTreeMap<ConnectionId, Modes>>,
+    by_connection: BTreeMap<ConnectionId, BTreeSet<Arc<str>>>,
+    /// While there are none, a change need not look at the paths above it.
+    recursive: usize,
+}
+
+type Modes = u8;
+const DATA: Modes = 1;
+const PERSISTENT_DATA: Modes = 2;
+const RECURSIVE: Modes = 4;
+const CHILDREN: Modes = 8;
+const PERSISTENT_CHILDREN: Modes = 16;
+const DATA_TABLE: Modes = DATA | PERSISTENT_DATA | RECURSIVE;
+const CHILD_TABLE: Modes = CHILDREN | PERSISTENT_CHILDREN;
+const ANY: Modes = DATA_TABLE | CHILD_TABLE;
+
+impl WatchKind {
+    fn modes(self) -> Modes {
+        match self {
+            Self::Data => DATA,
+            Self::Children => CHILDREN,
+            Self::Persistent => PERSISTENT_DATA | PERSISTENT_CHILDREN,
+            Self::Recursive => RECURSIVE,
+        }
+    }
+}
+
+impl Event {
+    pub(super) fn frame(self, path: &str, zxid: i64) -> Vec<u8> {
+        const CONNECTED: i32 = 3;
+        let mut out = Vec::with_capacity(32 + path.len());
+        let start = begin_frame(&mut out);
+        let mut w = Writer::new(&mut out);
+        ReplyHeader { xid: XID_NOTIFICATION, zxid, err: 0 }.encode(&mut w);
+        WatcherEvent { kind: self as i32, state: CONNECTED, path: path.into() }.encode(&mut w);
+        end_frame(&mut out, start);
+        out
+    }
+}
+
+impl Watches {
+    pub(super) fn add(&mut self, id: ConnectionId, path: &str, kind: WatchKind, release: Release) {
+        // Before 3.9, a table has one mode for each connection and path.
+        let replaced = match kind {
+            _ if release >= Release::V3_9 => 0,
+            WatchKind::Data | WatchKind::Recursive => DATA_TABLE,
+            WatchKind::Children => CHILD_TABLE,
+            WatchKind::Persistent => ANY,
+        };
+        self.set(id, path, self.get(id, path) & !replaced | kind.modes());
+    }
+
+    /// Answers checkWatches, for the type of watcher on the wire.
+    pub(super) fn check(
+        &self,
+        id: ConnectionId,
+        path: &str,
+        watcher_type: i32,
+        release: Release,
+    ) -> Result<(), Code> {
+        let wanted = selection(watcher_type, release)?;
+        let present = if release >= Release::V3_9 {
+            self.get(id, path)
+        } else {
+            // Older servers do not look whose watch it is.
+            self.watchers(path).fold(0, |all, (_, modes)| all | modes)
+        };
+        if present & wanted == 0 { Err(Code::NoWatcher) } else { Ok(()) }
+    }
+
+    /// Answers removeWatches, for the type of watcher on the wire.
+    pub(super) fn remove(
+        &mut self,
+        id: ConnectionId,
+        path: &str,
+        watcher_type: i32,
+        release: Release,
+    ) -> Result<(), Code> {
+        let (wanted, present) = (selection(watcher_type, release)?, self.get(id, path));
+        self.set(id, path, present & !wanted);
+        if present & wanted == 0 { Err(Code::NoWatcher) } else { Ok(()) }
+    }
+
+    pub(super) fn remove_connection(&mut self, id: ConnectionId) {
+        for path in self.by_connection.remove(&id).unwrap_or_default() {
+            self.set(id, &path, 0);
+        }
+    }
+
+    /// Spends the one-time watches, and returns who gets the event.
+    pub(super) fn fire(&mut self, event: Event, path: &str) -> BTreeSet<ConnectionId> {
+        let tables = match event {
+            Event::Created | Event::DataChanged => DATA_TABLE,
+            Event::ChildrenChanged => CHILD_TABLE,
+            Event::Deleted => ANY,
+        };
+        let mut fired: BTreeSet<_> = self.matching(path, tables).collect();
+        for &id in &fired {
+            self.set(id, path, self.get(id, path) & !(tables & (DATA | CHILDREN)));
+        }
+        if self.recursive > 0 && event != Event::ChildrenChanged {
+            for above in std::iter::successors(path::parent(path), |path| path::parent(path)) {
+                fired.extend(self.matching(above, RECURSIVE));
+            }
+        }
+        fired
+    }
+
+    /// How many paths the connection watches.
+    pub(super) fn count(&self, id: ConnectionId) -> usize {
+        self.by_connection.get(&id).map_or(0, BTreeSet::len)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = (&str, ConnectionId, WatchKind)> {
+        use WatchKind::*;
+        self.entries().flat_map(|(path, id, modes)| {
+            let kinds = [Data, Children, Persistent, Recursive].into_iter();
+            kinds.filter(move |kind| modes & kind.modes() != 0).map(move |kind| (path, id, kind))
+        })
+    }
+
+    /// The entries of Apache's table of data watches, which is all that its `wch` words show.
+    pub(super) fn data_table(&self) -> impl Iterator<Item = (&str, ConnectionId)> {
+        let entries = self.entries().filter(|(_, _, modes)| modes & DATA_TABLE != 0);
+        entries.map(|(path, id, _)| (path, id))
+    }
+
+    /// The number of entries in both of Apache's tables.
+    pub(super) fn len(&self) -> usize {
+        let children = self.entries().filter(|(_, _, modes)| modes & CHILD_TABLE != 0);
+        self.data_table().count() + children.count()
+    }
+
+    fn entries(&self) -> impl Iterator<Item = (&str, ConnectionId, Modes)> {
+        self.by_path.iter().flat_map(|(path, watchers)| {
+            watchers.iter().map(move |(id, modes)| (&**path, *id, *modes))
+        })
+    }
+
+    fn watchers(&self, path: &str) -> impl Iterator<Item = (&ConnectionId, &Modes)> {
+        self.by_path.get(path).into_iter().flatten()
+    }
+
+    fn matching(&self, path: &str, wanted: Modes) -> impl Iterator<Item = ConnectionId> {
+        self.watchers(path).filter(move |(_, modes)| *modes & wanted != 0).map(|(id, _)| *id)
+    }
+
+    fn get(&self, id: ConnectionId, path: &str) -> Modes {
+        self.by_path.get(path).and_then(|watchers| watchers.get(&id)).copied().unwrap_or(0)
+    }
+
+    /// The only place that changes the tables, so that they agree.
+    fn set(&mut self, id: ConnectionId, path: &str, modes: Modes) {
+        self.recursive += usize::from(modes & RECURSIVE != 0);
+        self.recursive -= usize::from(self.get(id, path) & RECURSIVE != 0);
+        if modes != 0 {
+            let known = self.by_path.get_key_value(path);
+            let path = known.map_or_else(|| path.into(), |(path, _)| Arc::clone(path));
+            self.by_connection.entry(id).or_default().insert(Arc::clone(&path));
+            self.by_path.entry(path).or_default().insert(id, modes);
+        } else if let Some(watchers) = self.by_path.get_mut(path) {
+            watchers.remove(&id);
+            if watchers.is_empty() {
+                self.by_path.remove(path);
+            }
+            if let Some(paths) = self.by_connection.get_mut(&id) {
+                paths.remove(path);
+            }
+        }
+    }
+}
+
+fn selection(watcher_type: i32, release: Release) -> Result<Modes, Code> {
+    match (watcher_type, release >= Release::V3_9) {
+        (1, true) => Ok(CHILDREN),
+        (1, false) => Ok(CHILD_TABLE),
+        (2, true) => Ok(DATA),
+        (2, false) => Ok(DATA_TABLE),
+        (3, _) => Ok(ANY),
+        (4, true) => Ok(WatchKind::Persistent.modes()),
+        (5, true) => Ok(RECURSIVE),
+        _ => Err(Code::MarshallingError),
+    }
+}
