@@ -1,0 +1,227 @@
+//! The settings of an ensemble, and its start.
+
+use std::fmt;
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
+use std::time::{Duration, Instant};
+
+use mio::Poll;
+
+use super::driver::{Driver, State, io_error};
+use super::ensemble::Ensemble;
+use super::journal::{Journal, Record};
+use super::link::Route;
+use super::network::Network;
+use super::sockets::{self, Sockets};
+use crate::recipes::common::clock;
+use crate::server::{self, MAX_MEMBERS, Release, Settings};
+
+/// A port of the loopback interface that the system chooses.
+pub(super) const FREE_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+
+/// The settings of an [`Ensemble`]. [`start`](Self::start) checks them.
+///
+/// ```
+/// use std::time::Duration;
+/// use zookeeper_blocking::testing::{Ensemble, Release};
+///
+/// let ensemble = Ensemble::builder()
+///     .members(3)
+///     .release(Release::V3_8_0)
+///     .tick(Duration::from_millis(100))
+///     .start()?;
+/// # Ok::<(), std::io::Error>(())
+/// ```
+#[must_use]
+pub struct Builder {
+    settings: Settings,
+    split_replies: bool,
+    journal: Option<Journal>,
+    /// A snapshot, and the transactions after it.
+    recovered: Option<(Vec<u8>, Vec<Vec<u8>>)>,
+}
+
+impl Builder {
+    pub(super) fn new() -> Self {
+        let settings = Settings { history: true, ..Settings::default() };
+        Self { settings, split_replies: true, journal: None, recovered: None }
+    }
+
+    /// Sets the number of servers, from 1 to 9. Defaults to 1, a standalone server.
+    pub fn members(mut self, members: usize) -> Self {
+        self.settings.members = members;
+        self
+    }
+
+    /// Sets the number of members, and the address on which each listens. Port 0 stands for a free
+    /// port. By default, each member has a free port of 127.0.0.1.
+    pub fn addresses(mut self, addresses: impl IntoIterator<Item = SocketAddr>) -> Self {
+        self.settings.addresses = addresses.into_iter().take(MAX_MEMBERS + 1).collect();
+        self.settings.members = self.settings.addresses.len();
+        self
+    }
+
+    /// Sets the release of ZooKeeper that the servers imitate. Defaults to 3.9.
+    pub fn release(mut self, release: Release) -> Self {
+        self.settings.release = release;
+        self
+    }
+
+    /// Sets the servers' unit of time, from 1 ms to 1 h. Defaults to 2 s.
+    ///
+    /// A session expires up to one tick after its timeout.
+    #[doc(alias = "tickTime")]
+    pub fn tick(mut self, tick: Duration) -> Self {
+        self.settings.tick = tick;
+        self
+    }
+
+    /// Sets the session timeouts that the servers grant. Defaults to 2 to 20 ticks.
+    #[doc(alias("minSessionTimeout", "maxSessionTimeout"))]
+    pub fn session_timeouts(mut self, timeouts: RangeInclusive<Duration>) -> Self {
+        self.settings.min_session_timeout = Some(*timeouts.start());
+        self.settings.max_session_timeout = Some(*timeouts.end());
+        self
+    }
+
+    /// Sets for how many ticks an [isolated](super::Member::isolate) member goes on serving.
+    /// Defaults to 5.
+    #[doc(alias = "syncLimit")]
+    pub fn sync_limit(mut self, ticks: u32) -> Self {
+        self.settings.sync_limit = ticks;
+        self
+    }
+
+    /// Sets whether members without a quorum serve read-only clients. Defaults to false.
+    pub fn read_only(mut self, allowed: bool) -> Self {
+        self.settings.read_only = allowed;
+        self
+    }
+
+    /// Sets whether nodes can have a TTL. Defaults to true; on Apache's servers, to false.
+    #[doc(alias = "extendedTypesEnabled")]
+    pub fn ttl_nodes(mut self, allowed: bool) -> Self {
+        self.settings.ttl_nodes = allowed;
+        self
+    }
+
+    /// Sets how often empty containers and expired TTL nodes are deleted. Defaults to 60 s. With
+    /// `None`, only [`Ensemble::sweep`] deletes them.
+    pub fn sweep_interval(mut self, interval: impl Into<Option<Duration>>) -> Self {
+        self.settings.sweep_interval = interval.into();
+        self
+    }
+
+    /// Sets the user whom no ACL restricts, as [`digest_id`](crate::digest_id) returns it. By
+    /// default there is none.
+    #[doc(alias = "superDigest")]
+    pub fn super_user(mut self, digest_id: &str) -> Self {
+        self.settings.super_digest = Some(digest_id.into());
+        self
+    }
+
+    /// Sets the size of the largest request, from 1 KiB to 1 GiB. Defaults to 1,048,575 bytes, as
+    /// on Apache's servers. A larger request closes its connection.
+    #[doc(alias = "maxbuffer")]
+    pub fn max_request(mut self, bytes: usize) -> Self {
+        self.settings.max_frame = bytes;
+        self
+    }
+
+    /// Sets how many connections each member takes. Defaults to 10,000. Further ones are closed.
+    pub fn max_connections(mut self, connections: usize) -> Self {
+        self.settings.max_connections = connections;
+        self
+    }
+
+    /// Sets the seed for the order of children, the passwords of sessions, and the places where
+    /// replies are split. Defaults to 0.
+    pub fn seed(mut self, seed: u64) -> Self {
+        self.settings.seed = seed;
+        self
+    }
+
+    /// Sets whether output is written in two pieces, split at a random byte, so that a client may
+    /// read half a reply. Defaults to true. It costs a system call.
+    pub fn split_replies(mut self, split: bool) -> Self {
+        self.split_replies = split;
+        self
+    }
+
+    /// Sets whether all transactions are kept for [`Ensemble::history`]. Defaults to true. Memory
+    /// then grows with each write.
+    pub fn keep_history(mut self, keep: bool) -> Self {
+        self.settings.history = keep;
+        self
+    }
+
+    /// Passes each change to `store` before any client learns of it. If `store` fails, the server
+    /// ends and closes its ports.
+    ///
+    /// The first record is a snapshot. Further snapshots follow [`Ensemble::restore`], and whenever
+    /// the transactions exceed both 16 MiB and the size of the last snapshot.
+    ///
+    /// The whole ensemble waits for `store`, so `store` must not use, own or wait for it.
+    pub fn journal(
+        mut self,
+        store: impl FnMut(Record<'_>) -> io::Result<()> + Send + 'static,
+    ) -> Self {
+        self.settings.journal = true;
+        self.journal = Some(Journal::new(Box::new(store)));
+        self
+    }
+
+    /// Starts with the nodes and sessions of a snapshot, and the transactions that a
+    /// [`journal`](Self::journal) has stored after it.
+    pub fn recover(mut self, snapshot: Vec<u8>, transactions: Vec<Vec<u8>>) -> Self {
+        self.recovered = Some((snapshot, transactions));
+        self
+    }
+
+    /// Starts the servers. They accept connections when this returns.
+    ///
+    /// # Errors
+    /// * [`ErrorKind::InvalidInput`] if a setting is out of its range.
+    /// * [`ErrorKind::InvalidData`] if the data of [`recover`](Self::recover) cannot be read.
+    /// * The error of the system or the journal, such as [`ErrorKind::AddrInUse`].
+    pub fn start(self) -> io::Result<Ensemble> {
+        let Self { mut settings, split_replies, journal, recovered } = self;
+        let invalid = |why: String| Err(io::Error::new(ErrorKind::InvalidInput, why));
+        if !(1..=MAX_MEMBERS).contains(&settings.members) {
+            return invalid(format!("an ensemble has 1 to {MAX_MEMBERS} members"));
+        }
+        if settings.addresses.is_empty() {
+            settings.addresses = vec![FREE_PORT; settings.members];
+        } else if settings.addresses.len() != settings.members {
+            return invalid(format!("{} members need as many addresses", settings.members));
+        }
+        let listeners = settings.addresses.iter().copied().map(sockets::listen);
+        let (listeners, addresses): (Vec<_>, Vec<_>) = listeners.collect::<io::Result<_>>()?;
+        settings.addresses.clone_from(&addresses);
+
+        let poll = Poll::new()?;
+        let splits = split_replies.then(|| fastrand::Rng::with_seed(settings.seed));
+        let mut sockets = Sockets::new(poll.registry(), splits)?;
+        for (member, listener) in (1..).zip(listeners) {
+            sockets.add(listener, Route { member, proxy: None })?;
+        }
+
+        let now = Instant::now();
+        let mut ensemble =
+            server::Ensemble::new(settings, now, clock::now_ms()).map_err(io_error)?;
+        if let Some((snapshot, transactions)) = recovered {
+            let transactions = transactions.iter().map(Vec::as_slice);
+            ensemble.restore(Some(&snapshot), transactions, now).map_err(io_error)?;
+        }
+        let state = State::new(Network::new(ensemble), sockets, journal);
+        let (driver, thread) = Driver::start(state, poll)?;
+        Ok(Ensemble::new(driver, thread, &addresses))
+    }
+}
+
+impl fmt::Debug for Builder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Builder").field("settings", &self.settings).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,256 @@
+//! The handles of a whole ensemble and of a single server.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::ops::Deref;
+use std::thread::JoinHandle;
+use std::time::Duration;
+use std::{fmt, io};
+
+use super::builder::Builder;
+use super::driver::{Driver, fail_test, io_error};
+use super::journal::Journal;
+use super::member::{self, Member};
+use super::proxy::Proxy;
+use super::{HistoryEntry, NodeInfo, SessionInfo, WatchInfo};
+use crate::client::Client;
+use crate::server;
+
+/// A standalone ZooKeeper server on a free port of 127.0.0.1. Dropping it stops it.
+///
+/// It has all methods of [`Ensemble`]. For other settings, use [`Ensemble::builder`].
+#[derive(Debug)]
+#[doc(alias = "TestingServer")]
+pub struct Server {
+    ensemble: Ensemble,
+    member: Member,
+}
+
+impl Server {
+    /// Starts a server with an empty tree. It accepts connections when this returns.
+    ///
+    /// # Errors
+    /// If the system has no port, descriptor or thread left.
+    pub fn start() -> io::Result<Self> {
+        let ensemble = Ensemble::start(1)?;
+        let member = ensemble.members.first().cloned().ok_or(io::ErrorKind::NotFound)?;
+        Ok(Self { ensemble, member })
+    }
+
+    /// Returns the address on which the server listens.
+    pub fn address(&self) -> SocketAddr {
+        self.member.address()
+    }
+
+    /// Stops the server, as [`Member::stop`] does.
+    pub fn stop(&self) -> io::Result<()> {
+        self.member.stop()
+    }
+
+    /// Restarts the server with its nodes and sessions, as [`Member::restart`] does.
+    pub fn restart(&self) -> io::Result<()> {
+        self.member.restart()
+    }
+}
+
+impl Deref for Server {
+    type Target = Ensemble;
+
+    fn deref(&self) -> &Ensemble {
+        &self.ensemble
+    }
+}
+
+/// One or more ZooKeeper servers in one thread of this process. Dropping it ends the thread and
+/// closes all ports.
+///
+/// ```
+/// use zookeeper_blocking::{Client, CreateMode};
+/// use zookeeper_blocking::testing::{Ensemble, Lag};
+///
+/// let ensemble = Ensemble::start(3)?;
+/// let [slow, other, _] = ensemble.members() else { unreachable!() };
+/// let reader = Client::connect(&slow.connect_string())?;
+/// let writer = Client::connect(&other.connect_string())?;
+///
+/// slow.lag(Lag::UntilNeeded)?;
+/// writer.create("/news", "", CreateMode::Persistent)?;
+/// assert!(reader.exists("/news")?.is_none());
+/// reader.sync("/news")?;
+/// assert!(reader.exists("/news")?.is_some());
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+///
+/// A method has had its effect on the servers when it returns; clients learn of it a moment later.
+/// The methods that look at nodes show what is committed, even while members lag, and ignore ACLs.
+///
+/// All methods that return an [`io::Result`] fail once the server has ended because its
+/// [journal](Builder::journal) failed.
+#[doc(alias = "TestingCluster")]
+pub struct Ensemble {
+    driver: Driver,
+    members: Vec<Member>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Ensemble {
+    pub(super) fn new(driver: Driver, thread: JoinHandle<()>, addresses: &[SocketAddr]) -> Self {
+        let members = (1..).zip(addresses).map(|(id, at)| Member::new(driver.clone(), id, *at));
+        Self { members: members.collect(), driver, thread: Some(thread) }
+    }
+
+    /// Starts 1 to 9 servers with an empty tree, on free ports of 127.0.0.1. The last one leads.
+    ///
+    /// # Errors
+    /// See [`Builder::start`].
+    pub fn start(members: usize) -> io::Result<Self> {
+        Self::builder().members(members).start()
+    }
+
+    /// Returns a builder with the default settings.
+    pub fn builder() -> Builder {
+        Builder::new()
+    }
+
+    /// Returns the addresses of all members, as `host:port,host:port`.
+    pub fn connect_string(&self) -> String {
+        member::connect_string(self.members.iter().map(Member::address))
+    }
+
+    /// Connects a client with the default settings.
+    ///
+    /// # Errors
+    /// See [`Client::connect`].
+    pub fn client(&self) -> crate::Result<Client> {
+        Client::connect(&self.connect_string())
+    }
+
+    /// Returns the members, in the order of their ids.
+    pub fn members(&self) -> &[Member] {
+        &self.members
+    }
+
+    /// Returns the leader, if there is one.
+    pub fn leader(&self) -> Option<&Member> {
+        let id = self.look(server::Ensemble::leader)?;
+        self.members.iter().find(|member| member.id() == id)
+    }
+
+    /// Opens another port for each member. Faults of the [`Proxy`] affect only the clients that use
+    /// these ports.
+    ///
+    /// # Errors
+    /// If the system has no port or descriptor left.
+    pub fn proxy(&self) -> io::Result<Proxy> {
+        Proxy::open(self.driver.clone(), self.members.len())
+    }
+
+    /// Expires a session: deletes its ephemeral nodes, and closes its connection.
+    ///
+    /// The client finds out when it reconnects. Until then it may believe that it holds its locks,
+    /// which a real expiry allows only if its process was paused. To let a session run out as it
+    /// does in an outage, use [`Proxy::partition`].
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::NotFound`] if there is no such session. Fails without a quorum.
+    pub fn expire(&self, session_id: i64) -> io::Result<()> {
+        self.driver.command(|ensemble, now| ensemble.expire(session_id, now))
+    }
+
+    /// Deletes empty containers and expired TTL nodes now, and returns their number. A container
+    /// that becomes empty by this stays until the next sweep.
+    ///
+    /// # Errors
+    /// Fails without a quorum.
+    pub fn sweep(&self) -> io::Result<usize> {
+        self.driver.command(server::Ensemble::sweep)
+    }
+
+    /// Sets the number that the next sequential child of `parent` gets.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::NotFound`] if there is no such node. Fails without a quorum.
+    pub fn set_sequence(&self, parent: &str, next: i32) -> io::Result<()> {
+        self.driver.command(|ensemble, now| ensemble.set_sequence(parent, next, now))
+    }
+
+    /// Returns a copy of all nodes and sessions, for [`restore`](Self::restore) or
+    /// [`Builder::recover`].
+    pub fn snapshot(&self) -> Vec<u8> {
+        self.look(server::Ensemble::snapshot)
+    }
+
+    /// Goes back to a [`snapshot`](Self::snapshot), as an operator does with a backup, and closes
+    /// all connections.
+    ///
+    /// The zxid goes back too. Like Apache's, the servers then reject clients that have seen a
+    /// later one.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::InvalidData`] if the bytes are not a snapshot. Nothing changes then.
+    pub fn restore(&self, snapshot: &[u8]) -> io::Result<()> {
+        self.driver.act(|state, now| {
+            state.network.ensemble.restore(Some(snapshot), [], now).map_err(io_error)?;
+            state.journal.iter_mut().for_each(Journal::reset);
+            Ok(())
+        })
+    }
+
+    /// Returns the node at `path`, if it exists.
+    pub fn node(&self, path: &str) -> Option<NodeInfo> {
+        self.look(|ensemble| ensemble.node(path))
+    }
+
+    /// Returns the sorted names of the children of `path`, if it exists.
+    pub fn children(&self, path: &str) -> Option<Vec<String>> {
+        self.look(|ensemble| ensemble.children(path))
+    }
+
+    /// Returns all nodes by path, including `/` and those of `/zookeeper`.
+    pub fn tree(&self) -> BTreeMap<String, NodeInfo> {
+        self.look(server::Ensemble::tree)
+    }
+
+    /// Returns the open sessions.
+    pub fn sessions(&self) -> Vec<SessionInfo> {
+        self.look(server::Ensemble::sessions)
+    }
+
+    /// Returns the watches of all connections.
+    pub fn watches(&self) -> Vec<WatchInfo> {
+        self.look(server::Ensemble::watches)
+    }
+
+    /// Returns all transactions in their order, refused writes included. Empty if
+    /// [`Builder::keep_history`] is off.
+    pub fn history(&self) -> Vec<HistoryEntry> {
+        self.look(|ensemble| ensemble.history().to_vec())
+    }
+
+    /// Waits until `condition` returns true. Calls it at least every 10 ms, on this thread; it may
+    /// use the ensemble and its clients.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::TimedOut`] after `timeout`.
+    pub fn wait_until(&self, timeout: Duration, condition: impl FnMut() -> bool) -> io::Result<()> {
+        self.driver.wait(timeout, "the condition did not become true", condition)
+    }
+
+    fn look<T>(&self, look: impl FnOnce(&server::Ensemble) -> T) -> T {
+        self.driver.look(|state| look(&state.network.ensemble))
+    }
+}
+
+impl Drop for Ensemble {
+    fn drop(&mut self) {
+        if self.thread.take().is_some_and(|thread| !self.driver.stop(thread)) {
+            fail_test("the server's thread has panicked");
+        }
+    }
+}
+
+impl fmt::Debug for Ensemble {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Ensemble").field("members", &self.members).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,282 @@
+//! The faults of a proxy, and which requests they hit.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::proto::code::Code;
+use crate::proto::opcode::OpCode;
+
+/// A direction of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Direction {
+    /// Requests and pings.
+    ToServer,
+    /// Replies and the events of watches.
+    ToClient,
+}
+
+/// What [`Proxy::once`](super::Proxy::once) does to a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Fault {
+    /// Closes the connection. The server never sees the request.
+    LoseRequest,
+    /// Lets the server perform the request, and closes the connection in place of the reply.
+    LoseReply,
+    /// Answers with this error code, and performs nothing. The connection stays open.
+    ///
+    /// If the trigger names an operation inside a transaction, the transaction fails at that
+    /// operation. Of reads that the client has merged, only the selected one fails.
+    Refuse(Code),
+}
+
+/// The kind of request that a [`Trigger`] selects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Operation {
+    /// Any request but those with which a client keeps its session: pings, `Sync`, `CloseSession`,
+    /// credentials, and the restoring of watches.
+    Any,
+    /// Creates a node, in any mode. The path of a sequential node does not have its number yet.
+    Create,
+    /// Deletes a node.
+    Delete,
+    /// Reads the stat of a node, with or without a watch.
+    Exists,
+    /// Reads data, with or without a watch.
+    GetData,
+    /// Writes data.
+    SetData,
+    /// Lists children, with or without a watch.
+    GetChildren,
+    /// Reads an ACL.
+    GetAcl,
+    /// Writes an ACL.
+    SetAcl,
+    /// Checks a version in a transaction.
+    Check,
+    /// A transaction in which some operation has the path.
+    Transaction,
+    /// Lets a server catch up. The client also sends it as a
+    /// [heartbeat](crate::ClientBuilder::sync_heartbeats).
+    Sync,
+    /// Sets a persistent watch.
+    AddWatch,
+    /// Removes watches.
+    RemoveWatches,
+    /// Closes the session. Its path is empty.
+    CloseSession,
+}
+
+impl Operation {
+    fn includes(self, op: OpCode) -> bool {
+        use OpCode as Op;
+        match self {
+            Self::Any => !matches!(
+                op,
+                Op::Ping
+                    | Op::Sync
+                    | Op::CloseSession
+                    | Op::Auth
+                    | Op::Sasl
+                    | Op::SetWatches
+                    | Op::SetWatches2
+            ),
+            Self::Create => {
+                matches!(op, Op::Create | Op::Create2 | Op::CreateContainer | Op::CreateTtl)
+            }
+            Self::Delete => op == Op::Delete,
+            Self::Exists => op == Op::Exists,
+            Self::GetData => op == Op::GetData,
+            Self::SetData => op == Op::SetData,
+            Self::GetChildren => matches!(op, Op::GetChildren | Op::GetChildren2),
+            Self::GetAcl => op == Op::GetAcl,
+            Self::SetAcl => op == Op::SetAcl,
+            Self::Check => op == Op::Check,
+            Self::Transaction => op == Op::Multi,
+            Self::Sync => op == Op::Sync,
+            Self::AddWatch => op == Op::AddWatch,
+            Self::RemoveWatches => op == Op::RemoveWatches,
+            Self::CloseSession => op == Op::CloseSession,
+        }
+    }
+}
+
+/// Selects a request by its operation and its path.
+///
+/// It also finds operations inside transactions, and reads that the client has merged.
+///
+/// ```
+/// use zookeeper_blocking::testing::{Operation, Trigger};
+///
+/// let next_contender = Trigger::new(Operation::Create, "/app/lock/*");
+/// let third_request = Trigger::new(Operation::Any, "*").skip(2);
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Trigger {
+    operation: Operation,
+    path: String,
+    skip: usize,
+}
+
+impl Trigger {
+    /// Selects the next request with this operation and path.
+    ///
+    /// The path is the one that the server sees, so it includes the client's chroot. A `*` at its
+    /// end stands for any rest, slashes included.
+    pub fn new(operation: Operation, path: &str) -> Self {
+        Self { operation, path: path.to_owned(), skip: 0 }
+    }
+
+    /// Lets so many matching requests pass first. A transaction counts once, and merged reads count
+    /// one by one.
+    #[must_use]
+    pub fn skip(self, requests: usize) -> Self {
+        Self { skip: requests, ..self }
+    }
+
+    fn has_path(&self, path: &str) -> bool {
+        self.path.strip_suffix('*').map_or(self.path == path, |prefix| path.starts_with(prefix))
+    }
+
+    fn matches(&self, (op, path): &(i32, String)) -> bool {
+        OpCode::from_raw(*op).is_some_and(|op| self.operation.includes(op)) && self.has_path(path)
+    }
+
+    fn find_in_transaction(&self, operations: &[(i32, String)]) -> Option<Part> {
+        if self.operation.includes(OpCode::Multi) {
+            let has_path = operations.iter().any(|(_, path)| self.has_path(path));
+            return (has_path || self.has_path("")).then_some(Part::Whole);
+        }
+        let index = operations.iter().position(|operation| self.matches(operation))?;
+        Some(Part::Write { index, count: operations.len() })
+    }
+}
+
+/// The part of a request that a trigger has selected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Part {
+    Whole,
+    /// One of the `count` operations of a transaction.
+    Write {
+        index: usize,
+        count: usize,
+    },
+    /// One of several merged reads.
+    Read {
+        index: usize,
+    },
+}
+
+/// Identifies an armed fault among those of its proxy.
+pub(super) type FaultId = u64;
+
+/// A trigger that has fired.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Hit {
+    pub(super) id: FaultId,
+    /// `None`: the request waits for an action of the test.
+    pub(super) fault: Option<Fault>,
+    pub(super) part: Part,
+}
+
+/// The lasting faults of one direction.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Flow {
+    pub(super) is_held: bool,
+    pub(super) delay: Duration,
+}
+
+/// The lasting faults of a proxy. The default is a healthy network.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Conditions {
+    pub(super) to_server: Flow,
+    pub(super) to_client: Flow,
+    pub(super) is_partitioned: bool,
+}
+
+impl Conditions {
+    pub(super) fn flow(&mut self, direction: Direction) -> &mut Flow {
+        match direction {
+            Direction::ToServer => &mut self.to_server,
+            Direction::ToClient => &mut self.to_client,
+        }
+    }
+}
+
+/// All faults of one proxy.
+#[derive(Debug, Default)]
+pub(super) struct Faults {
+    pub(super) conditions: Conditions,
+    /// In the order in which they were armed.
+    armed: Vec<(FaultId, Trigger, Option<Fault>)>,
+    happened: BTreeSet<FaultId>,
+    next_id: FaultId,
+}
+
+impl Faults {
+    pub(super) fn arm(&mut self, trigger: Trigger, fault: Option<Fault>) -> FaultId {
+        self.next_id += 1;
+        self.armed.push((self.next_id, trigger, fault));
+        self.next_id
+    }
+
+    /// Returns whether the fault was armed.
+    pub(super) fn disarm(&mut self, id: FaultId) -> bool {
+        let at = self.armed.iter().position(|(armed, ..)| *armed == id);
+        at.map(|at| self.armed.remove(at)).is_some()
+    }
+
+    pub(super) fn is_armed(&self) -> bool {
+        !self.armed.is_empty()
+    }
+
+    pub(super) fn set_happened(&mut self, id: FaultId) {
+        self.happened.insert(id);
+    }
+
+    pub(super) fn has_happened(&self, id: FaultId) -> bool {
+        self.happened.contains(&id)
+    }
+
+    /// Disarms all faults, and describes each.
+    pub(super) fn disarm_all(&mut self) -> Vec<String> {
+        let describe = |(_, trigger, fault): (FaultId, Trigger, Option<Fault>)| {
+            let what = fault.map_or_else(|| "an action".to_owned(), |fault| format!("{fault:?}"));
+            format!("{what} at {:?} of {:?}", trigger.operation, trigger.path)
+        };
+        self.armed.drain(..).map(describe).collect()
+    }
+
+    /// Returns the faults that hit a request, and disarms them. `operations` is the result of
+    /// [`crate::server::operations`].
+    pub(super) fn hits(&mut self, operations: &[(i32, String)]) -> Vec<Hit> {
+        let Some((request, parts)) = operations.split_first() else { return Vec::new() };
+        match OpCode::from_raw(request.0) {
+            // Timing decides which reads are merged, so each counts as a request of its own.
+            Some(OpCode::MultiRead) => (parts.iter().enumerate())
+                .filter_map(|(index, read)| {
+                    self.fire(|trigger| trigger.matches(read).then_some(Part::Read { index }))
+                })
+                .collect(),
+            Some(OpCode::Multi) => {
+                Vec::from_iter(self.fire(|trigger| trigger.find_in_transaction(parts)))
+            }
+            _ => {
+                Vec::from_iter(self.fire(|trigger| trigger.matches(request).then_some(Part::Whole)))
+            }
+        }
+    }
+
+    /// Counts a request for each trigger that finds it, up to the first one that fires.
+    fn fire(&mut self, find: impl Fn(&Trigger) -> Option<Part>) -> Option<Hit> {
+        let hit = self.armed.iter_mut().find_map(|(id, trigger, fault)| {
+            let part = find(trigger)?;
+            let is_due = trigger.skip == 0;
+            trigger.skip = trigger.skip.saturating_sub(1);
+            is_due.then_some(Hit { id: *id, fault: *fault, part })
+        })?;
+        self.disarm(hit.id);
+        Some(hit)
+    }
+}

@@ -1,0 +1,124 @@
+//! The handle of one server of an ensemble.
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::{fmt, io};
+
+use super::driver::{Driver, io_error};
+use crate::server::{Lag, MemberInfo, Role};
+
+/// One server of an [`Ensemble`](super::Ensemble).
+///
+/// The methods fail if they do not fit the member's state, or if the ensemble was dropped. To take
+/// the quorum away, stop or isolate half of the members or more.
+#[derive(Clone)]
+pub struct Member {
+    driver: Driver,
+    id: usize,
+    address: SocketAddr,
+}
+
+impl Member {
+    pub(super) fn new(driver: Driver, id: usize, address: SocketAddr) -> Self {
+        Self { driver, id, address }
+    }
+
+    /// Returns the server's id. The first member has the id 1.
+    #[doc(alias = "myid")]
+    pub fn id(&self) -> usize {
+        self.id
+    }
+
+    /// Returns the address on which the member listens.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Returns the connect string for a client that uses only this member.
+    pub fn connect_string(&self) -> String {
+        connect_string([self.address])
+    }
+
+    /// Returns the member's role, and how far it has got.
+    pub fn info(&self) -> io::Result<MemberInfo> {
+        self.driver.look(|state| {
+            state.check()?;
+            state.network.ensemble.member(self.id).map_err(io_error)
+        })
+    }
+
+    /// Stops applying transactions. The member answers reads with old data, and its watches fire
+    /// late.
+    pub fn lag(&self, lag: Lag) -> io::Result<()> {
+        self.driver.command(|ensemble, now| ensemble.lag(self.id, lag, now))
+    }
+
+    /// Lets a lagging member apply up to so many transactions. It goes on lagging.
+    pub fn advance(&self, transactions: usize) -> io::Result<()> {
+        self.driver.command(|ensemble, now| ensemble.advance(self.id, transactions, now))
+    }
+
+    /// Applies all transactions, and ends the lag.
+    pub fn catch_up(&self) -> io::Result<()> {
+        self.driver.command(|ensemble, now| ensemble.catch_up(self.id, now))
+    }
+
+    /// Stops the member, and closes its connections. If it led and a quorum is left, another member
+    /// leads at once.
+    ///
+    /// The port stays bound, so that no other test can take it. New connections are closed at once.
+    #[doc(alias = "kill")]
+    pub fn stop(&self) -> io::Result<()> {
+        self.driver.command(|ensemble, now| ensemble.stop(self.id, now))
+    }
+
+    /// Stops the member if it runs, and starts it again on the same port. Nodes and sessions
+    /// survive.
+    pub fn restart(&self) -> io::Result<()> {
+        self.driver.command(|ensemble, now| {
+            if ensemble.member(self.id)?.role != Role::Stopped {
+                ensemble.stop(self.id, now)?;
+            }
+            ensemble.start(self.id, now)
+        })
+    }
+
+    /// Cuts the member off from the other members, but not from its clients.
+    ///
+    /// For the [sync limit](super::Builder::sync_limit), it answers pings and reads with old data,
+    /// while writes hang and the leader may expire its sessions. Then it closes its connections. An
+    /// isolated leader is replaced at that time.
+    pub fn isolate(&self) -> io::Result<()> {
+        self.driver.command(|ensemble, now| ensemble.isolate(self.id, now))
+    }
+
+    /// Ends the isolation.
+    pub fn rejoin(&self) -> io::Result<()> {
+        self.driver.command(|ensemble, now| ensemble.rejoin(self.id, now))
+    }
+
+    /// Makes this member the leader of a new epoch. As in any election, the members close their
+    /// connections, and each session gets its whole timeout again.
+    pub fn elect(&self) -> io::Result<()> {
+        self.driver.command(|ensemble, now| ensemble.elect(self.id, now))
+    }
+}
+
+impl fmt::Debug for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut member = f.debug_struct("Member");
+        member.field("id", &self.id).field("address", &self.address).finish_non_exhaustive()
+    }
+}
+
+/// Joins addresses. A server that listens on all interfaces is reached through loopback.
+pub(super) fn connect_string(addresses: impl IntoIterator<Item = SocketAddr>) -> String {
+    let hosts = addresses.into_iter().map(|mut address| {
+        match address {
+            _ if !address.ip().is_unspecified() => {}
+            SocketAddr::V4(_) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+            SocketAddr::V6(_) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+        }
+        address.to_string()
+    });
+    hosts.collect::<Vec<_>>().join(",")
+}

@@ -1,0 +1,355 @@
+//! The ensemble with its connections and their faults. Takes bytes and the time, and returns bytes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use super::fault::{Conditions, Fault, FaultId, Faults, Hit, Part};
+use super::link::{Link, ProxyId, Route, Stage, Step};
+use super::reply::{self, ReplyFault};
+use crate::proto::opcode::OpCode;
+use crate::server::{self, ConnectionId, Effect};
+
+/// A connection with more unread bytes than this, besides one reply, is closed. Only events and
+/// the replies of a member that catches up can pile up so far.
+const MAX_OUTPUT: usize = 64 << 20;
+
+/// Identifies a link. Never reused.
+pub(super) type LinkId = usize;
+
+/// What the driver must handle before it sends any output.
+#[derive(Debug)]
+pub(super) enum Notice {
+    Committed(Vec<u8>),
+    /// Start this action of the test, and call [`Network::action_ended`] after it.
+    Action(ProxyId, FaultId),
+    Unimplemented(String),
+    Rejected(SocketAddr, String),
+}
+
+pub(super) struct Network {
+    /// Call [`Network::run`] after changing it.
+    pub(super) ensemble: server::Ensemble,
+    pub(super) notices: Vec<Notice>,
+    links: BTreeMap<LinkId, Link>,
+    connections: BTreeMap<ConnectionId, LinkId>,
+    /// The links that may not be idle. No other link is visited.
+    busy: BTreeSet<LinkId>,
+    proxies: BTreeMap<ProxyId, Faults>,
+    next_proxy: ProxyId,
+}
+
+impl Network {
+    pub(super) fn new(ensemble: server::Ensemble) -> Self {
+        Self {
+            ensemble,
+            notices: Vec::new(),
+            links: BTreeMap::new(),
+            connections: BTreeMap::new(),
+            busy: BTreeSet::new(),
+            proxies: BTreeMap::new(),
+            next_proxy: 0,
+        }
+    }
+
+    // ---- the clients' side ----
+
+    /// Adds a connection, and returns whether there was room for it.
+    pub(super) fn accept(&mut self, id: LinkId, route: Route, peer: SocketAddr) -> bool {
+        // The ensemble limits the connections that it knows. This limits those that are held before
+        // it, or that it has closed.
+        let settings = self.ensemble.settings();
+        if self.links.len() >= settings.max_connections.saturating_mul(2 * settings.members) {
+            self.notices.push(Notice::Rejected(peer, "too many connections".to_owned()));
+            return false;
+        }
+        let faults = route.proxy.and_then(|proxy| self.proxies.get(&proxy));
+        let conditions = faults.map(|faults| faults.conditions).unwrap_or_default();
+        self.links.insert(id, Link::new(route, peer, conditions));
+        self.busy.insert(id);
+        true
+    }
+
+    pub(super) fn wants_input(&self, id: LinkId) -> bool {
+        let max_frame = self.ensemble.settings().max_frame;
+        self.links.get(&id).is_some_and(|link| link.wants_input(max_frame))
+    }
+
+    pub(super) fn received(&mut self, id: LinkId, bytes: &[u8], now: Instant) {
+        let Some(link) = self.links.get_mut(&id) else { return };
+        if !matches!(link.stage, Stage::Closed { .. }) {
+            link.input.push(bytes, link.conditions.to_server.delay, now);
+            self.busy.insert(id);
+        }
+    }
+
+    /// The client sends no more. Unless the connection `is_broken`, it may still read.
+    pub(super) fn input_ended(&mut self, id: LinkId, is_broken: bool, now: Instant) {
+        let Some(link) = self.links.get_mut(&id) else { return };
+        self.busy.insert(id);
+        link.input.close(link.conditions.to_server.delay, now);
+        if is_broken || link.conditions.is_partitioned {
+            link.is_broken = true;
+            link.output.discard();
+        }
+        // Nobody is left to send again what the partition has swallowed.
+        if link.conditions.is_partitioned {
+            link.input.discard();
+            if link.stage == Stage::New {
+                self.close(id, now);
+            }
+        }
+    }
+
+    /// Offers the output of each link to `send`, with whether it consists of frames. `send` returns
+    /// how many bytes it took, or `None` if the connection is broken. Returns the links that have
+    /// ended.
+    pub(super) fn flush(
+        &mut self,
+        now: Instant,
+        mut send: impl FnMut(LinkId, &[u8], bool) -> Option<usize>,
+    ) -> Vec<LinkId> {
+        let mut finished = Vec::new();
+        for id in std::mem::take(&mut self.busy) {
+            let Some(link) = self.links.get_mut(&id) else { continue };
+            if !link.sendable().is_empty() {
+                match send(id, link.sendable(), link.has_handshake) {
+                    Some(len) => link.output.take(len),
+                    None => self.input_ended(id, true, now),
+                }
+            }
+            match self.links.get(&id) {
+                Some(link) if link.is_finished(now) => {
+                    self.links.remove(&id);
+                    finished.push(id);
+                }
+                Some(link) if !link.is_idle() => _ = self.busy.insert(id),
+                _ => {}
+            }
+        }
+        finished
+    }
+
+    // ---- faults ----
+
+    pub(super) fn add_proxy(&mut self) -> ProxyId {
+        self.next_proxy += 1;
+        self.proxies.insert(self.next_proxy, Faults::default());
+        self.next_proxy
+    }
+
+    pub(super) fn faults(&mut self, proxy: ProxyId) -> Option<&mut Faults> {
+        self.proxies.get_mut(&proxy)
+    }
+
+    /// Changes the lasting faults of a proxy, for its present and future connections.
+    pub(super) fn change(&mut self, proxy: ProxyId, now: Instant, how: impl Fn(&mut Conditions)) {
+        let Some(faults) = self.proxies.get_mut(&proxy) else { return };
+        how(&mut faults.conditions);
+        for link in self.links.values_mut().filter(|link| link.route.proxy == Some(proxy)) {
+            link.conditions = faults.conditions;
+            if link.conditions.to_server.delay.is_zero() {
+                link.input.end_delays();
+            }
+            if link.conditions.to_client.delay.is_zero() {
+                link.output.end_delays();
+            }
+            if let Stage::Closed { since } = &mut link.stage {
+                *since = now;
+            }
+        }
+    }
+
+    /// Closes all connections of a proxy on both sides, and drops what is on its way.
+    pub(super) fn cut(&mut self, proxy: ProxyId, now: Instant) {
+        let links = self.links.iter().filter(|(_, link)| link.route.proxy == Some(proxy));
+        for id in links.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.input_ended(id, true, now);
+            self.close(id, now);
+        }
+    }
+
+    /// Lets the request go on that has waited for this action.
+    pub(super) fn action_ended(&mut self, proxy: ProxyId, action: FaultId) {
+        if let Some(faults) = self.proxies.get_mut(&proxy) {
+            faults.set_happened(action);
+        }
+        for link in self.links.values_mut().filter(|link| link.route.proxy == Some(proxy)) {
+            link.actions.retain(|id| *id != action);
+        }
+    }
+
+    // ---- the ensemble's side ----
+
+    /// Does all that is due.
+    pub(super) fn run(&mut self, now: Instant) {
+        self.ensemble.tick(now);
+        self.take_effects(now);
+        for id in Vec::from_iter(self.busy.iter().copied()) {
+            if let Some(link) = self.links.get_mut(&id) {
+                link.input.advance(now);
+                link.output.advance(now);
+            }
+            while self.step(id, now).is_some() {
+                self.take_effects(now);
+            }
+        }
+    }
+
+    /// Returns when [`Network::run`] has something to do, which may be `now`.
+    pub(super) fn deadline(&self, now: Instant) -> Option<Instant> {
+        let links = self.busy.iter().filter_map(|id| self.links.get(id));
+        let times = links.filter_map(|link| {
+            link.next_step(&self.ensemble).map(|_| now).or_else(|| link.deadline())
+        });
+        times.chain(self.ensemble.deadline()).min()
+    }
+
+    /// Takes the next step of a link, if it has one.
+    fn step(&mut self, id: LinkId, now: Instant) -> Option<()> {
+        let link = self.links.get_mut(&id)?;
+        match link.next_step(&self.ensemble)? {
+            Step::Open => {
+                let connection = self.ensemble.accept(link.route.member, link.peer, now);
+                link.stage = Stage::Open(connection);
+                self.connections.insert(connection, id);
+            }
+            Step::Frame(connection, len) => self.pass_frame(id, connection, len, now)?,
+            Step::Other(connection) => {
+                self.ensemble.receive(connection, link.input.arrived(), now);
+                link.input.take(usize::MAX);
+            }
+            Step::End => self.close(id, now),
+        }
+        Some(())
+    }
+
+    /// Passes the next frame to the ensemble, unless a fault prevents that.
+    fn pass_frame(
+        &mut self,
+        id: LinkId,
+        connection: ConnectionId,
+        len: usize,
+        now: Instant,
+    ) -> Option<()> {
+        let link = self.links.get_mut(&id)?;
+        let frame = link.input.arrived().get(..len)?;
+        let faults =
+            link.route.proxy.and_then(|proxy| Some(proxy).zip(self.proxies.get_mut(&proxy)));
+        let mut hits = Vec::new();
+        if let Some((proxy, faults)) = faults {
+            if link.hits.is_none() && link.has_handshake && faults.is_armed() {
+                let hits = link.hits.insert(faults.hits(&server::operations(frame)));
+                link.actions
+                    .extend(hits.iter().filter(|hit| hit.fault.is_none()).map(|hit| hit.id));
+                self.notices.extend(link.actions.iter().map(|id| Notice::Action(proxy, *id)));
+                return Some(());
+            }
+            hits = link.hits.take().unwrap_or_default();
+            hits.iter().for_each(|hit| faults.set_happened(hit.id));
+        }
+        if hits.iter().any(|hit| hit.fault == Some(Fault::LoseRequest)) {
+            self.close(id, now);
+            return Some(());
+        }
+        match hits.first() {
+            Some(&Hit { fault: Some(Fault::Refuse(code)), part, .. })
+                if !matches!(part, Part::Read { .. }) =>
+            {
+                self.ensemble.refuse(connection, frame, code, now);
+            }
+            _ => self.ensemble.receive(connection, frame, now),
+        }
+        if let Some(fault) = reply_fault(&hits, frame) {
+            link.reply_faults.extend(reply::xid(frame).map(|xid| (xid, fault)));
+        }
+        link.has_handshake = true;
+        link.input.take(len);
+        Some(())
+    }
+
+    fn take_effects(&mut self, now: Instant) {
+        while let Some(effect) = self.ensemble.next_effect() {
+            match effect {
+                Effect::Send(connection, frame) => _ = self.send(connection, frame, now),
+                Effect::Close(connection) => {
+                    if let Some(&id) = self.connections.get(&connection) {
+                        self.close(id, now);
+                    }
+                }
+                Effect::Committed(record) => self.notices.push(Notice::Committed(record)),
+                Effect::Unimplemented(what) => self.notices.push(Notice::Unimplemented(what)),
+                Effect::Rejected(connection, why) => {
+                    let link = self.connections.get(&connection).and_then(|id| self.links.get(id));
+                    self.notices.extend(link.map(|link| Notice::Rejected(link.peer, why)));
+                }
+            }
+        }
+    }
+
+    fn send(&mut self, connection: ConnectionId, frame: Vec<u8>, now: Instant) -> Option<()> {
+        let id = *self.connections.get(&connection)?;
+        let link = self.links.get_mut(&id)?;
+        let fault = link.reply_faults.iter().position(|(xid, _)| reply::xid(&frame) == Some(*xid));
+        let frame = match fault {
+            Some(at) => link.reply_faults.remove(at).1.apply(frame),
+            None => Some(frame),
+        };
+        match frame {
+            None => self.close(id, now),
+            Some(_) if link.is_broken => {}
+            Some(_) if link.output.len() > MAX_OUTPUT + self.ensemble.settings().max_frame => {
+                self.notices.push(Notice::Rejected(link.peer, "it does not read".to_owned()));
+                self.input_ended(id, true, now);
+                self.close(id, now);
+            }
+            Some(frame) => {
+                link.output.push(&frame, link.conditions.to_client.delay, now);
+                self.busy.insert(id);
+            }
+        }
+        Some(())
+    }
+
+    /// Closes a link at the ensemble. The client still gets the output so far.
+    fn close(&mut self, id: LinkId, now: Instant) {
+        let Some(link) = self.links.get_mut(&id) else { return };
+        match link.stage {
+            Stage::New => {}
+            Stage::Open(connection) => {
+                self.connections.remove(&connection);
+                self.ensemble.disconnected(connection, now);
+            }
+            Stage::Closed { .. } => return,
+        }
+        link.stage = Stage::Closed { since: now };
+        link.input.discard();
+        link.output.close(link.conditions.to_client.delay, now);
+        self.busy.insert(id);
+    }
+}
+
+/// Returns what the faults that have hit `request` do to its reply.
+fn reply_fault(hits: &[Hit], request: &[u8]) -> Option<ReplyFault> {
+    if hits.iter().any(|hit| hit.fault == Some(Fault::LoseReply)) {
+        return Some(ReplyFault::Lose);
+    }
+    let refusals = hits.iter().filter_map(|hit| match hit.fault {
+        Some(Fault::Refuse(code)) => Some((hit.part, code)),
+        _ => None,
+    });
+    match refusals.clone().next()? {
+        (Part::Whole, _) => None,
+        (Part::Write { index, count }, code) => {
+            Some(ReplyFault::FailTransaction { index, count, code })
+        }
+        (Part::Read { .. }, _) => {
+            let reads = server::operations(request).into_iter().skip(1).enumerate();
+            let reads = reads.map(|(index, (op, _))| {
+                let refusal = refusals.clone().find(|(part, _)| *part == Part::Read { index });
+                Some((OpCode::from_raw(op)?, refusal.map(|(_, code)| code)))
+            });
+            reads.collect::<Option<_>>().map(ReplyFault::FailReads)
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! The handles of a proxy and of its armed faults.
+
+use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+use std::{fmt, io};
+
+use crossbeam_channel::{Receiver, bounded};
+use parking_lot::Mutex;
+
+use super::builder::FREE_PORT;
+use super::driver::{Driver, State, fail_test};
+use super::fault::{Conditions, Direction, Fault, FaultId, Faults, Trigger};
+use super::link::{ProxyId, Route};
+use super::{member, sockets};
+use crate::client::Client;
+
+/// The longest delay.
+const MAX_DELAY: Duration = Duration::from_secs(24 * 3600);
+/// How long the drop waits for actions: twice the default timeout of a call.
+const ACTION_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Extra ports of an ensemble, whose connections can be given faults. Other clients are not
+/// affected.
+///
+/// ```
+/// use zookeeper_blocking::{Applied, CreateMode};
+/// use zookeeper_blocking::testing::{Fault, Operation, Server, Trigger};
+///
+/// let server = Server::start()?;
+/// let proxy = server.proxy()?;
+/// let zk = proxy.client()?;
+///
+/// proxy.once(Trigger::new(Operation::Create, "/order"), Fault::LoseReply);
+/// let error = zk.create("/order", "", CreateMode::Persistent).unwrap_err();
+/// assert_eq!(error.applied(), Applied::Unknown);
+/// assert!(server.node("/order").is_some());
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+///
+/// [`partition`](Self::partition), [`hold`](Self::hold) and [`delay`](Self::delay) affect present
+/// and future connections until [`heal`](Self::heal). [`once`](Self::once) and
+/// [`before`](Self::before) affect one request. If several select the same request, the one that
+/// was armed first takes it, and the others wait for the next.
+///
+/// # Panics
+/// Dropping the proxy closes its ports and connections. It then panics if an armed fault has never
+/// happened, because the test has not shown what it was written for; and if an action has panicked
+/// or still runs after 60 s. It does not panic while the thread is panicking.
+pub struct Proxy {
+    driver: Driver,
+    id: ProxyId,
+    addresses: Vec<SocketAddr>,
+    actions: Mutex<Vec<Action>>,
+}
+
+/// The thread of an action, and the channel on which it reports whether the action has panicked.
+struct Action(JoinHandle<()>, Receiver<bool>);
+
+impl Proxy {
+    pub(super) fn open(driver: Driver, members: usize) -> io::Result<Self> {
+        let id = driver.look(|state| state.network.add_proxy());
+        let mut proxy = Self { driver, id, addresses: Vec::new(), actions: Mutex::default() };
+        for member in 1..=members {
+            let (listener, address) = sockets::listen(FREE_PORT)?;
+            let route = Route { member, proxy: Some(id) };
+            proxy.driver.act(|state, _| {
+                state.sockets.as_mut().map_or(Ok(()), |sockets| sockets.add(listener, route))
+            })?;
+            proxy.addresses.push(address);
+        }
+        Ok(proxy)
+    }
+
+    /// Returns the addresses that lead to the members, in their order.
+    pub fn addresses(&self) -> &[SocketAddr] {
+        &self.addresses
+    }
+
+    /// Returns the addresses as `host:port,host:port`.
+    pub fn connect_string(&self) -> String {
+        member::connect_string(self.addresses.iter().copied())
+    }
+
+    /// Connects a client with the default settings through this proxy.
+    ///
+    /// # Errors
+    /// See [`Client::connect`].
+    pub fn client(&self) -> crate::Result<Client> {
+        Client::connect(&self.connect_string())
+    }
+
+    /// Makes the network silent: neither bytes nor the end of a connection arrive, and new
+    /// connections get no answer.
+    ///
+    /// As with TCP, a connection that outlasts the partition loses nothing. If the client gives it
+    /// up earlier, the server never gets the requests that were on their way.
+    pub fn partition(&self) {
+        self.change(|conditions| {
+            conditions.is_partitioned = true;
+            conditions.to_server.is_held = true;
+            conditions.to_client.is_held = true;
+        });
+    }
+
+    /// Holds back everything in one direction. All of it arrives after [`heal`](Self::heal), even
+    /// if the sender has closed the connection meanwhile.
+    pub fn hold(&self, direction: Direction) {
+        self.change(|conditions| conditions.flow(direction).is_held = true);
+    }
+
+    /// Delays everything in one direction, by at most a day. The order stays.
+    pub fn delay(&self, direction: Direction, delay: Duration) {
+        self.change(|conditions| conditions.flow(direction).delay = delay.min(MAX_DELAY));
+    }
+
+    /// Ends the partition, the holds and the delays, and delivers what has waited. Armed faults
+    /// stay armed.
+    pub fn heal(&self) {
+        self.change(|conditions| *conditions = Conditions::default());
+    }
+
+    /// Closes all connections on both sides, and drops what was held or delayed. Sessions live on,
+    /// and clients can connect again.
+    pub fn cut(&self) {
+        act(&self.driver, |state, now| state.network.cut(self.id, now));
+    }
+
+    /// Arms a fault for the request that `trigger` selects.
+    pub fn once(&self, trigger: Trigger, fault: Fault) -> Armed {
+        self.driver.look(|state| self.arm(state, trigger, Some(fault)))
+    }
+
+    /// Runs `action` just before the server gets the request that `trigger` selects. This puts
+    /// another client's step between two steps of the code under test.
+    ///
+    /// The action runs on a thread of its own, and may use the ensemble and other clients. That
+    /// request's connection waits for it, pings included.
+    ///
+    /// ```
+    /// use zookeeper_blocking::{Code, CreateMode, Version};
+    /// use zookeeper_blocking::testing::{Operation, Server, Trigger};
+    ///
+    /// let server = Server::start()?;
+    /// let proxy = server.proxy()?;
+    /// let (zk, rival) = (proxy.client()?, server.client()?);
+    /// zk.create("/stock", "1", CreateMode::Persistent)?;
+    ///
+    /// proxy.before(Trigger::new(Operation::SetData, "/stock"), move || {
+    ///     rival.set_data("/stock", "0", Version::Any).unwrap();
+    /// })?;
+    /// let (_, stat) = zk.get_data("/stock")?;
+    /// let error = zk.set_data("/stock", "0", stat.version).unwrap_err();
+    /// assert_eq!(error.code(), Some(Code::BadVersion));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// If the thread cannot be started.
+    pub fn before(
+        &self,
+        trigger: Trigger,
+        action: impl FnOnce() + Send + 'static,
+    ) -> io::Result<Armed> {
+        let ((start, started), (report, reported)) = (bounded(1), bounded(1));
+        let (driver, proxy) = (self.driver.clone(), self.id);
+        let thread = thread::Builder::new().name("zk-action".to_owned()).spawn(move || {
+            let Ok(id) = started.recv() else { return };
+            let has_panicked = catch_unwind(AssertUnwindSafe(action)).is_err();
+            let _ = report.send(has_panicked);
+            act(&driver, |state, _| state.network.action_ended(proxy, id));
+        })?;
+        self.actions.lock().push(Action(thread, reported));
+        Ok(self.driver.look(|state| {
+            let armed = self.arm(state, trigger, None);
+            state.actions.insert((self.id, armed.id), start);
+            armed
+        }))
+    }
+
+    fn arm(&self, state: &mut State, trigger: Trigger, fault: Option<Fault>) -> Armed {
+        let id = state.network.faults(self.id).map_or(0, |faults| faults.arm(trigger, fault));
+        Armed { driver: self.driver.clone(), proxy: self.id, id }
+    }
+
+    fn change(&self, how: impl Fn(&mut Conditions)) {
+        act(&self.driver, |state, now| state.network.change(self.id, now, how));
+    }
+}
+
+/// Changes the network. A server that has ended has no connection left to affect.
+fn act(driver: &Driver, change: impl FnOnce(&mut State, Instant)) {
+    let _ = driver.act(|state, now| {
+        change(state, now);
+        Ok(())
+    });
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        let unused = self.driver.look(|state| {
+            state.sockets.iter_mut().for_each(|sockets| sockets.remove(self.id));
+            state.actions.retain(|(proxy, _), _| *proxy != self.id);
+            state.network.faults(self.id).map(Faults::disarm_all).unwrap_or_default()
+        });
+        self.cut();
+        let deadline = Instant::now() + ACTION_TIMEOUT;
+        let mut failure = None;
+        for Action(thread, reported) in self.actions.get_mut().drain(..) {
+            // An action can own the last handle of its proxy.
+            if thread.thread().id() == thread::current().id() {
+                continue;
+            }
+            match reported.recv_deadline(deadline) {
+                Err(error) if error.is_timeout() => {
+                    failure = Some("an action of the proxy has not returned");
+                }
+                report => {
+                    if thread.join().is_err() || report == Ok(true) {
+                        failure = Some("an action of the proxy has panicked");
+                    }
+                }
+            }
+        }
+        if let Some(failure) = failure {
+            fail_test(failure);
+        } else if !unused.is_empty() {
+            fail_test(&format!("armed, and never happened: {}", unused.join("; ")));
+        }
+    }
+}
+
+impl fmt::Debug for Proxy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Proxy").field("addresses", &self.addresses).finish_non_exhaustive()
+    }
+}
+
+/// A fault or an action that waits for its request. Dropping this handle leaves it armed.
+pub struct Armed {
+    driver: Driver,
+    proxy: ProxyId,
+    id: FaultId,
+}
+
+impl Armed {
+    /// Returns whether the fault has hit its request, or the action has returned.
+    pub fn has_happened(&self) -> bool {
+        self.driver.look(|state| {
+            state.network.faults(self.proxy).is_some_and(|faults| faults.has_happened(self.id))
+        })
+    }
+
+    /// Waits until it [has happened](Self::has_happened).
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::TimedOut`] after `timeout`.
+    pub fn wait(&self, timeout: Duration) -> io::Result<()> {
+        self.driver.wait(timeout, "the fault did not happen", || self.has_happened())
+    }
+
+    /// Takes it back, so that it neither happens nor fails the test. Returns false if that is too
+    /// late, because its request has come.
+    pub fn disarm(&self) -> bool {
+        self.driver.look(|state| {
+            state.actions.remove(&(self.proxy, self.id));
+            state.network.faults(self.proxy).is_some_and(|faults| faults.disarm(self.id))
+        })
+    }
+}
+
+impl fmt::Debug for Armed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Armed").field("has_happened", &self.has_happened()).finish_non_exhaustive()
+    }
+}
