@@ -141,6 +141,16 @@
 //! [`Client::get_many`], [`Client::walk`] and [`Client::write_many`], which put many operations
 //! into one request. The page [`guide::performance`] lists these calls, and what each costs.
 //!
+//! # Testing
+//!
+//! With the feature `testing`, a test can start a ZooKeeper server in its own process, without
+//! Java. It can expire sessions, partition clients, lose replies and make servers lag.
+#![cfg_attr(feature = "testing", doc = "See [`guide::testing`] and the module [`testing`].")]
+#![cfg_attr(
+    not(feature = "testing"),
+    doc = "The page `guide::testing` appears in `cargo doc --features testing`."
+)]
+//!
 //! # Logging
 //!
 //! The client logs through the [`log`](https://docs.rs/log) facade. It never logs data, credentials
@@ -168,6 +178,7 @@
 //! | `sasl` | SASL with a user name and a password | md5 |
 //! | `gssapi` | SASL with Kerberos | libloading; the system's Kerberos library, loaded on first use |
 //! | `serde` | JSON values in [configurations](recipes::Configuration) and [typed nodes](recipes::Modeled) | serde, serde_json |
+//! | `testing` | a server in the process, for tests and development | none |
 //!
 #![cfg_attr(
     all(feature = "tls", feature = "sasl", feature = "gssapi"),
@@ -196,10 +207,12 @@
 // |---|---|
 // | `bin/zkctl` | what the commands of the tool do; its `main.rs` says how to add one |
 // | `deprecated` | what the names of the first release forward to |
+// | `testing` | how the test server uses sockets, and which faults its proxies cause |
 // | `recipes` | who holds a lock, why a paused holder does no harm, what a cache reads again; how to add a recipe |
 // | `client` | what a call does: its deadline, its retries, its watch handle |
 // | `io` | what the threads do: sockets, TLS, callbacks, the limit on requests in flight |
 // | `session` | when to ping, which server is next, which request a reply answers, which reads are merged, how watches are restored |
+// | `server` | what the test server answers, and how its members lag and fail |
 // | `proto` | how requests and replies are encoded |
 // | `backoff.rs`, `deadline.rs` | how pauses grow, and when a wait ends |
 // | `error.rs` | whether a failed call may have been applied |
