@@ -220,7 +220,7 @@
 // | `secret.rs` | how passwords are kept in memory |
 // | `text.rs` | how text files are decoded, and their limits |
 // | `capi` | what C programs get: a crate of its own |
-// | `internal` | what the fuzz targets and the counting gates call |
+// | `internal` | what the fuzz targets, the counting gates and the examples of the documentation call |
 //
 // `tests/README.md` does the same for the tests.
 
@@ -232,6 +232,8 @@ mod client;
 pub mod counted;
 mod deadline;
 mod deprecated;
+#[path = "internal/doc_examples.rs"]
+mod doc_examples;
 mod error;
 #[cfg(any(test, feature = "_fuzz"))]
 #[doc(hidden)]
@@ -265,6 +267,8 @@ pub use client::watch::poll_queue::{PollReceiver, PollSender, poll_queue};
 pub use client::watch::states::{StateEvents, StateListener};
 pub use client::watch::{Watch, WatchWait};
 pub use client::{Client, Pending, PendingAll, WeakClient};
+#[doc(hidden)]
+pub use doc_examples::example_server;
 pub use error::{Applied, At, ConnectFailure, Error, FailedHost, RecipeError, Result};
 #[cfg(feature = "gssapi")]
 pub use io::security::gssapi::Kerberos;

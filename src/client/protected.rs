@@ -37,10 +37,12 @@ impl Client {
     /// If the call's deadline passes first, the node may still have been created. Then the client
     /// deletes it in the background, and repeats that until it succeeds or the client is closed.
     ///
-    /// ```no_run
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
     /// use zookeeper_blocking::{Client, CreateMode, op};
     ///
-    /// let zk = Client::connect("localhost:2181")?;
+    /// let zk = Client::connect(connect_string)?;
+    /// # zk.ensure_path("/workers")?;
     /// let create = op::Create::new("/workers/worker-").mode(CreateMode::EphemeralSequential);
     /// let created = zk.create_protected(create)?;
     /// println!("created exactly once: {}", created.path);

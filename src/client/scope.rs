@@ -148,10 +148,11 @@ impl Client {
     /// Servers before 3.5.1 have no containers, and close the connection when asked for one. There,
     /// the client creates persistent parents.
     ///
-    /// ```no_run
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
     /// use zookeeper_blocking::{Client, recipes::Lock};
     ///
-    /// let zk = Client::connect("localhost:2181")?.with_container_parents();
+    /// let zk = Client::connect(connect_string)?.with_container_parents();
     /// let guard = Lock::new(&zk, "/locks/orders/4711")?.acquire()?;
     /// guard.release()?; // some time later the server deletes 4711, then orders, then locks
     /// # Ok::<(), zookeeper_blocking::Error>(())
@@ -191,8 +192,10 @@ impl Client {
     /// reconnect as usual, and so do [`create_protected`](Self::create_protected) and the
     /// background of [`delete_guaranteed`](Self::delete_guaranteed).
     ///
-    /// ```no_run
-    /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// # for n in 0..1_000 { zk.ensure_path(&format!("/config/part-{n}"))?; }
     /// use zookeeper_blocking::op;
     ///
     /// // Readers wait for /config/ready, and must find all parts once it exists.

@@ -26,8 +26,10 @@ use crate::proto::stat::Stat;
 /// fails with [`Error::Transaction`], which has the operation, its index and its code, and nothing
 /// is applied.
 ///
-/// ```no_run
-/// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+/// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
+/// # zk.ensure_path("/old")?;
 /// use zookeeper_blocking::Version;
 ///
 /// // Renames a node, provided that nobody has changed it since it was read.

@@ -16,10 +16,11 @@
 //! | follow one node | [`DataWatch`], [`ChildrenWatch`] | [`watch`] |
 //! | keep a subtree in memory, or wait for changes below it | [`Cache`], [`Glob`] | [`cache`] |
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, recipes::Lock};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! let guard = Lock::new(&zk, "/app/lock")?.acquire()?;
 //! // Only one process at a time gets here.
 //! guard.release()?;
@@ -63,10 +64,11 @@
 //! | the servers are reachable, but another client holds the lock, the queue is empty, or the barrier is closed | [`RecipeError::TimedOut`](crate::RecipeError::TimedOut), which names what the call waited for | no |
 //! | no server replied, or the client was disconnected at the deadline | [`Error::Timeout`](crate::Error::Timeout) | yes |
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! # use std::time::Duration;
 //! # use zookeeper_blocking::{Client, RecipeError, recipes::Lock};
-//! # let zk = Client::connect("localhost:2181")?;
+//! # let zk = Client::connect(connect_string)?;
 //! match Lock::new(&zk, "/app/lock")?.acquire_timeout(Duration::from_secs(5)) {
 //!     Ok(guard) => guard.release()?,
 //!     Err(error) if error.is_connection() => eprintln!("ZooKeeper is away: {error}"),

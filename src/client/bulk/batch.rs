@@ -39,8 +39,10 @@ impl Client {
     /// of a batch become available together, after the last one has arrived. To create, change or
     /// delete nodes, [`write_many`](Self::write_many) is faster still.
     ///
-    /// ```no_run
-    /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// # zk.ensure_path("/jobs")?;
     /// use zookeeper_blocking::{CreateMode, op};
     ///
     /// let names = (0..1_000).map(|n| format!("/jobs/job-{n}"));
@@ -104,8 +106,9 @@ impl Client {
     /// Reads the data and [`Stat`] of many nodes. Returns one result per node, in the order of
     /// `paths`.
     ///
-    /// ```no_run
-    /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
     /// for (path, read) in ["/a", "/b"].iter().zip(zk.get_many(["/a", "/b"])?) {
     ///     match read {
     ///         Ok((data, stat)) => println!("{path}: {} bytes, version {}", data.len(), stat.version),

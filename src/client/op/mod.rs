@@ -5,10 +5,11 @@
 //! where the protocol allows it, a [transaction](crate::Transaction). The plain methods of
 //! [`Client`](crate::Client) are short forms of `call`.
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, CreateMode, op};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! // Block until the reply arrives.
 //! let created = zk.call(op::Create::new("/a").data("x").mode(CreateMode::Ephemeral))?;
 //! // Send now, wait later: many requests from one thread share a round trip.

@@ -28,12 +28,13 @@ use crossbeam_channel::{Receiver, Sender, unbounded};
 /// readable while the queue contains items. Callbacks send the items, each with its own clone of
 /// the [sender](PollSender). The queue is unbounded, so sending never blocks.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::os::fd::AsRawFd;
 /// use zookeeper_blocking::{Client, poll_queue};
 ///
 /// let (sender, receiver) = poll_queue()?;
-/// let zk = Client::builder("localhost:2181").on_state(move |state| sender.send(state)).start()?;
+/// let zk = Client::builder(connect_string).on_state(move |state| sender.send(state)).start()?;
 ///
 /// let descriptor = receiver.as_raw_fd(); // for poll, epoll, kqueue or select
 /// // In the loop, whenever the descriptor is readable:

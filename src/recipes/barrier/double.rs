@@ -49,10 +49,11 @@ use crate::recipes::lock::guard::Hold;
 
 /// A barrier that N processes enter together and leave together.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::DoubleBarrier};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let barrier = DoubleBarrier::new(&zk, "/app/round", 3)?;
 /// # for _ in 0..2 {
 /// #     let other = barrier.clone();

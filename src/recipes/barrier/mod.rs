@@ -5,10 +5,11 @@
 //! | block all processes that arrive, until somebody opens the barrier | [`Barrier`] |
 //! | start together once N processes have arrived, and finish together | [`DoubleBarrier`] |
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, recipes::Barrier};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! let barrier = Barrier::new(&zk, "/app/barrier")?;
 //! barrier.create()?;
 //! # barrier.remove()?;

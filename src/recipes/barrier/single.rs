@@ -21,11 +21,12 @@ use crate::recipes::common::target::Target;
 
 /// A barrier that blocks all processes that wait for it, until somebody removes it.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::time::Duration;
 /// use zookeeper_blocking::{Client, recipes::Barrier};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let barrier = Barrier::new(&zk, "/app/barrier")?;
 /// barrier.create()?;
 /// # barrier.remove()?;

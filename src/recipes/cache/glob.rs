@@ -22,10 +22,11 @@ use crate::recipes::common::worker::Worker;
 /// In a pattern, `*` stands for any characters within a name, `?` for one character, and `**`
 /// between slashes for any number of names, including none: `/svc/*/addr`, `/jobs/**`.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::{Glob, cache::GlobChange}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// # use zookeeper_blocking::op;
 /// # zk.create_with_parents(op::Create::new("/svc/mail/addr").data("10.0.0.7:25"))?;
 /// let addresses = Glob::open(&zk, "/svc/*/addr")?;

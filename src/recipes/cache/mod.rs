@@ -2,10 +2,11 @@
 //!
 #![doc = include_str!("../watch/which.md")]
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, recipes::Cache};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! let servers = Cache::open(&zk, "/app/servers")?;
 //! for name in servers.children("/app/servers").unwrap_or_default() {
 //!     println!("{name}");

@@ -52,10 +52,11 @@ use crate::recipes::watch::snapshot::NodeData;
 ///
 /// This is Curator's `CuratorCache` and Kazoo's `TreeCache`.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::Cache};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let config = Cache::open(&zk, "/app/config")?;
 /// if let Some(node) = config.get("/app/config/colour") {
 ///     println!("{}", String::from_utf8_lossy(&node.data));
@@ -182,11 +183,12 @@ impl Cache {
     /// that misses no change and sees none twice. Keep the cache while you use the events; see
     /// [`subscribe`](Self::subscribe).
     ///
-    /// ```no_run
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
     /// use std::collections::BTreeMap;
     /// use zookeeper_blocking::{Client, recipes::{Cache, cache::CacheEvent}};
     ///
-    /// let zk = Client::connect("localhost:2181")?;
+    /// let zk = Client::connect(connect_string)?;
     /// let servers = Cache::open(&zk, "/app/servers")?;
     /// let (nodes, events) = servers.subscribe_with_snapshot();
     /// let mut view: BTreeMap<_, _> = nodes.into_iter().collect();

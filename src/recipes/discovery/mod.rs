@@ -7,10 +7,11 @@
 //! | keep the instances of a service in memory | [`Discovery::open_cache`] |
 //! | choose one of them for each request, and skip those that fail | [`Picker`] |
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, recipes::{Discovery, discovery::Picker, discovery::ServiceInstance}};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! let discovery = Discovery::new(&zk, "/services")?;
 //! let instance = ServiceInstance::new("mail").address("h7.example").port(25);
 //! let registration = discovery.register(&instance)?;

@@ -18,11 +18,12 @@ use crate::recipes::discovery::{ServiceCache, ServiceInstance};
 /// [`note_error`](Self::note_error), and the picker skips it for a while. Other pickers are not
 /// affected, and the instance stays registered.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::net::TcpStream;
 /// use zookeeper_blocking::{Client, recipes::{Discovery, discovery::Picker}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let picker = Picker::round_robin(Discovery::new(&zk, "/services")?.open_cache("mail")?);
 /// while let Some(mail) = picker.pick() {
 ///     match TcpStream::connect((&*mail.address, mail.port.unwrap_or(25))) {

@@ -23,11 +23,12 @@ use crate::recipes::lock::queue::LockQueue;
 /// A background thread waits to be elected, calls the listener, calls it again when the leadership
 /// has ended, and starts over.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::time::Duration;
 /// use zookeeper_blocking::{Client, recipes::{election::CloseMode, Election}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let election = Election::new(&zk, "/app/leader")?.identifier("worker 7");
 /// let latch = election.latch(|leadership| match leadership {
 ///     Some(leadership) => println!("leads, with fence {}", leadership.fence()),

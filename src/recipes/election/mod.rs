@@ -5,11 +5,12 @@
 //! To see who leads without being a candidate, call [`Election::leader`]; to follow changes, use an
 //! [`Observer`].
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use std::time::Duration;
 //! use zookeeper_blocking::{Client, recipes::Election};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! let election = Election::new(&zk, "/app/leader")?.identifier("worker 7");
 //! // `campaign` would wait for 30 s only.
 //! let leadership = election.campaign_timeout(Duration::MAX)?;
@@ -72,10 +73,11 @@ pub use observer::Observer;
 /// [`RecipeError::TimedOut`]. To wait as long as it takes, call `campaign_timeout(Duration::MAX)`,
 /// or start a [`latch`](Self::latch).
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::Election};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let election = Election::new(&zk, "/app/leader")?.identifier("worker 7");
 /// let leadership = election.campaign()?;
 /// leadership.proclaim("worker 7 at host:8000")?;
@@ -171,8 +173,9 @@ impl Election {
     ///
     /// # Example
     ///
-    /// ```no_run
-    /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
     /// # use zookeeper_blocking::recipes::Election;
     /// let election = Election::new(&zk.with_timeout(None), "/app/leader")?;
     /// loop {
@@ -201,8 +204,9 @@ impl Election {
     ///
     /// # Example
     ///
-    /// ```no_run
-    /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
     /// # use zookeeper_blocking::recipes::Election;
     /// use std::ops::ControlFlow;
     ///

@@ -24,8 +24,9 @@ use crate::recipes::watch::try_recv::TryRecv;
 /// reported; if several follow each other quickly, earlier ones may be skipped. An observer has
 /// only one watch, on the leader's node, and continues in the next session if one expires.
 ///
-/// ```no_run
-/// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?.with_timeout(None);
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+/// # let zk = zookeeper_blocking::Client::connect(connect_string)?.with_timeout(None);
 /// use zookeeper_blocking::recipes::Election;
 ///
 /// let observer = Election::new(&zk, "/app/leader")?.observe();

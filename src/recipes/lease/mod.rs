@@ -4,11 +4,12 @@
 //!
 //! A [`Lease`] has one holder at a time, a [`MultiLease`] up to N.
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use std::time::Duration;
 //! use zookeeper_blocking::{Client, recipes::Lease};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! let hourly = Duration::from_secs(70 * 60);
 //! let cleanup = Lease::new(&zk, "/app/leases/cleanup", hourly)?.identifier("worker 7");
 //! if let Some(lease) = cleanup.try_acquire()? {
@@ -80,11 +81,12 @@ pub use multi::MultiLease;
 /// renews the lease each time, and if it dies, one run is left out. With a lease of 50 minutes, the
 /// first host to ask runs the job each time.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::time::Duration;
 /// use zookeeper_blocking::{Client, recipes::Lease};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let hourly = Duration::from_secs(70 * 60);
 /// let cleanup = Lease::new(&zk, "/app/leases/cleanup", hourly)?.identifier("worker 7");
 /// if let Some(lease) = cleanup.try_acquire()? {

@@ -13,11 +13,12 @@ use crate::recipes::lease::{HeldLease, Lease, acquire_first};
 
 /// A lease for up to N holders at a time. Each holder takes the first free slot.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::time::Duration;
 /// use zookeeper_blocking::{Client, recipes::MultiLease};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let minute = Duration::from_secs(60);
 /// let two = MultiLease::new(&zk, "/app/leases/mailers", 2, minute)?.identifier("worker 7");
 /// if let Some(lease) = two.try_acquire()? {

@@ -39,11 +39,12 @@ use crate::recipes::lock::queue::LockQueue;
 /// work time to end. (If the resource can compare [fences](Hold::fence), use those instead: they do
 /// not depend on time.)
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::time::Duration;
 /// use zookeeper_blocking::{Client, recipes::{DelayedLock, Lock}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let lock = Lock::new(&zk, "/app/tape")?.identifier("drive 2");
 /// let lock = DelayedLock::new(lock, Duration::from_secs(10));
 /// let guard = lock.acquire()?;

@@ -6,10 +6,11 @@
 //! [`Semaphore`]. A [`MultiLock`] acquires several locks together. A [`ReentrantLock`] can be
 //! acquired again by the thread that holds it.
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, recipes::Lock};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! let guard = Lock::new(&zk, "/app/lock")?.identifier("worker 7").acquire()?;
 //! // The critical section. `guard.is_held()` says whether this process may go on.
 //! guard.release()?;
@@ -38,11 +39,12 @@
 //! Pass the fence to the resource that the lock protects, and let the resource reject fences
 //! smaller than the largest it has seen. For writes to ZooKeeper itself, use [`Hold::transaction`].
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, Version, recipes::Lock};
 //!
 //! # let store = |_: &str, _: i64| ();
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! zk.ensure_path("/reports/last")?;
 //! let guard = Lock::new(&zk, "/reports/lock")?.acquire()?;
 //!

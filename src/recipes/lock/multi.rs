@@ -21,10 +21,11 @@ use crate::recipes::lock::read_write::{ReadLock, WriteLock};
 /// The locks are acquired one after the other, always in the order of their paths, so that two
 /// `MultiLock`s cannot deadlock. While it waits for a lock, it holds those before it.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::{Lock, MultiLock, ReadLock}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let both = MultiLock::new()
 ///     .lock(Lock::new(&zk, "/accounts/7")?)
 ///     .read_lock(ReadLock::new(&zk, "/rates")?);

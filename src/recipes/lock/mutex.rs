@@ -16,10 +16,11 @@ use crate::recipes::lock::role::Role;
 /// fails with [`RecipeError::TimedOut`](crate::RecipeError::TimedOut). To wait as long as it takes,
 /// call `acquire_timeout(Duration::MAX)`.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::Lock};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let lock = Lock::new(&zk, "/app/lock")?.identifier("worker 7");
 /// let guard = lock.acquire()?;
 /// # zk.create("/app/state", "", zookeeper_blocking::CreateMode::Persistent)?;

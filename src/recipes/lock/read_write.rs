@@ -30,10 +30,11 @@ use crate::recipes::lock::who_holds::{self, Kind};
 /// came after a writer waits for it, even while other readers hold the lock. (A
 /// [`Lock`](crate::recipes::Lock) on this path keeps readers out too, but does not wait for them.)
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::ReadLock};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// # zk.create_with_parents(zookeeper_blocking::op::Create::new("/app/table"))?;
 /// let table = ReadLock::new(&zk, "/app/table-lock")?;
 /// let guard = table.acquire()?;
@@ -146,10 +147,11 @@ impl ReadLock {
 /// First come, first served, readers included. See [`ReadLock`] for the other side, the layout, and
 /// what is not promised. [`downgrade`](Self::downgrade) turns a held write lock into a read lock.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, Version, recipes::WriteLock};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// # zk.create_with_parents(zookeeper_blocking::op::Create::new("/app/table"))?;
 /// let table = WriteLock::new(&zk, "/app/table-lock")?;
 /// let guard = table.acquire()?;

@@ -19,10 +19,11 @@ use crate::recipes::lock::mutex::Lock;
 /// Only clones of one handle know which thread holds the lock, so create one handle and clone it. A
 /// guard cannot be sent to another thread.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::{Lock, ReentrantLock}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let lock = ReentrantLock::new(Lock::new(&zk, "/app/lock")?);
 /// let outer = lock.acquire()?;
 /// let inner = lock.acquire()?;

@@ -32,10 +32,11 @@ use crate::recipes::common::target::Target;
 ///
 /// Every guard returns one: see [`Hold::sequencer`](crate::recipes::lock::Hold::sequencer).
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, Version, recipes::{Lock, lock::Sequencer}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let guard = Lock::new(&zk, "/app/lock")?.acquire()?;
 /// let header = guard.sequencer().to_string();
 /// # zk.create("/app/state", "", zookeeper_blocking::CreateMode::Persistent)?;

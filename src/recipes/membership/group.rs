@@ -17,10 +17,11 @@ use crate::recipes::membership::persistent_node::PersistentNode;
 ///
 /// For what it promises, see the [module's page](crate::recipes::membership).
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::GroupMember};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let group = GroupMember::new(&zk, "/app/servers", "h7")?.data("10.0.0.7:80");
 /// let membership = group.join()?;
 /// for member in group.members()? {

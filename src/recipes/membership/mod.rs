@@ -9,10 +9,11 @@
 //! | one node of your own that exists as long as your process | [`PersistentNode`] |
 //! | to find a service by its name | [`Discovery`](crate::recipes::Discovery) |
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, recipes::Party};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! let party = Party::new(&zk, "/app/workers")?.identifier("worker 7");
 //! let membership = party.join()?;
 //! println!("{} workers", party.count()?);

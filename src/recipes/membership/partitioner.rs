@@ -57,11 +57,12 @@ use crate::recipes::membership::persistent_node::KeptNode;
 /// | `ALLOCATING` | [`acquire`](PartitionMember::acquire) waits |
 /// | `ACQUIRED`, `RELEASE`, `FAILURE` | [`PartitionState`](crate::recipes::membership::PartitionState) of the [`Partition`] |
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::time::Duration;
 /// use zookeeper_blocking::{Client, recipes::{membership::PartitionState, Partitioner}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let queues = ["orders", "returns", "letters"];
 /// let member = Partitioner::new(&zk, "/app/queues", "worker 7", queues)?.join()?;
 /// loop {

@@ -67,10 +67,11 @@ pub(crate) use party_methods;
 ///
 /// For what it promises, see the [module's page](crate::recipes::membership).
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::Party};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let party = Party::new(&zk, "/app/party")?.identifier("worker 7");
 /// let membership = party.join()?;
 /// for member in party.members()? {
@@ -93,10 +94,11 @@ pub struct Party {
 /// Promises the same as [`Party`]. Every child of its node counts as a member, even if another
 /// program created it.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::ShallowParty};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let party = ShallowParty::new(&zk, "/app/party", "worker 7")?;
 /// let membership = party.join()?;
 /// println!("{:?}", party.members()?);

@@ -35,10 +35,11 @@ use crate::recipes::membership::node_keeper::{self, Kept, Kind, State};
 /// * To distinguish two handles of one client with the same path. They share the node. When one of
 ///   them is dropped, it deletes the node, and the other creates it again.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::PersistentNode};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let node = PersistentNode::new(&zk, "/app/servers/h7")?.data("10.0.0.7:80").keep()?;
 /// node.set_data("10.0.0.7:81")?;
 /// node.close()?;

@@ -58,10 +58,11 @@ use crate::recipes::queue::take::Items;
 /// `flushPuts` and `finalFlushTime` are not needed, because every put waits for its reply. For
 /// `stateChanged`, see [`Client::subscribe`](crate::Client::subscribe).
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::{queue::ErrorMode, LockingQueue}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let queue = LockingQueue::new(&zk, "/app/jobs")?;
 /// queue.put("resize 7.png")?;
 /// let consumer = queue

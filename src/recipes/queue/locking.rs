@@ -41,10 +41,11 @@ use crate::recipes::queue::take::Items;
 /// * Fairness among consumers, unlimited length, and to notice in every case that the queue's node
 ///   is deleted and created again; see [`Queue`](super::Queue).
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::LockingQueue};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let queue = LockingQueue::new(&zk, "/app/jobs")?;
 /// queue.put("resize 7.png")?;
 /// let held = queue.get()?;
@@ -88,11 +89,12 @@ impl LockingQueue {
     /// not when this crate returns one to the queue. If `putMulti` has put several items into one
     /// node, this crate holds and consumes them one at a time.
     ///
-    /// ```no_run
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
     /// use std::time::Duration;
     /// use zookeeper_blocking::{Client, recipes::{LockingQueue, queue::{Item, QueueKind}}};
     ///
-    /// let zk = Client::connect("localhost:2181")?;
+    /// let zk = Client::connect(connect_string)?;
     /// let reminders = LockingQueue::with_lock_path(
     ///     &zk, "/app/reminders", "/app/reminders-held", QueueKind::Delay,
     /// )?;

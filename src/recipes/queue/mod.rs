@@ -5,12 +5,13 @@
 //!   the consumer dies, another one gets the item.
 //! * [`Consumer`]: a thread that calls your function with each item of either queue.
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use std::time::Duration;
 //! use zookeeper_blocking::Client;
 //! use zookeeper_blocking::recipes::queue::{Item, LockingQueue, Queue, QueueKind};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! let jobs = LockingQueue::new(&zk, "/app/jobs")?;
 //! jobs.put("resize 7.png")?;
 //! jobs.put(Item::new("resize 8.png").priority(5))?; // smaller is served first; the default is 100
@@ -73,10 +74,11 @@
 //! in the item, and replace the item in one transaction. The new item goes to the end of the queue,
 //! or to a queue of failed items:
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, CreateMode, Transaction, op, recipes::LockingQueue};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! zk.ensure_path("/app/failed/entries")?;
 //! let jobs = LockingQueue::new(&zk, "/app/jobs")?;
 //! jobs.put("0 resize 7.png")?;

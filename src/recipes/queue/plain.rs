@@ -38,10 +38,11 @@ use crate::recipes::queue::take::Items;
 ///   items, `take` fails with [`Error::TooLarge`](crate::Error::TooLarge), unless the client was
 ///   built with a larger [`max_reply`](crate::ClientBuilder::max_reply).
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::{Queue, queue::Item}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let queue = Queue::new(&zk, "/app/jobs")?;
 /// queue.put("resize 7.png")?;
 /// queue.put(Item::new("resize 8.png").priority(5))?;

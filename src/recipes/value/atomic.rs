@@ -41,10 +41,11 @@ use crate::recipes::watch::snapshot::is_same_data;
 /// * To notice that the node was deleted and created again: if its version happens to be the same,
 ///   the update succeeds.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::AtomicValue};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let value = AtomicValue::new(&zk, "/app/members")?;
 /// let change = value.update(|old| Some([old, &b"worker 7\n"[..]].concat()))?;
 /// println!("{} bytes now", change.after.len());

@@ -80,11 +80,12 @@ pub fn from_text<T: FromStr<Err: Display>>(bytes: &[u8]) -> Result<T, String> {
 /// Parses JSON with serde. Pass this to [`Configuration::open`](super::Configuration::open).
 /// Requires the feature `serde`.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::collections::BTreeMap;
 /// use zookeeper_blocking::{Client, recipes::{Configuration, value::from_json}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// # use zookeeper_blocking::op;
 /// # zk.create_with_parents(op::Create::new("/app/limits").data(r#"{"upload": 7}"#))?;
 /// let limits = Configuration::<BTreeMap<String, u32>>::open(&zk, "/app/limits", from_json)?;

@@ -31,11 +31,12 @@ use crate::recipes::watch::subscription::Subscription;
 ///   the value. If this client was not allowed to read the node and now is, the value can take 25 s
 ///   to arrive.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::net::SocketAddr;
 /// use zookeeper_blocking::{Client, recipes::{Configuration, value::from_text}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// # use zookeeper_blocking::op;
 /// # zk.create_with_parents(op::Create::new("/app/database").data("10.0.0.9:5432"))?;
 /// let database = Configuration::<SocketAddr>::open(&zk, "/app/database", from_text)?;

@@ -28,10 +28,11 @@ use crate::recipes::value::atomic::{AtomicValue, Change};
 /// other down. If Python has written a number that does not fit the type (its integers have no
 /// limit), calls fail with [`RecipeError::Unreadable`], and the number stays as it is.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::{Counter, NameStyle}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let visits: Counter = Counter::new(&zk, "/app/visits")?;
 /// let change = visits.add(1)?;
 /// println!("visit {}", change.after);

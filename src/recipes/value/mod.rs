@@ -8,10 +8,11 @@
 //! | any other bytes that many processes update | [`AtomicValue`] |
 //! | to create, list, read and write nodes that hold values of a type | [`Modeled`] |
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, recipes::{Configuration, Counter, value::from_text}};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! let limit = Configuration::<i64>::open_with_default(&zk, "/app/limit", 100, from_text)?;
 //! let visits: Counter = Counter::new(&zk, "/app/visits")?;
 //! if visits.add(1)?.after > *limit.get() {

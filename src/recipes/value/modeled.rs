@@ -23,10 +23,11 @@ use crate::recipes::watch::snapshot::is_same_data;
 /// a write is sent again only if it was certainly not applied. If the node's data is not a value of
 /// the type, reads fail with [`RecipeError::Unreadable`], and the log contains the reason.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, Version, recipes::{value::Codec, Modeled}};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let limits: Modeled<u32> = Modeled::new(&zk, "/app/limits", Codec::text())?;
 /// limits.child("upload")?.put(&100)?;
 /// let (value, stat) = limits.child("upload")?.get()?;

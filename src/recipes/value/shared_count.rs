@@ -28,10 +28,11 @@ use crate::recipes::watch::try_recv::TryRecv;
 /// # What it does not promise
 /// The same as [`AtomicValue`].
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::SharedCount};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let permits = SharedCount::new(&zk, "/app/permits", 10)?;
 /// let read = permits.get()?;
 /// if !permits.try_set(&read, read.value + 5)? {

@@ -2,10 +2,11 @@
 //!
 #![doc = include_str!("which.md")]
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, recipes::{ChildrenWatch, DataWatch}};
 //!
-//! let zk = Client::connect("localhost:2181")?;
+//! let zk = Client::connect(connect_string)?;
 //! // A thread that waits:
 //! let workers = ChildrenWatch::new(&zk, "/app/workers")?;
 //! while let Some(children) = workers.recv()? {

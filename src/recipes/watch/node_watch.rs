@@ -144,11 +144,12 @@ node_watch! {
     ///
     /// This is Kazoo's `DataWatch`, and with [`existing`](Self::existing) its `ExistingDataWatch`.
     ///
-    /// ```no_run
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
     /// use std::time::Duration;
     /// use zookeeper_blocking::{Client, Error, RecipeError, recipes::DataWatch};
     ///
-    /// let zk = Client::connect("localhost:2181")?;
+    /// let zk = Client::connect(connect_string)?;
     /// let colour = DataWatch::new(&zk, "/app/colour")?;
     /// loop {
     ///     match colour.recv_timeout(Duration::from_secs(3600)) {
@@ -176,11 +177,12 @@ node_watch! {
     /// This is Kazoo's `ChildrenWatch` (which, however, ends if the node does not exist), and with
     /// [`wait_settled`](Self::wait_settled) its `PatientChildrenWatch`.
     ///
-    /// ```no_run
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
     /// use std::time::Duration;
     /// use zookeeper_blocking::{Client, recipes::ChildrenWatch};
     ///
-    /// let zk = Client::connect("localhost:2181")?;
+    /// let zk = Client::connect(connect_string)?;
     /// let workers = ChildrenWatch::new(&zk, "/app/workers")?;
     /// let (quiet, timeout) = (Duration::from_secs(2), Duration::from_secs(60));
     /// if let Some(children) = workers.wait_settled(quiet, timeout)? {

@@ -4,10 +4,11 @@
 /// [`ChildrenWatch`](crate::recipes::ChildrenWatch) or an
 /// [`Observer`](crate::recipes::election::Observer).
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::DataWatch, recipes::watch::TryRecv};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let colour = DataWatch::new(&zk, "/app/colour")?;
 /// match colour.try_recv()? {
 ///     TryRecv::Unchanged => println!("as before"),

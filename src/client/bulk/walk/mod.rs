@@ -23,8 +23,10 @@ impl Client {
     /// Reads a node and everything below it. Returns an iterator over the path, the data and the
     /// [`Stat`] of each node, for subtrees of any size.
     ///
-    /// ```no_run
-    /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// # zk.ensure_path("/app/servers/h7")?;
     /// for node in zk.walk("/app") {
     ///     let (path, data, stat) = node?;
     ///     println!("{path}: {} bytes, version {}", data.len(), stat.version);
@@ -68,8 +70,10 @@ impl Client {
 
     /// Returns the name, the data and the [`Stat`] of each child of a node, sorted by name.
     ///
-    /// ```no_run
-    /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// # zk.ensure_path("/app/servers/h7")?;
     /// for (name, data, _) in zk.get_children_with_data("/app/servers")? {
     ///     println!("{name}: {}", String::from_utf8_lossy(&data));
     /// }

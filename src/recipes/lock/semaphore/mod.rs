@@ -34,10 +34,11 @@ use limit::{Kept, Limit};
 
 /// A semaphore: up to N holders at a time, first come, first served.
 ///
-/// ```no_run
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::Semaphore};
 ///
-/// let zk = Client::connect("localhost:2181")?;
+/// let zk = Client::connect(connect_string)?;
 /// let workers = Semaphore::new(&zk, "/app/workers", 3)?.identifier("worker 7");
 /// let lease = workers.acquire()?;
 /// for holder in workers.holders()? {

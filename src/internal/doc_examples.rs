@@ -1,0 +1,14 @@
+//! The server of the examples in the documentation. No stability is promised.
+
+/// Starts a server that runs until the process ends, and returns its connect string. Without the
+/// feature `testing` there is none, and the example is only compiled.
+#[allow(clippy::expect_used)]
+pub fn example_server() -> Option<&'static str> {
+    #[cfg(feature = "testing")]
+    {
+        let server = crate::testing::Server::start().expect("a server for the example");
+        Some(Box::leak(Box::new(server)).connect_string().leak())
+    }
+    #[cfg(not(feature = "testing"))]
+    None
+}
