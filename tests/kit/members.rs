@@ -35,7 +35,7 @@ fn a_lagging_member_shows_old_data_until_it_advances() {
     assert!(watch.try_recv().is_err() && slow.info().unwrap().lagging);
     slow.catch_up().unwrap();
     assert_eq!(seen(), [true, true]);
-    assert_eq!(watch.recv_timeout(LONG).unwrap().path, "/b");
+    assert_eq!(&*watch.recv_timeout(LONG).unwrap().path, "/b");
 }
 
 #[test]

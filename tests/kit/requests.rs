@@ -119,7 +119,7 @@ fn merged_reads_count_and_fail_one_by_one() {
     assert_eq!(header(&mut results), (-1, true, -1));
 
     proxy.once(Trigger::new(Operation::GetData, "/b"), REFUSE);
-    let read = zk.get_many(["/a", "/b", "/c"]).unwrap().wait();
+    let read = zk.get_many(["/a", "/b", "/c"]).unwrap();
     let codes: Vec<_> = read.iter().map(|read| read.as_ref().err().and_then(Error::code)).collect();
     assert_eq!(codes, [None, Some(Code::NoAuth), None]);
 }
