@@ -15,8 +15,10 @@ use super::link::Route;
 use super::network::Network;
 use super::sockets::{self, Sockets};
 use crate::recipes::common::clock;
-use crate::server::{self, MAX_MEMBERS, Release, Settings};
+use crate::server::{self, Release, Settings};
 
+/// Checked before any port is bound.
+const MAX_MEMBERS: usize = 9;
 /// A port of the loopback interface that the system chooses.
 pub(super) const FREE_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
