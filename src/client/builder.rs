@@ -65,6 +65,7 @@ pub struct ClientBuilder {
     call_timeout: Option<Duration>,
     close_timeout: Duration,
     read_only: bool,
+    forbid_writes: bool,
     shuffle: bool,
     expiry: ExpiryPolicy,
     when_disconnected: WhenDisconnected,
@@ -131,6 +132,7 @@ impl ClientBuilder {
             call_timeout: Some(Duration::from_secs(30)),
             close_timeout: Duration::from_secs(2),
             read_only: false,
+            forbid_writes: false,
             shuffle: true,
             expiry: ExpiryPolicy::Renew,
             when_disconnected: WhenDisconnected::Wait,
@@ -206,6 +208,14 @@ impl ClientBuilder {
     /// existing ones either. `connect` returns an error that says so.
     pub fn read_only(mut self, allowed: bool) -> Self {
         self.read_only = allowed;
+        self
+    }
+
+    /// Sets whether each write fails with [`Error::Invalid`] before it is sent, also in
+    /// transactions and recipes. Defaults to false. This guards against mistakes; only ACLs guard
+    /// against other clients.
+    pub fn forbid_writes(mut self, forbid: bool) -> Self {
+        self.forbid_writes = forbid;
         self
     }
 
@@ -483,7 +493,7 @@ impl ClientBuilder {
         if first_timeout.is_some_and(|timeout| timeout.as_millis() == 0) {
             return Err(invalid("the timeout in the session's credentials is below 1 ms".into()));
         }
-        let chroot = Chroot::new(&parsed.chroot);
+        let chroot = Chroot::new(&parsed.chroot).forbid_writes(self.forbid_writes);
         let identities = Identities::default();
         self.name_identities(&identities);
         let security = self.security(parsed.is_secure).map_err(invalid)?;

@@ -4,28 +4,76 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// The path prefix of a handle.
+use crate::error::{Error, Result};
+use crate::path;
+
+/// The path prefix of a handle, and whether the handle may write below it.
 #[derive(Clone, Debug)]
 pub struct Chroot {
     prefix: Arc<str>,
+    forbids_writes: bool,
+}
+
+/// What a write does to its node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Write<'a> {
+    Create { data: &'a [u8], is_sequential: bool },
+    SetData(&'a [u8]),
+    SetAcl,
+    Delete,
 }
 
 impl Chroot {
     /// `prefix` is empty for no chroot; otherwise it is a valid path other than "/".
     pub(crate) fn new(prefix: &str) -> Self {
-        Self { prefix: if prefix == "/" { "".into() } else { prefix.into() } }
+        Self { prefix: if prefix == "/" { "" } else { prefix }.into(), forbids_writes: false }
+    }
+
+    pub(crate) fn forbid_writes(self, forbids_writes: bool) -> Self {
+        Self { forbids_writes, ..self }
+    }
+
+    /// Fails if this handle may not write.
+    pub(crate) fn check_writable(&self, op: &'static str, path: &str) -> Result<()> {
+        match self.forbids_writes {
+            true => Err(Error::invalid(op, path, "writes are forbidden for this client")),
+            false => Ok(()),
+        }
+    }
+
+    /// Converts the path of a write to the server's path, if the write may be sent.
+    pub(crate) fn down_to_write<'a>(
+        &self,
+        op: &'static str,
+        path: &'a str,
+        write: Write<'_>,
+    ) -> Result<Cow<'a, str>> {
+        let (valid, server_path) = match write {
+            Write::Create { is_sequential: true, .. } => {
+                (path::validate_sequential(path), self.down_numbered(path))
+            }
+            _ => (path::validate(path), self.down(path)),
+        };
+        valid.map_err(|why| Error::invalid(op, path, why))?;
+        self.check_writable(op, path)?;
+        Ok(server_path)
     }
 
     pub(crate) fn prefix(&self) -> &str {
         &self.prefix
     }
 
-    /// Returns a chroot below this one.
-    pub(crate) fn below(&self, path: &str) -> Self {
-        Self::new(&self.down(path))
+    /// Returns the same without a prefix.
+    pub(crate) fn root(&self) -> Self {
+        Self::new("").forbid_writes(self.forbids_writes)
     }
 
-    /// Converts a path to the server's path.
+    /// Returns a chroot below this one.
+    pub(crate) fn below(&self, path: &str) -> Self {
+        Self::new(&self.down(path)).forbid_writes(self.forbids_writes)
+    }
+
+    /// Converts a path to the server's path. Writes use [`down_to_write`](Self::down_to_write).
     pub(crate) fn down<'a>(&self, path: &'a str) -> Cow<'a, str> {
         if path == "/" && !self.prefix.is_empty() {
             Cow::Owned(self.prefix.to_string())
@@ -36,7 +84,7 @@ impl Chroot {
 
     /// Converts a path to which the server will append a number. "/" is then the prefix of a
     /// child's name, and must not become a sibling of the chroot.
-    pub(crate) fn down_numbered<'a>(&self, path: &'a str) -> Cow<'a, str> {
+    fn down_numbered<'a>(&self, path: &'a str) -> Cow<'a, str> {
         if self.prefix.is_empty() {
             Cow::Borrowed(path)
         } else {

@@ -59,7 +59,7 @@ impl Client {
     /// trip, or four after a lost reply.
     #[doc(alias("withProtection"))]
     pub fn create_protected(&self, create: op::Create<'_>) -> Result<Created> {
-        create.check()?;
+        create.check(&self.scope().chroot)?;
         let (parent, name) = create.path_ref().rsplit_once('/').unwrap_or_default();
         let parent = if parent.is_empty() { "/" } else { parent };
         // Unless the node is ephemeral, it outlives a session that this handle is bound to.

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use crate::client::chroot::Chroot;
 use crate::client::deletion::Deletion;
 use crate::client::op::sealed::{Answer, Encode, ReplyError};
-use crate::client::op::{Create, Created, Data, Delete, Encoded, Operation, SetData, Version};
+use crate::client::op::{
+    Create, Created, Data, Delete, Encoded, Operation, SetData, Version, server_path,
+};
 use crate::client::{Client, Pending};
-use crate::error::{Error, Result};
-use crate::path;
+use crate::error::Result;
 use crate::proto::buffer::Buffer;
 use crate::proto::code::Code;
 use crate::proto::frame;
@@ -217,29 +218,25 @@ impl Member<'_> {
     }
 
     fn write(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<Wanted> {
-        let path = self.path();
-        let valid = || path::validate(path).map_err(|why| Error::invalid(self.name(), path, why));
-        let server_path = chroot.down(path);
         match self {
             Self::Check { version, .. } | Self::CheckHold { version, .. } => {
-                valid()?;
+                let path = self.path();
+                let server_path = server_path("check", path, chroot)?;
                 let version = version.wire("check", path)?;
                 CheckRequest { path: &server_path, version }.encode(&mut writer.op(OpCode::Check));
                 Ok(Wanted::Check)
             }
             Self::Create(op) => {
-                let opcode = op.check()?;
-                op.write(chroot, &mut writer.op(opcode));
+                let (opcode, path) = op.check(chroot)?;
+                op.write(&path, &mut writer.op(opcode));
                 Ok(Wanted::Create)
             }
             Self::Delete(op) => {
-                valid()?;
-                op.write(&server_path, &mut writer.op(OpCode::Delete))?;
+                op.write(&op.server_path(chroot)?, &mut writer.op(OpCode::Delete))?;
                 Ok(Wanted::Delete)
             }
             Self::SetData(op) => {
-                valid()?;
-                op.write(&server_path, &mut writer.op(OpCode::SetData))?;
+                op.write(&op.server_path(chroot)?, &mut writer.op(OpCode::SetData))?;
                 Ok(Wanted::SetData)
             }
         }

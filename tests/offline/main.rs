@@ -14,6 +14,7 @@ mod deadlines;
 mod dialing;
 mod ending;
 mod fixtures;
+mod forbidden_writes;
 mod forks;
 mod handshake;
 mod io_thread;

@@ -6,7 +6,6 @@ use crate::client::Client;
 use crate::client::bulk::write::BulkWrite;
 use crate::client::call::Call;
 use crate::client::call::repeat::Repeat;
-use crate::client::chroot::Chroot;
 use crate::client::op::{self, CreateMode};
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
@@ -252,7 +251,7 @@ impl Client {
 
     /// Returns a handle without a chroot.
     pub(crate) fn unrooted(&self) -> Self {
-        self.scoped(|scope| scope.chroot = Chroot::new(""))
+        self.scoped(|scope| scope.chroot = scope.chroot.root())
     }
 }
 

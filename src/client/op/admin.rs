@@ -279,7 +279,8 @@ impl Encode for Reconfig {
         ""
     }
 
-    fn encode(&mut self, _: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
+    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
+        chroot.check_writable("reconfig", "")?;
         let encoded = Encoded::new(out, OpCode::Reconfig, 256, |out| {
             ReconfigRequest {
                 joining: self.joining.as_deref(),

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Data, Encoded, Operation};
-use crate::client::chroot::Chroot;
+use crate::client::chroot::{Chroot, Write};
 use crate::error::{Error, Result};
-use crate::path;
 use crate::proto::acl::Acl;
 use crate::proto::buffer::Buffer;
 use crate::proto::jute::Writer;
@@ -136,16 +135,17 @@ impl<'a> Create<'a> {
         matches!(self.mode, CreateMode::Ephemeral | CreateMode::EphemeralSequential)
     }
 
-    /// Checks everything that can be checked without the server, and returns the opcode.
-    pub(crate) fn check(&self) -> Result<OpCode> {
+    /// Checks everything that can be checked without the server, and returns the opcode and the
+    /// server's path.
+    pub(crate) fn check(&self, chroot: &Chroot) -> Result<(OpCode, Cow<'_, str>)> {
+        let data = self.data.as_deref().unwrap_or_default();
+        let write = Write::Create { data, is_sequential: self.is_sequential() };
+        let path = chroot.down_to_write("create", &self.path, write)?;
+        Ok((self.opcode()?, path))
+    }
+
+    fn opcode(&self) -> Result<OpCode> {
         let invalid = |why: &str| Err(Error::invalid("create", &self.path, why));
-        let legal = match self.is_sequential() {
-            true => path::validate_sequential(&self.path),
-            false => path::validate(&self.path),
-        };
-        if let Err(why) = legal {
-            return invalid(why);
-        }
         if self.acl.is_empty() {
             return invalid("the ACL is empty, so nobody could access the node");
         }
@@ -168,12 +168,7 @@ impl<'a> Create<'a> {
     }
 
     /// Writes the request's body. Must be called after [`check`](Self::check).
-    pub(crate) fn write(&self, chroot: &Chroot, w: &mut Writer<'_>) {
-        let server_path = match self.is_sequential() {
-            true => chroot.down_numbered(&self.path),
-            false => chroot.down(&self.path),
-        };
-        let server_path = &*server_path;
+    pub(crate) fn write(&self, server_path: &str, w: &mut Writer<'_>) {
         let data = self.data.as_deref();
         match self.ttl.and_then(ttl_ms) {
             Some(ttl_ms) => {
@@ -211,10 +206,10 @@ impl Encode for Create<'_> {
     }
 
     fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let op = self.check()?;
-        let path = chroot.prefix().len() + self.path.len();
-        let len = path + self.data.as_ref().map_or(0, |data| data.len()) + 64 * self.acl.len();
-        let encoded = Encoded::new(out, op, len, |out| self.write(chroot, &mut Writer::new(out)));
+        let (op, path) = self.check(chroot)?;
+        let len =
+            path.len() + self.data.as_ref().map_or(0, |data| data.len()) + 64 * self.acl.len();
+        let encoded = Encoded::new(out, op, len, |out| self.write(&path, &mut Writer::new(out)));
         Ok((encoded, ()))
     }
 }
@@ -250,7 +245,7 @@ mod tests {
 
     #[test]
     fn a_time_to_live_out_of_range_is_refused_here() {
-        let create = |ttl| Create::new("/a").ttl(ttl).check();
+        let create = |ttl| Create::new("/a").ttl(ttl).check(&Chroot::new("")).map(drop);
         assert!(create(Duration::ZERO).is_err());
         assert!(create(Duration::from_micros(999)).is_err());
         assert!(create(Duration::from_millis(1)).is_ok());
@@ -258,12 +253,18 @@ mod tests {
         assert!(create(Duration::from_millis(0x100_0000_0000)).is_err());
         assert!(create(Duration::MAX).is_err());
         let ephemeral = Create::new("/a").ttl(Duration::from_secs(1)).mode(CreateMode::Ephemeral);
-        assert!(ephemeral.check().is_err());
+        assert!(ephemeral.check(&Chroot::new("")).map(drop).is_err());
     }
 
     #[test]
     fn a_sequential_name_may_end_in_a_slash() {
-        assert!(Create::new("/a/").check().is_err());
-        assert!(Create::new("/a/").mode(CreateMode::EphemeralSequential).check().is_ok());
+        assert!(Create::new("/a/").check(&Chroot::new("")).map(drop).is_err());
+        assert!(
+            Create::new("/a/")
+                .mode(CreateMode::EphemeralSequential)
+                .check(&Chroot::new(""))
+                .map(drop)
+                .is_ok()
+        );
     }
 }

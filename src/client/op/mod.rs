@@ -229,7 +229,7 @@ fn explained(at: Box<At>, code: Code, chroot: &Chroot, who: &Identities) -> Box<
 }
 
 /// Validates `path` and converts it to the server's path.
-fn server_path<'a>(
+pub(super) fn server_path<'a>(
     op: &'static str,
     path: &'a str,
     chroot: &Chroot,

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use super::sealed::{Answer, Encode, ReplyError};
-use super::{Data, Encoded, Operation, server_path};
-use crate::client::chroot::Chroot;
+use super::{Data, Encoded, Operation};
+use crate::client::chroot::{Chroot, Write};
 use crate::error::{Error, Result};
 use crate::proto::acl::Acl;
 use crate::proto::buffer::Buffer;
@@ -81,6 +81,11 @@ impl<'a> SetData<'a> {
         SetDataRequest { path: server_path, data: self.data.as_deref(), version }.encode(w);
         Ok(())
     }
+
+    pub(crate) fn server_path(&self, chroot: &Chroot) -> Result<Cow<'_, str>> {
+        let write = Write::SetData(self.data.as_deref().unwrap_or_default());
+        chroot.down_to_write("set_data", &self.path, write)
+    }
 }
 
 impl Encode for SetData<'_> {
@@ -93,7 +98,7 @@ impl Encode for SetData<'_> {
     }
 
     fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let path = server_path("set_data", &self.path, chroot)?;
+        let path = self.server_path(chroot)?;
         let len = 12 + path.len() + self.data.as_ref().map_or(0, |data| data.len());
         let mut written = Ok(());
         let encoded = Encoded::new(out, OpCode::SetData, len, |out| {
@@ -139,6 +144,10 @@ impl<'a> Delete<'a> {
         DeleteRequest { path: server_path, version }.encode(w);
         Ok(())
     }
+
+    pub(crate) fn server_path(&self, chroot: &Chroot) -> Result<Cow<'_, str>> {
+        chroot.down_to_write("delete", &self.path, Write::Delete)
+    }
 }
 
 impl Encode for Delete<'_> {
@@ -151,7 +160,7 @@ impl Encode for Delete<'_> {
     }
 
     fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let path = server_path("delete", &self.path, chroot)?;
+        let path = self.server_path(chroot)?;
         let mut written = Ok(());
         let encoded = Encoded::new(out, OpCode::Delete, 8 + path.len(), |out| {
             written = self.write(&path, &mut Writer::new(out));
@@ -201,7 +210,7 @@ impl Encode for SetAcl<'_> {
     }
 
     fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let path = server_path("set_acl", &self.path, chroot)?;
+        let path = chroot.down_to_write("set_acl", &self.path, Write::SetAcl)?;
         if self.acl.is_empty() {
             let why = "the ACL is empty, so nobody could access the node";
             return Err(Error::invalid("set_acl", &self.path, why));

@@ -167,7 +167,7 @@ impl PersistentNode {
         call.check()?;
         if let Kind::Ttl(ttl) = self.kind {
             // Before the container is created, which would stay.
-            op::Create::new(self.path()).ttl(ttl).check()?;
+            op::Create::new(self.path()).ttl(ttl).check(&self.target.client.scope().chroot)?;
         }
         let kept = Kept::new(&self.target, self.kind, self.data.clone());
         let worker = node_keeper::start(kept.clone(), &self.target)?;
