@@ -158,6 +158,11 @@
 //! | debug | each connection attempt, and each host that failed, with the reason |
 //! | trace | each request: operation and size |
 //!
+//! Two kinds of warnings have targets of their own, for filters: `zookeeper_blocking::io::outage`
+//! for lost connections, unreachable servers and refused credentials, and
+//! `zookeeper_blocking::io::advice` for a password that is sent in clear text and a session timeout
+//! that the servers have cut.
+//!
 //! # Features
 //!
 //! No feature is enabled by default.
@@ -210,6 +215,10 @@
 // | `internal` | what the fuzz targets and the counting gates call |
 //
 // `tests/README.md` does the same for the tests.
+
+// Here, so that the errors of the program do not follow.
+#[cfg(all(feature = "cli", not(any(target_os = "linux", target_os = "macos"))))]
+compile_error!("zkctl runs on Linux and macOS only; the library needs no feature `cli`");
 
 mod backoff;
 mod client;

@@ -71,6 +71,8 @@ pub struct Lines<R> {
     /// The last line ended with CR, so an LF that follows belongs to it.
     after_cr: bool,
     has_failed: bool,
+    /// How many bytes the reader had left after the last line, which it returns without waiting.
+    buffered: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -101,7 +103,14 @@ impl<R: BufRead> Lines<R> {
             _ => Encoding::Utf8(latin1),
         };
         let reader = Cursor::new(head).chain(reader);
-        Ok(Self { reader, encoding, number: 0, after_cr: false, has_failed: false })
+        Ok(Self { reader, encoding, number: 0, after_cr: false, has_failed: false, buffered: 0 })
+    }
+
+    /// Whether the next line is known to have arrived whole, so that `next` will not wait.
+    pub fn is_ready(&mut self) -> bool {
+        // The first byte may be the LF of the last line.
+        let has_end = |bytes: &[u8]| bytes.iter().skip(1).any(|byte| matches!(byte, b'\n' | b'\r'));
+        self.buffered > 0 && self.reader.fill_buf().is_ok_and(has_end)
     }
 
     fn next_line(&mut self) -> Result<Option<(usize, String)>, TextError> {
@@ -134,6 +143,7 @@ impl<R: BufRead> Lines<R> {
             check_length(self.number, bytes.len() + part.len())?;
             bytes.extend_from_slice(part);
             let (len, end) = (part.len(), rest.first().copied());
+            self.buffered = rest.len().saturating_sub(1);
             self.reader.consume(len + usize::from(end.is_some()));
             if end.is_some() || len == 0 {
                 break end;

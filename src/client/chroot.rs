@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use crate::client::system_nodes::{self, Write};
 use crate::error::{Error, Result};
 use crate::path;
 
@@ -12,15 +13,6 @@ use crate::path;
 pub struct Chroot {
     prefix: Arc<str>,
     forbids_writes: bool,
-}
-
-/// What a write does to its node.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Write<'a> {
-    Create { data: &'a [u8], is_sequential: bool },
-    SetData(&'a [u8]),
-    SetAcl,
-    Delete,
 }
 
 impl Chroot {
@@ -46,14 +38,14 @@ impl Chroot {
         &self,
         op: &'static str,
         path: &'a str,
-        write: Write<'_>,
+        write: Write,
+        data: Option<&[u8]>,
     ) -> Result<Cow<'a, str>> {
         let (valid, server_path) = match write {
-            Write::Create { is_sequential: true, .. } => {
-                (path::validate_sequential(path), self.down_numbered(path))
-            }
+            Write::CreateSequential => (path::validate_sequential(path), self.down_numbered(path)),
             _ => (path::validate(path), self.down(path)),
         };
+        let valid = valid.and_then(|()| system_nodes::check(write, &server_path, data));
         valid.map_err(|why| Error::invalid(op, path, why))?;
         self.check_writable(op, path)?;
         Ok(server_path)

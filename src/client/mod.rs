@@ -34,6 +34,7 @@ pub(crate) mod scope;
 pub(crate) mod server;
 pub(crate) mod session;
 mod short_path;
+mod system_nodes;
 pub(crate) mod transaction;
 pub(crate) mod watch;
 

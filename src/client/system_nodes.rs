@@ -6,11 +6,13 @@
 //! Source: ZooKeeper 3.8 and 3.9: `DataTree` (`createNode`, `deleteNode`, `updateQuotaStat`,
 //! `traverseNode`), `PathTrie`, `StatsTrack`, and `PrepRequestProcessor` for `reconfig`.
 
-/// The kinds of writes that a server interprets.
+/// The kinds of writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Write {
-    /// Not of a sequential node, whose name ends with a number and so has no meaning.
     Create,
+    /// Its name ends with a number, and so has no meaning.
+    CreateSequential,
+    SetAcl,
     SetData,
     Delete,
     /// A `reconfig`. Its data is the list of the servers that join, and its path does not matter.
@@ -23,7 +25,10 @@ pub(crate) fn check(write: Write, path: &str, data: Option<&[u8]>) -> Result<(),
         return check_joining(data.unwrap_or_default());
     }
     // The server compares the text, so this includes `/zookeeper2`.
-    let below = path.rsplit_once('/').filter(|(parent, _)| parent.starts_with("/zookeeper"));
+    if !path.starts_with("/zookeeper") {
+        return Ok(());
+    }
+    let below = path.rsplit_once('/').filter(|(parent, _)| !parent.is_empty());
     let Some((parent, name)) = below else { return Ok(()) };
     let subject = parent.strip_prefix(QUOTAS);
     let is_quota = subject.is_some_and(|subject| subject.starts_with('/'));

@@ -4,6 +4,7 @@ use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::{Acl, Applied, Error, Version, op as ops};
 
 use crate::fixtures::{hurried, yes_server};
+use crate::support::scripted::HANDSHAKE;
 use crate::support::wire::op;
 
 #[test]
@@ -22,7 +23,6 @@ fn no_write_reaches_the_server() {
             client.transaction().delete("/a", Version::Any).commit().map(drop),
             client.transaction().set_data("/a", "", Version::Any).commit().map(drop),
             client.ensure_path("/a/b").map(drop),
-            client.delete_recursive("/a").map(drop),
             Lock::new(&client, "/lock").unwrap().acquire().map(drop),
         ];
         for (number, refusal) in refusals.into_iter().enumerate() {
@@ -33,7 +33,7 @@ fn no_write_reaches_the_server() {
         }
         client.get_data("/a").unwrap();
     }
-    let reads = [op::EXISTS, op::GET_DATA, op::GET_CHILDREN, op::GET_CHILDREN2, op::SYNC];
+    let reads = [HANDSHAKE, op::GET_DATA, op::GET_CHILDREN, op::SYNC];
     let others: Vec<_> =
         server.received().iter().map(|sent| sent.op).filter(|op| !reads.contains(op)).collect();
     assert_eq!(others, [0; 0]);

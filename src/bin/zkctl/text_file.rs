@@ -54,6 +54,11 @@ impl Lines {
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
+
+    /// Whether the next line is known to have arrived whole, so that `next` will not wait.
+    pub(crate) fn is_ready(&mut self) -> bool {
+        self.lines.is_ready()
+    }
 }
 
 impl Iterator for Lines {

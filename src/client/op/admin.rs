@@ -5,8 +5,9 @@ use std::borrow::Cow;
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Encoded, Operation, server_path};
 use crate::client::chroot::Chroot;
+use crate::client::system_nodes::{self, Write};
 use crate::client::watch::Watcher;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::proto::buffer::Buffer;
 use crate::proto::jute::Writer;
 use crate::proto::opcode::OpCode;
@@ -281,6 +282,8 @@ impl Encode for Reconfig {
 
     fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
         chroot.check_writable("reconfig", "")?;
+        system_nodes::check(Write::Join, "", self.joining.as_deref().map(str::as_bytes))
+            .map_err(|why| Error::invalid("reconfig", "", why))?;
         let encoded = Encoded::new(out, OpCode::Reconfig, 256, |out| {
             ReconfigRequest {
                 joining: self.joining.as_deref(),

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Data, Encoded, Operation};
-use crate::client::chroot::{Chroot, Write};
+use crate::client::chroot::Chroot;
+use crate::client::system_nodes::Write;
 use crate::error::{Error, Result};
 use crate::proto::acl::Acl;
 use crate::proto::buffer::Buffer;
@@ -138,9 +139,8 @@ impl<'a> Create<'a> {
     /// Checks everything that can be checked without the server, and returns the opcode and the
     /// server's path.
     pub(crate) fn check(&self, chroot: &Chroot) -> Result<(OpCode, Cow<'_, str>)> {
-        let data = self.data.as_deref().unwrap_or_default();
-        let write = Write::Create { data, is_sequential: self.is_sequential() };
-        let path = chroot.down_to_write("create", &self.path, write)?;
+        let write = if self.is_sequential() { Write::CreateSequential } else { Write::Create };
+        let path = chroot.down_to_write("create", &self.path, write, self.data.as_deref())?;
         Ok((self.opcode()?, path))
     }
 

@@ -4,7 +4,8 @@ use std::borrow::Cow;
 
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Data, Encoded, Operation};
-use crate::client::chroot::{Chroot, Write};
+use crate::client::chroot::Chroot;
+use crate::client::system_nodes::Write;
 use crate::error::{Error, Result};
 use crate::proto::acl::Acl;
 use crate::proto::buffer::Buffer;
@@ -83,8 +84,7 @@ impl<'a> SetData<'a> {
     }
 
     pub(crate) fn server_path(&self, chroot: &Chroot) -> Result<Cow<'_, str>> {
-        let write = Write::SetData(self.data.as_deref().unwrap_or_default());
-        chroot.down_to_write("set_data", &self.path, write)
+        chroot.down_to_write("set_data", &self.path, Write::SetData, self.data.as_deref())
     }
 }
 
@@ -146,7 +146,7 @@ impl<'a> Delete<'a> {
     }
 
     pub(crate) fn server_path(&self, chroot: &Chroot) -> Result<Cow<'_, str>> {
-        chroot.down_to_write("delete", &self.path, Write::Delete)
+        chroot.down_to_write("delete", &self.path, Write::Delete, None)
     }
 }
 
@@ -210,7 +210,7 @@ impl Encode for SetAcl<'_> {
     }
 
     fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let path = chroot.down_to_write("set_acl", &self.path, Write::SetAcl)?;
+        let path = chroot.down_to_write("set_acl", &self.path, Write::SetAcl, None)?;
         if self.acl.is_empty() {
             let why = "the ACL is empty, so nobody could access the node";
             return Err(Error::invalid("set_acl", &self.path, why));
