@@ -17,7 +17,7 @@ const USUAL_SEEDS: Range<u64> = 0..120;
 const SEEDS_PER_PROCESS: usize = 20;
 
 /// They spend most of their time waiting.
-const PROCESSES_AT_ONCE: usize = 6;
+const PROCESSES_AT_ONCE: usize = 16;
 
 #[test]
 fn seeded_calls_have_the_same_results_and_callbacks() {

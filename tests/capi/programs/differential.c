@@ -9,8 +9,6 @@
  */
 #include "case.h"
 
-#include <sys/stat.h>
-
 #include "differential_trace.h"
 
 #include "differential_calls.h"
@@ -26,13 +24,18 @@ static int is_closed, reactions_left, has_reacted;
 /* The server replays missed events in the order in which the watches are set again. */
 static int is_replaying;
 static char *session_context;
+static int has_session_watcher;
+
+static void close_now(void) {
+    is_closed = 1;
+    int rc = zookeeper_close(zh);
+    say("close = %d", rc);
+}
 
 static void close_handle(void) {
     /* Differs: a close with calls in flight. */
     flush();
-    is_closed = 1;
-    int rc = zookeeper_close(zh);
-    say("close = %d", rc);
+    close_now();
 }
 
 static void react(enum callback kind, int is_ordered) {
@@ -54,7 +57,8 @@ static void after_completion(void) {
 }
 
 static void watcher(zhandle_t *of, int type, int now, const char *path, void *context) {
-    enum callback kind = type != ZOO_SESSION_EVENT ? NODE_EVENT : context == session_context ? STATE_FOR_SESSION : STATE_FOR_NODE;
+    int is_of_session = has_session_watcher && context == session_context;
+    enum callback kind = type != ZOO_SESSION_EVENT ? NODE_EVENT : is_of_session ? STATE_FOR_SESSION : STATE_FOR_NODE;
     int group = kind == STATE_FOR_NODE ? now : kind == NODE_EVENT && is_replaying ? 1000 : 0;
     (void)of;
     begin_line(group);
@@ -96,16 +100,23 @@ static void at_end(int rc, const struct Stat *stat, const void *data) {
 
 static void mark_end(void) { check_rc(zoo_aexists(zh, "/", 0, at_end, NULL), ZOK, "the last call"); }
 
+static int count_threads(void) {
+    char line[200];
+    int count = 0;
+    FILE *status = fopen("/proc/self/status", "r");
+    while (status && !count && fgets(line, sizeof line, status)) sscanf(line, "Threads: %d", &count);
+    check(count > 0, "the threads cannot be counted");
+    fclose(status);
+    return count;
+}
+
 /* Waits until no more than `count` threads of the handle under test are left. Nothing else shows
  * that Apache's library has finished with a session, or that no callback can follow. */
 static void await_threads(int count) {
-    /* The directory's own two links, the main thread, and the threads of the other session. */
-    const nlink_t always = 5;
-    struct stat threads;
-    for (time_t limit = time(NULL) + PATIENCE_S; !stat("/proc/self/task", &threads) && time(NULL) < limit; usleep(200)) {
-        if (threads.st_nlink <= always + (nlink_t)count) return;
+    const int main_and_other_session = 3;
+    for (time_t limit = time(NULL) + PATIENCE_S; count_threads() > main_and_other_session + count; usleep(1000)) {
+        check(time(NULL) < limit, "the threads of the handle do not end");
     }
-    check(0, "the threads of the handle do not end");
 }
 
 static void await_close(void) {
@@ -159,7 +170,10 @@ static void cut_round(int expires) {
     begin_loss(expires ? "expiry" : "cut", one_in(2) ? REQUESTS : REPLIES, expires ? 2 : 5);
     char last[80];
     snprintf(last, sizeof last, "%s" LAST_PATH, prefix);
-    submitted(zoo_async(zh, last, path_done, new_call("sync")));
+    cuts_at_once = loses == REQUESTS && one_in(3);
+    struct call *call = new_call("the last request");
+    if (cuts_at_once) returned(zoo_exists(zh, last, 0, NULL));
+    else submitted(zoo_async(zh, last, path_done, call));
     await(&last_is_lost, "the last request");
     for (int left = roll(4); left > 0; left--) interfere();
     proxy_cut();
@@ -184,9 +198,33 @@ static void wrong_credentials_round(void) {
     end_session();
 }
 
+static void close_at_gate(int rc, const void *data) {
+    (void)data;
+    await(&gate_is_open, "the gate");
+    say("add_auth completes with %d", rc);
+    close_now();
+    sem_post(&round_is_over);
+}
+
+/* Apache's library calls this completion on its IO thread, where no call may wait. */
+static void close_in_completion_of_credentials(void) {
+    say("add_auth = %d", zoo_add_auth(zh, "digest", "eve:word", 8, close_at_gate, NULL));
+    sem_post(&gate_is_open);
+    await(&round_is_over, "the close");
+}
+
+/* Differs: a replacement while a state is due. */
+static void replace_session_watcher(void) {
+    has_session_watcher = !one_in(4);
+    say("set_watcher %d", has_session_watcher);
+    put(" = %d", zoo_set_watcher(zh, has_session_watcher ? watcher : NULL) == watcher);
+    zoo_set_context(zh, session_context = draw_context());
+}
+
 static void open_session(void) {
     char hosts[300] = "";
-    int port = proxy_listen(), has_chroot = one_in(2), has_watcher = !one_in(6);
+    int has_chroot = one_in(2);
+    has_session_watcher = !one_in(6);
     check_rc(zoo_create(other, "/seed-", "", 0, &ZOO_OPEN_ACL_UNSAFE, ZOO_PERSISTENT_SEQUENTIAL, root, sizeof root), ZOK, "the root");
     for (int i = 0; i < COUNT(nodes); i++) {
         char path[80];
@@ -195,11 +233,11 @@ static void open_session(void) {
     }
     prefix = has_chroot ? "" : root;
     /* Apache's library pauses at the end of its list. */
-    for (int i = 0; i < 6; i++) sprintf(hosts + strlen(hosts), "%s127.0.0.1:%d", i ? "," : "", port);
+    for (int i = 0; i < 6; i++) sprintf(hosts + strlen(hosts), "%s127.0.0.1:%d", i ? "," : "", proxy_port);
     if (has_chroot) strcat(hosts, root);
-    say("init chroot=%d watcher=%d", has_chroot, has_watcher);
-    session_context = has_watcher ? contexts[3] : NULL;
-    zh = zookeeper_init(hosts, has_watcher ? watcher : NULL, 120000, NULL, contexts[3], 0);
+    say("init chroot=%d watcher=%d", has_chroot, has_session_watcher);
+    session_context = contexts[3];
+    zh = zookeeper_init(hosts, has_session_watcher ? watcher : NULL, 120000, NULL, session_context, 0);
     check(zh != NULL, "no handle: %s", strerror(errno));
     zoo_set_servers_resolution_delay(zh, -1);
     proxy_accept();
@@ -213,13 +251,11 @@ static void run_seed(unsigned long seed) {
     dice = seed * 0x9e3779b97f4a7c15u;
     is_closed = is_over = is_gated = reactions_left = call_count = 0;
     last_node = nodes[0];
+    new_node_one_in = one_in(2) ? 3 : 20;
     last_context = contexts[0];
     open_session();
     for (int left = 4 + roll(8), cuts = 0; left > 0 && !is_closed && !is_over; left--) {
-        if (session_context && one_in(10)) {
-            say("set_context");
-            zoo_set_context(zh, session_context = draw_context());
-        }
+        if (one_in(8)) replace_session_watcher();
         if (left == 1 && one_in(4)) cut_round(1);
         else if (left == 1 && one_in(5)) wrong_credentials_round();
         else if (one_in(8) && cuts++ < 2) cut_round(0);
@@ -227,11 +263,11 @@ static void run_seed(unsigned long seed) {
     }
     if (!is_closed) {
         if (is_over) steps(6);
-        close_handle();
+        if (!is_over && one_in(6)) close_in_completion_of_credentials();
+        else close_handle();
         await_close();
     }
     print_lines();
-    close(listener);
 }
 
 static void seeds(void) {
@@ -240,6 +276,7 @@ static void seeds(void) {
     sem_t *const all[] = {&last_is_lost, &auth_is_done, &gate_is_open, &round_is_over};
     for (int i = 0; i < COUNT(all); i++) sem_init(all[i], 0, 0);
     main_thread = pthread_self();
+    proxy_listen();
     other = open_at(host, 120000);
     for (; seed < end; seed++) run_seed(seed);
     zookeeper_close(other);

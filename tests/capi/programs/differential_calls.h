@@ -114,6 +114,7 @@ static const char *const nodes[] = {"/a", "/a", "/b", "/a/x", "/a/y", "/b/x"};
 static char *const contexts[] = {"p", "q", "r", "session"};
 static const char *last_node;
 static char *last_context;
+static int new_node_one_in;
 
 enum { NODE = 0, OR_ROOT = 1, OR_BAD = 2 };
 
@@ -124,7 +125,7 @@ struct path {
 static struct path draw_path(const char *below, int what) {
     static const char *const bad[] = {"/a/", "/a//x", "/a/../b", "/a/.", "/a/\x01"};
     struct path path;
-    if (one_in(3)) last_node = PICK(nodes);
+    if (one_in(new_node_one_in)) last_node = PICK(nodes);
     const char *name = last_node;
     if (what & OR_ROOT && one_in(8)) name = *below ? "" : "/";
     if (what & OR_BAD && one_in(30)) name = PICK(bad);
@@ -334,13 +335,19 @@ static void interfere(void) {
     if (kind == 2) returned(zoo_delete(other, path.text, -1));
 }
 
+/* A watch is set again before its removal has completed. */
+static void watch_anew(void) {
+    remove_watches();
+    read_node();
+}
+
 /* Draws a call. The server orders neither credentials nor other sessions with the requests in flight. */
 static void step(void) {
     static void (*const writes[])(void) = {create_node, create_node, create_node, set_node, set_node,
                                            delete_node, delete_node, transaction, transaction, set_acl};
     int kind = roll(32);
     if (kind < 13) return read_node();
-    if (kind < (is_settled ? 20 : 14)) return remove_watches();
+    if (kind < (is_settled ? 20 : 15)) return one_in(2) ? remove_watches() : watch_anew();
     if (kind == 20) return one_in(2) ? get_acl() : sync_node();
     is_settled = 0;
     if (kind < 28 || !may_wait) return PICK(writes)();

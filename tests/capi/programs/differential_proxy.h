@@ -1,7 +1,6 @@
 /* The proxy between the handle under test and the server. It loses messages and cuts connections. */
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
-#include <poll.h>
 
 /* The path of the last request before a cut. The reply to a `sync` repeats it. */
 #define LAST_PATH "/the-last-request"
@@ -12,13 +11,15 @@ enum loss { NOTHING, REPLIES, REQUESTS };
 static _Atomic enum loss loses;
 /* Posted when the last request, or the reply to it, has been lost. */
 static sem_t last_is_lost;
+/* Whether the proxy then cuts the connection by itself. */
+static _Atomic int cuts_at_once;
 
 struct frame {
     size_t len;
     char bytes[8192];
 };
 
-static int listener, to_client, to_server;
+static int listener, proxy_port, to_client, to_server;
 static struct frame handshake;
 static pthread_t pumps[2];
 
@@ -56,27 +57,58 @@ static int greet_server(void) {
     return connection;
 }
 
-static void *pump(void *source) {
-    int is_request = source == &to_client;
-    int from = is_request ? to_client : to_server, to = is_request ? to_server : to_client;
-    struct frame frame;
-    while (read_frame(from, &frame)) {
-        int is_auth = !memcmp(frame.bytes + 4, "\xff\xff\xff\xfc", 4);
-        if (is_auth || loses == NOTHING || (loses == REPLIES && is_request)) write_frame(to, &frame);
-        else if (memmem(frame.bytes, frame.len, LAST_PATH, strlen(LAST_PATH))) sem_post(&last_is_lost);
-    }
-    shutdown(to, SHUT_WR);
-    return NULL;
+/* A server gets one request at a time. Otherwise its answers depend on timing: it checks a write
+ * against the ACL that the node had before a `setACL` that is still in progress. */
+static sem_t server_is_free;
+static _Atomic int server_is_gone;
+
+enum { XID_EVENT = -1, XID_AUTH = -4 };
+
+static int32_t xid_of(const struct frame *frame) {
+    uint32_t xid;
+    memcpy(&xid, frame->bytes + 4, sizeof xid);
+    return (int32_t)ntohl(xid);
 }
 
-/* Returns the port of the proxy. */
-static int proxy_listen(void) {
+static int passes(const struct frame *frame, int is_lost) {
+    if (!is_lost || xid_of(frame) == XID_AUTH) return 1;
+    if (memmem(frame->bytes, frame->len, LAST_PATH, strlen(LAST_PATH))) {
+        if (cuts_at_once) shutdown(to_client, SHUT_RDWR);
+        sem_post(&last_is_lost);
+    }
+    return 0;
+}
+
+static void *pump_requests(void *unused) {
+    struct frame frame;
+    while (read_frame(to_client, &frame)) {
+        if (!passes(&frame, loses == REQUESTS) || server_is_gone) continue;
+        await(&server_is_free, "the server");
+        write_frame(to_server, &frame);
+    }
+    shutdown(to_server, SHUT_WR);
+    return unused;
+}
+
+static void *pump_replies(void *unused) {
+    struct frame frame;
+    while (read_frame(to_server, &frame)) {
+        if (xid_of(&frame) != XID_EVENT) sem_post(&server_is_free);
+        if (passes(&frame, loses != NOTHING)) write_frame(to_client, &frame);
+    }
+    server_is_gone = 1;
+    sem_post(&server_is_free);
+    shutdown(to_client, SHUT_WR);
+    return unused;
+}
+
+static void proxy_listen(void) {
     struct sockaddr_in address = loopback(0);
     socklen_t len = sizeof address;
     listener = prepared(socket(AF_INET, SOCK_STREAM, 0));
     check(!bind(listener, (void *)&address, len) && !listen(listener, 8), "no port: %s", strerror(errno));
     getsockname(listener, (void *)&address, &len);
-    return ntohs(address.sin_port);
+    proxy_port = ntohs(address.sin_port);
 }
 
 /* Waits for the client's next handshake, and keeps it. */
@@ -99,9 +131,11 @@ static void proxy_expire(void) {
 /* Passes the handshake on, and all that follows. */
 static void proxy_connect(void) {
     loses = NOTHING;
+    server_is_gone = 0;
+    sem_init(&server_is_free, 0, 0);
     to_server = greet_server();
-    pthread_create(&pumps[0], NULL, pump, &to_client);
-    pthread_create(&pumps[1], NULL, pump, &to_server);
+    pthread_create(&pumps[0], NULL, pump_requests, NULL);
+    pthread_create(&pumps[1], NULL, pump_replies, NULL);
 }
 
 /* Waits until both sides have closed the connection. */
