@@ -200,3 +200,50 @@ fn paused_command_goes_on_if_the_lock_has_survived() {
     terminal.shows("$ zkctl lock -n /l -- true || echo held; touch $TMP/end\nheld");
     assert_eq!(zkctl.wait().expect("our own child").code(), Some(3));
 }
+
+/// Ends a command in each way. Its processes ignore SIGTERM; one has lost its parent, and one its
+/// environment. The kernel releases what `flock` holds when the last of them has ended.
+const ENDINGS: &str = r#"
+cd $TMP
+work='exec 9>held >/dev/null; flock 9; rm -f ready
+    (trap "" TERM; sleep 60 &)
+    (trap "" TERM; env -i sleep 60 & touch ready; wait) &
+    until [ -e ready ]; do sleep .01; done
+    eval "$0"; wait'
+sleep 60 >/dev/null & bystander=$!
+for ending in 'zkctl rm $ZKCTL_LOCK_NODE' 'kill -TERM $PPID' 'kill -KILL $PPID'; do
+    zkctl lock --kill-after 100ms /$$-$((++number)) -- bash -c "$work" "$ending"
+    echo -n "$? $(flock -w 20 held echo ended), "
+done 2>/dev/null
+kill $bystander; wait $bystander; echo $?
+"#;
+
+/// With `ZKCTL_TEST_PS`, zkctl does as on macOS: no /proc, and no signal when a parent ends.
+#[test]
+fn no_process_of_the_command_survives_with_or_without_proc_and_terminal() {
+    let terminal = Terminal::new();
+    fs::write(terminal.directory.join("endings"), ENDINGS).expect("our own directory");
+    terminal.shows(
+        r"
+        $ script -qec 'bash $TMP/endings' /dev/null </dev/null | tr -d '\r'
+        124 ended, 143 ended, 137 ended, 143
+        $ ZKCTL_TEST_PS=/bin/ps script -qec 'bash $TMP/endings' /dev/null </dev/null | tr -d '\r'
+        124 ended, 143 ended, 137 ended, 143
+        $ ZKCTL_TEST_PS=/bin/ps bash $TMP/endings
+        124 ended, 143 ended, 137 ended, 143
+        ",
+    );
+}
+
+#[test]
+fn command_that_could_not_be_stopped_does_not_run() {
+    Terminal::new().shows(
+        r"
+        $ ZKCTL_TEST_PS=/bin/true script -qec 'zkctl lock /l -- echo ran; echo $?' /dev/null </dev/null | tr -d '\r'
+        zkctl: the command was not started, since it could not be stopped: /bin/true: it does not list zkctl itself
+        125
+        $ ZKCTL_TEST_PS=/bin/true zkctl lock /l -- echo a group needs no list
+        a group needs no list
+        ",
+    );
+}

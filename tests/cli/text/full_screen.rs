@@ -1,0 +1,39 @@
+//! `ui` with nodes that do not fit its screen.
+
+use super::create;
+use crate::screen::Screen;
+use crate::terminal::Terminal;
+
+#[test]
+fn end_of_any_data_can_be_seen() {
+    let terminal = Terminal::new();
+    let nested = format!("{}\"deep\"{}", "[".repeat(100_000), "]".repeat(100_000));
+    let (long, tall) = ("1,".repeat(7_000) + "long", "\n".repeat(70_000) + "tall");
+    create(&terminal, &[("/t/a", &long), ("/t/b", &tall), ("/t/c", &nested)]);
+    let screen = Screen::open(&terminal, 24, "ulimit -d 1500000; zkctl ui /t");
+    screen.shows_part("    c ");
+    for (size, end) in [("14004 bytes", "long"), ("70004 bytes", "tall"), ("200006 bytes", "]]]]")]
+    {
+        screen.press("Down");
+        screen.shows_part(size);
+        screen.press("Tab End Tab");
+        screen.shows_part(end);
+    }
+}
+
+#[test]
+fn control_characters_and_long_acls_are_shown() {
+    let terminal = Terminal::new();
+    create(&terminal, &[("/a", "one\r\ntwo\x1b[2J")]);
+    terminal.shows(
+        r"$ zkctl acl set /a $'digest:u\e[2Jv:x:r',$(printf 'digest:user%s:x:r,' {1..5})world:anyone:cdrwa",
+    );
+    let screen = Screen::open(&terminal, 24, "zkctl ui /a");
+    screen.shows_part("││one  ");
+    screen.shows_part(r"││two\x1b[2J ");
+    screen.shows_part("acl      digest:u\u{fffd}[2Jv:x:r");
+    screen.press("v v");
+    screen.shows_part("││00000008  1b 5b 32 4a              |.[2J|");
+    screen.press("Tab a");
+    screen.shows_part("││world:anyone:cdrwa");
+}
