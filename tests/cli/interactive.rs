@@ -45,11 +45,12 @@ fn binary_data_does_not_reach_a_terminal() {
 fn progress_is_on_a_terminal_only() {
     Terminal::new().shows(
         "
-        $ zkctl create /a && zkctl cp -r /a /b
+        $ zkctl create /a && zkctl cp -r /a /b 2>/dev/null
         /a
         $ TERM=xterm script -qec 'stty cols 80; zkctl cp -r /a /c' /dev/null < /dev/null | grep -o 'writing /c' | head -1
         writing /c
-        $ script -qec 'zkctl cp -r --no-progress /a /d' /dev/null < /dev/null
+        $ script -qec 'zkctl cp -r --no-progress /a /d' /dev/null < /dev/null | tr -d '\\r'
+        zkctl: /d: 1 created, 0 changed, 0 deleted
         $ zkctl export /a > $TMP/a; TERM=xterm script -qec 'stty cols 80; (cat $TMP/a; sleep 3) | zkctl import - /e' /dev/null < /dev/null | grep -o '/e: 1 node, .* a second'
         /e: 1 node, [..] a second
         ",
@@ -101,7 +102,7 @@ fn progress_does_not_hide_a_question() {
         ",
     );
     let screen = Screen::open(&terminal, 10, "zkctl mirror /a /b; zkctl ls /b; sleep 60");
-    let question = "zkctl: delete /b/old and all others that are not in the source? [y/N]";
+    let question = "zkctl: overwrite 0 nodes and delete 1 node of /b? [y/N]";
     screen.shows_part(question);
     // Long enough for the line to be drawn again.
     thread::sleep(Duration::from_millis(600));

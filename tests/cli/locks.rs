@@ -4,13 +4,16 @@ use std::fs;
 use std::process::Stdio;
 use std::time::Duration;
 
+use crate::lines::ClosedPort;
 use crate::support::server::{Server, Ward};
 use crate::support::wait::eventually;
 use crate::terminal::Terminal;
 
 #[test]
 fn command_runs_under_the_lock_and_gives_the_exit_code() {
-    Terminal::new().shows(
+    let closed_port = ClosedPort::new();
+    let closed = closed_port.address();
+    Terminal::new().shows(&format!(
         "
         $ zkctl lock /l -- sh -c 'env | grep ^ZKCTL_LOCK_ | sort'
         ZKCTL_LOCK_NODE=/l/[..]__lock__0000000000
@@ -31,12 +34,12 @@ fn command_runs_under_the_lock_and_gives_the_exit_code() {
         $ zkctl lock /l -- /etc/passwd
         zkctl: /etc/passwd: Permission denied (os error 13)
         [126]
-        $ zkctl -z localhost:1 --timeout 100ms lock /l -- true
+        $ zkctl -z {closed} --timeout 100ms lock /l -- true
         zkctl: [..]
         [125]
         $ zkctl ls /l
         ",
-    );
+    ));
 }
 
 #[test]

@@ -27,7 +27,7 @@ pub(crate) fn answer() {
 
 /// Returns the commands for a shell's completion request. The line to complete also selects the
 /// servers.
-pub(crate) fn definition() -> Command {
+fn definition() -> Command {
     let words = std::env::args_os().skip_while(|word| word != "--").skip(1);
     let words = joined(words.collect());
     // A word that has begun with their name still gets the options of all commands.

@@ -10,6 +10,7 @@ use std::process::Command;
 use zookeeper_blocking::{Client, Code, Error, Stat};
 
 use crate::failure::Failure;
+use crate::input::child_stdin;
 use crate::signals::Signals;
 
 pub(crate) struct Draft {
@@ -63,6 +64,7 @@ fn run_editor(signals: &Signals, file: &TemporaryFile) -> Result<(), Failure> {
     let status = Command::new("sh")
         .args(["-c", &format!("{editor} \"$1\""), "sh"])
         .arg(&file.path)
+        .stdin(child_stdin())
         .status()
         .map_err(|error| Failure::io("sh", error))?;
     match status.success() {

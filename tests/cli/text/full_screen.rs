@@ -25,13 +25,14 @@ fn end_of_any_data_can_be_seen() {
 fn control_characters_and_long_acls_are_shown() {
     let terminal = Terminal::new();
     create(&terminal, &[("/a", "one\r\ntwo\x1b[2J")]);
-    terminal.shows(
-        r"$ zkctl acl set /a $'digest:u\e[2Jv:x:r',$(printf 'digest:user%s:x:r,' {1..5})world:anyone:cdrwa",
-    );
+    let hash = "Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=";
+    terminal.shows(&format!(
+        r"$ zkctl acl set /a $(printf 'digest:u\e[2J%s:{hash}:r,' 1 2 3)world:anyone:cdrwa"
+    ));
     let screen = Screen::open(&terminal, 24, "zkctl ui /a");
     screen.shows_part("││one  ");
     screen.shows_part(r"││two\x1b[2J ");
-    screen.shows_part("acl      digest:u\u{fffd}[2Jv:x:r");
+    screen.shows_part("acl      digest:u\u{fffd}[2J1:");
     screen.press("v v");
     screen.shows_part("││00000008  1b 5b 32 4a              |.[2J|");
     screen.press("Tab a");

@@ -15,6 +15,7 @@ use super::members::{self, MARKED, Members};
 use super::process_table;
 use super::programs::{self, Watchdog};
 use crate::failure::Failure;
+use crate::input::child_stdin;
 
 /// A command that runs, with the processes that it has started.
 ///
@@ -53,7 +54,7 @@ impl Processes {
         let mut watchdog = Watchdog::start(&mark).map_err(failed)?;
         let mut tied = programs::tied(command).map_err(failed)?;
         tied.envs(variables.iter().map(|(name, value)| (name, value))).env(&mark, MARKED);
-        tied.stdin(if input.is_some() { Stdio::piped() } else { Stdio::inherit() });
+        tied.stdin(if input.is_some() { Stdio::piped() } else { child_stdin() });
         if has_group {
             tied.process_group(0);
         }

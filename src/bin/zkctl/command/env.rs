@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::input::child_stdin;
 use reserved::is_reserved;
 
 /// Run a command with the data of a subtree as environment variables
@@ -74,7 +75,7 @@ impl Env {
         command.args(args).envs(variables.iter().map(|variable| (&variable.name, &variable.value)));
         let error = if context.is_line {
             context.output.flush()?;
-            match command.status() {
+            match command.stdin(child_stdin()).status() {
                 Ok(status) => return Failure::of_child(status),
                 Err(error) => error,
             }

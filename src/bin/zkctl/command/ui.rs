@@ -3,7 +3,7 @@ use clap::Args;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::servers::AdminArgs;
-use crate::ui;
+use crate::{text_file, ui};
 
 /// Show the tree, the nodes and the servers on the whole terminal
 ///
@@ -24,6 +24,8 @@ pub(crate) struct Ui {
 
 impl Ui {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        // The keys cannot be read while a script is.
+        drop(text_file::stdin()?);
         ui::run(context, &context.path(&self.path), self.admin)
     }
 }

@@ -12,8 +12,12 @@ pub(super) struct Pager {
     rows: Vec<Range<usize>>,
     /// The width of the rows. `None` if the text is out of date.
     width: Option<usize>,
-    /// The first row on the screen. `usize::MAX` stands for the last page until it is drawn.
+    /// The first row on the screen.
     first: usize,
+    /// Whether the last page is shown, however the text and the pane change.
+    is_at_end: bool,
+    /// The height of the pane when it was last drawn.
+    height: usize,
 }
 
 impl Pager {
@@ -63,25 +67,28 @@ impl Pager {
     }
 
     pub(super) fn scroll(&mut self, rows: isize) {
-        self.first = self.first.saturating_add_signed(rows);
+        (self.first, self.is_at_end) = (self.first().saturating_add_signed(rows), false);
     }
 
     pub(super) fn go_to_start(&mut self) {
-        self.first = 0;
+        (self.first, self.is_at_end) = (0, false);
     }
 
     pub(super) fn go_to_end(&mut self) {
-        self.first = usize::MAX;
+        self.is_at_end = true;
+    }
+
+    fn first(&self) -> usize {
+        match self.is_at_end {
+            true => self.rows.len().saturating_sub(self.height),
+            false => self.first.min(self.rows.len().saturating_sub(1)),
+        }
     }
 
     /// The rows on the screen.
     pub(super) fn window(&mut self, height: usize) -> Vec<&str> {
-        // Keys that follow End before the next drawing count from the last page.
-        self.first = match usize::MAX - self.first {
-            up if up < self.first => self.rows.len().saturating_sub(height).saturating_sub(up),
-            _ => self.first.min(self.rows.len().saturating_sub(1)),
-        };
-        let rows = self.rows.iter().skip(self.first).take(height);
+        self.height = height;
+        let rows = self.rows.iter().skip(self.first()).take(height);
         rows.filter_map(|row| self.text.get(row.clone())).collect()
     }
 }
@@ -114,6 +121,8 @@ mod tests {
     fn each_of_many_rows_can_be_reached() {
         let mut pager = pager(&("\n".repeat(70_000) + "a\nb\nc"), 9);
         pager.go_to_end();
+        assert_eq!(pager.window(3), ["a", "b", "c"]);
+        assert_eq!(pager.window(2), ["b", "c"], "the end stays in a smaller pane");
         pager.scroll(-1);
         assert_eq!(pager.window(2), ["a", "b"]);
         pager.scroll(99);
