@@ -51,8 +51,8 @@ fn progress_is_on_a_terminal_only() {
         writing /c
         $ script -qec 'zkctl cp -r --no-progress /a /d' /dev/null < /dev/null | tr -d '\\r'
         zkctl: /d: 1 created, 0 changed, 0 deleted
-        $ zkctl export /a > $TMP/a; TERM=xterm script -qec 'stty cols 80; (cat $TMP/a; sleep 3) | zkctl import - /e' /dev/null < /dev/null | grep -o '/e: 1 node, .* a second'
-        /e: 1 node, [..] a second
+        $ zkctl export /a > $TMP/a; TERM=xterm timeout 60 script -qfec 'stty cols 80; (cat $TMP/a; until grep -q node,.[0-9] $TMP/shown; do sleep .1; done) | zkctl import - /e' $TMP/shown < /dev/null | grep -o 'stdin: 1 node, [0-9,]* a second' | head -1
+        stdin: 1 node, [..] a second
         ",
     );
 }

@@ -208,10 +208,10 @@ fn paused_command_goes_on_if_the_lock_has_survived() {
 /// environment. The kernel releases what `flock` holds when the last of them has ended.
 const ENDINGS: &str = r#"
 cd $TMP
-work='exec 9>held >/dev/null; flock 9; rm -f ready
-    (trap "" TERM; sleep 60 &)
+work='exec 9>held >/dev/null; flock 9; rm -f orphan ready
+    (trap "" TERM; sh -c "touch orphan; sleep 60; true" &)
     (trap "" TERM; env -i sleep 60 & touch ready; wait) &
-    until [ -e ready ]; do sleep .01; done
+    until [ -e orphan ] && [ -e ready ]; do sleep .01; done
     eval "$0"; wait'
 sleep 60 >/dev/null & bystander=$!
 for ending in 'zkctl rm $ZKCTL_LOCK_NODE' 'kill -TERM $PPID' 'kill -KILL $PPID'; do
