@@ -36,9 +36,6 @@
 // All text passes `output`, which keeps a terminal from obeying it.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
-#[cfg(not(any(target_os = "linux", target_os = "macos")))]
-compile_error!("zkctl runs on Linux and macOS only; the library needs no feature `cli`");
-
 mod acl;
 mod args;
 mod child;

@@ -48,8 +48,10 @@ impl<T: clap::Parser> Parser<T> {
 
 /// Returns the cause in one line, without the usage that follows it.
 pub(crate) fn failure(error: &clap::Error) -> Failure {
-    if let Some(tip) = unknown_command(error).and_then(zkcli::tip) {
-        return Failure::usage(tip);
+    if let Some(name) = unknown_command(error) {
+        // The cause may be invisible, such as the colour codes of a copied line.
+        let unknown = || format!("unrecognized subcommand '{}'", name.escape_debug());
+        return Failure::usage(zkcli::tip(name).unwrap_or_else(unknown));
     }
     let message = error.to_string();
     let cause: Vec<_> =

@@ -35,7 +35,7 @@ removewatches. For whole scripts, see `zkctl zkcli --help`. These are the names 
   stat -w PATH, get -w PATH       wait PATH --changed
 
 addWatch prints changes while the next lines run; -w has no effect. delete and deleteall refuse a
-path with an empty name, . or .., as in /app/$EMPTY.";
+path with an empty name, . or .., as in /app/$EMPTY, and deleteall refuses the root of the servers.";
 
 /// Says what to do instead of a command of zkCli.sh that is unknown where it was used.
 pub(crate) fn tip(command: &str) -> Option<String> {
@@ -76,8 +76,16 @@ pub(crate) struct WatchArgs {
     watch: bool,
 
     // As in ZooKeeper 3.4: get PATH true
-    #[arg(hide = true, value_name = "WATCH", value_parser = ["true", "false", "watch"])]
-    old_watch: Option<String>,
+    #[arg(hide = true, value_name = "WATCH", value_parser = old_watch)]
+    old_watch: Option<bool>,
+}
+
+fn old_watch(word: &str) -> Result<bool, &'static str> {
+    match word {
+        "true" | "watch" => Ok(true),
+        "false" => Ok(false),
+        _ => Err("the command takes one path"),
+    }
 }
 
 /// Returns the arguments with zkCli.sh's options replaced by those of `zkctl`.

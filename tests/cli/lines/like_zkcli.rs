@@ -8,6 +8,8 @@ use std::{env, iter};
 
 use zookeeper_blocking::{Client, op, path};
 
+use super::ClosedPort;
+use crate::support::server::Server;
 use crate::terminal::Terminal;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/lines/zkcli.txt");
@@ -105,6 +107,20 @@ fn next_line_makes_up_only_for_a_refusal_by_the_server() {
 }
 
 #[test]
+fn lines_after_a_failed_connect_do_not_reach_the_old_servers() {
+    let port = ClosedPort::new();
+    let closed = port.address();
+    Terminal::new().shows(&format!(
+        r"
+        $ for how in zkcli 'batch -k'; do printf 'connect {closed}\ncreate /a\n' | zkctl --timeout 100ms $how; done; zkctl ls /
+        zkctl: line 1: cannot connect: [..]
+        zkctl: line 1: cannot connect: [..]
+        zkctl: line 2: cannot connect: [..]
+        "
+    ));
+}
+
+#[test]
 fn delete_and_deleteall_refuse_the_paths_that_zkcli_refuses() {
     Terminal::new().shows(
         r"
@@ -129,6 +145,21 @@ fn delete_and_deleteall_refuse_the_paths_that_zkcli_refuses() {
         zkctl: line 2: /app/b/: the path must not end with /, as in zkCli.sh
         [2]
         $ zkctl rm /app/b/ && zkctl rm -r /app/ && zkctl ls /
+        ",
+    );
+}
+
+#[test]
+fn deleteall_refuses_the_root_of_the_servers() {
+    let server = Server::start();
+    Terminal::on(server.connect_string()).shows(
+        "
+        $ zkctl create -p /a/b && zkctl deleteall /$EMPTY
+        /a/b
+        zkctl: deleteall does not delete all nodes; `rm -r /` does
+        [2]
+        $ zkctl -z $ZKCTL_CONNECT/a deleteall / && zkctl ls -R /a
+        /a
         ",
     );
 }

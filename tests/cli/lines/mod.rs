@@ -5,24 +5,31 @@ mod like_zkcli;
 mod overlap;
 mod syntax;
 
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
 
 use crate::support::ports;
+use crate::support::wait::eventually;
 
-/// A port that refuses connections, and that nobody else can take: that of a connected socket.
+/// A port that refuses connections. Its listener is closed, and a connection keeps it bound.
 pub(crate) struct ClosedPort {
-    stream: TcpStream,
-    _peer: TcpListener,
+    address: SocketAddr,
+    _ends: [TcpStream; 2],
 }
 
 impl ClosedPort {
     pub(crate) fn new() -> Self {
-        let peer = ports::listen();
-        let stream = TcpStream::connect(peer.local_addr().expect("bound")).expect("it listens");
-        Self { stream, _peer: peer }
+        let listener = ports::listen();
+        let address = listener.local_addr().expect("bound");
+        let client = TcpStream::connect(address).expect("it listens");
+        let (server, _) = listener.accept().expect("a connection");
+        drop(listener);
+        // A child process of another test has the listener too, until it runs its program.
+        eventually("it refuses", Duration::from_secs(20), || TcpStream::connect(address).is_err());
+        Self { address, _ends: [client, server] }
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
-        self.stream.local_addr().expect("connected")
+        self.address
     }
 }

@@ -3,8 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
+use std::time::Duration;
 
+use crate::support::proxy::{Pick, Proxy, Way};
 use crate::support::server::{Options, Server};
+use crate::support::wait::eventually;
+use crate::support::wire::op;
 use crate::terminal::Terminal;
 
 #[test]
@@ -34,6 +38,24 @@ fn lines_take_effect_and_print_in_their_order() {
     fs::write(terminal.directory.join("script"), script).expect("our own directory");
     let output = terminal.command("zkctl shell <$TMP/script 2>&1").output().expect("a shell");
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
+}
+
+#[test]
+fn later_lines_are_sent_while_a_reply_is_missing() {
+    let terminal = Terminal::new();
+    let (server, chroot) = (terminal.chroot.server(), terminal.chroot.path());
+    let (proxy, later) = (Proxy::start(server.address()), format!("{chroot}/200"));
+    proxy.before(Way::ToClient, Pick::Op(op::CREATE), 100, move || {
+        let has_arrived = || server.raw().exists(&later).is_ok();
+        eventually("a later line has arrived", Duration::from_secs(20), has_arrived);
+    });
+    terminal.shows(&format!(
+        "
+        $ seq 300 | sed 's:^:create /:' >$TMP/script; zkctl -server {}{chroot} -timeout 40000 <$TMP/script | wc -l
+        300
+        ",
+        proxy.address()
+    ));
 }
 
 #[test]

@@ -18,7 +18,7 @@ pub(crate) struct Set {
     data: String,
 
     /// --version, as ZooKeeper 3.4 takes it
-    #[arg(hide = true, value_name = "VERSION", conflicts_with_all = ["version", "create"])]
+    #[arg(hide = true, value_name = "VERSION", value_parser = old_version, conflicts_with_all = ["version", "create"])]
     old_version: Option<i32>,
 
     #[command(flatten)]
@@ -35,6 +35,10 @@ pub(crate) struct Set {
     /// Print the node's new metadata
     #[arg(short, long)]
     stat: bool,
+}
+
+fn old_version(word: &str) -> Result<i32, &'static str> {
+    word.parse().map_err(|_| "data with spaces needs quotes")
 }
 
 impl Set {

@@ -14,18 +14,19 @@ use crate::shell::{self, Kind};
 ///
 /// This is also what zkctl does with options but no command: zkctl -server HOST <<EOF
 ///
-/// The lines have the syntax of zkCli.sh, and store the same bytes. A quote counts only at the start
-/// of a word. Backslashes, #, @NAME and - are text, and words that a command has no use for are
-/// ignored, with a warning. Only the commands of zkCli.sh are known, and a line that begins with # is
-/// skipped. At a terminal, this is `zkctl shell`.
+/// The lines have the syntax of zkCli.sh, and store the same bytes. A quote counts only at the
+/// start of a word. Backslashes, #, @NAME and - are text, and words that a command has no use for
+/// are ignored, with a warning. Only the commands of zkCli.sh are known, and a line that begins
+/// with # is skipped. At a terminal, this is `zkctl shell`.
 ///
-/// After a failure the next line runs. If only the server has refused lines, the exit code is that of
-/// the last line, as in zkCli.sh. Any other failure, such as a malformed line or a lost connection,
-/// decides the exit code wherever it is.
+/// After a failure the next line runs, unless no server answers at the start or after `connect`. If
+/// only the server has refused lines, the exit code is that of the last line, as in zkCli.sh. Any
+/// other failure, such as a malformed line or a lost connection, decides it wherever it is. Long
+/// scripts are sent as `zkctl batch -k` sends them.
 ///
-/// Unlike zkCli.sh, zkctl refuses an ACL that is malformed in part, or has a password in place of its
-/// hash, and has no history for redo in a script. get and ls print what zkCli.sh prints, but nothing
-/// for null data; the other commands print what they print in zkctl.
+/// Unlike zkCli.sh, zkctl refuses an ACL that is malformed in part or has a password in place of
+/// its hash, and has no history for redo in a script. get ends the data with a newline, and ls
+/// prints [a, b]; all other output is that of zkctl.
 ///
 /// A line has up to 128 MiB and 100,000 words.
 #[derive(Args, Debug)]
@@ -81,6 +82,10 @@ pub(crate) struct DeleteAll {
 impl DeleteAll {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         rm::check_deleted(context, &self.path)?;
+        // zkCli.sh fails too: it tries to delete /zookeeper in the same transaction.
+        if self.path == "/" && context.client()?.chroot() == "/" {
+            return Err(Failure::usage("deleteall does not delete all nodes; `rm -r /` does"));
+        }
         rm::Rm::subtree(self.path).run(context)
     }
 }

@@ -118,13 +118,16 @@ impl State {
         self.run(words(&line)?)
     }
 
-    /// Uses other servers, or the same in a new session, if they answer.
+    /// Uses other servers, or the same in a new session. Only the shell stays with the old ones if
+    /// they do not answer: the next lines of a script are not meant for those.
     fn connect(&mut self, servers: Option<&str>) -> Result<(), Failure> {
         let other = self.context.again(servers);
-        other.client()?;
-        self.context.close();
-        self.context = other;
-        Ok(())
+        let connected = other.client().map(drop);
+        if connected.is_ok() || self.kind != Kind::Shell {
+            self.context.close();
+            self.context = other;
+        }
+        connected
     }
 
     /// Closes the client on Ctrl-C, so that whatever uses it ends. The thread ends when the signals

@@ -27,8 +27,8 @@ pub(crate) enum Kind {
     KeepGoing,
     /// The same, and with a new session if the old one has ended. Data ends its line.
     Shell,
-    /// Has the syntax of zkCli.sh, and goes on after a failure. The next line makes up for a
-    /// refusal by the server.
+    /// Has the syntax of zkCli.sh, and goes on after a failure unless no server answers. The next
+    /// line makes up for a refusal by the server.
     ZkCli,
 }
 
@@ -73,7 +73,9 @@ struct Runner {
 impl Runner {
     fn run(&mut self, mut lines: Lines) -> Result<(), Failure> {
         loop {
-            self.finish_all()?;
+            if !lines.is_ready() {
+                self.finish_all()?;
+            }
             let Some(line) = lines.next() else { return self.finish_all() };
             let (number, text) = line.or_else(|failure| self.finish_all().and(Err(failure)))?;
             if let Next::End = self.run_line(number, &text)? {
@@ -180,8 +182,14 @@ impl Runner {
         self.last_code = None;
         if let Err(failure) = ended {
             let counts = self.state.kind != Kind::ZkCli || !is_refusal(&failure);
+            let is_last = match self.state.kind {
+                Kind::Batch => true,
+                // Each further line would wait as long.
+                Kind::ZkCli => matches!(failure, Failure::Client(Error::Connect { .. })),
+                Kind::KeepGoing | Kind::Shell => false,
+            };
             let failure = failure.at_line(number);
-            if self.state.kind == Kind::Batch {
+            if is_last {
                 return Err(failure);
             }
             self.last_code = Some(failure.report()).filter(|code| *code != 0);
