@@ -30,7 +30,7 @@ impl Client {
         let slot = Slot::take();
         let completion = |_| Completion::slot(&slot);
         let scheme = scheme.into();
-        let deadline = self.queue_auth(scheme.clone(), credential.into(), completion)?;
+        let deadline = self.queue_auth(scheme.clone(), credential.into(), false, completion)?;
         match wait(&slot, deadline, Instant::now(), self.shared()) {
             Waited::Outcome(outcome) => auth_result(outcome, &scheme, self.shared()),
             Waited::Forked => Err(Error::Forked { at: At::new(ADD_AUTH, "") }),
@@ -53,13 +53,42 @@ impl Client {
         credential: impl Into<Secret>,
         done: impl FnOnce(Result<()>) + Send + 'static,
     ) -> Result<()> {
+        self.submit_auth(scheme.into(), credential.into(), false, done)
+    }
+
+    /// Adds credentials like [`add_auth_with`](Self::add_auth_with), and keeps them even if `done`
+    /// gets the error that no server was reached. The next connection sends them before any
+    /// request, like those of [`ClientBuilder::auth`](crate::ClientBuilder::auth). Use this for
+    /// credentials that may arrive during an outage.
+    ///
+    /// # Errors
+    /// See [`add_auth_with`](Self::add_auth_with). After such an error they are not kept.
+    ///
+    /// # Blocking
+    /// Only while too many requests are in flight.
+    #[doc(alias("zoo_add_auth", "addAuthInfo"))]
+    pub fn keep_auth_with(
+        &self,
+        scheme: impl Into<String>,
+        credential: impl Into<Secret>,
+        done: impl FnOnce(Result<()>) + Send + 'static,
+    ) -> Result<()> {
+        self.submit_auth(scheme.into(), credential.into(), true, done)
+    }
+
+    fn submit_auth(
+        &self,
+        scheme: String,
+        credential: Secret,
+        is_kept: bool,
+        done: impl FnOnce(Result<()>) + Send + 'static,
+    ) -> Result<()> {
         self.check_fork(ADD_AUTH, "")?;
         let events = self.shared().events.clone();
-        let scheme = scheme.into();
         let (name, shared) = (scheme.clone(), self.shared().clone());
         let run = move |outcome| done(auth_result(outcome, &name, &shared));
         let completion = |deadline| Completion::callback(run, deadline, events);
-        self.queue_auth(scheme, credential.into(), completion).map(drop)
+        self.queue_auth(scheme, credential, is_kept, completion).map(drop)
     }
 
     /// Passes credentials to the IO thread. Returns the deadline of the call.
@@ -67,6 +96,7 @@ impl Client {
         &self,
         scheme: String,
         credential: Secret,
+        is_kept: bool,
         completion: impl FnOnce(Option<Instant>) -> Completion,
     ) -> Result<Option<Instant>> {
         // The server would close this connection, and every later one, because the credentials are
@@ -78,7 +108,7 @@ impl Client {
             Ok(call.deadline().0)
         })?;
         self.scope.identities.add_auth(&scheme, &credential);
-        let command = Command::AddAuth { scheme, credential, token: completion(deadline) };
+        let command = Command::AddAuth { scheme, credential, is_kept, token: completion(deadline) };
         self.shared().command(command).map_err(|_| self.ended(ADD_AUTH, ""))?;
         Ok(deadline)
     }

@@ -1,5 +1,7 @@
 //! The options of a client, and how it is started.
 
+mod security;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,15 +20,12 @@ use crate::client::{Client, Scope};
 use crate::error::{At, Error, Result, refused_scheme_words, tried_words};
 use crate::io::handoff::event::StateCallback;
 use crate::io::io_thread::{FirstFailure, Setup};
-use crate::io::security::Security;
 #[cfg(any(feature = "sasl", feature = "gssapi"))]
 use crate::io::security::sasl::Sasl;
 #[cfg(feature = "tls")]
 use crate::io::security::tls::settings::Tls;
-#[cfg(feature = "tls")]
-use crate::io::security::tls::source::Source;
 use crate::io::when_disconnected::WhenDisconnected;
-use crate::io::{random, threads};
+use crate::io::{detached, random, threads};
 use crate::proto::request::AuthRequest;
 use crate::secret::Secret;
 use crate::session::Options;
@@ -60,6 +59,7 @@ pub enum ExpiryPolicy {
 pub struct ClientBuilder {
     pub(super) connect_string: String,
     name: Option<String>,
+    stack_size: Option<usize>,
     session_timeout: Duration,
     pub(super) connect_timeout: Duration,
     call_timeout: Option<Duration>,
@@ -127,6 +127,7 @@ impl ClientBuilder {
         Self {
             connect_string: connect_string.to_owned(),
             name: None,
+            stack_size: None,
             session_timeout: Duration::from_secs(10),
             connect_timeout: Duration::from_secs(15),
             call_timeout: Some(Duration::from_secs(30)),
@@ -161,6 +162,14 @@ impl ClientBuilder {
     pub fn name(mut self, name: &str) -> Self {
         // The system ends names at this character.
         self.name = Some(name.replace('\0', ""));
+        self
+    }
+
+    /// Sets the stack size, in bytes, of the [threads](crate::guide::embedding#threads) on which
+    /// the client calls callbacks and the logger. The minimum is 1 MiB. Defaults to that of
+    /// [`std::thread`]. The threads of recipes are not affected.
+    pub fn stack_size(mut self, bytes: usize) -> Self {
+        self.stack_size = Some(bytes.max(detached::MIN_STACK));
         self
     }
 
@@ -499,6 +508,7 @@ impl ClientBuilder {
         let security = self.security(parsed.is_secure).map_err(invalid)?;
         let setup = Setup {
             name: self.name,
+            stack_size: self.stack_size,
             options: Options {
                 timeout: self.session_timeout,
                 read_only: self.read_only,
@@ -538,53 +548,6 @@ impl ClientBuilder {
         };
         let handle = Handle::new(shared, threads, self.close_timeout);
         Ok(Client::new(Arc::new(handle), scope))
-    }
-}
-
-impl ClientBuilder {
-    /// Notes who the client will be.
-    fn name_identities(&self, identities: &Identities) {
-        for (scheme, credential) in &self.auths {
-            identities.add_auth(scheme, credential);
-        }
-        #[cfg(any(feature = "sasl", feature = "gssapi"))]
-        if let Some(sasl) = &self.sasl {
-            identities.add(format!("sasl:{}", sasl.user()));
-        }
-        #[cfg(feature = "tls")]
-        if self.tls.as_ref().is_some_and(Tls::has_identity) {
-            identities.add("x509".into());
-        }
-    }
-
-    #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
-    pub(super) fn has_tls(&self) -> bool {
-        self.tls.is_some()
-    }
-
-    #[cfg(all(test, feature = "tls", feature = "sasl", feature = "gssapi"))]
-    pub(crate) fn security_settings(self) -> (Option<Tls>, Option<Sasl>) {
-        (self.tls, self.sasl)
-    }
-
-    /// Checks the settings, and reads their files.
-    pub(super) fn security(&self, is_secure: bool) -> Result<Security, String> {
-        #[cfg(any(feature = "sasl", feature = "gssapi"))]
-        if let Some(sasl) = &self.sasl {
-            sasl.check()?;
-        }
-        #[cfg(feature = "tls")]
-        let security = match &self.tls {
-            Some(tls) => {
-                Security { tls: Some(Arc::new(Source::new(tls.clone())?)), ..Security::default() }
-            }
-            None => Security::of_scheme(is_secure)?,
-        };
-        #[cfg(not(feature = "tls"))]
-        let security = Security::of_scheme(is_secure)?;
-        #[cfg(any(feature = "sasl", feature = "gssapi"))]
-        let security = security.with_sasl(self.sasl.as_ref().map(Sasl::for_client));
-        Ok(security)
     }
 }
 

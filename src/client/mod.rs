@@ -208,6 +208,12 @@ impl Client {
         self.shared().last_zxid()
     }
 
+    /// Returns the number of requests that wait to be sent or for their replies, which
+    /// [`max_in_flight`](crate::ClientBuilder::max_in_flight) limits.
+    pub fn in_flight(&self) -> usize {
+        self.shared().in_flight_limit.inside()
+    }
+
     /// Returns the number of watches that are set.
     pub fn watch_count(&self) -> usize {
         self.shared().watch_count()

@@ -30,6 +30,8 @@ pub(crate) enum Command {
     AddAuth {
         scheme: String,
         credential: Secret,
+        /// Whether later connections send them even if the call fails for lack of a connection.
+        is_kept: bool,
         token: Completion,
     },
     /// Deliver this reply to a request that no server has to answer.

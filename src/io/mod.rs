@@ -32,9 +32,11 @@
 pub(crate) mod clean_ups;
 pub(crate) mod command;
 pub(crate) mod connect_hooks;
+pub(crate) mod detached;
 pub(crate) mod event_thread;
 pub(crate) mod handoff;
 pub(crate) mod io_thread;
+pub(crate) mod log_targets;
 pub(crate) mod net;
 pub(crate) mod pipeline;
 pub(crate) mod random;

@@ -53,6 +53,8 @@ pub(crate) struct Shared {
     origin: Instant,
     pub(crate) in_flight_limit: InFlightLimit,
     pub(crate) security: Security,
+    /// The stack size of all threads, if the program has chosen one.
+    pub(crate) stack_size: Option<usize>,
     pub(crate) group: GroupWait,
     next_id: AtomicU64,
     /// An epoch, shifted by 8 bits, and the features that the servers of that session lack.
@@ -115,6 +117,7 @@ impl Shared {
             origin: Instant::now(),
             in_flight_limit,
             security,
+            stack_size: None,
             group: GroupWait::default(),
             next_id: AtomicU64::new(1),
             missing: AtomicU64::new(0),

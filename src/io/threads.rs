@@ -32,7 +32,7 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
     let (io_alive, io_done) = crossbeam_channel::bounded::<()>(0);
     let (event_alive, event_done) = crossbeam_channel::bounded::<()>(0);
     let in_flight_limit = InFlightLimit::new(setup.in_flight, setup.unsent_bytes.max(FEW_BYTES));
-    let shared = Arc::new(Shared::new(
+    let mut shared = Shared::new(
         requests,
         events.clone(),
         waker,
@@ -40,12 +40,20 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
         std::mem::take(&mut setup.security),
         io_done,
         event_done,
-    ));
+    );
+    shared.stack_size = setup.stack_size;
+    let shared = Arc::new(shared);
 
     let name = setup.name.take();
-    let named = |thread: &str| match &name {
-        Some(name) => thread::Builder::new().name(format!("{thread} {name}")),
-        None => thread::Builder::new().name(thread.into()),
+    let named = |thread: &str| {
+        let builder = thread::Builder::new().name(match &name {
+            Some(name) => format!("{thread} {name}"),
+            None => thread.into(),
+        });
+        match shared.stack_size {
+            Some(bytes) => builder.stack_size(bytes),
+            None => builder,
+        }
     };
     for listener in std::mem::take(&mut setup.listeners) {
         let _ = events.send(Event::Listen(ListenerId(shared.next_id()), listener));

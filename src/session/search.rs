@@ -9,8 +9,8 @@
 //! Each round gives every host one turn. The turns follow each other after a short head start, or
 //! at once if a host fails, and all connection attempts continue until one succeeds. A host that
 //! drops all packets therefore costs only its head start, not its timeout. Between two rounds there
-//! is a pause, which grows. No event in the meantime can shorten it. The steps of a round are in
-//! `search/round.rs`.
+//! is a pause, which grows. Only a caller can [shorten](Search::hurry) it. The steps of a round are
+//! in `search/round.rs`.
 //!
 //! **Names** are resolved anew for each turn, since addresses change. If the name server does not
 //! respond or fails, the last known addresses are used, so that its outage costs no session;
@@ -96,6 +96,8 @@ pub(crate) struct Search {
     hosts: HostList,
     rng: Rng,
     backoff: ReconnectDelay,
+    /// The time at which the [early](Self::hurry) rounds so far no longer count.
+    hurried_until: Instant,
     stage: Stage,
     round: Round,
     dials: Vec<Dial>,
@@ -164,7 +166,7 @@ struct Server {
 
 #[derive(Debug)]
 struct Round {
-    /// The end of the pause before this round. No attempt starts earlier, whatever happens.
+    /// The end of the pause before this round. No attempt starts earlier.
     begins: Instant,
     /// Addresses to try before the next host has its turn.
     addresses: VecDeque<(Host, SocketAddr)>,
@@ -215,6 +217,7 @@ impl Search {
             hosts,
             rng,
             backoff: ReconnectDelay::new(),
+            hurried_until: now,
             stage: Stage::Idle,
             round: Round::new(0, now),
             dials: Vec::new(),

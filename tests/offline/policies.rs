@@ -421,3 +421,34 @@ fn call_is_repeated_in_the_next_session_only_if_its_policy_says_so() {
         }
     }
 }
+
+#[test]
+fn calls_that_try_now_do_not_wait_for_the_pauses_between_rounds() {
+    let server = yes_server();
+    let proxy = Proxy::start(server.address());
+    proxy.refuse();
+    let builder = hurried(&proxy.connect_string()).when_disconnected(WhenDisconnected::TryNow);
+    let client = builder.call_timeout(None).start().expect("starts");
+    // The pauses would add up to more than eight minutes.
+    let start = Instant::now();
+    for _ in 0..1_000 {
+        let error = client.get_data("/a").expect_err("no connection");
+        assert!(matches!(error, Error::ConnectionLoss { sent: false, .. }), "{error}");
+        assert!(start.elapsed() < scaled(60 * SECOND));
+    }
+    eventually("nothing is left", 10 * SECOND, || client.in_flight() == 0);
+    proxy.accept();
+    eventually("connected", 10 * SECOND, || client.get_data("/a").is_ok());
+}
+
+#[test]
+fn requests_count_as_in_flight_until_they_end() {
+    let server = yes_server();
+    let proxy = Proxy::start(server.address());
+    proxy.refuse();
+    let client = hurried(&proxy.connect_string()).call_timeout(None).start().expect("starts");
+    let reads = [0, 1, 2].map(|_| client.submit(ops::GetData::new("/a")));
+    assert_eq!(client.in_flight(), reads.len());
+    proxy.accept();
+    eventually("answered", 10 * SECOND, || client.in_flight() == 0);
+}

@@ -6,6 +6,7 @@ use super::{Closing, Connection, IoThread, MAX_COMMANDS, SWEEP_EVERY};
 use crate::error::Error;
 use crate::io::command::Command;
 use crate::io::handoff::completion::Completion;
+use crate::io::log_targets::{ADVICE, OUTAGE};
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::session::hosts::Host;
 use crate::session::link::Owner;
@@ -35,10 +36,14 @@ impl IoThread {
             Command::AddAuth { token, .. } if self.closing.is_some() => {
                 self.refuse_auth(token, Failure::Closed { sent: false });
             }
-            Command::AddAuth { scheme, credential, token } => {
+            Command::AddAuth { scheme, credential, is_kept, token } => {
                 self.watch_deadline(&token, now);
                 self.flush_backlog(now);
                 let now = self.machine.takes_auth();
+                if is_kept && !now {
+                    // The next connection sends them, whatever becomes of the call.
+                    self.machine.add_auth(scheme.clone(), credential.clone(), None);
+                }
                 if !now && self.when_disconnected == WhenDisconnected::Fail {
                     return self.refuse_auth(token, Failure::ConnectionLoss { sent: false });
                 }
@@ -123,20 +128,36 @@ impl IoThread {
         if !self.warned_of_password && !transport.is_tls() && self.machine.sends_password() {
             self.warned_of_password = true;
             log::warn!(
+                target: ADVICE,
                 "{host}: the password of the `digest` credentials is sent in clear text; use TLS"
             );
         }
     }
 
-    /// Fails the calls that wait only until each server has been tried.
-    pub(super) fn on_each_failed(&mut self) {
-        if self.when_disconnected != WhenDisconnected::TryEachServer {
+    /// Spares the calls of [`WhenDisconnected::TryNow`] the pause before the next round. If there
+    /// were too many early rounds, the result of the last one is theirs too.
+    pub(super) fn hurry_search(&mut self, now: Instant) {
+        let search = &mut self.dialer.search;
+        if self.when_disconnected != WhenDisconnected::TryNow || !search.is_pausing(now) {
             return;
         }
-        if !std::mem::replace(&mut self.has_said_why, true) {
+        let has_calls = !self.early_auths.is_empty()
+            || self.backlog.iter().any(|submit| !submit.request.token.waits_always());
+        if has_calls && !search.hurry(now) && self.has_each_failed {
+            self.on_each_failed();
+        }
+    }
+
+    /// Fails the calls that wait only until each server has been tried.
+    pub(super) fn on_each_failed(&mut self) {
+        use WhenDisconnected::{TryEachServer, TryNow};
+        if !matches!(self.when_disconnected, TryEachServer | TryNow) {
+            return;
+        }
+        if !std::mem::replace(&mut self.has_each_failed, true) {
             // The errors of the calls do not contain the reason.
             let why = Error::Connect { tried: self.dialer.search.tried().into() };
-            log::warn!("{why}");
+            log::warn!(target: OUTAGE, "{why}");
         }
         self.refuse_unless(|_, submit| submit.request.token.waits_always());
         for (.., token) in std::mem::take(&mut self.early_auths) {

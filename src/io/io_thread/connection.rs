@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use super::{Arrived, Connection, IoThread};
 use crate::error::Reason;
+use crate::io::log_targets::OUTAGE;
 use crate::io::net::dial::Dialed;
 use crate::io::net::transport;
 use crate::io::when_disconnected::WhenDisconnected;
@@ -183,7 +184,10 @@ impl IoThread {
                 self.lost(Cause::Useless, "the server reports that the session has expired", now);
             }
             Disconnect::AuthFailed => {
-                log::warn!("the server rejected the credentials; the client is closed");
+                log::warn!(
+                    target: OUTAGE,
+                    "the server rejected the credentials; the client is closed"
+                );
             }
             Disconnect::Closed => {
                 // A server without a quorum can end only a session of its own, which has no id
@@ -238,7 +242,8 @@ impl IoThread {
         let cause = if leaving.is_some() { Cause::Left } else { cause };
         let served = self.machine.state().is_connected();
         if served {
-            log::warn!("{host}: connection lost: {why}");
+            let target = if cause == Cause::Left { module_path!() } else { OUTAGE };
+            log::warn!(target: target, "{host}: connection lost: {why}");
         } else {
             log::debug!("{host}: {why}");
         }

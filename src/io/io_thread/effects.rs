@@ -6,6 +6,7 @@ use super::{FirstFailure, IoThread, Sink};
 use crate::io::handoff::completion::Completion;
 use crate::io::handoff::event::Event;
 use crate::io::handoff::slot::Abandoned;
+use crate::io::log_targets::{ADVICE, OUTAGE};
 use crate::io::session_lease::Loss;
 use crate::io::shared::Server;
 use crate::proto::event::EventKind;
@@ -88,6 +89,7 @@ impl IoThread {
                 let asked = self.requested_timeout;
                 if granted < asked && !self.was_announced {
                     log::warn!(
+                        target: ADVICE,
                         "the session timeout is {granted:?} instead of {asked:?}: the servers \
                          allow no more than their maxSessionTimeout"
                     );
@@ -95,7 +97,7 @@ impl IoThread {
                 log::info!("session 0x{id:x}: requested timeout {asked:?}, granted {granted:?}");
             }
             self.shared.publish_session(id, granted);
-            self.has_said_why = false;
+            self.has_each_failed = false;
             self.shared.publish_connection(self.connections);
             self.shared.publish_server(self.connection.as_ref().map(|connection| Server {
                 host: connection.host.to_string(),
@@ -136,7 +138,10 @@ impl IoThread {
             _ => {}
         }
         if state == SessionState::Expired && self.machine.was_locked_out() {
-            log::warn!("no login has succeeded for the session timeout: the session is given up");
+            log::warn!(
+                target: OUTAGE,
+                "no login has succeeded for the session timeout: the session is given up"
+            );
         }
         if !self.is_aborted {
             log::info!("session 0x{:x}: {state}", self.machine.session_id());
@@ -208,7 +213,7 @@ impl IoThread {
         let tried = self.dialer.search.tried();
         if refused {
             for host in &tried {
-                log::warn!("authentication failed, the client is closed: {host}");
+                log::warn!(target: OUTAGE, "authentication failed, the client is closed: {host}");
             }
             self.report_first(Err(FirstFailure::AuthFailed(tried)));
             self.machine.terminate(SessionState::AuthFailed, &mut self.effects);

@@ -59,6 +59,7 @@ pub(crate) enum FirstFailure {
 pub(crate) struct Setup {
     /// What the names of the threads end with, if anything.
     pub(crate) name: Option<String>,
+    pub(crate) stack_size: Option<usize>,
     pub(crate) options: Options,
     pub(crate) hosts: HostList,
     pub(crate) renew: bool,
@@ -143,8 +144,8 @@ pub(crate) struct IoThread {
     when_disconnected: WhenDisconnected,
     merge_reads: bool,
     sync_heartbeats: bool,
-    /// Whether the log says why no server can be reached, since the last connection.
-    has_said_why: bool,
+    /// Whether each server has failed since the last connection. The log then says why.
+    has_each_failed: bool,
     /// Whether the log says that a password was sent in clear text.
     warned_of_password: bool,
     requested_timeout: Duration,
@@ -200,7 +201,7 @@ impl IoThread {
             when_disconnected: setup.when_disconnected,
             merge_reads: setup.merge_reads,
             sync_heartbeats: setup.sync_heartbeats,
-            has_said_why: false,
+            has_each_failed: false,
             warned_of_password: false,
             requested_timeout,
             max_reply,
@@ -321,6 +322,7 @@ impl IoThread {
         }
         self.leave_if_at_key_limit(now);
         self.leave_if_answered(now);
+        self.hurry_search(now);
         for due in self.dialer.tick(now, self.poll.registry(), &self.shared) {
             match due {
                 Due::Probe(question) => self.probe(question, now),

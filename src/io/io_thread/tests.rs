@@ -22,6 +22,7 @@ use crate::session::watches::{WatchId, WatchKind};
 use crate::session::{Arming, Change, Failure, Outcome, Request};
 use crossbeam_channel::Receiver;
 
+mod credentials;
 mod ending;
 mod publishing;
 mod socket;
@@ -57,6 +58,7 @@ impl Bench {
         };
         let mut setup = Setup {
             name: None,
+            stack_size: None,
             options,
             hosts: HostList::new(Vec::new(), false, fastrand::Rng::with_seed(1)),
             renew: true,
@@ -203,11 +205,15 @@ impl Bench {
     }
 
     fn add_auth(&self) -> Slot {
+        self.auth(false)
+    }
+
+    fn auth(&self, is_kept: bool) -> Slot {
         assert!(self.shared.in_flight_limit.try_enter(1, 0), "there is a place");
         let slot = Slot::take();
         let (scheme, credential) = ("digest".into(), b"a:b".to_vec().into());
         let token = Completion::slot(&slot);
-        self.shared.command(Command::AddAuth { scheme, credential, token }).unwrap();
+        self.shared.command(Command::AddAuth { scheme, credential, is_kept, token }).unwrap();
         slot
     }
 

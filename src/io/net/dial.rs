@@ -1,9 +1,9 @@
 //! The sockets and threads that the [search](crate::session::search) for a server needs.
 
+use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{io, thread};
 
 use mio::event::Event;
 use mio::{Registry, Token};
@@ -11,6 +11,8 @@ use mio::{Registry, Token};
 use crate::backoff::Backoff;
 use crate::error::{Error, Reason, tried_words};
 use crate::io::command::Command;
+use crate::io::detached;
+use crate::io::log_targets::OUTAGE;
 use crate::io::net::probe;
 use crate::io::net::transport::{self, Progress, Transport};
 use crate::io::random;
@@ -122,7 +124,7 @@ impl Dialer {
                 Step::EachFailed => due.push(Due::EachFailed),
                 Step::Report(searching) => {
                     let why = Error::Connect { tried: self.search.tried().into() };
-                    log::warn!("no connection for {} s: {why}", searching.as_secs());
+                    log::warn!(target: OUTAGE, "no connection for {} s: {why}", searching.as_secs());
                 }
             }
         }
@@ -244,7 +246,7 @@ fn is_being_prepared(running: &[Preparation], address: SocketAddr, now: Instant)
 ///
 /// `is_ahead` says that the client is connected, and only prepares for a failover.
 fn resolve(shared: Arc<Shared>, host: Host, is_ahead: bool) -> io::Result<()> {
-    detached("zk-resolve", move || {
+    detached::spawn("zk-resolve", shared, move |shared| {
         let answer = (host.name.as_str(), host.port)
             .to_socket_addrs()
             .map(Vec::from_iter)
@@ -259,18 +261,11 @@ fn resolve(shared: Arc<Shared>, host: Host, is_ahead: bool) -> io::Result<()> {
 
 /// Reads certificates and fetches a ticket on a detached thread.
 fn prepare(shared: Arc<Shared>, id: usize, host: Host, address: SocketAddr) -> io::Result<()> {
-    detached("zk-prepare", move || {
+    detached::spawn("zk-prepare", shared, move |shared| {
         let prepared = shared.security.prepare(&host);
         let _ = shared.command(Command::Prepared { id, address, prepared: Box::new(prepared) });
     })
 }
-
-fn detached(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
-    thread::Builder::new().name(name.into()).stack_size(STACK).spawn(run).map(drop)
-}
-
-/// Enough for the Kerberos library.
-const STACK: usize = 1024 * 1024;
 
 const STILL_PREPARED: &str =
     "the certificates or the Kerberos ticket for it are still being fetched";

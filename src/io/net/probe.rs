@@ -6,10 +6,10 @@
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::io::command::Command;
+use crate::io::detached;
 use crate::io::net::four_letter;
 use crate::io::security::Security;
 use crate::io::shared::Shared;
@@ -44,8 +44,8 @@ pub(crate) fn diagnose(shared: Arc<Shared>, hosts: Vec<Host>) -> bool {
 
 fn detached(shared: Arc<Shared>, ask: impl FnOnce(&Security) -> Verdict + Send + 'static) -> bool {
     // If the client has been closed, the answer is ignored.
-    let run = move || _ = shared.command(Command::Probed(ask(&shared.security)));
-    thread::Builder::new().name("zk-probe".into()).stack_size(STACK).spawn(run).is_ok()
+    let run = |shared: &Shared| _ = shared.command(Command::Probed(ask(&shared.security)));
+    detached::spawn("zk-probe", shared, run).is_ok()
 }
 
 fn who_takes_writes(hosts: &[Host], security: &Security) -> Verdict {
@@ -168,13 +168,11 @@ fn served_zxid(srvr: &str) -> Option<i64> {
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A TLS handshake needs more than the question itself.
-const STACK: usize = if cfg!(feature = "tls") { 1024 * 1024 } else { 128 * 1024 };
-
 #[cfg(test)]
 mod tests {
     use std::io::{Read as _, Write as _};
     use std::net::TcpListener;
+    use std::thread;
 
     use super::*;
 

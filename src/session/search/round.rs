@@ -238,6 +238,29 @@ impl Search {
         self.failures.begin_round();
     }
 
+    /// Whether nothing happens until the next round begins.
+    pub(crate) fn is_pausing(&self, now: Instant) -> bool {
+        matches!(self.stage, Stage::Dialing)
+            && now < self.round.begins
+            && self.dials.is_empty()
+            && self.lookups.iter().all(|lookup| lookup.awaited.is_none())
+    }
+
+    /// Ends the pause. Returns false if that has happened too often recently.
+    pub(crate) fn hurry(&mut self, now: Instant) -> bool {
+        let hosts = u32::try_from(self.hosts.len()).unwrap_or(u32::MAX);
+        let interval = HURRY_PER_HOST.saturating_mul(hosts);
+        let until = self.hurried_until.max(now) + interval;
+        if until > now + interval * HURRY_BURST {
+            return false;
+        }
+        self.hurried_until = until;
+        let round = &mut self.round;
+        round.others = now + round.others.saturating_duration_since(round.begins);
+        (round.begins, round.next_dial) = (now, now);
+        true
+    }
+
     /// Returns the head start of each address. All addresses but one may be unreachable, and the
     /// last one's turn must come within a second.
     fn head_start(&self) -> Duration {
@@ -251,6 +274,10 @@ impl Search {
         self.hosts.len() + more.sum::<usize>()
     }
 }
+
+/// How many rounds in a row may begin early, and the time for each host after which one more may.
+const HURRY_BURST: u32 = 10;
+const HURRY_PER_HOST: Duration = Duration::from_millis(100);
 
 /// How long an address may take to accept a connection.
 pub(crate) const DIAL_MAX: Duration = Duration::from_secs(5);

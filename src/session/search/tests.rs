@@ -2,6 +2,8 @@
 
 // The repeated attribute marks these files as tests for scripts/check-layers.
 #[cfg(test)]
+mod hurrying;
+#[cfg(test)]
 mod names;
 #[cfg(test)]
 mod questions;

@@ -1,0 +1,59 @@
+//! What the options for credentials and TLS mean for a new client.
+
+#[cfg(feature = "tls")]
+use std::sync::Arc;
+
+use super::ClientBuilder;
+use crate::client::identities::Identities;
+use crate::io::security::Security;
+#[cfg(any(feature = "sasl", feature = "gssapi"))]
+use crate::io::security::sasl::Sasl;
+#[cfg(feature = "tls")]
+use crate::io::security::tls::{settings::Tls, source::Source};
+
+impl ClientBuilder {
+    /// Notes who the client will be.
+    pub(super) fn name_identities(&self, identities: &Identities) {
+        for (scheme, credential) in &self.auths {
+            identities.add_auth(scheme, credential);
+        }
+        #[cfg(any(feature = "sasl", feature = "gssapi"))]
+        if let Some(sasl) = &self.sasl {
+            identities.add(format!("sasl:{}", sasl.user()));
+        }
+        #[cfg(feature = "tls")]
+        if self.tls.as_ref().is_some_and(Tls::has_identity) {
+            identities.add("x509".into());
+        }
+    }
+
+    #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
+    pub(in crate::client) fn has_tls(&self) -> bool {
+        self.tls.is_some()
+    }
+
+    #[cfg(all(test, feature = "tls", feature = "sasl", feature = "gssapi"))]
+    pub(crate) fn security_settings(self) -> (Option<Tls>, Option<Sasl>) {
+        (self.tls, self.sasl)
+    }
+
+    /// Checks the settings, and reads their files.
+    pub(in crate::client) fn security(&self, is_secure: bool) -> Result<Security, String> {
+        #[cfg(any(feature = "sasl", feature = "gssapi"))]
+        if let Some(sasl) = &self.sasl {
+            sasl.check()?;
+        }
+        #[cfg(feature = "tls")]
+        let security = match &self.tls {
+            Some(tls) => {
+                Security { tls: Some(Arc::new(Source::new(tls.clone())?)), ..Security::default() }
+            }
+            None => Security::of_scheme(is_secure)?,
+        };
+        #[cfg(not(feature = "tls"))]
+        let security = Security::of_scheme(is_secure)?;
+        #[cfg(any(feature = "sasl", feature = "gssapi"))]
+        let security = security.with_sasl(self.sasl.as_ref().map(Sasl::for_client));
+        Ok(security)
+    }
+}

@@ -1,0 +1,20 @@
+//! The short-lived threads for work that may block.
+
+use std::sync::Arc;
+use std::{io, thread};
+
+use crate::io::shared::Shared;
+
+/// Runs the work on a thread that nobody joins.
+pub(crate) fn spawn(
+    name: &str,
+    shared: Arc<Shared>,
+    run: impl FnOnce(&Shared) + Send + 'static,
+) -> io::Result<()> {
+    let stack_size = shared.stack_size.unwrap_or(MIN_STACK);
+    let builder = thread::Builder::new().name(name.into()).stack_size(stack_size);
+    builder.spawn(move || run(&shared)).map(drop)
+}
+
+/// Enough for a TLS handshake and for the Kerberos library.
+pub(crate) const MIN_STACK: usize = 1024 * 1024;
