@@ -6,8 +6,11 @@
 
 mod differential;
 mod examples;
+mod install;
 mod locks;
 mod programs;
+mod runtime;
+mod sasl;
 mod styles;
 #[path = "../support/mod.rs"]
 mod support;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -21,8 +21,8 @@ pub(crate) fn program(name: &'static str) -> PathBuf {
     let build = || {
         let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/capi/programs");
         let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-        // Apache's library has no locks.
-        let library = if name == "locks" { library() } else { apache() };
+        // Apache's library has no locks, and Debian's build of it no SASL.
+        let library = if matches!(name, "locks" | "sasl") { library() } else { apache() };
         compile(&sources.join(name).with_extension("c"), &program, &library);
         program
     };
@@ -32,10 +32,12 @@ pub(crate) fn program(name: &'static str) -> PathBuf {
 /// Builds a program with the library in this directory.
 pub(crate) fn compile(source: &Path, program: &Path, library: &Path) {
     let headers = concat!(env!("CARGO_MANIFEST_DIR"), "/src/capi/include");
+    // A test that has a process of its own may build the program while another one runs it.
+    let new = program.with_extension(std::process::id().to_string());
     let mut compiler = Command::new("cc");
     // A case that needs only some of the helpers must not be warned of the others.
     compiler.args(["-Wall", "-Wextra", "-Werror", "-Wno-unused-function", "-g", "-O1"]);
-    compiler.args(["-DTHREADED", "-pthread", "-I", headers, "-o"]).arg(program).arg(source);
+    compiler.args(["-DTHREADED", "-pthread", "-I", headers, "-o"]).arg(&new).arg(source);
     if program.ends_with("calls") {
         // Such a program has copies of the library's constants.
         compiler.args(["-fno-pie", "-no-pie"]);
@@ -46,6 +48,7 @@ pub(crate) fn compile(source: &Path, program: &Path, library: &Path) {
     let done = compiler.arg("-L").arg(library).arg("-lzookeeper_mt").status();
     let done = done.expect("the C compiler that links Rust");
     assert!(done.success(), "{source:?} does not compile: is libzookeeper-mt-dev installed?");
+    fs::rename(new, program).expect("the directory of the tests");
 }
 
 /// What looks for wrong accesses to memory while the programs run.
@@ -66,14 +69,21 @@ impl Checker {
     }
 }
 
+/// Returns a command that runs `scripts/capi`.
+pub(crate) fn script() -> Command {
+    Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/capi"))
+}
+
 /// The directory of Apache's library.
 pub(crate) fn apache() -> PathBuf {
-    let output = Command::new("/sbin/ldconfig").arg("-p").output().expect("a Linux system");
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let line = text.lines().find(|line| line.contains("libzookeeper_mt.so.2"));
-    let path =
-        line.and_then(|line| line.split("=> ").nth(1)).expect("libzookeeper-mt2 is installed");
-    Path::new(path).parent().expect("in a directory").into()
+    static FOUND: OnceLock<PathBuf> = OnceLock::new();
+    let find = || {
+        let found = script().arg("apache").output().expect("bash");
+        assert!(found.status.success(), "{}", String::from_utf8_lossy(&found.stderr));
+        let path = String::from_utf8_lossy(&found.stdout);
+        Path::new(path.trim_end()).parent().expect("in a directory").into()
+    };
+    FOUND.get_or_init(find).clone()
 }
 
 /// How a program has ended, and what it wrote to both of its outputs.

@@ -1,7 +1,15 @@
-//! The lines that describe the program's environment, which `zookeeper_init` logs first.
+//! The library's version, and the lines that describe the program's environment, which
+//! `zookeeper_init` logs first.
 
 use std::ffi::{CStr, c_char};
 use std::mem::MaybeUninit;
+
+/// Returns the release of Apache's library whose API this one has. Programs compare it with the
+/// `ZOO_VERSION` of their header.
+#[unsafe(no_mangle)]
+extern "C" fn zoo_version_str() -> *const c_char {
+    c"3.9.5".as_ptr()
+}
 
 pub(crate) fn lines() -> Vec<String> {
     let variable = |name: &str| std::env::var(name).unwrap_or_else(|_| "<NA>".into());

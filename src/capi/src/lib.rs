@@ -4,12 +4,13 @@
 //! | what | files |
 //! |---|---|
 //! | opening and closing a handle | [`lifecycle`], [`handle`], [`tickets`] |
+//! | logging in | [`sasl`] |
 //! | what it reports | [`state`], [`session_id`] |
 //! | requests, locks and the choice of the server | [`calls`], [`servers`] |
 //! | functions of the program that are called back | [`completions`], [`watchers`], [`armed`] |
 //! | values between C and Rust | [`arguments`], [`results`], [`records`], [`constants`], [`codes`] |
 //! | the log | [`log_lines`], [`environment`], and `log.c`, which takes any number of arguments |
-//! | panics | [`boundary`] |
+//! | panics, cancellation and stacks | [`boundary`], [`threads`] |
 //!
 //! The main crate has no unsafe code of its own, apart from the calls into the Kerberos library.
 //! Here it cannot be avoided. [`arguments`] dereferences the pointers of a program, [`results`] and
@@ -35,8 +36,10 @@ mod lifecycle;
 mod log_lines;
 mod records;
 mod results;
+mod sasl;
 mod servers;
 mod session_id;
 mod state;
+mod threads;
 mod tickets;
 mod watchers;

@@ -1,6 +1,7 @@
 //! Opening and closing a handle.
 
 use std::ffi::c_int;
+use std::ptr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -10,17 +11,19 @@ use zookeeper_blocking::{
 };
 
 use crate::arguments::{Context, In, Text, set_errno};
-use crate::boundary::{guard, guard_or};
+use crate::boundary::{guard_or, guard_without_cancel};
 use crate::codes::ZINVALIDSTATE;
 use crate::environment;
 use crate::handle::Handle;
 use crate::log_lines::{self, INFO, LogFn, Logger};
+use crate::sasl::Params;
 use crate::servers::{self, Unusable};
 use crate::session_id::{ClientId, SessionId};
+use crate::threads;
 use crate::tickets::Zh;
 use crate::watchers::{Watcher, WatcherFn};
 
-/// The arguments that the three functions have in common.
+/// The arguments that the functions have in common.
 struct Opening<'a> {
     host: Text<'a>,
     watcher: Watcher,
@@ -29,6 +32,7 @@ struct Opening<'a> {
     flags: c_int,
     log: Option<LogFn>,
     tls: Option<Tls>,
+    sasl: In<'a, Params>,
 }
 
 const ACCEPT_READ_ONLY: c_int = 1;
@@ -56,8 +60,24 @@ extern "C" fn zookeeper_init2(
     flags: c_int,
     log: Option<LogFn>,
 ) -> Zh {
+    let no_sasl = In::new(ptr::null());
+    zookeeper_init_sasl(host, watcher, timeout_ms, session, context, flags, log, no_sasl)
+}
+
+/// Logs in on each connection, unless `sasl` is null.
+#[unsafe(no_mangle)]
+extern "C" fn zookeeper_init_sasl(
+    host: Text<'_>,
+    watcher: Option<WatcherFn>,
+    timeout_ms: c_int,
+    session: In<'_, ClientId>,
+    context: Context,
+    flags: c_int,
+    log: Option<LogFn>,
+    sasl: In<'_, Params>,
+) -> Zh {
     let watcher = Watcher { call: watcher, context };
-    Opening { host, watcher, timeout_ms, session, flags, log, tls: None }.open()
+    Opening { host, watcher, timeout_ms, session, flags, log, tls: None, sasl }.open()
 }
 
 /// `files` names the CA, the client's certificates and its key, with commas between them. A
@@ -82,7 +102,8 @@ extern "C" fn zookeeper_init_ssl(
         tls = tls.identity_files(certificates, key);
     }
     let watcher = Watcher { call: watcher, context };
-    Opening { host, watcher, timeout_ms, session, flags, log: None, tls: Some(tls) }.open()
+    let sasl = In::new(ptr::null());
+    Opening { host, watcher, timeout_ms, session, flags, log: None, tls: Some(tls), sasl }.open()
 }
 
 impl Opening<'_> {
@@ -105,10 +126,17 @@ impl Opening<'_> {
             Unusable::Invalid => libc::EINVAL,
             Unusable::Unknown => libc::ENOENT,
         })?;
+        let sasl = self.sasl.get().map(Params::credentials).transpose().map_err(|refusal| {
+            log_lines::write(self.log, log_lines::ERROR, "zookeeper_init_sasl", &refusal.why);
+            refusal.errno
+        })?;
         let session = self.session.get().copied().unwrap_or_default();
         let id = SessionId::new(session);
         let handle = Handle::new(self.watcher, self.log, id, self.timeout_ms);
-        let builder = self.builder(&format!("{list}{chroot}"), session, &handle);
+        let mut builder = self.builder(&format!("{list}{chroot}"), session, &handle);
+        if let Some(sasl) = sasl {
+            builder = builder.sasl(sasl);
+        }
         let start = || match builder.start() {
             Ok(client) => Some(client),
             Err(error) => {
@@ -129,11 +157,12 @@ impl Opening<'_> {
         let last = LastCallback(handle.clone());
         let mut builder = Client::builder(host)
             .name(&handle.ticket().to_string())
+            .stack_size(threads::default_stack_size())
             .session_timeout(timeout)
             // Much longer than the client takes to leave a server that does not answer at all.
             .call_timeout(timeout.max(Duration::from_secs(30)))
             .expiry_policy(ExpiryPolicy::Close)
-            .when_disconnected(WhenDisconnected::TryEachServer)
+            .when_disconnected(WhenDisconnected::TryNow)
             .read_only(self.flags & ACCEPT_READ_ONLY != 0)
             .shuffle(!IN_ORDER.load(Relaxed))
             // Apache's library has no limits, and an asynchronous call never waits there.
@@ -184,7 +213,7 @@ impl Drop for LastCallback {
 /// Closes the session and the handle. Returns after the last callback, except inside a callback.
 #[unsafe(no_mangle)]
 extern "C" fn zookeeper_close(zh: Zh) -> c_int {
-    guard(|| {
+    guard_without_cancel(|| {
         let handle = zh.open()?;
         if !handle.begin_close() {
             return Err(ZINVALIDSTATE);
@@ -193,9 +222,7 @@ extern "C" fn zookeeper_close(zh: Zh) -> c_int {
         let session = client.session_id();
         let line = format!("Closing zookeeper sessionId=0x{session:x} to {}", handle.server());
         log_lines::write(*handle.log.lock(), INFO, "zookeeper_close", &line);
-        let timeout =
-            if client.state().is_connected() { CLOSE_CONNECTED } else { CLOSE_DISCONNECTED };
-        if client.close_timeout(timeout).is_err() {
+        if client.close_timeout(close_timeout(client)).is_err() {
             // The program may free what its callbacks use as soon as this function returns.
             let _ = client.close_timeout(Duration::MAX);
         }
@@ -204,11 +231,15 @@ extern "C" fn zookeeper_close(zh: Zh) -> c_int {
     })
 }
 
-/// How long a server may take to confirm the end of the session.
-const CLOSE_CONNECTED: Duration = Duration::from_secs(5);
-
-/// How long to search for a server. Without one, the session ends by its timeout.
-const CLOSE_DISCONNECTED: Duration = Duration::from_secs(1);
+/// Returns how long the close waits for a server. Like Apache's library, it gives the server 1.5 s
+/// to confirm the end of the session, and earlier requests up to 3 s more. Without a connection,
+/// the session ends by its timeout.
+fn close_timeout(client: &Client) -> Duration {
+    if !client.state().is_connected() {
+        return Duration::ZERO;
+    }
+    Duration::from_millis(1_500 + 10 * client.in_flight().min(300) as u64)
+}
 
 /// Whether new handles try the servers in the order of the list.
 static IN_ORDER: AtomicBool = AtomicBool::new(false);

@@ -50,23 +50,27 @@ pub(crate) struct Logger {
 
 impl log::Log for Logger {
     fn enabled(&self, metadata: &log::Metadata<'_>) -> bool {
-        is_on(level(metadata.level()))
+        is_on(level(metadata))
     }
 
     fn log(&self, record: &log::Record<'_>) {
         if self.enabled(record.metadata()) {
             let callback = thread::current().name().and_then(ticket).and_then(self.callback_of);
             let text = record.args().to_string();
-            write(callback, level(record.level()), "zookeeper", &text);
+            write(callback, level(record.metadata()), "zookeeper", &text);
         }
     }
 
     fn flush(&self) {}
 }
 
-fn level(level: log::Level) -> c_int {
-    match level {
+fn level(line: &log::Metadata<'_>) -> c_int {
+    match line.level() {
         log::Level::Error => ERROR,
+        // Operators look there for the cause of `ZCONNECTIONLOSS` and `ZAUTHFAILED`.
+        log::Level::Warn if line.target() == "zookeeper_blocking::io::outage" => ERROR,
+        // Some programs open a handle for each request.
+        log::Level::Warn if line.target() == "zookeeper_blocking::io::advice" => INFO,
         log::Level::Warn => 2,
         log::Level::Info => INFO,
         log::Level::Debug => DEBUG,

@@ -10,7 +10,6 @@ use super::read::DataOut;
 use crate::arguments::{Context, In, Out, Text};
 use crate::armed::{Armed, Watch};
 use crate::boundary::guard;
-use crate::codes::{ZCONNECTIONLOSS, ZOPERATIONTIMEOUT};
 use crate::completions::{Completion, DataFn, Result, StringFn, VoidFn};
 use crate::handle::Handle;
 use crate::records::Stat;
@@ -32,28 +31,15 @@ extern "C" fn zoo_add_auth(
         let (handle, scheme) = (zh.open()?, scheme.required()?);
         let credential = credential.data(len)?.unwrap_or_default().to_vec();
         let done = Completion::new(done, data);
-        add_auth(&handle, scheme.to_owned(), credential, move |result| done.run(result))
+        let finish = {
+            let handle = handle.clone();
+            move |result: zookeeper_blocking::Result<()>| {
+                done.run(result.map_err(|error| handle.code(&error)));
+            }
+        };
+        let client = handle.usable()?;
+        client.keep_auth_with(scheme, credential, finish).map_err(|error| handle.code(&error))
     })
-}
-
-fn add_auth(
-    handle: &Arc<Handle>,
-    scheme: String,
-    credential: Vec<u8>,
-    done: impl FnOnce(Result) + Send + 'static,
-) -> Result {
-    let again = (handle.clone(), scheme.clone(), credential.clone());
-    let finish = move |result: zookeeper_blocking::Result<()>| {
-        let (handle, scheme, credential) = again;
-        let result = result.map_err(|error| handle.code(&error));
-        if matches!(result, Err(ZCONNECTIONLOSS | ZOPERATIONTIMEOUT)) {
-            // The handle may have ended meanwhile, and then they are not needed.
-            let _ = add_auth(&handle, scheme, credential, drop);
-        }
-        done(result);
-    };
-    let client = handle.usable()?;
-    client.add_auth_with(scheme, credential, finish).map_err(|error| handle.code(&error))
 }
 
 #[unsafe(no_mangle)]

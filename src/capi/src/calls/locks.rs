@@ -9,7 +9,7 @@ use std::time::Duration;
 use zookeeper_blocking::recipes::Lock;
 
 use crate::arguments::{Out, Text};
-use crate::boundary::{guard, guard_or};
+use crate::boundary::{guard, guard_or, guard_without_cancel};
 use crate::codes::{ZBADARGUMENTS, ZOPERATIONTIMEOUT};
 use crate::completions::Result;
 use crate::handle::Handle;
@@ -58,7 +58,7 @@ extern "C" fn zkb_is_held(zh: Zh, fence: i64) -> c_int {
 
 #[unsafe(no_mangle)]
 extern "C" fn zkb_unlock(zh: Zh, fence: i64) -> c_int {
-    guard(|| {
+    guard_without_cancel(|| {
         let handle = zh.open()?;
         let held = handle.locks.lock().remove(&fence).ok_or(ZBADARGUMENTS)?;
         held.release().map_err(|error| handle.code(&error))

@@ -1,0 +1,164 @@
+//! The arguments of `zookeeper_init_sasl`. They are made for Cyrus SASL, which this library does
+//! not use: it asks the program's callbacks itself, and gives the answers to the client's own SASL.
+
+mod callbacks;
+
+use std::ffi::{c_char, c_int, c_uint, c_ulong, c_void};
+use std::{mem, ptr, slice};
+
+use zookeeper_blocking::{Sasl, Secret};
+
+use crate::arguments::Text;
+use crate::codes::ZUNIMPLEMENTED;
+
+/// The `zoo_sasl_params_t` of the header.
+#[repr(C)]
+pub(crate) struct Params {
+    service: *const c_char,
+    host: *const c_char,
+    mechanisms: *const c_char,
+    /// Null, or a list that ends with the id [`CB_LIST_END`].
+    callbacks: *const Callback,
+}
+
+/// Cyrus's `sasl_callback_t`. The id says which type the function has.
+#[derive(Clone, Copy)]
+#[repr(C)]
+struct Callback {
+    id: c_ulong,
+    function: *const c_void,
+    context: *mut c_void,
+}
+
+const CB_LIST_END: c_ulong = 0;
+/// The user to act as: a [`NameFn`].
+const CB_USER: c_ulong = 0x4001;
+/// The user to log in as: a [`NameFn`].
+const CB_AUTHNAME: c_ulong = 0x4002;
+/// A [`PasswordFn`].
+const CB_PASS: c_ulong = 0x4004;
+const CB_GETREALM: c_ulong = 0x4008;
+
+const SASL_OK: c_int = 0;
+
+type NameFn = unsafe extern "C" fn(*mut c_void, c_int, *mut *const c_char, *mut c_uint) -> c_int;
+type PasswordFn =
+    unsafe extern "C" fn(*mut c_void, *mut c_void, c_int, *mut *mut RawSecret) -> c_int;
+
+/// Cyrus's `sasl_secret_t`. It belongs to the callback that has returned it.
+#[repr(C)]
+struct RawSecret<const N: usize = 0> {
+    len: c_ulong,
+    data: [u8; N],
+}
+
+/// Why there is no handle.
+pub(crate) struct Refusal {
+    pub(crate) errno: c_int,
+    pub(crate) why: String,
+}
+
+fn unimplemented(why: impl Into<String>) -> Refusal {
+    Refusal { errno: ZUNIMPLEMENTED, why: why.into() }
+}
+
+fn invalid(why: impl Into<String>) -> Refusal {
+    Refusal { errno: libc::EINVAL, why: why.into() }
+}
+
+impl Params {
+    /// Returns the credentials for the first mechanism of the list that the client has.
+    pub(crate) fn credentials(&self) -> Result<Sasl, Refusal> {
+        let list = Text::new(self.mechanisms).get().ok_or_else(|| invalid("no mechlist"))?;
+        for name in list.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_') {
+            if name.eq_ignore_ascii_case("DIGEST-MD5") {
+                return self.digest();
+            } else if name.eq_ignore_ascii_case("GSSAPI") {
+                return Ok(self.kerberos());
+            }
+        }
+        Err(unimplemented(format!("the mechlist {list:?} has neither DIGEST-MD5 nor GSSAPI")))
+    }
+
+    /// The servers accept one service, host and realm for this mechanism, so those of the program
+    /// are not needed.
+    fn digest(&self) -> Result<Sasl, Refusal> {
+        let missing = |id| unimplemented(format!("DIGEST-MD5 needs {id} among the callbacks"));
+        let user = self.callback(CB_AUTHNAME).ok_or_else(|| missing("SASL_CB_AUTHNAME"))?;
+        let password = self.callback(CB_PASS).ok_or_else(|| missing("SASL_CB_PASS"))?;
+        let user = user.name()?;
+        let acts_as = self.callback(CB_USER).map(Callback::name).transpose()?.unwrap_or_default();
+        if !acts_as.is_empty() && acts_as != user {
+            return Err(unimplemented(format!("{user:?} cannot act as {acts_as:?}")));
+        }
+        Ok(Sasl::digest(user, password.password()?))
+    }
+
+    fn kerberos(&self) -> Sasl {
+        let mut kerberos = Sasl::kerberos();
+        if let Some(service) = Text::new(self.service).get() {
+            kerberos = kerberos.service(service);
+        }
+        if let Some(host) = Text::new(self.host).get() {
+            kerberos = kerberos.host(host);
+        }
+        kerberos.into()
+    }
+
+    /// Returns the callback with this id, if it has a function.
+    fn callback(&self, id: c_ulong) -> Option<Callback> {
+        if self.callbacks.is_null() {
+            return None;
+        }
+        // SAFETY: the list is read up to its end.
+        let all = (0..).map(|index| unsafe { *self.callbacks.add(index) });
+        let found = all.take_while(|one| one.id != CB_LIST_END).find(|one| one.id == id);
+        found.filter(|one| !one.function.is_null())
+    }
+}
+
+impl Callback {
+    /// Asks a [`NameFn`]. A null pointer is an empty name.
+    fn name(self) -> Result<String, Refusal> {
+        let (mut name, mut len) = (ptr::null(), 0);
+        // SAFETY: the id promises this type.
+        let code = unsafe {
+            let call = mem::transmute::<*const c_void, NameFn>(self.function);
+            call(self.context, self.id as c_int, &mut name, &mut len)
+        };
+        if code != SASL_OK {
+            return Err(invalid(format!("the callback for the user has failed with {code}")));
+        }
+        let name = match len {
+            _ if name.is_null() => Some(""),
+            0 => Text::new(name).get(),
+            // SAFETY: the callback has returned that many bytes.
+            _ => std::str::from_utf8(unsafe { slice::from_raw_parts(name.cast(), len as usize) })
+                .ok(),
+        };
+        name.map(str::to_owned).ok_or_else(|| invalid("the user's name is not UTF-8"))
+    }
+
+    /// Asks a [`PasswordFn`].
+    fn password(self) -> Result<Secret, Refusal> {
+        // Most callbacks refuse a null `sasl_conn_t`. This is larger than Cyrus's.
+        let mut connection = vec![0_u64; 2048];
+        let mut secret = ptr::null_mut();
+        // SAFETY: the id promises this type.
+        let code = unsafe {
+            let call = mem::transmute::<*const c_void, PasswordFn>(self.function);
+            call(connection.as_mut_ptr().cast(), self.context, self.id as c_int, &mut secret)
+        };
+        if code != SASL_OK || secret.is_null() {
+            let hint = "is the password file readable?";
+            return Err(invalid(format!(
+                "the callback has returned {code} and no password: {hint}"
+            )));
+        }
+        // SAFETY: the length is followed by that many bytes.
+        let password = unsafe {
+            slice::from_raw_parts((&raw const (*secret).data).cast::<u8>(), (*secret).len as usize)
+        };
+        Ok(password.to_vec().into())
+    }
+}
