@@ -105,6 +105,17 @@ fn line_cannot_read_the_stdin_of_its_script() {
 }
 
 #[test]
+fn command_of_a_line_does_not_read_the_rest_of_the_script() {
+    Terminal::new().shows(
+        r"
+        $ for line in 'lock /l -- cat' 'env / -- cat'; do { echo $line; yes '#' | head -100000; echo version; } | zkctl batch | head -3; done
+        zkctl [..]
+        zkctl [..]
+        ",
+    );
+}
+
+#[test]
 fn script_without_an_end_is_refused() {
     Terminal::new().shows(
         r#"
