@@ -146,7 +146,8 @@ pub fn sequence_prefix(name: &str) -> Option<&str> {
 /// tests show what it accepts there.
 ///
 /// Source: ZooKeeper `PathUtils.validatePath`.
-pub(crate) fn validate(path: &str) -> Result<(), &'static str> {
+#[doc(hidden)]
+pub fn validate(path: &str) -> Result<(), &'static str> {
     if is_plain(path.as_bytes()) { Ok(()) } else { validate_fully(path) }
 }
 

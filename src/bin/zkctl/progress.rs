@@ -6,6 +6,7 @@ use std::time::Duration;
 use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
 
 use crate::context::Context;
+use crate::output::escaped;
 
 /// A line on stderr that says how far a command is. There is none if stderr is not a terminal.
 #[derive(Clone)]
@@ -21,7 +22,7 @@ impl Progress {
         if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}{nodes}, {elapsed}") {
             bar.set_style(style.with_key("nodes", nodes));
         }
-        bar.set_message(what);
+        bar.set_message(escaped(what.as_bytes()));
         bar.enable_steady_tick(Duration::from_millis(200));
         Self(bar)
     }
@@ -36,11 +37,6 @@ impl Progress {
 
     pub(crate) fn add(&self, nodes: u64) {
         self.0.inc(nodes);
-    }
-
-    /// Removes the line while `prompt` has the terminal.
-    pub(crate) fn pause<T>(&self, prompt: impl FnOnce() -> T) -> T {
-        self.0.suspend(prompt)
     }
 
     /// Removes the line, so that messages stand alone. After a long copy it stays: it shows the

@@ -12,6 +12,13 @@ use crate::transfer::{
 /// profile; FROM may also be the @FILE of an export. TO is the path of the copy itself, not of its
 /// parent, as in `zkctl cp -r /config/web staging:/config/web`. Missing parents are created. Nodes
 /// that are there already and equal are passed over. Ephemeral nodes are not copied.
+///
+/// Sequential nodes go on in the copy with the same numbers as in the original. Quotas, versions
+/// and times are not copied, and containers and nodes with a TTL become ordinary nodes.
+///
+/// If a node's ACL does not let you write its children, it also grants everything to this machine's
+/// address until they are written. That ends after a failure or a signal too; after kill -9, or
+/// without a connection, it ends when the command is run again.
 #[derive(Args, Debug)]
 pub(crate) struct Cp {
     /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH or @FILE

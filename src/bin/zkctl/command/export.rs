@@ -2,15 +2,21 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::progress::Progress;
-use crate::transfer::{Entry, Line, Location, Selection, SelectionArgs};
+use crate::transfer::{Location, Selection, SelectionArgs, export};
 
 /// Write a subtree to stdout, from which `import` creates it again
 ///
 /// Each line is a node as a JSON object: its path, its data as text (data) or base64 (data_b64),
-/// and its ACL unless everybody may do everything. Ephemeral nodes are left out. Servers do not
-/// tell which nodes are containers or have a TTL, so they are exported like others. The ACLs of a
-/// large tree are read over several connections.
+/// its ACL unless everybody may do everything, and the number of its next sequential child
+/// (counter).
+///
+/// The first line also has the version of the format, whether ACLs are in the file (has_acls), and
+/// the patterns of --exclude (excluded). The last line has the count of the nodes, but only if all
+/// could be read. By it, `import` and `mirror` know that the file is whole.
+///
+/// Ephemeral nodes and quotas are left out, with a note. Servers do not tell which nodes are
+/// containers or have a TTL, so they are exported like others. Versions and times are not kept. An
+/// export is no snapshot: nodes may change while it runs.
 #[derive(Args, Debug)]
 pub(crate) struct Export {
     /// The node
@@ -24,16 +30,6 @@ pub(crate) struct Export {
 impl Export {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let source = Location::Here(self.path).source(context)?;
-        let selection = Selection::new(self.selection, true).with_source(&*source);
-        let root = source.root();
-        let progress = Progress::beside_records(context, format!("exporting {root}"));
-        for entry in selection.read(context, &*source)? {
-            if let Entry::Node(record) = entry? {
-                context.output.json(&Line::new(root, &record))?;
-                progress.add(1);
-            }
-        }
-        progress.end();
-        Ok(())
+        export(context, &*source, Selection::new(self.selection, true))
     }
 }

@@ -8,8 +8,18 @@ use crate::transfer::{
 
 /// Create the nodes of an export
 ///
-/// Nodes that are there already and equal are passed over, so an import that was interrupted
-/// continues when it is started again.
+/// The whole file is checked before the first write; a long pipe is kept in $TMPDIR for that. Nodes
+/// that are there already and equal are passed over, so an import that was interrupted continues
+/// when it is started again. For ACLs and sequence counters, see `zkctl cp --help`.
+///
+/// The file may be written by hand, with the fields of `export`, and with container (true) or
+/// ttl_ms. Other fields are refused. Where a line has no data or no acl, an existing node keeps its
+/// own, and a new one gets no data and an open ACL, as do parents that have no line. Only in an
+/// export with has_acls does a line without acl mean an open ACL. "data":null erases the data.
+///
+/// The lines may be in any order, with empty lines and # comments, in UTF-8 or UTF-16, and
+/// compressed with gzip. A line may have 128 MiB, a path 10,000 names, and a pipe 16 GiB. Lines in
+/// another order than that of `export` are sorted in up to 512 MiB, which is about a million nodes.
 #[derive(Args, Debug)]
 pub(crate) struct Import {
     /// The file, or - for stdin

@@ -8,8 +8,12 @@ use crate::transfer::{
 
 /// Make one subtree the same as another: create, overwrite, and delete what the other does not have
 ///
-/// FROM and TO are as for `cp`. Ephemeral nodes are neither copied nor deleted. The ACLs of large
-/// trees are read over several connections.
+/// FROM and TO, ACLs and sequence counters are as for `cp`. Both sides are compared first. If nodes
+/// would be overwritten or deleted, mirror says how many, and asks before its first write. Without
+/// a terminal, it then needs --yes.
+///
+/// Ephemeral nodes, excluded nodes, and nodes that cannot be read on either side stay as they are,
+/// and so do their parents. Nothing is deleted by an export that is incomplete.
 #[derive(Args, Debug)]
 pub(crate) struct Mirror {
     /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH or @FILE

@@ -1,59 +1,88 @@
-//! Sets the ACL of a copied node only after its children were created, since it may forbid that.
+//! What an ACL lets this user do, and how it is widened while a copy needs more.
+//!
+//! An ACL applies from the moment a node is created, so the children of a read-only node could not
+//! be copied. Such a node also grants all permissions to this machine until it is written.
 
 use zookeeper_blocking::{Acl, Client, Code, Error, Permissions};
 
-use super::record::{Record, is_below};
+use super::ensemble::Ensemble;
+use super::retry::repeated;
 
-/// An ACL applies from the moment the node is created, so the children of a read-only node could
-/// not be copied. Such a node therefore also grants all permissions to this machine until its
-/// children are written.
 pub(super) struct Access {
     client: Client,
-    /// This machine's identity, as the server sees it. `None` until it was requested.
-    machine: Option<Vec<Acl>>,
-    /// The nodes above the current one that still get their own ACL.
-    waiting: Vec<(String, Vec<Acl>)>,
+    /// The ids of the scheme `digest`, with their hashes: the server reports only the users.
+    digests: Vec<String>,
+    /// The schemes and ids that the server sees. `None` until they were requested.
+    identities: Option<Vec<(String, String)>>,
 }
 
 impl Access {
-    pub(super) fn new(client: &Client) -> Self {
-        Self { client: client.clone(), machine: None, waiting: Vec::new() }
+    pub(super) fn new(ensemble: &Ensemble) -> Self {
+        let digests = Vec::new();
+        Self { client: ensemble.client.clone(), digests, identities: None }
     }
 
-    /// Returns the ACL for a node while its children are written.
-    pub(super) fn enter(&mut self, record: &Record) -> Result<Vec<Acl>, Error> {
-        let acl = self.widened(record)?;
-        if acl != record.acl {
-            self.waiting.push((record.path.clone(), record.acl.clone()));
+    /// Whether the ACL is known to give this user all of these permissions.
+    pub(super) fn allows(&mut self, acl: &[Acl], needed: &[Permissions]) -> Result<bool, Error> {
+        self.grants(acl, needed, false)
+    }
+
+    /// The same, if the passwords in the ACL are those of the login. That is to be expected of a
+    /// node at the target, but not of one from elsewhere.
+    pub(super) fn may_allow(&mut self, acl: &[Acl], needed: &[Permissions]) -> Result<bool, Error> {
+        self.grants(acl, needed, true)
+    }
+
+    fn grants(
+        &mut self,
+        acl: &[Acl],
+        needed: &[Permissions],
+        by_name: bool,
+    ) -> Result<bool, Error> {
+        if needed.is_empty() || is_open(acl) {
+            return Ok(true);
         }
-        Ok(acl)
+        self.identities()?;
+        let identities = self.identities.as_deref().unwrap_or_default();
+        let is_own =
+            |scheme: &str, id: &str| identities.iter().any(|own| own.0 == scheme && own.1 == id);
+        let is_mine = |entry: &Acl| match &*entry.scheme {
+            "world" => true,
+            "digest" if by_name => {
+                entry.id.split_once(':').is_some_and(|(user, _)| is_own("digest", user))
+            }
+            "digest" => self.digests.iter().any(|id| entry.id == **id),
+            scheme => is_own(scheme, &entry.id),
+        };
+        let mine = || acl.iter().filter(|entry| is_mine(entry));
+        Ok(needed.iter().all(|needed| mine().any(|entry| entry.permissions.contains(*needed))))
     }
 
-    pub(super) fn widened(&mut self, record: &Record) -> Result<Vec<Acl>, Error> {
-        let mut acl = record.acl.clone();
-        if record.has_children && !acl.contains(&Acl::open()) {
-            acl.extend_from_slice(self.machine()?);
-        }
-        Ok(acl)
+    /// Returns the ACL with all permissions for this machine. It stays as it is for servers before
+    /// ZooKeeper 3.7, which do not report the machine's address.
+    pub(super) fn widened(&mut self, acl: &[Acl]) -> Result<Vec<Acl>, Error> {
+        let machine = self.identities()?.iter().filter(|(scheme, _)| scheme == "ip");
+        let machine = machine.map(|(_, address)| Acl::ip(address, Permissions::ALL));
+        Ok(acl.iter().cloned().chain(machine).collect())
     }
 
-    /// Returns a node that `next` is not below, and its own ACL.
-    pub(super) fn leave(&mut self, next: Option<&str>) -> Option<(String, Vec<Acl>)> {
-        let (path, _) = self.waiting.last()?;
-        if next.is_some_and(|next| is_below(next, path)) { None } else { self.waiting.pop() }
-    }
-
-    /// Returns an empty list for servers before ZooKeeper 3.7, which do not report it.
-    fn machine(&mut self) -> Result<&[Acl], Error> {
-        if self.machine.is_none() {
-            let identities = match self.client.who_am_i() {
+    fn identities(&mut self) -> Result<&[(String, String)], Error> {
+        if self.identities.is_none() {
+            let identities = match repeated(|| self.client.who_am_i()) {
                 Err(error) if error.code() == Some(Code::Unimplemented) => Vec::new(),
                 identities => identities?,
             };
-            let machine = identities.into_iter().filter(|identity| identity.scheme == "ip");
-            let machine = machine.map(|identity| Acl::ip(identity.user, Permissions::ALL));
-            self.machine = Some(machine.collect());
+            self.identities = Some(identities.into_iter().map(|id| (id.scheme, id.user)).collect());
         }
-        Ok(self.machine.as_deref().unwrap_or_default())
+        Ok(self.identities.as_deref().unwrap_or_default())
     }
+}
+
+fn is_open(acl: &[Acl]) -> bool {
+    acl.iter().any(|entry| entry.scheme == "world" && entry.permissions.contains(Permissions::ALL))
+}
+
+/// Whether nobody may change the ACL, so that a copy that stops below the node cannot be continued.
+pub(super) fn is_sealed(acl: &[Acl]) -> bool {
+    !acl.iter().any(|entry| entry.permissions.contains(Permissions::ADMIN))
 }

@@ -191,6 +191,9 @@ struct Run<'c, 'a> {
 impl Run<'_, '_> {
     fn take(&mut self, change: Change) -> Result<(), Failure> {
         self.delete_before(Some(change.path()))?;
+        if let Pass::Write(_) = self.pass {
+            self.copy.target.reach(change.path())?;
+        }
         match change {
             Change::OnlySecond(new) => {
                 self.summary.created += 1;

@@ -1,115 +1,175 @@
-//! The records of an export, from a file.
+//! An export as a source. The whole file is checked when it is opened, and then read again.
 
-use std::cmp::Ordering;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::iter::{self, Peekable};
+use std::rc::Rc;
 
-use super::line::Line;
-use super::record::{Entry, Record, is_below, order};
-use super::{Entries, Scope, Source};
+use super::file_check::{Checked, check, parse};
+use super::record::{Record, is_below, order};
+use super::selection::Exclude;
+use super::spool::Spool;
+use super::{Entries, Entry, Scope, Source};
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::text_file::{Lines, expand};
 
-/// The nodes of a file.
 pub(super) struct Export {
-    root: String,
-    records: Vec<Record>,
+    /// For messages.
+    name: String,
+    kept: Kept,
+    checked: Checked,
 }
 
+/// Where the nodes are read again.
+enum Kept {
+    File(String),
+    Pipe(Rc<Spool>),
+    /// For a file that is not in the order of a walk.
+    Sorted(Rc<Vec<(usize, Record)>>),
+}
+
+/// Nodes with the numbers of their lines, and with their paths as they are in the file.
+type Numbered = Box<dyn Iterator<Item = Result<(usize, Record), Failure>>>;
+
 impl Export {
-    pub(super) fn open(_: &Context, name: &str) -> Result<Self, Failure> {
-        let (root, records) = read(name)?;
-        Ok(Self { root, records: records.collect::<Result<_, _>>()? })
+    /// Opens an export, or reads it from stdin if the name is `-`. Warns unless it is whole.
+    pub(super) fn open(context: &Context, file: &str) -> Result<Self, Failure> {
+        let is_file = file != "-"
+            && !file.starts_with("/dev/fd/")
+            && file != "/dev/stdin"
+            && expand(file).is_file();
+        let (lines, mut spool) = (Lines::open(file)?, Spool::default());
+        let name = lines.name().to_owned();
+        let keep = |line: &str| if is_file { Ok(()) } else { spool.push(line) };
+        let checked = check(context, lines, keep)?;
+        let kept = if is_file { Kept::File(file.into()) } else { Kept::Pipe(Rc::new(spool)) };
+        let mut export = Self { name, kept, checked };
+        if !export.checked.is_in_order {
+            export.kept = Kept::Sorted(Rc::new(export.sorted()?));
+        }
+        if let Some(doubt) = export.checked.doubt() {
+            context.note(format_args!("{}: {doubt}", export.name))?;
+        }
+        Ok(export)
+    }
+
+    fn sorted(&self) -> Result<Vec<(usize, Record)>, Failure> {
+        let mut nodes = self.numbered()?.collect::<Result<Vec<_>, _>>()?;
+        nodes.sort_unstable_by(|one, other| {
+            order(&one.1.path, &other.1.path).then(one.0.cmp(&other.0))
+        });
+        match nodes.iter().zip(nodes.iter().skip(1)).find(|(one, next)| one.1.path == next.1.path) {
+            Some(((first, _), (number, _))) => Err(Failure::usage(format!(
+                "{}: line {number}: the same path is in line {first}",
+                self.name
+            ))),
+            None => Ok(nodes),
+        }
+    }
+
+    fn numbered(&self) -> Result<Numbered, Failure> {
+        let lines: Box<dyn Iterator<Item = _>> = match &self.kept {
+            Kept::File(file) => Box::new(Lines::open(file)?),
+            Kept::Pipe(spool) => Box::new(Rc::clone(spool).lines()),
+            Kept::Sorted(nodes) => {
+                let nodes = Rc::clone(nodes);
+                return Ok(Box::new((0..).map_while(move |at| nodes.get(at).cloned().map(Ok))));
+            }
+        };
+        let name = self.name.clone();
+        let node = move |(number, text): (usize, String)| {
+            let record = parse(&text, |_| Ok(()));
+            let record =
+                record.map_err(|why| Failure::usage(format!("{name}: line {number}: {why}")));
+            Ok(record?.map(|record| (number, record)))
+        };
+        Ok(Box::new(lines.filter_map(move |line| line.and_then(&node).transpose())))
     }
 }
 
 impl Source for Export {
     fn root(&self) -> &str {
-        &self.root
+        match self.checked.root.as_str() {
+            "" => "/",
+            root => root,
+        }
     }
 
     fn read<'a>(&self, _: &'a Context, _: Scope) -> Result<Entries<'a>, Failure> {
-        Ok(Box::new(self.records.clone().into_iter().map(Entry::Node).map(Ok)))
+        let mut walk = Walk {
+            nodes: self.numbered()?.peekable(),
+            name: self.name.clone(),
+            root: self.checked.root.clone(),
+            says_all_acls: self.checked.has_acls == Some(true),
+            left: self.checked.nodes,
+            last: None,
+        };
+        Ok(Box::new(iter::from_fn(move || {
+            walk.next().transpose().map(|node| node.map(Entry::Node))
+        })))
+    }
+
+    fn has_acls(&self) -> bool {
+        self.checked.has_acls != Some(false) || self.checked.has_any_acl
+    }
+
+    fn is_complete(&self) -> bool {
+        self.checked.is_complete()
+    }
+
+    fn excludes(&self) -> &[Exclude] {
+        &self.checked.excludes
     }
 }
 
-/// Opens an export, or reads it from stdin if the name is `-`. Returns the path of its root, and
-/// the nodes.
-///
-/// They must be in the order of a walk, so that they can be compared with another subtree without
-/// having all in memory.
-fn read(name: &str) -> Result<(String, impl Iterator<Item = Result<Record, Failure>>), Failure> {
-    let reader: Box<dyn BufRead> = match name {
-        "-" => Box::new(io::stdin().lock()),
-        name => {
-            let file = File::open(name).map_err(|error| Failure::io(name, error))?;
-            Box::new(BufReader::with_capacity(1 << 20, file))
-        }
-    };
-    let name = if name == "-" { "stdin" } else { name };
-    let mut lines = Lines { reader, name: name.to_owned(), root: String::new(), last: None };
-    let Some(first) = lines.next_record()? else {
-        return Err(Failure::usage(format!("{name}: there are no nodes in it")));
-    };
-    let root = std::mem::take(&mut lines.root);
-    lines.root = root.trim_end_matches('/').to_owned();
-    let mut records = std::iter::once(Ok(first)).chain(lines).peekable();
-    let with_children = std::iter::from_fn(move || {
-        let mut record = records.next()?;
-        if let (Ok(record), Some(Ok(next))) = (&mut record, records.peek()) {
-            record.has_children = is_below(&next.path, &record.path);
-        }
-        Some(record)
-    });
-    Ok((root, with_children))
-}
-
-struct Lines {
-    reader: Box<dyn BufRead>,
+/// The nodes of a checked file, each after its parent.
+struct Walk {
+    nodes: Peekable<Numbered>,
     name: String,
-    /// The path of the first node, without a slash at its end.
     root: String,
-    /// The number of the last line, and its path.
-    last: Option<(usize, String)>,
+    says_all_acls: bool,
+    /// How many more nodes the check has found.
+    left: u64,
+    /// The path of the last node, below the root.
+    last: Option<String>,
 }
 
-impl Lines {
-    fn next_record(&mut self) -> Result<Option<Record>, Failure> {
-        let mut text = String::new();
-        let len = self.reader.read_line(&mut text);
-        if len.map_err(|error| Failure::io(&self.name, error))? == 0 {
-            return Ok(None);
+impl Walk {
+    fn next(&mut self) -> Result<Option<Record>, Failure> {
+        if let Some(parent) = self.missing_parent() {
+            self.last = Some(parent.clone());
+            return Ok(Some(Record { has_children: true, ..Record::new(parent) }));
         }
-        let number = self.last.as_ref().map_or(0, |(number, _)| *number) + 1;
-        let record = serde_json::from_str::<Line<'_>>(&text)
-            .map_err(|error| error.to_string())
-            .and_then(Line::into_record)
-            .and_then(|record| self.in_order(record))
-            .map_err(|why| Failure::usage(format!("{}: line {number}: {why}", self.name)))?;
-        self.last = Some((number, record.path.clone()));
+        let Some((_, mut record)) = self.nodes.next().transpose()? else {
+            return if self.left == 0 { Ok(None) } else { Err(self.changed()) };
+        };
+        let next = self.nodes.peek().and_then(|next| next.as_ref().ok());
+        record.has_children = next.is_some_and(|(_, next)| is_below(&next.path, &record.path));
+        record.has_acl |= self.says_all_acls;
+        let is_expected = match (record.path.strip_prefix(&self.root), &self.last) {
+            (Some(below), Some(last)) => below.starts_with('/') && order(last, below).is_lt(),
+            (below, _) => below == Some(""),
+        };
+        self.left =
+            self.left.checked_sub(1).filter(|_| is_expected).ok_or_else(|| self.changed())?;
+        record.path.drain(..self.root.len());
+        self.last.get_or_insert_default().clone_from(&record.path);
         Ok(Some(record))
     }
 
-    /// Returns the node with its path below the first one.
-    fn in_order(&mut self, mut record: Record) -> Result<Record, String> {
-        let Some((_, last)) = &self.last else {
-            self.root = std::mem::take(&mut record.path);
-            return Ok(record);
-        };
-        let below = record.path.strip_prefix(&self.root).filter(|path| path.starts_with('/'));
-        let below = below.ok_or_else(|| format!("{} is not below the first node", record.path))?;
-        record.path = below.to_owned();
-        match order(last, &record.path) {
-            Ordering::Less => Ok(record),
-            _ => Err("the nodes are not in the order of `zkctl export`".into()),
-        }
+    /// Returns the topmost node above the next one that has no line.
+    fn missing_parent(&mut self) -> Option<String> {
+        let (last, (_, next)) = (self.last.as_ref()?, self.nodes.peek()?.as_ref().ok()?);
+        let next = next.path.strip_prefix(&self.root)?;
+        let is_known = |path: &str| path == last || is_below(last, path);
+        next.rsplit_once('/').filter(|(parent, _)| !is_known(parent))?;
+        let mut parents = next.match_indices('/').filter_map(|(end, _)| next.get(..end));
+        parents
+            .find(|path| !is_known(path))
+            .filter(|path| order(last, path).is_lt())
+            .map(Into::into)
     }
-}
 
-impl Iterator for Lines {
-    type Item = Result<Record, Failure>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        self.next_record().transpose()
+    fn changed(&self) -> Failure {
+        Failure::usage(format!("{}: the file has changed since it was checked", self.name))
     }
 }

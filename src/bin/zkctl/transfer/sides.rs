@@ -75,6 +75,11 @@ pub(crate) trait Target {
         Ok(())
     }
 
+    /// Comes first for each path of either side: nothing more is written before it.
+    fn reach(&mut self, _path: &str) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Creates a node. For the root, also what is missing above it.
     fn create(&mut self, new: Record) -> Result<(), Failure>;
 

@@ -1,0 +1,149 @@
+//! The nodes whose ACLs are wider than they should be, until the copy has left them.
+//!
+//! They get their own ACLs however the copy ends. Only if the process is killed, or the servers
+//! cannot be reached, does that wait for the next run.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use crossbeam_channel::Receiver;
+use parking_lot::{Mutex, MutexGuard};
+use zookeeper_blocking::{Acl, Client, Code, Error, op};
+
+use super::access::is_sealed;
+use super::ensemble::Ensemble;
+use super::retry::{MAX_TRIES, is_lost};
+use crate::acl::AclList;
+use crate::failure::Failure;
+
+/// A path, and an ACL for it.
+pub(super) type NodeAcl = (String, Vec<Acl>);
+
+/// Shared by the command, the writer and the thread that handles a signal.
+pub(super) struct Widened {
+    /// With a short timeout, for the clean-up.
+    client: Client,
+    /// The ACL that each node is to get.
+    nodes: Mutex<BTreeMap<String, Vec<Acl>>>,
+    /// Held while nodes are written.
+    turn: Mutex<()>,
+    /// A signal has arrived: the copy ends as soon as a later run can continue it.
+    is_stopping: AtomicBool,
+    /// The clean-up has begun: nothing more is written.
+    is_over: AtomicBool,
+}
+
+impl Widened {
+    pub(super) fn new(ensemble: &Ensemble) -> Self {
+        Self {
+            client: ensemble.client.with_timeout(ensemble.connection.timeout().min(PATIENCE)),
+            nodes: Mutex::default(),
+            turn: Mutex::default(),
+            is_stopping: AtomicBool::new(false),
+            is_over: AtomicBool::new(false),
+        }
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::Acquire)
+    }
+
+    /// Whether the writer is to end now.
+    pub(super) fn must_stop(&self) -> bool {
+        self.is_over.load(Ordering::Acquire)
+            || (self.is_stopping() && !self.nodes.lock().values().any(|acl| is_sealed(acl)))
+    }
+
+    /// Notes the nodes that are about to be widened, and holds the clean-up back while the result
+    /// lives. Returns `None` if nothing may be written any more.
+    pub(super) fn begin(&self, nodes: Vec<NodeAcl>) -> Option<MutexGuard<'_, ()>> {
+        let turn = self.turn.lock();
+        if self.must_stop() {
+            return None;
+        }
+        self.nodes.lock().extend(nodes);
+        Some(turn)
+    }
+
+    /// For a node that somebody else has created first.
+    pub(super) fn forget(&self, path: &str) {
+        self.nodes.lock().remove(path);
+    }
+
+    /// Gives these nodes their own ACLs, and calls `done` for each that was wider. Tries all of
+    /// them, and returns the first error.
+    pub(super) fn narrow(
+        &self,
+        client: &Client,
+        paths: &[String],
+        done: impl Fn(&str, &[Acl]),
+    ) -> Result<(), Error> {
+        let mut failed = Ok(());
+        let mut left: Vec<NodeAcl> = {
+            let nodes = self.nodes.lock();
+            paths.iter().filter_map(|path| Some((path.clone(), nodes.get(path)?.clone()))).collect()
+        };
+        let mut tries = 0;
+        while !left.is_empty() {
+            tries += 1;
+            let sets = left.iter().map(|(path, acl)| op::SetAcl::new(path, acl.clone()));
+            let results: Vec<_> = client.submit_all(sets)?.collect();
+            for ((path, acl), result) in std::mem::take(&mut left).into_iter().zip(results) {
+                match result {
+                    Ok(_) => {
+                        self.forget(&path);
+                        done(&path, &acl);
+                    }
+                    Err(error) if is_narrow(&error) => self.forget(&path),
+                    Err(error) if is_lost(&error) && tries < MAX_TRIES => left.push((path, acl)),
+                    Err(error) => failed = failed.and(Err(error)),
+                }
+            }
+        }
+        failed
+    }
+
+    /// Gives all nodes their own ACLs, and names those for which that fails.
+    pub(super) fn clean_up(&self) {
+        self.is_over.store(true, Ordering::Release);
+        // A writer that takes longer waits for servers that do not answer.
+        let _turn = self.turn.try_lock_for(2 * PATIENCE);
+        let paths: Vec<String> = self.nodes.lock().keys().cloned().collect();
+        let narrowed = self.narrow(&self.client, &paths, |path, acl| {
+            if is_sealed(acl) {
+                warn(path, "may be incomplete, and only the servers' super user may change", acl);
+            }
+        });
+        if let Err(error) = narrowed {
+            log::debug!("restoring ACLs: {error}");
+        }
+        let open = std::mem::take(&mut *self.nodes.lock());
+        for (path, acl) in open {
+            warn(&path, "may be open to this machine; run the command again, or set", &acl);
+        }
+    }
+
+    /// Ends the copy for a signal. `ended` is disconnected when the command has cleaned up.
+    pub(super) fn interrupt(&self, ended: &Receiver<()>) {
+        self.is_stopping.store(true, Ordering::Release);
+        if ended.recv_timeout(GRACE).is_err_and(|error| error.is_timeout()) {
+            self.clean_up();
+        }
+    }
+}
+
+/// The command's context belongs to another thread.
+fn warn(path: &str, what: &str, acl: &[Acl]) {
+    Failure::usage(format!("{path}: {what} its ACL {}", AclList::text(acl))).report();
+}
+
+/// Whether a refusal shows that the node does not grant everything to this machine.
+fn is_narrow(error: &Error) -> bool {
+    matches!(error.code(), Some(Code::NoAuth | Code::NoNode))
+}
+
+/// How long a copy may go on after a signal, to finish a node that nobody could finish later.
+const GRACE: Duration = Duration::from_secs(2);
+/// The longest wait of the clean-up for one reply.
+const PATIENCE: Duration = Duration::from_secs(5);
