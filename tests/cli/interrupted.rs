@@ -8,13 +8,13 @@ use crate::support::server::Server;
 use crate::terminal::Terminal;
 
 /// A command that prints an export of the node /n with 15,000 children: more than fits into a pipe.
-const MANY: &str = r#"(echo '{"path":"/n"}'; seq -f '{"path":"/n/%05.0f","data":"x"}' 15000)"#;
+const MANY: &str = r#"(echo '{"path":"/n","data":null,"counter":15000,"format":1,"has_acls":true}'; seq -f '{"path":"/n/%05.0f","data":"x"}' 15000 | sed '$s/}/,"count":15001}/')"#;
 
 #[test]
 fn reader_that_stops_reading_is_no_error() {
     Terminal::new().shows(&format!(
         "
-        $ {MANY} | zkctl import -
+        $ {MANY} | zkctl import - 2> /dev/null
         $ set -o pipefail; zkctl ls -R /n | sed 2q
         /n
         /n/00001
@@ -29,8 +29,9 @@ fn reader_that_stops_reading_is_no_error() {
 fn import_that_was_killed_continues() {
     Terminal::new().shows(&format!(
         "
-        $ {MANY} > $TMP/n; zkctl import $TMP/n & zkctl wait /n --children 1; kill -9 $!
+        $ {MANY} > $TMP/n; zkctl import $TMP/n 2> /dev/null & zkctl wait /n --children 1; kill -9 $!
         $ zkctl import $TMP/n && zkctl export /n | cmp $TMP/n
+        zkctl: /n: [..] created, 0 changed, 0 deleted
         $ zkctl getAllChildrenNumber /n
         15000
         "

@@ -1,0 +1,92 @@
+//! A copy leaves no ACL wider than that of its source.
+
+use std::process::Stdio;
+use std::sync::mpsc::channel;
+use std::time::Duration;
+
+use zookeeper_blocking::{Acl, Client};
+
+use super::proxy_for;
+use crate::support::proxy::{Act, Pick, Way};
+use crate::support::wire::{code, op};
+use crate::terminal::Terminal;
+
+/// Writes an export with a protected root to `$TMP/s`. `$LAST` is the ACL of its last node.
+const SECRET: &str = r#"printf '{"path":"/s","data":"secret","acl":"ip:10.1.1.1:cdrwa,world:anyone:a","format":1}\n{"path":"/s/a","acl":"%s","count":2}\n' $LAST > $TMP/s"#;
+
+#[test]
+fn failed_import_restores_the_acls() {
+    Terminal::new().shows(&format!(
+        "
+        $ LAST=nobody:knows:r; {SECRET}; zkctl import $TMP/s
+        zkctl: create /s/a: [..]
+        [..]
+        $ zkctl acl get /s
+        ip:10.1.1.1:cdrwa
+        world:anyone:a
+        $ zkctl import $TMP/s
+        zkctl: [..]/s: not authorized[..]
+        zkctl: /s: 0 created, 0 changed, 0 deleted
+        [7]
+        "
+    ));
+}
+
+#[test]
+fn acl_that_cannot_be_restored_is_named_and_restored_by_the_next_run() {
+    let terminal = Terminal::new();
+    let (proxy, connect) = proxy_for(&terminal);
+    // The request of the copy, and that of the clean-up.
+    for _ in 0..2 {
+        proxy.once(Way::ToServer, Pick::Op(op::SET_ACL), 1, Act::Refuse(code::MARSHALLING_ERROR));
+    }
+    terminal.shows(&format!(
+        "
+        $ LAST=world:anyone:r; {SECRET}; zkctl -z {connect} import $TMP/s
+        zkctl: /s: may be open to this machine; run the command again, or set its ACL ip:10.1.1.1:cdrwa,world:anyone:a
+        zkctl: set_acl /s: [..]
+        [125]
+        $ zkctl import $TMP/s && zkctl acl get /s
+        zkctl: /s: 0 created, 1 changed, 0 deleted
+        ip:10.1.1.1:cdrwa
+        world:anyone:a
+        "
+    ));
+}
+
+#[test]
+fn interrupted_import_restores_the_acls() {
+    let terminal = Terminal::new();
+    let acl = "world:anyone:ra";
+    terminal.shows(&format!(
+        r#"$ (echo '{{"path":"/s","acl":"{acl}"}}'; seq -f '{{"path":"/s/%05.0f"}}' 30000) > $TMP/s"#
+    ));
+    let (proxy, connect) = proxy_for(&terminal);
+    let ((reached, is_reached), (signalled, is_signalled)) = (channel(), channel::<()>());
+    proxy.before(Way::ToClient, Pick::Op(op::MULTI), 1, move || {
+        reached.send(()).expect("the test waits");
+        is_signalled.recv().expect_err("nothing is sent");
+    });
+    let mut command = terminal.command("exec zkctl import $TMP/s");
+    let mut import =
+        command.env("ZKCTL_CONNECT", connect).stderr(Stdio::null()).spawn().expect("a shell");
+    is_reached.recv_timeout(Duration::from_secs(120)).expect("the first write");
+    let client = Client::connect(&terminal.chroot.connect_string()).expect("a session");
+    let acl_now = || client.get_acl("/s").expect("an ACL").0;
+    assert_eq!(acl_now().len(), 2, "it is wider while its children are written");
+    terminal.shows(&format!("$ kill -INT {}", import.id()));
+    drop(signalled);
+    assert_eq!(import.wait().expect("it ends").code(), Some(130));
+    assert_eq!(acl_now(), [acl.parse::<Acl>().expect("an ACL")]);
+}
+
+#[test]
+fn protected_copy_is_changed_by_a_user_who_may_only_change_its_acl() {
+    Terminal::new().shows(
+        "
+        $ (zkctl create -p /a/old && zkctl cp -r /a /b && zkctl rm /a/old && zkctl create /a/new && zkctl set /a x) &> /dev/null
+        $ zkctl acl set /a world:anyone:ra && zkctl acl set /b world:anyone:ra && zkctl mirror -y /a /b && zkctl diff /a /b
+        zkctl: /b: 1 created, 1 changed, 1 deleted
+        ",
+    );
+}

@@ -1,0 +1,158 @@
+//! Exports: whether they are whole, what they do not say, and the forms in which people save them.
+
+use super::{proxy_for, terminal_with_twins};
+use crate::support::proxy::{Pick, Way};
+use crate::terminal::Terminal;
+
+#[test]
+fn nothing_is_deleted_by_an_incomplete_export() {
+    terminal_with_twins().shows(
+        "
+        $ zkctl export /from > $TMP/all; head -3 $TMP/all | zkctl mirror -y - /to
+        zkctl: stdin: the export is incomplete: it has failed, or was cut off
+        zkctl: this would delete 3 nodes of /to by an incomplete source; --allow-incomplete does it, and `cp -rf` copies without deleting
+        [2]
+        $ grep -v /b/1 $TMP/all | zkctl mirror -y - /to
+        zkctl: stdin: the export is incomplete or was edited: it has 5 nodes, but its count is 6
+        zkctl: this would delete 1 node of /to [..]
+        [2]
+        $ head -c -9 $TMP/all | zkctl mirror -y - /to
+        zkctl: stdin: line 6: the line is cut off, [..]
+        [2]
+        $ gzip < $TMP/all | head -c -9 | zkctl mirror -y - /to
+        zkctl: stdin: the compressed file is cut off
+        [2]
+        $ zkctl acl set /from/b world:anyone:a; zkctl export /from 2> /dev/null | zkctl mirror -y - /to 2>&1 | head -1; zkctl diff @$TMP/all /to
+        zkctl: stdin: the export is incomplete: it has failed, or was cut off
+        $ head -3 $TMP/all | zkctl import - /new
+        zkctl: stdin: the export is incomplete: it has failed, or was cut off
+        zkctl: /new: 3 created, 0 changed, 0 deleted, 1 sequence counter advanced
+        $ head -3 $TMP/all | zkctl mirror -y --allow-incomplete - /to 2>&1 | tail -1
+        zkctl: /to: 0 created, 0 changed, 3 deleted
+        ",
+    );
+}
+
+#[test]
+fn what_a_file_does_not_say_is_left_as_it_is() {
+    terminal_with_twins().shows(
+        r#"
+        $ echo '{"path":"/to/a","value":"new"}' | zkctl import -f -
+        zkctl: stdin: line 1: unknown field `value`, expected one of `path`, `data`, [..]
+        [2]
+        $ zkctl acl set -R /to world:anyone:rwa; zkctl export /to > $TMP/before; zkctl ls -R --json /to | zkctl import -f -
+        zkctl: stdin: it cannot be checked whether this file is complete: it was written by hand or by an older zkctl
+        zkctl: /to: data or an ACL that the source does not give is left as it is, in 6 nodes
+        zkctl: /to: 0 created, 0 changed, 0 deleted
+        $ zkctl export --no-acl /to | sed s/v-c/new/ | zkctl import -f - && zkctl diff @$TMP/before /to
+        zkctl: /to: 0 created, 1 changed, 0 deleted
+        ~ /to/c (data)
+        [1]
+        $ zkctl export /from/c | zkctl import -f --no-acl - /to/c && zkctl diff @$TMP/before /to
+        zkctl: /to/c: 0 created, 1 changed, 0 deleted
+        $ zkctl export /from/c | sed 's/"v-c"/null/' | zkctl import -f - /to/c && zkctl export /to/c
+        zkctl: /to/c: 0 created, 1 changed, 0 deleted
+        {"path":"/to/c","data":null,"format":1,"has_acls":true,"count":1}
+        "#,
+    );
+}
+
+#[test]
+fn export_of_the_last_release_is_read_whole() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases/export-31d90d2.jsonl");
+    Terminal::new().shows(&format!(
+        r#"
+        $ zkctl create -p /app/old && zkctl mirror -y - /app < '{file}'
+        /app/old
+        zkctl: stdin: it cannot be checked whether this file is complete: it was written by hand or by an older zkctl
+        zkctl: /app: 7 created, 1 changed, 1 deleted
+        $ zkctl export /app | sed -E 's/,"(counter|format|has_acls|count)":\w+|,"data":null//g' | diff '{file}' -
+        "#
+    ));
+}
+
+#[test]
+fn saved_forms_give_the_same_nodes() {
+    terminal_with_twins().shows(
+        r#"
+        $ zkctl export /from > $TMP/all; cd $TMP; (printf '\xef\xbb\xbf'; cat all) > 1; sed 's/$/\r/' all > 2; tr '\n' '\r' < all > 3; gzip < all > 4
+        $ cd $TMP; (echo '# nightly'; sed 's/^/  /; G' all; echo '// end') > 5; tac all > 6; iconv -t UTF-16 all > 7; tac all | gzip > 8
+        $ for form in 1 2 3 4 5 6 7 8; do zkctl diff @$TMP/$form /from && zkctl diff - /from < $TMP/$form || echo $form; done
+        $ HOME=$TMP zkctl import '~/8' /new && zkctl diff @<(cat $TMP/6) /new
+        zkctl: /new: 6 created, 0 changed, 0 deleted
+        "#,
+    );
+}
+
+#[test]
+fn parents_without_a_line_are_kept_or_created() {
+    terminal_with_twins().shows(
+        r#"
+        $ printf '{"path":"/to/x/y/z"}\n{"path":"/to/b/1"}\n{"path":"/to/"}\n' | zkctl mirror -y - /to 2> /dev/null; zkctl ls -R /to; zkctl get -n /to/b
+        /to
+        /to/b
+        /to/b/1
+        /to/x
+        /to/x/y
+        /to/x/y/z
+        v-b
+        "#,
+    );
+}
+
+#[test]
+fn file_is_checked_before_the_first_write() {
+    Terminal::new().shows(
+        r#"
+        $ for bad in 'not JSON' '{"path":"/a/b"}' '{"path":"/a"}' '{"path":"/a//c"}' '{"path":"/a/\u0001"}' '{"path":"/b"}' '{"path":"/a/c","format":2,"new":1}' '{"path":"/a/c","format":1}' '{"path":"/a/c","counter":2147483648}' '{"path":"/a/c","data_b64":"?"}' '{'; do printf '{"path":"/a","format":1}\n\n{"path":"/a/b"}\n%s\n' "$bad" | zkctl import -; done; zkctl ls /
+        zkctl: stdin: line 4: each line must be one JSON object, as `jq -c` prints them
+        zkctl: stdin: line 4: the same path is in line 3
+        zkctl: stdin: line 4: the same path is in line 1
+        zkctl: stdin: line 4: a name in the path is empty
+        zkctl: stdin: line 4: the path contains a character that ZooKeeper forbids
+        zkctl: stdin: line 4: /b is not below /a, and no line has a node above both
+        zkctl: stdin: line 4: this zkctl reads the format 1, not 2
+        zkctl: stdin: line 4: a second export is in this file; import each by itself
+        zkctl: stdin: line 4: a counter is at most 2147483647
+        zkctl: stdin: line 4: data_b64: [..]
+        zkctl: stdin: line 4: the line is cut off, or continues on the next; [..]
+        $ printf '{"path":"%s"}\n' $(printf '/a%.0s' {0..10000}) | zkctl import -
+        zkctl: stdin: line 1: a path may have at most 10000 names
+        [2]
+        $ yes '' | zkctl import -
+        zkctl: stdin: line 1000001: more than 1000000 lines in a row have no node
+        [2]
+        "#,
+    );
+}
+
+#[test]
+fn long_pipe_is_kept_in_a_temporary_file() {
+    Terminal::new().shows(
+        r#"
+        $ (echo '{"path":"/a"}'; for n in $(seq 10 21); do printf '{"path":"/a/%s","data":"%0500000d"}\n' $n $n; done) > $TMP/a
+        $ cat $TMP/a | zkctl diff - @$TMP/a 2> /dev/null; ls $TMP
+        a
+        $ cat $TMP/a | TMPDIR=$TMP/none zkctl import -
+        zkctl: a copy of the pipe in [..]/none ($TMPDIR): No such file or directory (os error 2)
+        [125]
+        "#,
+    );
+}
+
+#[test]
+fn file_that_shrinks_after_its_check_deletes_nothing() {
+    let terminal = terminal_with_twins();
+    terminal.shows("$ zkctl export /from > $TMP/all; head -3 $TMP/all > $TMP/part");
+    let (proxy, connect) = proxy_for(&terminal);
+    let directory = terminal.directory.clone();
+    proxy.before(Way::ToServer, Pick::Handshake, 1, move || {
+        std::fs::copy(directory.join("part"), directory.join("all")).expect("a copy");
+    });
+    terminal.shows(&format!(
+        "
+        $ zkctl -z {connect} mirror -y @$TMP/all /to; zkctl diff /from /to
+        zkctl: [..]/all: the file has changed since it was checked
+        "
+    ));
+}
