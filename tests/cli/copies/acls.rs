@@ -90,3 +90,19 @@ fn protected_copy_is_changed_by_a_user_who_may_only_change_its_acl() {
         ",
     );
 }
+
+#[test]
+fn acl_that_locks_the_user_out_is_set_although_its_answer_is_lost() {
+    let terminal = Terminal::new();
+    let (proxy, connect) = proxy_for(&terminal);
+    proxy.once(Way::ToClient, Pick::Op(op::SET_ACL), 1, Act::LoseAndCut);
+    terminal.shows(&format!(
+        "
+        $ zkctl create /a new world:anyone:rw && zkctl create /b old
+        /a
+        /b
+        $ zkctl -z {connect} cp -f /a /b && zkctl diff /a /b
+        zkctl: /b: 0 created, 1 changed, 0 deleted
+        "
+    ));
+}

@@ -9,16 +9,13 @@ use std::time::Duration;
 
 use crossbeam_channel::Receiver;
 use parking_lot::{Mutex, MutexGuard};
-use zookeeper_blocking::{Acl, Client, Code, Error, op};
+use zookeeper_blocking::{Acl, Client, Code, Error};
 
 use super::access::is_sealed;
 use super::ensemble::Ensemble;
-use super::retry::{MAX_TRIES, is_lost};
+use super::retry::{NodeAcl, set_acls};
 use crate::acl::AclList;
 use crate::failure::Failure;
-
-/// A path, and an ACL for it.
-pub(super) type NodeAcl = (String, Vec<Acl>);
 
 /// Shared by the command, the writer and the thread that handles a signal.
 pub(super) struct Widened {
@@ -79,26 +76,19 @@ impl Widened {
         paths: &[String],
         done: impl Fn(&str, &[Acl]),
     ) -> Result<(), Error> {
-        let mut failed = Ok(());
-        let mut left: Vec<NodeAcl> = {
+        let nodes: Vec<NodeAcl> = {
             let nodes = self.nodes.lock();
             paths.iter().filter_map(|path| Some((path.clone(), nodes.get(path)?.clone()))).collect()
         };
-        let mut tries = 0;
-        while !left.is_empty() {
-            tries += 1;
-            let sets = left.iter().map(|(path, acl)| op::SetAcl::new(path, acl.clone()));
-            let results: Vec<_> = client.submit_all(sets)?.collect();
-            for ((path, acl), result) in std::mem::take(&mut left).into_iter().zip(results) {
-                match result {
-                    Ok(_) => {
-                        self.forget(&path);
-                        done(&path, &acl);
-                    }
-                    Err(error) if is_narrow(&error) => self.forget(&path),
-                    Err(error) if is_lost(&error) && tries < MAX_TRIES => left.push((path, acl)),
-                    Err(error) => failed = failed.and(Err(error)),
+        let mut failed = Ok(());
+        for ((path, acl), result) in set_acls(client, nodes) {
+            match result {
+                Ok(()) => {
+                    self.forget(&path);
+                    done(&path, &acl);
                 }
+                Err(error) if is_narrow(&error) => self.forget(&path),
+                Err(error) => failed = failed.and(Err(error)),
             }
         }
         failed
@@ -108,7 +98,7 @@ impl Widened {
     pub(super) fn clean_up(&self) {
         self.is_over.store(true, Ordering::Release);
         // A writer that takes longer waits for servers that do not answer.
-        let _turn = self.turn.try_lock_for(2 * PATIENCE);
+        let _turn = self.turn.try_lock_for(3 * PATIENCE);
         let paths: Vec<String> = self.nodes.lock().keys().cloned().collect();
         let narrowed = self.narrow(&self.client, &paths, |path, acl| {
             if is_sealed(acl) {
@@ -146,4 +136,4 @@ fn is_narrow(error: &Error) -> bool {
 /// How long a copy may go on after a signal, to finish a node that nobody could finish later.
 const GRACE: Duration = Duration::from_secs(2);
 /// The longest wait of the clean-up for one reply.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PATIENCE: Duration = Duration::from_secs(3);

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use zookeeper_blocking::{Client, Code, Error, TransactionOp, op};
+use zookeeper_blocking::{Client, Code, Error, TransactionOp};
 
 use super::counters::{self, Behind};
-use super::retry::{MAX_TRIES, is_lost, repeated};
-use super::widened::{NodeAcl, Widened};
+use super::retry::{MAX_TRIES, NodeAcl, is_lost, set_acls};
+use super::widened::Widened;
 use crate::failure::Failure;
 
 /// Collects work, and sends it in bulk from a thread of its own.
@@ -98,10 +98,7 @@ fn write_all(
     let mut outcome = Outcome::default();
     for work in received {
         let _turn = widened.begin(work.widened).ok_or_else(interrupted)?;
-        repeated(|| {
-            let sets = work.acls.iter().map(|(path, acl)| op::SetAcl::new(path, acl.clone()));
-            client.submit_all(sets)?.try_for_each(|set| set.map(drop))
-        })?;
+        set_acls(client, work.acls).into_iter().try_for_each(|(_, set)| set)?;
         outcome.not_empty += write(client, widened, work.operations)?;
         let must_stop = || widened.must_stop();
         if !counters::advance(client, work.counters, &mut outcome.counters, must_stop)? {
