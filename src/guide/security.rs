@@ -45,6 +45,7 @@
 //! | not valid for name … | the name in the connect string is not in the certificate |
 //! | not valid for any names | the certificate has only a common name, which Java accepts |
 //! | is that of a CA | the certificate was created with `openssl req -x509`; see [`Verify::Pinned`](crate::Verify::Pinned) |
+//! | is of X.509 version 1 | see [below](#certificates-of-version-1) |
 //! | requires a client certificate | see [`Tls::identity_files`] |
 //! | does not accept the client's certificate | it has expired, the server does not know its CA, or it is valid for servers only |
 //! | no TLS version or cipher in common | see [`Tls::versions`], and `ssl.enabledProtocols` of the server |
@@ -65,6 +66,19 @@
 //! stops only if all servers have refused its SASL credentials, or one has refused those of
 //! [`ClientBuilder::auth`]. Its state is then
 //! [`SessionState::AuthFailed`](crate::SessionState::AuthFailed).
+//!
+//! # Certificates of version 1
+//!
+//! `openssl x509 -req` of OpenSSL 3.0 makes a certificate of X.509 version 1 unless it is given an
+//! extension. The client's own certificate may be of that version. **A server's may not**, with any
+//! [`Verify`](crate::Verify), although Java and OpenSSL accept it. Issue it again, for the same key
+//! and by the same CA:
+//!
+//! ```sh
+//! openssl x509 -in server.crt -noout -text | grep Version    # must be 3
+//! echo subjectAltName=DNS:zk1.example > extensions
+//! openssl x509 -req -in server.csr -CA ca.crt -CAkey ca.key -days 365 -extfile extensions -out server.crt
+//! ```
 //!
 //! # Permissions
 //!

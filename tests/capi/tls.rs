@@ -4,6 +4,7 @@ use std::path::Path;
 
 use crate::programs;
 use crate::support::certificates::{Identity, certificates};
+use crate::support::ports;
 use crate::support::server::{Options, Server};
 
 /// Returns the argument of the function.
@@ -29,8 +30,19 @@ fn handle_connects_over_tls() {
 
 #[test]
 fn server_gets_the_certificate_of_the_program() {
-    let files = files(&certificates().ca, Some(&certificates().client));
-    connects(&Options::new().mtls(), &format!("{files},password"));
+    let (server, all) = (Server::with(&Options::new().mtls()), certificates());
+    for client in [&all.client, &all.client_version_1] {
+        let files = format!("{},password", files(&all.ca, Some(client)));
+        programs::case("tls", "connects", &server.connect_string(), &files);
+    }
+}
+
+#[test]
+fn log_says_what_to_do_about_a_server_certificate_of_version_1() {
+    let server = Server::with(&Options::new().tls().identity(&certificates().server_version_1));
+    let files = files(&certificates().ca, None);
+    let said = programs::case("tls", "never_connects", &server.connect_string(), &files);
+    assert!(said.contains("X.509 version 1") && said.contains("-extfile"), "{said}");
 }
 
 #[test]
@@ -52,13 +64,17 @@ fn missing_file_is_an_error_and_named_in_the_log() {
     let client = &certificates().client;
     let client = Identity { key: "/no/such/client.key".into(), ..client.clone() };
     let no_key = files(&certificates().ca, Some(&client));
+    let listener = ports::listen();
+    let at = format!("127.0.0.1:{}", ports::port_of(&listener));
     for (files, missing) in [("/no/such/ca.crt", "ca.crt"), (&no_key, "client.key")] {
-        let said = programs::case("tls", "gets_no_handle", "127.0.0.1:1", files);
+        let said = programs::case("tls", "gets_no_handle", &at, files);
         assert!(said.contains(&format!("/no/such/{missing}")), "not in the log:\n{said}");
     }
 }
 
 #[test]
 fn wrong_arguments_are_errors() {
-    programs::case("tls", "wrong_arguments_are_errors", "127.0.0.1:1", "");
+    let listener = ports::listen();
+    let at = format!("127.0.0.1:{}", ports::port_of(&listener));
+    programs::case("tls", "wrong_arguments_are_errors", &at, "");
 }

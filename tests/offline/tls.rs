@@ -119,9 +119,11 @@ pub(crate) fn tls() -> Tls {
 #[test]
 fn error_says_what_is_wrong_with_the_files() {
     let all = certificates();
+    let listener = ports::listen();
+    let at = format!("127.0.0.1:{}", ports::port_of(&listener));
     let refusal = |certificate, key| {
         let tls = Tls::new().identity_files(certificate, key);
-        hurried("localhost").tls(tls).start().expect_err("they cannot be used").to_string()
+        hurried(&at).tls(tls).start().expect_err("they cannot be used").to_string()
     };
     let swapped = refusal(&all.client.key, &all.client.certificate);
     assert!(swapped.contains("contains no certificate"), "{swapped}");

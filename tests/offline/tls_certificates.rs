@@ -81,10 +81,12 @@ fn certificate_is_accepted_by_its_ca_or_its_fingerprint() {
 
 #[test]
 fn secure_scheme_never_leads_to_a_plain_connection() {
-    let plain = hurried("localhost:1").start().expect("starts");
-    assert!(matches!(plain.set_hosts("zks://localhost:2"), Err(Error::Invalid { .. })));
-    let secure = hurried("zks://localhost:1").start().expect("the system has CAs");
-    secure.set_hosts("zks://localhost:2").expect("it has TLS");
+    let listeners = [ports::listen(), ports::listen()];
+    let [one, two] = listeners.each_ref().map(|at| format!("127.0.0.1:{}", ports::port_of(at)));
+    let plain = hurried(&one).start().expect("starts");
+    assert!(matches!(plain.set_hosts(&format!("zks://{two}")), Err(Error::Invalid { .. })));
+    let secure = hurried(&format!("zks://{one}")).start().expect("the system has CAs");
+    secure.set_hosts(&format!("zks://{two}")).expect("it has TLS");
 }
 
 #[test]
@@ -93,6 +95,8 @@ fn settings_that_would_have_no_effect_are_refused() {
     let ca = fs::read_to_string(&all.ca).expect("a file");
     let broken = format!("{ca}-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
     let own = || Tls::from_rustls(short_lived_keys(100));
+    let listener = ports::listen();
+    let at = format!("127.0.0.1:{}", ports::port_of(&listener));
     for (tls, words) in [
         (tls().ca_pem(broken), "1 of 2 CAs cannot be used"),
         (tls().ca_file("/no/such/file"), "/no/such/file: No such file"),
@@ -103,7 +107,7 @@ fn settings_that_would_have_no_effect_are_refused() {
         (own().crl_file(&all.crl), "cannot be combined"),
         (own().versions(&[]), "cannot be combined"),
     ] {
-        let why = hurried("localhost").tls(tls).start().expect_err(words).to_string();
+        let why = hurried(&at).tls(tls).start().expect_err(words).to_string();
         assert!(why.contains(words), "{why}");
     }
 }

@@ -41,6 +41,8 @@ pub(crate) struct Certificates {
     pub(crate) server_self_signed: Identity,
     /// For `zk_1` only.
     pub(crate) server_underscore: Identity,
+    /// Of X.509 version 1.
+    pub(crate) server_version_1: Identity,
     /// For `elsewhere.test` only.
     pub(crate) server_wrong_name: Identity,
 
@@ -52,6 +54,8 @@ pub(crate) struct Certificates {
     pub(crate) client_other_ca: Identity,
     /// `x509:CN=renewed`
     pub(crate) client_renewed: Identity,
+    /// Of X.509 version 1.
+    pub(crate) client_version_1: Identity,
 }
 
 /// The certificates of this process.
@@ -72,12 +76,14 @@ pub(crate) fn certificates() -> &'static Certificates {
             server_revoked: identity("server_revoked"),
             server_self_signed: identity("server_self_signed"),
             server_underscore: identity("server_underscore"),
+            server_version_1: identity("server_version_1"),
             server_wrong_name: identity("server_wrong_name"),
             client: identity("client"),
             client_expired: identity("client_expired"),
             client_for_servers: identity("client_for_servers"),
             client_other_ca: identity("client_other_ca"),
             client_renewed: identity("client_renewed"),
+            client_version_1: identity("client_version_1"),
         }
     })
 }

@@ -66,6 +66,13 @@ issue client_renewed     ca        renewed   clientAuth ""
 openssl req -x509 -newkey $p256 -nodes -subj /CN=localhost -addext subjectAltName=$here -days 3650 \
     -keyout server_self_signed.key -out server_self_signed.crt
 
+# X.509 version 1, which OpenSSL makes up to 3.1 if there is no extension.
+for name in server client; do
+    openssl req -new -key $name.key -subj /CN=$name |
+        openssl x509 -req -CA ca.crt -CAkey ca.key -days 3650 -out ${name}_version_1.crt
+    cp $name.key ${name}_version_1.key
+done
+
 openssl ca -config ca.cnf -cert ca.crt -keyfile ca.key -revoke server_revoked.crt
 openssl ca -config ca.cnf -cert ca.crt -keyfile ca.key -gencrl -out crl.pem
 

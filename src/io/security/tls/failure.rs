@@ -69,12 +69,23 @@ fn certificate(problem: &CertificateError) -> String {
             "the server's certificate is that of a CA, as `openssl req -x509` makes it: see `Verify::Pinned`"
                 .into()
         }
+        old if is_before_version_3(old) => {
+            "the server's certificate, or one in its chain, is of X.509 version 1, which this client does not \
+             accept. Issue it again with an extension, which makes it version 3: openssl x509 -req … -extfile FILE, \
+             where FILE has the line subjectAltName=DNS:NAME-OF-THE-SERVER"
+                .into()
+        }
         CertificateError::BadSignature => {
             "the server's certificate has a wrong signature: its CA has the name of a trusted one, but another key"
                 .into()
         }
         other => format!("the server's certificate is not valid: {other}"),
     }
+}
+
+/// Whether rustls has refused a certificate for its version, for which it has no variant.
+pub(super) fn is_before_version_3(problem: &CertificateError) -> bool {
+    format!("{problem:?}").contains("UnsupportedCertVersion")
 }
 
 fn alert_reason(alert: AlertDescription) -> Reason {

@@ -25,7 +25,8 @@ use crate::secret::Secret;
 /// ```
 ///
 /// # Files
-/// All files must be in PEM format. To convert others:
+/// All files must be in PEM format, in UTF-8 or UTF-16, and have at most 16 MiB. They may be
+/// indented. To convert others:
 ///
 /// | from | run |
 /// |---|---|
@@ -153,7 +154,7 @@ impl Tls {
 
     /// Sets the client's certificate and its private key. Servers require one by default
     /// (`ssl.clientAuth=need`). Both can be in one file. The certificates of intermediate CAs, if
-    /// any, follow that of the client.
+    /// any, follow that of the client. Unlike a server's certificate, it may be of X.509 version 1.
     #[doc(alias("keystore", "keyStore", "certfile", "keyfile"))]
     pub fn identity_files(mut self, certificate: impl AsRef<Path>, key: impl AsRef<Path>) -> Self {
         let (certificate, key) = (certificate.as_ref().to_owned(), key.as_ref().to_owned());

@@ -3,7 +3,6 @@
 
 use std::fmt;
 use std::fs::{self, Metadata};
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -11,13 +10,15 @@ use parking_lot::Mutex;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::ServerName;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, Error, InconsistentKeys, NamedGroup, RootCertStore};
 
 use crate::error::{ConnectFailure, Reason};
 use crate::io::security::tls::custom_verifiers::{AnyName, Pinned};
+use crate::io::security::tls::failure::is_before_version_3;
+use crate::io::security::tls::pem::{Kind, Pem};
 use crate::io::security::tls::settings::{Identity, Tls, TlsVersion, Trust, Verify};
 use crate::session::hosts::Host;
 
@@ -139,7 +140,7 @@ fn configure(settings: &Tls) -> Result<ClientConfig, String> {
         .filter_map(|(version, supported)| chosen(version).then_some(supported))
         .collect();
     let verifier = verifier(settings, &provider)?;
-    let builder = ClientConfig::builder_with_provider(provider)
+    let builder = ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&versions)
         .map_err(|error| format!("no TLS version and cipher are left: {error}"))?
         .dangerous()
@@ -147,14 +148,8 @@ fn configure(settings: &Tls) -> Result<ClientConfig, String> {
     let Some(identity) = &settings.identity else {
         return Ok(builder.with_no_client_auth());
     };
-    let (chain, key, whose) = read_identity(identity)?;
-    let unusable = |error| match error {
-        Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
-            format!("{whose}: the private key is not that of the certificate")
-        }
-        error => format!("{whose}: the certificate and the key cannot be used: {error}"),
-    };
-    builder.with_client_auth_cert(chain, key).map_err(unusable)
+    let identity = SingleCertAndKey::from(certified_key(identity, &provider)?);
+    Ok(builder.with_client_cert_resolver(Arc::new(identity)))
 }
 
 /// Returns the cryptography, restricted to the ciphers of the settings.
@@ -203,8 +198,7 @@ fn verifier(
     let roots = Arc::new(trusted(&settings.trust)?);
     let mut builder = WebPkiServerVerifier::builder_with_provider(roots, provider.clone());
     if let Some(file) = &settings.crl_file {
-        let lists: Vec<CertificateRevocationListDer<'static>> = read_pem(file, "revocation list")?;
-        builder = builder.with_crls(lists);
+        builder = builder.with_crls(Pem::open(file)?.all(Kind::RevocationList)?);
     }
     let verifier = builder.build().map_err(|error| match &settings.crl_file {
         Some(file) => format!("{}: {error}", file.display()),
@@ -217,15 +211,10 @@ fn verifier(
 }
 
 fn trusted(trust: &Trust) -> Result<RootCertStore, String> {
+    let authorities = |pem: Pem| pem.all(Kind::Authority).map(|all| (all, pem.name));
     let (certificates, whose) = match trust {
-        Trust::File(file) => (read_pem(file, CERTIFICATE)?, file.display().to_string()),
-        Trust::Pem(pem) => {
-            let whose = "the PEM text of the CAs";
-            (
-                all(CertificateDer::pem_slice_iter(pem.expose()), whose, CERTIFICATE)?,
-                whose.to_owned(),
-            )
-        }
+        Trust::File(file) => authorities(Pem::open(file)?)?,
+        Trust::Pem(pem) => authorities(Pem::of_bytes(pem.expose(), "the PEM text of the CAs")?)?,
         Trust::System => {
             let found = rustls_native_certs::load_native_certs();
             let whose = match found.errors.first() {
@@ -245,64 +234,35 @@ fn trusted(trust: &Trust) -> Result<RootCertStore, String> {
     Ok(roots)
 }
 
-type Chain = Vec<CertificateDer<'static>>;
-
-const CERTIFICATE: &str = "certificate";
-const PRIVATE_KEY: &str = "private key";
-
-fn read_identity(identity: &Identity) -> Result<(Chain, PrivateKeyDer<'static>, String), String> {
-    match identity {
+/// Reads the client's certificate and its key, and checks that they belong together.
+fn certified_key(identity: &Identity, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
+    let (pem, other) = match identity {
         Identity::Files { certificate, key } => {
-            let chain = read_pem(certificate, CERTIFICATE)?;
-            let key = PrivateKeyDer::from_pem_file(key)
-                .map_err(|error| unread(key, &error, PRIVATE_KEY))?;
-            Ok((chain, key, certificate.display().to_string()))
+            (Pem::open(certificate)?, (key != certificate).then(|| Pem::open(key)).transpose()?)
         }
-        Identity::Pem(pem) => {
-            const WHOSE: &str = "the PEM text of the identity";
-            let chain = all(CertificateDer::pem_slice_iter(pem.expose()), WHOSE, CERTIFICATE)?;
-            let key = PrivateKeyDer::from_pem_slice(pem.expose())
-                .map_err(|error| format!("{WHOSE}: {}", pem_words(&error, PRIVATE_KEY)))?;
-            Ok((chain, key, WHOSE.to_owned()))
+        Identity::Pem(pem) => (Pem::of_bytes(pem.expose(), "the PEM text of the identity")?, None),
+    };
+    let unusable = |error| match error {
+        Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
+            format!("{}: the private key is not that of the certificate", pem.name)
         }
-    }
-}
-
-/// Reads all items of one kind from a file, at least one. `kind` is the kind in words.
-fn read_pem<T: PemObject>(file: &PathBuf, kind: &str) -> Result<Vec<T>, String> {
-    let items = T::pem_file_iter(file).map_err(|error| unread(file, &error, kind))?;
-    all(items, &file.display().to_string(), kind)
-}
-
-fn all<T>(
-    items: impl Iterator<Item = Result<T, pem::Error>>,
-    whose: &str,
-    kind: &str,
-) -> Result<Vec<T>, String> {
-    let items: Result<Vec<T>, _> = items.collect();
-    let items = items.map_err(|error| format!("{whose}: {}", pem_words(&error, kind)))?;
-    if items.is_empty() {
-        return Err(format!("{whose}: {}", pem_words(&pem::Error::NoItemsFound, kind)));
-    }
-    Ok(items)
-}
-
-fn unread(file: &Path, error: &pem::Error, kind: &str) -> String {
-    format!("{}: {}", file.display(), pem_words(error, kind))
-}
-
-pub(crate) const CONVERT_STORE: &str = "To convert a keystore: openssl pkcs12 -in x.p12 -out x.pem -nodes; \
-    from JKS first: keytool -importkeystore -srckeystore x.jks -destkeystore x.p12 -deststoretype PKCS12";
-
-fn pem_words(error: &pem::Error, kind: &str) -> String {
-    match error {
-        pem::Error::Io(error) => error.to_string(),
-        pem::Error::NoItemsFound => format!(
-            "the file contains no {kind} in PEM format. {CONVERT_STORE}. To decrypt a key: \
-             openssl pkey -in encrypted.pem -out key.pem"
-        ),
-        // The other errors may quote the text, which may be a key.
-        _ => "not a valid PEM file".into(),
+        error => format!("{}: the certificate and the key cannot be used: {error}", pem.name),
+    };
+    let chain = pem.all(Kind::Certificate)?;
+    let key = other.as_ref().unwrap_or(&pem).first(Kind::PrivateKey)?;
+    let key = provider.key_provider.load_private_key(key).map_err(unusable)?;
+    let both = CertifiedKey::new(chain, key);
+    match both.keys_match() {
+        Ok(()) | Err(Error::InconsistentKeys(InconsistentKeys::Unknown)) => Ok(both),
+        // rustls cannot parse it, but only the server has to.
+        Err(Error::InvalidCertificate(problem)) if is_before_version_3(&problem) => {
+            let has_key =
+                both.cert.first().zip(both.key.public_key()).is_some_and(|(own, key)| {
+                    own.windows(key.len().max(1)).any(|part| part == &*key)
+                });
+            has_key.then_some(both).ok_or_else(|| unusable(InconsistentKeys::KeyMismatch.into()))
+        }
+        Err(error) => Err(unusable(error)),
     }
 }
 
