@@ -31,7 +31,7 @@ pub(super) fn section(text: &str, name: &str) -> Result<Option<LoginModule>, Str
     let mut words = Words { rest: text };
     find(&mut words, name).map_err(|why| {
         let read = text.get(..text.len() - words.rest.len()).unwrap_or_default();
-        format!("JAAS file, line {}: {why}", read.matches('\n').count() + 1)
+        format!("line {}: {why}", read.matches('\n').count() + 1)
     })
 }
 
@@ -155,7 +155,7 @@ impl Words<'_> {
         }
         self.take(1);
         // Large enough, so that it leaves no copy by growing.
-        let mut value = Word::new(String::with_capacity(self.rest.len()));
+        let mut value = Word::new(String::with_capacity(self.quoted_len()));
         loop {
             match self.take_char()? {
                 '"' => return Ok(Some(value)),
@@ -163,6 +163,17 @@ impl Words<'_> {
                 c => value.push(c),
             }
         }
+    }
+
+    /// Returns the number of bytes before the closing quote.
+    fn quoted_len(&self) -> usize {
+        let mut escaped = false;
+        let end = self.rest.find(|c| {
+            let ends = c == '"' && !escaped;
+            escaped = c == '\\' && !escaped;
+            ends
+        });
+        end.unwrap_or(self.rest.len())
     }
 
     /// Reads what follows a backslash, as Java's `StreamTokenizer` does.
@@ -276,6 +287,6 @@ mod tests {
         }
         assert!(section("", "Client").unwrap().is_none());
         let why = section("Client {\n a.B required\n c=d\n};", "Client").unwrap_err();
-        assert_eq!(why, "JAAS file, line 4: `=` is missing here, or a `;` before");
+        assert_eq!(why, "line 4: `=` is missing here, or a `;` before");
     }
 }

@@ -6,19 +6,20 @@
 mod jaas;
 mod properties;
 
-use std::fs;
+use std::fs::File;
 use std::path::Path;
 
 use zeroize::Zeroizing;
 
 use jaas::LoginModule;
-use properties::Properties;
+use properties::{Properties, SECURE};
 
 use crate::client::builder::ClientBuilder;
 use crate::error::{Error, Result};
 use crate::io::security::sasl::Sasl;
+use crate::io::security::tls::pem::CONVERT_STORE;
 use crate::io::security::tls::settings::{Tls, TlsVersion, Verify};
-use crate::io::security::tls::source::CONVERT_STORE;
+use crate::text::{self, Latin1, TextError};
 
 impl ClientBuilder {
     /// Uses the TLS and SASL settings of a Java client. They come from its properties file
@@ -41,6 +42,9 @@ impl ClientBuilder {
     /// Pass an empty path if the Java client has no such file. A JAAS file must have a section for
     /// the client, unless `zookeeper.sasl.client` is `false`.
     ///
+    /// The files may be in UTF-8, UTF-16 or ISO 8859-1, and have up to 16 MiB. Kafka's names for
+    /// the settings of TLS, such as `zookeeper.ssl.client.enable`, work too.
+    ///
     /// If this client does not support a setting of `zookeeper.ssl`, `zookeeper.sasl` or
     /// `javax.net.ssl`, the call fails with an error that names it. Settings for other purposes,
     /// such as `jute.maxbuffer`, are ignored. For `java.security.krb5.conf`, set the environment
@@ -55,68 +59,94 @@ impl ClientBuilder {
     ///
     /// # Errors
     /// [`Error::Invalid`] if a file cannot be read, or contains a setting that this client does not
-    /// have.
+    /// have. The message names the file and the line.
     #[doc(alias("ZKClientConfig", "java.security.auth.login.config"))]
     pub fn java_config(self, properties: impl AsRef<Path>, jaas: impl AsRef<Path>) -> Result<Self> {
         let (properties, jaas) = (read(properties.as_ref())?, read(jaas.as_ref())?);
-        let properties = properties.as_deref().map_or("", String::as_str);
-        self.with_java_config(properties, jaas.as_deref().map(String::as_str)).map_err(invalid)
+        self.with_java_config(&properties.unwrap_or_default(), jaas.as_ref()).map_err(invalid)
     }
 
-    fn with_java_config(mut self, properties: &str, jaas: Option<&str>) -> Result<Self, String> {
-        if properties.contains('{') && jaas::is_valid(properties) {
-            return Err("a JAAS file was given as the properties file".into());
-        }
-        let mut settings = Properties::parse(properties)?;
-        let is_secure = self.connect_string.trim_start().starts_with("zks://") || self.has_tls();
-        // The defaults must not replace pins or a private CA.
-        let may_replace = settings.has_any("zookeeper.ssl.") || !self.has_tls();
-        if let Some(tls) = tls(&mut settings, is_secure)?.filter(|_| may_replace) {
-            self = self.tls(tls);
-        }
+    /// Like [`java_config`](Self::java_config), but takes only whether to use TLS and which
+    /// servers to trust. It leaves out the key store and SASL, for servers that must not get the
+    /// Java client's identity.
+    ///
+    /// # Errors
+    /// Those of [`java_config`](Self::java_config).
+    pub fn java_config_without_credentials(self, properties: impl AsRef<Path>) -> Result<Self> {
+        let properties = read(properties.as_ref())?.unwrap_or_default();
+        let with = |mut settings| self.with_java_tls(&mut settings, false);
+        properties.settings().and_then(with).map_err(invalid)
+    }
+
+    fn with_java_config(mut self, properties: &Text, jaas: Option<&Text>) -> Result<Self, String> {
+        let mut settings = properties.settings()?;
+        self = self.with_java_tls(&mut settings, true)?;
         if let Some(sasl) = sasl(&mut settings, jaas)? {
             self = self.sasl(sasl);
         }
-        settings.finish()?;
+        settings.refuse_rest(&["zookeeper.sasl."])?;
         Ok(self)
+    }
+
+    fn with_java_tls(self, settings: &mut Properties<'_>, identify: bool) -> Result<Self, String> {
+        let is_secure = self.connect_string.trim_start().starts_with("zks://") || self.has_tls();
+        // The defaults must not replace pins or a private CA.
+        let may_replace = settings.has_any("zookeeper.ssl.") || !self.has_tls();
+        let tls = tls(settings, is_secure, identify)?;
+        settings.refuse_rest(&["zookeeper.ssl.", "javax.net.ssl."])?;
+        Ok(match tls.filter(|_| may_replace) {
+            Some(tls) => self.tls(tls),
+            None => self,
+        })
     }
 }
 
-/// Returns the text of a file, which may contain passwords, or `None` for an empty path.
-fn read(file: &Path) -> Result<Option<Zeroizing<String>>> {
+/// The name of a file, and its text, which may contain passwords.
+#[derive(Default)]
+struct Text {
+    name: String,
+    text: Zeroizing<String>,
+}
+
+impl Text {
+    fn settings(&self) -> Result<Properties<'_>, String> {
+        if self.text.contains('{') && jaas::is_valid(&self.text) {
+            return Err(format!("{}: a JAAS file was given as the properties file", self.name));
+        }
+        Properties::parse(&self.name, &self.text)
+    }
+}
+
+/// Returns `None` for an empty path.
+fn read(file: &Path) -> Result<Option<Text>> {
     if file.as_os_str().is_empty() {
         return Ok(None);
     }
-    let bytes = fs::read(file).map_err(|error| invalid(format!("{}: {error}", file.display())))?;
-    Ok(Some(decode(&Zeroizing::new(bytes))))
-}
-
-/// Decodes UTF-8, or else ISO 8859-1, in which Java writes properties.
-fn decode(bytes: &[u8]) -> Zeroizing<String> {
-    // Large enough, so that it leaves no copy by growing.
-    let mut text = Zeroizing::new(String::with_capacity(2 * bytes.len()));
-    match std::str::from_utf8(bytes) {
-        Ok(valid) => text.push_str(valid),
-        Err(_) => text.extend(bytes.iter().map(|&byte| char::from(byte))),
+    let name = file.display().to_string();
+    let opened = File::open(file).map_err(TextError::from);
+    match opened.and_then(|file| text::read_all(file, Latin1::Everywhere)) {
+        Ok(text) => Ok(Some(Text { name, text })),
+        Err(error) => Err(invalid(format!("{name}: {error}"))),
     }
-    text
 }
 
 fn invalid(why: String) -> Error {
     Error::invalid("java_config", "", why)
 }
 
-/// Returns the TLS settings, if TLS is on.
-fn tls(settings: &mut Properties, is_secure: bool) -> Result<Option<Tls>, String> {
-    let secure = settings.flag("zookeeper.client.secure")?;
+/// Returns the TLS settings, if TLS is on. They have the key store only with `identify`.
+fn tls(
+    settings: &mut Properties<'_>,
+    is_secure: bool,
+    identify: bool,
+) -> Result<Option<Tls>, String> {
+    let secure = settings.flag(SECURE)?;
     let (mut tls, mut has_store) = (Tls::new(), false);
-    if let Some(file) = settings.take("zookeeper.ssl.trustStore.location") {
-        check_pem(settings, "zookeeper.ssl.trustStore", &file)?;
+    if let Some(file) = store(settings, "zookeeper.ssl.trustStore")? {
         (tls, has_store) = (tls.ca_file(file), true);
     }
-    if let Some(file) = settings.take("zookeeper.ssl.keyStore.location") {
-        check_pem(settings, "zookeeper.ssl.keyStore", &file)?;
-        (tls, has_store) = (tls.identity_files(&file, &file), true);
+    if let Some(file) = store(settings, "zookeeper.ssl.keyStore")? {
+        (tls, has_store) = (if identify { tls.identity_files(&file, &file) } else { tls }, true);
     }
     if settings.flag("zookeeper.ssl.hostnameVerification")? == Some(false) {
         log::warn!(
@@ -129,26 +159,32 @@ fn tls(settings: &mut Properties, is_secure: bool) -> Result<Option<Tls>, String
     {
         if settings.flag(refused)? == Some(true) {
             let instead = if refused.ends_with("crl") { ": see `Tls::crl_file`" } else { "" };
-            return Err(format!("{refused}=true is not supported{instead}"));
+            return Err(settings.problem(refused, format!("true is not supported{instead}")));
         }
     }
-    let one = settings.take("zookeeper.ssl.protocol").into_iter();
-    let versions =
-        settings.take("zookeeper.ssl.enabledProtocols").map_or_else(|| one.collect(), list);
-    if !versions.is_empty() {
-        tls = tls.versions(&tls_versions(&versions)?);
+    // The list takes precedence.
+    let keys = ["zookeeper.ssl.enabledProtocols", "zookeeper.ssl.protocol"];
+    let versions = keys.map(|key| Some((key, list(settings.take(key)?))));
+    if let Some((key, names)) =
+        versions.into_iter().flatten().next().filter(|(_, names)| !names.is_empty())
+    {
+        tls = tls.versions(&tls_versions(&names).map_err(|why| settings.problem(key, why))?);
     }
     if let Some(ciphers) = settings.take("zookeeper.ssl.ciphersuites") {
         tls.ciphers = list(ciphers);
     }
-    if let Some(supplier) = settings.take("zookeeper.ssl.context.supplier.class") {
-        return Err(format!(
-            "a Java class cannot create the TLS settings ({supplier}): see `Tls::from_rustls`"
-        ));
+    let supplier = "zookeeper.ssl.context.supplier.class";
+    if let Some(class) = settings.take(supplier) {
+        let why = format!(
+            "a Java class cannot create the TLS settings ({class}): see `Tls::from_rustls`"
+        );
+        return Err(settings.problem(supplier, why));
     }
     if has_store && secure.is_none() && !is_secure {
         // A misspelled name would switch TLS off.
-        return Err("there is a store for TLS, but zookeeper.client.secure is not set".into());
+        return Err(
+            settings.problem(SECURE, format!("there is a store for TLS, but {SECURE} is not set"))
+        );
     }
     Ok((secure == Some(true) || is_secure).then_some(tls))
 }
@@ -176,30 +212,36 @@ fn tls_versions(names: &[String]) -> Result<Vec<TlsVersion>, String> {
 /// The names of stores that are not in PEM format, unless their type is given.
 const JAVA_STORES: [&str; 3] = [".jks", ".p12", ".bcfks"];
 
-/// Refuses a store in one of Java's own formats, and an encrypted key.
-fn check_pem(settings: &mut Properties, store: &str, file: &str) -> Result<(), String> {
+/// Returns the file of a store. Refuses one in Java's own formats, and an encrypted key.
+fn store(settings: &mut Properties<'_>, store: &str) -> Result<Option<String>, String> {
+    let location = format!("{store}.location");
+    let Some(file) = settings.take(&location) else { return Ok(None) };
+    if file.is_empty() {
+        return Err(settings.problem(&location, "name a file, or remove this setting"));
+    }
     let kind = settings.take(&format!("{store}.type"));
     let is_pem = match kind.as_deref() {
         None | Some("") => !JAVA_STORES.iter().any(|ending| file.ends_with(ending)),
         Some(kind) => kind.eq_ignore_ascii_case("PEM"),
     };
     if !is_pem {
-        return Err(format!("{store}.location: {file} is not in PEM format. {CONVERT_STORE}"));
+        return Err(
+            settings.problem(&location, format!("{file} is not in PEM format. {CONVERT_STORE}"))
+        );
     }
-    let password =
-        settings.take(&format!("{store}.password")).filter(|password| !password.is_empty());
-    let password_file = settings.take(&format!("{store}.passwordPath"));
-    if store.ends_with("keyStore") && (password.is_some() || password_file.is_some()) {
-        return Err(format!(
-            "{store}.password: remove this setting. If the key is encrypted, decrypt it: \
-             openssl pkey -in encrypted.pem -out key.pem"
-        ));
+    for key in ["password", "passwordPath"].map(|name| format!("{store}.{name}")) {
+        if settings.take(&key).is_some_and(|value| !value.is_empty()) && store.ends_with("keyStore")
+        {
+            let why = "remove this setting. If the key is encrypted, decrypt it: \
+                       openssl pkey -in encrypted.pem -out key.pem";
+            return Err(settings.problem(&key, why));
+        }
     }
-    Ok(())
+    Ok(Some(file))
 }
 
 /// Returns the SASL credentials, if the JAAS file has a section for the client.
-fn sasl(settings: &mut Properties, jaas: Option<&str>) -> Result<Option<Sasl>, String> {
+fn sasl(settings: &mut Properties<'_>, jaas: Option<&Text>) -> Result<Option<Sasl>, String> {
     let is_on = settings.flag("zookeeper.sasl.client")?;
     let section = settings.take("zookeeper.sasl.clientconfig");
     let names_file = settings.take("java.security.auth.login.config").is_some();
@@ -213,21 +255,23 @@ fn sasl(settings: &mut Properties, jaas: Option<&str>) -> Result<Option<Sasl>, S
     }
     let Some(jaas) = jaas else {
         if is_on.is_some() || section.is_some() || names_file {
-            return Err("the properties ask for SASL: pass the JAAS file too, or set zookeeper.sasl.client=false".into());
+            let why = "the properties ask for SASL: pass the JAAS file too, or set zookeeper.sasl.client=false";
+            return Err(settings.problem("zookeeper.sasl.client", why));
         }
         return Ok(None);
     };
     let section = section.unwrap_or_else(|| "Client".into());
-    let Some(module) = jaas::section(jaas, &section)? else {
-        return Err(format!(
+    let of_jaas = |why: &str| format!("{}: {why}", jaas.name);
+    let Some(module) = jaas::section(&jaas.text, &section).map_err(|why| of_jaas(&why))? else {
+        return Err(of_jaas(&format!(
             "the JAAS file has no section `{section}`: see zookeeper.sasl.clientconfig, or set \
              zookeeper.sasl.client=false"
-        ));
+        )));
     };
     match module {
         LoginModule::Digest { .. } if fips => {
-            Err("zookeeper.fips-mode=true does not permit DIGEST-MD5, which the JAAS file asks for"
-                .into())
+            let why = "true does not permit DIGEST-MD5, which the JAAS file asks for";
+            Err(settings.problem("zookeeper.fips-mode", why))
         }
         LoginModule::Digest { username, password } => Ok(Some(Sasl::digest(username, password))),
         LoginModule::Kerberos { keytab, client, cache } => {
@@ -235,7 +279,7 @@ fn sasl(settings: &mut Properties, jaas: Option<&str>) -> Result<Option<Sasl>, S
             match (keytab, client) {
                 (Some(keytab), Some(client)) => kerberos = kerberos.keytab(client, keytab),
                 (Some(_), None) => {
-                    return Err("the JAAS file has a keyTab without a principal".into());
+                    return Err(of_jaas("the JAAS file has a keyTab without a principal"));
                 }
                 (None, Some(client)) => kerberos = kerberos.client(client),
                 (None, None) => {}
@@ -249,9 +293,9 @@ fn sasl(settings: &mut Properties, jaas: Option<&str>) -> Result<Option<Sasl>, S
             if let Some(principal) = principal {
                 kerberos = kerberos.principal(principal);
             } else if realm.is_some() {
-                return Err("zookeeper.server.realm is not supported: krb5.conf has the realm of each host, or \
-                            see zookeeper.server.principal"
-                    .into());
+                let why = "this is not supported: krb5.conf has the realm of each host, or see \
+                           zookeeper.server.principal";
+                return Err(settings.problem("zookeeper.server.realm", why));
             }
             match canonicalizes {
                 Some(false) => kerberos = kerberos.exact_host(),
@@ -266,133 +310,4 @@ fn sasl(settings: &mut Properties, jaas: Option<&str>) -> Result<Option<Sasl>, S
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const JAAS: &str = r#"
-        // The server's own section.
-        Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_bob="x"; };
-        Client {
-            org.apache.zookeeper.server.auth.DigestLoginModule required
-            username="bob" password="bob\"secret"; /* the end */
-        };
-        Service {
-            com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true
-            keyTab="/etc/zk.keytab" storeKey=true useTicketCache=false principal="zk@EXAMPLE.COM";
-        };"#;
-
-    fn read(properties: &str, jaas: &str) -> Result<ClientBuilder, String> {
-        ClientBuilder::new("a").with_java_config(properties, Some(jaas))
-    }
-
-    fn refusal(properties: &str) -> String {
-        read(properties, JAAS).err().unwrap_or_default()
-    }
-
-    #[test]
-    fn settings_of_a_java_client_are_taken_over() {
-        let properties = "zookeeper.client.secure=true\n\
-            zookeeper.clientCnxnSocket = org.apache.zookeeper.ClientCnxnSocketNetty\n\
-            zookeeper.ssl.keyStore.location:/etc/client.pem\n\
-            zookeeper.ssl.trustStore.location=/etc/ca.crt\n\
-            zookeeper.ssl.enabledProtocols=TLSv1.3,TLSv1.1\n";
-        let (tls, sasl) = read(properties, JAAS).unwrap().security_settings();
-        let tls = format!("{:?}", tls.unwrap());
-        for part in ["/etc/client.pem", "/etc/ca.crt", "versions: [V1_3]", "verify: Full"] {
-            assert!(tls.contains(part), "{part} is missing in {tls}");
-        }
-        let sasl = format!("{:?}", sasl.unwrap());
-        assert!(sasl.contains("bob") && !sasl.contains("secret"), "{sasl}");
-    }
-
-    #[test]
-    fn section_of_the_jaas_file_can_be_chosen_and_switched_off() {
-        let sasl = |properties| read(properties, JAAS).unwrap().security_settings().1;
-        let service = format!("{:?}", sasl("zookeeper.sasl.clientconfig=Service"));
-        assert!(
-            service.contains("/etc/zk.keytab") && service.contains("zk@EXAMPLE.COM"),
-            "{service}"
-        );
-        assert!(sasl("zookeeper.sasl.client=false").is_none());
-        assert!(refusal("zookeeper.sasl.clientconfig=None").contains("`None`"));
-    }
-
-    #[test]
-    fn what_cannot_be_honoured_is_refused_by_name() {
-        for (setting, value) in [
-            ("zookeeper.ssl.keyStore.location", "/etc/client.jks"),
-            ("javax.net.ssl.trustStore", "/etc/ca.pem"),
-            ("zookeeper.ssl.ocsp", "true"),
-            ("zookeeper.ssl.crl", "true"),
-            ("zookeeper.ssl.allowReverseDnsLookup", "true"),
-            ("zookeeper.ssl.context.supplier.class", "com.example.Own"),
-            ("zookeeper.ssl.someNewOption", "1"),
-            ("zookeeper.client.secure", "maybe"),
-            ("zookeeper.fips-mode", "true"),
-        ] {
-            let why = refusal(&format!("{setting}={value}"));
-            let named = if setting.ends_with("class") { value } else { setting };
-            assert!(why.contains(named), "{setting}: {why}");
-        }
-        let why =
-            refusal("zookeeper.ssl.keyStore.location=a.pem\nzookeeper.ssl.keyStore.password=tiger");
-        assert!(why.contains("keyStore.password") && !why.contains("tiger"), "{why}");
-        assert!(refusal("zookeeper.ssl.enabledProtocols=TLSv1").contains("TLSv1"));
-    }
-
-    #[test]
-    fn settings_without_a_meaning_here_are_skipped() {
-        let kinit = "zookeeper.kinit=/usr/bin/kinit\nzookeeper.request.timeout=5000";
-        assert!(ClientBuilder::new("a").with_java_config(kinit, None).is_ok());
-    }
-
-    #[test]
-    fn login_that_the_files_ask_for_is_never_skipped() {
-        let without_file =
-            |properties: &str| ClientBuilder::new("a").with_java_config(properties, None);
-        for properties in [
-            "zookeeper.sasl.client=true",
-            "zookeeper.sasl.clientconfig=Client",
-            "java.security.auth.login.config=/etc/jaas.conf",
-        ] {
-            assert!(without_file(properties).unwrap_err().contains("JAAS"), "{properties}");
-            assert!(without_file(&format!("{properties}\nzookeeper.sasl.client=false")).is_ok());
-            assert!(read(properties, JAAS).unwrap().security_settings().1.is_some());
-        }
-        // Such as a secret that was not filled in.
-        assert!(read("", "\n").unwrap_err().contains("no section `Client`"));
-    }
-
-    #[test]
-    fn tls_and_logins_are_not_lost_by_a_slip() {
-        for store in ["keyStore", "trustStore"] {
-            let store =
-                format!("zookeeper.ssl.{store}.location=a.pem\nzookeeper.client.secur=true");
-            assert!(refusal(&store).contains("zookeeper.client.secure is not set"));
-            let off = read(&format!("{store}\nzookeeper.client.secure=false"), JAAS);
-            assert!(off.unwrap().security_settings().0.is_none());
-            let by_scheme = ClientBuilder::new("zks://a").with_java_config(&store, None);
-            assert!(by_scheme.unwrap().security_settings().0.is_some());
-        }
-        assert!(refusal(JAAS).contains("a JAAS file was given"));
-        assert!(read("other={}", JAAS).is_ok());
-    }
-
-    #[test]
-    fn own_tls_settings_stay_unless_the_properties_have_some() {
-        let own_stay = |properties| {
-            let builder = ClientBuilder::new("a").tls(Tls::new().ca_file("own.pem"));
-            let (tls, _) =
-                builder.with_java_config(properties, Some(JAAS)).unwrap().security_settings();
-            format!("{tls:?}").contains("own.pem")
-        };
-        assert!(own_stay("") && own_stay("zookeeper.client.secure=true"));
-        assert!(own_stay("zookeeper.ssl.sslProvider=JDK"));
-        assert!(!own_stay("zookeeper.ssl.trustStore.location=java.pem"));
-    }
-
-    #[test]
-    fn files_are_in_utf_8_or_in_the_encoding_of_java() {
-        assert_eq!([decode("# é".as_bytes()).as_str(), &decode(b"# \xe9")], ["# é"; 2]);
-    }
-}
+mod tests;

@@ -1,78 +1,143 @@
 //! The format of Java's properties files.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
-/// Settings that have not been used yet.
-#[derive(Debug)]
-pub(super) struct Properties(BTreeMap<String, String>);
+/// The settings of a file. Their names are compared in lower case, in which Kafka writes them.
+pub(super) struct Properties<'a> {
+    file: &'a str,
+    settings: BTreeMap<String, Setting>,
+}
 
-impl Properties {
+struct Setting {
+    /// As the file has it.
+    name: String,
+    line: usize,
+    /// `None` once it has been used.
+    value: Option<String>,
+}
+
+/// The setting that switches TLS on.
+pub(super) const SECURE: &str = "zookeeper.client.secure";
+
+impl<'a> Properties<'a> {
     /// Parses lines of `key=value`, `key: value` or `key value`, with comments, escapes and
-    /// continued lines.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
-        let mut settings = BTreeMap::new();
-        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-        let mut lines = text.split(['\n', '\r']);
-        while let Some(line) = lines.next() {
-            let mut line = line.trim_start().to_owned();
-            if line.is_empty() || line.starts_with(['#', '!']) {
+    /// continued lines. The errors quote nothing, since any text may be a password.
+    pub(super) fn parse(file: &'a str, text: &str) -> Result<Self, String> {
+        let at = |line: usize, why: &str| format!("{file}: line {line}: {why}");
+        let (mut settings, mut mentions_tls) = (BTreeMap::<_, Setting>::new(), None);
+        let mut lines = (1..).zip(text.lines().map(str::trim_start));
+        while let Some((number, mut part)) = lines.next() {
+            if part.is_empty() || part.starts_with(['#', '!']) {
                 continue;
             }
-            while ends_with_backslash(&line) {
-                line.pop();
-                line.push_str(lines.next().unwrap_or_default().trim_start());
+            let mut line = String::new();
+            while let Some(start) = part.strip_suffix('\\').filter(|_| ends_with_backslash(part)) {
+                line.push_str(start);
+                part = lines.next().unwrap_or_default().1;
             }
-            let (key, value) = split(&line);
-            if key.starts_with("-D")
+            line.push_str(part);
+            let (name, value) = split(&line);
+            if name.starts_with("-D")
                 || ["-Dzookeeper.", " zookeeper.", " javax."]
                     .iter()
                     .any(|next| value.contains(next))
             {
-                // It would be skipped like any setting of another library, even if it switches TLS
-                // on.
-                return Err(format!("{key}: write one setting per line, without `-D`"));
+                // It would be skipped like any setting of another library.
+                return Err(at(number, "write one setting per line, without `-D`"));
             }
+            let lower = line.to_ascii_lowercase();
+            if lower.contains(SECURE) || lower.contains(SECURE_OF_KAFKA) {
+                mentions_tls = mentions_tls.or(Some(number));
+            }
+            let broken = || at(number, "`\\u` is not followed by the code of a character");
+            let (name, value) = unescape(name).zip(unescape(value)).ok_or_else(broken)?;
             // `ZKConfig` removes the spaces at the end too.
-            // The value may be a password, so it is not quoted.
-            let broken = || format!("{key}: `\\u` is not followed by the code of a character");
-            let (key, value) = unescape(key).zip(unescape(value)).ok_or_else(broken)?;
-            settings.insert(key, value.trim().to_owned());
+            let (key, value) = standard(&name, value.trim());
+            let setting = Setting { name, line: number, value: Some(value) };
+            // Java takes the last of equal names. Of different names, each program knows one.
+            let differs = |other: &&Setting| {
+                other.name != setting.name
+                    && other.value != setting.value
+                    && key.starts_with("zookeeper.")
+            };
+            if let Some(other) = settings.get(&key).filter(differs) {
+                return Err(at(number, &format!("this contradicts line {}", other.line)));
+            }
+            settings.insert(key, setting);
         }
-        Ok(Self(settings))
+        match mentions_tls.filter(|_| !settings.contains_key(SECURE)) {
+            Some(line) => Err(at(
+                line,
+                &format!("this would not switch TLS on; write {SECURE}=true on a line of its own"),
+            )),
+            None => Ok(Self { file, settings }),
+        }
     }
 
     pub(super) fn take(&mut self, key: &str) -> Option<String> {
-        self.0.remove(key)
+        self.settings.get_mut(&key.to_ascii_lowercase())?.value.take()
+    }
+
+    /// Returns the message for a problem with a setting, which has the file and the line.
+    pub(super) fn problem(&self, key: &str, why: impl Display) -> String {
+        match self.settings.get(&key.to_ascii_lowercase()) {
+            Some(Setting { name, line, .. }) => {
+                format!("{}: line {line}: {name}: {why}", self.file)
+            }
+            None => format!("{}: {why}", self.file),
+        }
+    }
+
+    /// Returns the keys that are not used yet, except for those that have no meaning here.
+    fn left(&self) -> impl Iterator<Item = &String> {
+        let left = self.settings.iter().filter(|(_, setting)| setting.value.is_some());
+        left.map(|(key, _)| key)
+            .filter(|key| !WITHOUT_MEANING.iter().any(|other| other.eq_ignore_ascii_case(key)))
     }
 
     /// Whether the group has a setting that means something here.
     pub(super) fn has_any(&self, group: &str) -> bool {
-        self.0.keys().any(|key| key.starts_with(group) && !WITHOUT_MEANING.contains(&key.as_str()))
+        self.left().any(|key| key.starts_with(group))
     }
 
     /// Takes a setting that is `true` or `false`.
     pub(super) fn flag(&mut self, key: &str) -> Result<Option<bool>, String> {
-        match self.take(key) {
-            None => Ok(None),
-            Some(value) if value.trim().eq_ignore_ascii_case("true") => Ok(Some(true)),
-            Some(value) if value.trim().eq_ignore_ascii_case("false") => Ok(Some(false)),
-            Some(value) => Err(format!("{key}: `{value}` is neither true nor false")),
-        }
+        let value = self.take(key).map(|value| value.to_ascii_lowercase().parse());
+        let why = "the rest of the line must be true or false, without quotes or a comment";
+        value.transpose().map_err(|_| self.problem(key, why))
     }
 
-    /// Refuses settings of TLS and SASL that are left, except for those that have no meaning here.
-    pub(super) fn finish(self) -> Result<(), String> {
-        let concerns = |key: &&String| {
-            ["zookeeper.ssl.", "zookeeper.sasl.", "javax.net.ssl."]
-                .iter()
-                .any(|group| key.starts_with(group))
-        };
-        let unknown = |key: &&String| !WITHOUT_MEANING.contains(&key.as_str());
-        match self.0.keys().filter(concerns).find(unknown) {
-            Some(key) => Err(format!("{key} is not supported")),
+    /// Refuses the settings of these groups that are left.
+    pub(super) fn refuse_rest(&self, groups: &[&str]) -> Result<(), String> {
+        match self.left().find(|key| groups.iter().any(|group| key.starts_with(group))) {
+            Some(key) => Err(self.problem(key, "this setting is not supported")),
             None => Ok(()),
         }
     }
+}
+
+const SECURE_OF_KAFKA: &str = "zookeeper.ssl.client.enable";
+
+/// Returns a setting as ZooKeeper's client names it, in lower case.
+///
+/// Source: Kafka's `ZkConfig.java`.
+fn standard(name: &str, value: &str) -> (String, String) {
+    let name = name.to_ascii_lowercase();
+    let (key, value) = match name.as_str() {
+        SECURE_OF_KAFKA => (SECURE, value),
+        "zookeeper.ssl.enabled.protocols" => ("zookeeper.ssl.enabledprotocols", value),
+        "zookeeper.ssl.cipher.suites" => ("zookeeper.ssl.ciphersuites", value),
+        "zookeeper.ssl.crl.enable" => ("zookeeper.ssl.crl", value),
+        "zookeeper.ssl.ocsp.enable" => ("zookeeper.ssl.ocsp", value),
+        "zookeeper.ssl.endpoint.identification.algorithm"
+            if value.is_empty() || value.eq_ignore_ascii_case("https") =>
+        {
+            ("zookeeper.ssl.hostnameverification", if value.is_empty() { "false" } else { "true" })
+        }
+        other => (other, value),
+    };
+    (key.to_owned(), value.to_owned())
 }
 
 /// Settings that choose a Java provider, or concern servers only, or a store that is not used.
@@ -135,10 +200,14 @@ fn unescape(text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
+    fn parse(text: &str) -> Result<Properties<'static>, String> {
+        Properties::parse("file", text)
+    }
+
     #[test]
     fn file_is_read_as_java_reads_it() {
         let text = "# a comment\n! another\n\n a = 1 \nb:2\nc 3\nd=x\\\n   y\ne\\=f=\\u00e9\\\\\ng\nh=a=b\\tc\n";
-        let mut read = Properties::parse(text).unwrap();
+        let mut read = parse(text).unwrap();
         for (key, value) in [
             ("a", "1"),
             ("b", "2"),
@@ -150,15 +219,31 @@ mod tests {
         ] {
             assert_eq!(read.take(key).as_deref(), Some(value), "{key}");
         }
-        assert!(read.0.is_empty(), "{read:?}");
-        assert!(!Properties::parse("a=\\uzz").unwrap_err().contains("zz"));
-        assert!(Properties::parse("FLAGS=\"-Dzookeeper.client.secure=true\"").is_err());
-        assert!(Properties::parse("\u{feff}a=1").unwrap().take("a").is_some());
-        assert!(Properties::parse("-Da=1").is_err());
-        assert!(
-            !Properties::parse("a=1 \\\n zookeeper.password=tiger").unwrap_err().contains("tiger")
-        );
-        let mut read = Properties::parse("# c\ra=1\\\r\n2\rb=3").unwrap();
-        assert_eq!([read.take("a"), read.take("b")], [Some("12".into()), Some("3".into())]);
+        assert_eq!(read.left().count(), 0);
+    }
+
+    #[test]
+    fn broken_line_is_named_and_not_quoted() {
+        for line in [
+            "tiger=\\uzz",
+            "FLAGS=\"-Dzookeeper.client.secure=true -Dpassword=tiger\"",
+            "-Dtiger=1",
+            "a=1 \\\n zookeeper.password=tiger",
+            "export zookeeper.client.secure=true",
+            "\"zookeeper.ssl.client.enable\": true",
+            "directory=C:\\tiger\\\nzookeeper.client.secure=true",
+        ] {
+            let why = parse(&format!("# first\n{line}")).err().expect(line);
+            assert!(why.starts_with("file: line 2: ") && !why.contains("tiger"), "{why}");
+        }
+    }
+
+    #[test]
+    fn two_names_of_a_setting_must_agree() {
+        let with = |line: &str| parse(&format!("{SECURE}=true\n{line}"))?.flag(SECURE);
+        assert_eq!(with("zookeeper.ssl.client.enable=true"), Ok(Some(true)));
+        assert_eq!(with("zookeeper.client.secure=false"), Ok(Some(false)));
+        let why = with("zookeeper.ssl.client.enable=false").unwrap_err();
+        assert_eq!(why, "file: line 2: this contradicts line 1");
     }
 }

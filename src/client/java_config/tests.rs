@@ -1,0 +1,139 @@
+use super::*;
+
+const JAAS: &str = r#"
+    // The server's own section.
+    Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_bob="x"; };
+    Client {
+        org.apache.zookeeper.server.auth.DigestLoginModule required
+        username="bob" password="bob\"secret"; /* the end */
+    };
+    Service {
+        com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true
+        keyTab="/etc/zk.keytab" storeKey=true useTicketCache=false principal="zk@EXAMPLE.COM";
+    };"#;
+
+impl ClientBuilder {
+    fn with_texts(self, properties: &str, jaas: Option<&str>) -> Result<Self, String> {
+        let file = |text: &str| Text { name: "file".into(), text: text.to_owned().into() };
+        self.with_java_config(&file(properties), jaas.map(file).as_ref())
+    }
+}
+
+fn read(properties: &str, jaas: &str) -> Result<ClientBuilder, String> {
+    ClientBuilder::new("a").with_texts(properties, Some(jaas))
+}
+
+fn refusal(properties: &str) -> String {
+    read(properties, JAAS).err().unwrap_or_default()
+}
+
+#[test]
+fn settings_of_a_java_client_are_taken_over() {
+    let properties = "zookeeper.client.secure=true\n\
+        zookeeper.clientCnxnSocket = org.apache.zookeeper.ClientCnxnSocketNetty\n\
+        zookeeper.ssl.keyStore.location:/etc/client.pem\n\
+        zookeeper.ssl.trustStore.location=/etc/ca.crt\n\
+        zookeeper.ssl.enabledProtocols=TLSv1.3,TLSv1.1\n";
+    let (tls, sasl) = read(properties, JAAS).unwrap().security_settings();
+    let tls = format!("{:?}", tls.unwrap());
+    for part in ["/etc/client.pem", "/etc/ca.crt", "versions: [V1_3]", "verify: Full"] {
+        assert!(tls.contains(part), "{part} is missing in {tls}");
+    }
+    let sasl = format!("{:?}", sasl.unwrap());
+    assert!(sasl.contains("bob") && !sasl.contains("secret"), "{sasl}");
+}
+
+#[test]
+fn section_of_the_jaas_file_can_be_chosen_and_switched_off() {
+    let sasl = |properties| read(properties, JAAS).unwrap().security_settings().1;
+    let service = format!("{:?}", sasl("zookeeper.sasl.clientconfig=Service"));
+    assert!(service.contains("/etc/zk.keytab") && service.contains("zk@EXAMPLE.COM"), "{service}");
+    assert!(sasl("zookeeper.sasl.client=false").is_none());
+    assert!(refusal("zookeeper.sasl.clientconfig=None").contains("`None`"));
+}
+
+#[test]
+fn what_cannot_be_honoured_is_refused_by_name() {
+    for (setting, value) in [
+        ("zookeeper.ssl.keyStore.location", "/etc/client.jks"),
+        ("javax.net.ssl.trustStore", "/etc/ca.pem"),
+        ("zookeeper.ssl.ocsp", "true"),
+        ("zookeeper.ssl.crl", "true"),
+        ("zookeeper.ssl.allowReverseDnsLookup", "true"),
+        ("zookeeper.ssl.context.supplier.class", "com.example.Own"),
+        ("zookeeper.ssl.someNewOption", "1"),
+        ("zookeeper.client.secure", "maybe"),
+        ("zookeeper.fips-mode", "true"),
+    ] {
+        let why = refusal(&format!("{setting}={value}"));
+        let named = if setting.ends_with("class") { value } else { setting };
+        assert!(why.starts_with("file: line 1: ") && why.contains(named), "{setting}: {why}");
+    }
+    let why =
+        refusal("zookeeper.ssl.keyStore.location=a.pem\nzookeeper.ssl.keyStore.password=tiger");
+    assert!(why.contains("keyStore.password") && !why.contains("tiger"), "{why}");
+    assert!(refusal("zookeeper.ssl.enabledProtocols=TLSv1").contains("TLSv1"));
+}
+
+#[test]
+fn settings_without_a_meaning_here_are_skipped() {
+    let kinit = "zookeeper.kinit=/usr/bin/kinit\nzookeeper.request.timeout=5000";
+    assert!(ClientBuilder::new("a").with_texts(kinit, None).is_ok());
+}
+
+#[test]
+fn login_that_the_files_ask_for_is_never_skipped() {
+    let without_file = |properties: &str| ClientBuilder::new("a").with_texts(properties, None);
+    for properties in [
+        "zookeeper.sasl.client=true",
+        "zookeeper.sasl.clientconfig=Client",
+        "java.security.auth.login.config=/etc/jaas.conf",
+    ] {
+        assert!(without_file(properties).unwrap_err().contains("JAAS"), "{properties}");
+        assert!(without_file(&format!("{properties}\nzookeeper.sasl.client=false")).is_ok());
+        assert!(read(properties, JAAS).unwrap().security_settings().1.is_some());
+    }
+    // Such as a secret that was not filled in.
+    assert!(read("", "\n").unwrap_err().contains("no section `Client`"));
+}
+
+#[test]
+fn tls_and_logins_are_not_lost_by_a_slip() {
+    for store in ["keyStore", "trustStore"] {
+        let store = format!("zookeeper.ssl.{store}.location=a.pem\nzookeeper.client.secur=true");
+        assert!(refusal(&store).contains("zookeeper.client.secure is not set"));
+        let off = read(&format!("{store}\nzookeeper.client.secure=false"), JAAS);
+        assert!(off.unwrap().security_settings().0.is_none());
+        let by_scheme = ClientBuilder::new("zks://a").with_texts(&store, None);
+        assert!(by_scheme.unwrap().security_settings().0.is_some());
+    }
+    assert!(refusal(JAAS).contains("a JAAS file was given"));
+    assert!(read("other={}", JAAS).is_ok());
+}
+
+#[test]
+fn own_tls_settings_stay_unless_the_properties_have_some() {
+    let own_stay = |properties| {
+        let builder = ClientBuilder::new("a").tls(Tls::new().ca_file("own.pem"));
+        let (tls, _) = builder.with_texts(properties, Some(JAAS)).unwrap().security_settings();
+        format!("{tls:?}").contains("own.pem")
+    };
+    assert!(own_stay("") && own_stay("zookeeper.client.secure=true"));
+    assert!(own_stay("zookeeper.ssl.sslProvider=JDK"));
+    assert!(!own_stay("zookeeper.ssl.trustStore.location=java.pem"));
+}
+
+#[test]
+fn names_of_kafka_mean_the_same() {
+    let tls = |properties| format!("{:?}", read(properties, JAAS).unwrap().security_settings().0);
+    let own = "zookeeper.client.secure=true\nzookeeper.ssl.trustStore.location=ca.pem\n\
+        zookeeper.ssl.keyStore.location=me.pem\nzookeeper.ssl.enabledProtocols=TLSv1.3\n\
+        zookeeper.ssl.ciphersuites=A\nzookeeper.ssl.hostnameVerification=false";
+    let kafka = "zookeeper.ssl.client.enable=true\nzookeeper.ssl.truststore.location=ca.pem\n\
+        zookeeper.ssl.keystore.location=me.pem\nzookeeper.ssl.enabled.protocols=TLSv1.3\n\
+        zookeeper.ssl.cipher.suites=A\nzookeeper.ssl.endpoint.identification.algorithm=\n\
+        zookeeper.ssl.crl.enable=false\nzookeeper.ssl.ocsp.enable=false";
+    assert_eq!(tls(kafka), tls(own));
+    assert!(tls(kafka).contains("CaOnly"));
+    assert!(refusal("zookeeper.ssl.endpoint.identification.algorithm=x").contains("line 1"));
+}
