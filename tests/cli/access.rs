@@ -92,7 +92,7 @@ fn each_way_to_log_in_is_in_the_help_and_works() {
         $ ZKCTL_JAAS=$TMP/jaas zkctl --ca {ca} --cert {both} whoami | grep -c 'bob\\|x509'
         2
         $ ZKCTL_AUTH=kerberos:bob:file zkctl whoami
-        zkctl: credentials must be [..]; for a keytab, use --jaas
+        zkctl: $ZKCTL_AUTH: line 1: credentials must be [..]; for a keytab, use --jaas
         [2]
         "
     ));

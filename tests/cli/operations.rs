@@ -60,7 +60,11 @@ fn status_says_what_is_wrong() {
 #[test]
 fn servers_of_the_ensemble_are_shown_and_changed() {
     let ensemble = Ensemble::start(1);
-    Terminal::on(ensemble.connect_string()).shows(
+    // The server dials a new member.
+    let listeners = [(); 3].map(|()| ports::listen());
+    let [quorum, election, client] = listeners.each_ref().map(ports::port_of);
+    let observer = format!("127.0.0.1:{quorum}:{election}:observer");
+    Terminal::on(ensemble.connect_string()).shows(&format!(
         r#"
         $ zkctl config
         server.1=127.0.0.1:[..]:participant;127.0.0.1:[..]
@@ -68,26 +72,41 @@ fn servers_of_the_ensemble_are_shown_and_changed() {
         $ zkctl config -c
         127.0.0.1:[..]
         $ zkctl config --json
-        {"id":1,"address":"127.0.0.1:[..]:[..]","role":"participant","client":"127.0.0.1:[..]"}
-        $ zkctl reconfig -a '2=127.0.0.1:1:2:observer;3'
+        {{"id":1,"address":"127.0.0.1:[..]:[..]","role":"participant","client":"127.0.0.1:[..]"}}
+        $ zkctl reconfig -a '2={observer};{client}'
         zkctl: reconfig: not authorized without credentials
         [7]
         $ echo digest:super:test > $TMP/super
-        $ zkctl --auth-file $TMP/super reconfig -add '2=127.0.0.1:1:2:observer;3' -s | grep -v 127.0.0.1:[0-9][0-9]
-        server.2=127.0.0.1:1:2:observer;0.0.0.0:3
+        $ zkctl --auth-file $TMP/super reconfig -add '2={observer};{client}' -s | grep -v server.1
+        server.2={observer};0.0.0.0:{client}
         version=10000000[..]
         cZxid = 0x0
         ...
         $ zkctl --auth-file $TMP/super reconfig -v 100000000 --remove 2
         zkctl: reconfig: [..]
         [6]
-        $ zkctl config > $TMP/config; grep -v server.2 $TMP/config > $TMP/without; zkctl --auth-file $TMP/super reconfig --file $TMP/without --format '{id} {role}'
+        $ zkctl config > $TMP/config; grep -v server.2 $TMP/config > $TMP/without; zkctl --auth-file $TMP/super reconfig --file $TMP/without --format '{{id}} {{role}}'
         1 participant
+        $ (sed 's/$/ # ours/' $TMP/config; echo tickTime=2000) | sed 's/$/\r/' | iconv -t UTF-16 > $TMP/saved; HOME=$TMP zkctl --auth-file=~/super reconfig --file=~/saved --format '{{id}} {{role}}'
+        1 participant
+        2 observer
+        $ cd $TMP; sed s/server.2/Server.2/ config > slip; zkctl --auth-file super reconfig --file slip
+        zkctl: slip: line 2: expected server.ID=HOST:PORT:PORT[:observer];CLIENTPORT
+        [2]
+        $ cd $TMP; sed s/server.2/server.1/ config > slip; zkctl --auth-file super reconfig --file slip
+        zkctl: slip: line 2: line 1 has server.1 already
+        [2]
+        $ zkctl --auth-file $TMP/super reconfig -a $'3=127.0.0.1\nx:{quorum}:{election}:observer;{client}'
+        zkctl: reconfig: [..]a backslash or a line end[..]
+        [2]
+        $ zkctl --auth-file $TMP/super --no-writes reconfig --remove 2
+        zkctl: reconfig: [..]writes are forbidden[..]
+        [2]
         $ zkctl reconfig
         zkctl: there is no change; see --add, --remove and --members
         [2]
         "#,
-    );
+    ));
 }
 
 #[test]
@@ -107,13 +126,13 @@ fn owners_of_ephemeral_nodes_are_found() {
         PATH  [..]  SESSION            ADDRESS          SERVER           DATA
         /l/[..]__lock__0000000000  0x[..]  127.0.0.1:[..]  127.0.0.1:[..]  [..]:[..]:[..]
         {{"path":null,"session_id":"0x[..]","address":"127.0.0.1:[..]","server":"127.0.0.1:[..]","data":null}}
-        $ zkctl owner /l
+        $ zkctl owner /l --admin-port {admin}
         zkctl: /l: nobody: there is no ephemeral node
         [1]
-        $ zkctl owner 0x12
+        $ zkctl owner 0x12 --admin-port ${{ZKCTL_CONNECT##*:}}
         PATH  SESSION  ADDRESS  SERVER  DATA
         -     0x12     -        -       -
-        zkctl: 127.0.0.1:[..]: its 4lw.commands.whitelist does not allow cons; 127.0.0.1:[..]: admin port 8080: [..]
+        zkctl: 127.0.0.1:[..]: its 4lw.commands.whitelist does not allow cons; 127.0.0.1:[..]: admin port [..]: [..]
         [10]
         $ zkctl owner 0x12 --admin-port {admin}
         PATH  SESSION  ADDRESS  SERVER  DATA
@@ -132,6 +151,9 @@ fn owners_of_ephemeral_nodes_are_found() {
           "command": "ruok",
           "error": null
         }}
+        $ zkctl --no-writes 4lw stat_reset --admin --admin-port {admin}
+        zkctl: 127.0.0.1:[..]: stat_reset may change the server, and writes are forbidden
+        [2]
         $ zkctl 4lw nothing --admin --admin-port {admin}
         zkctl: 127.0.0.1:[..]: Unknown command: nothing
         [10]

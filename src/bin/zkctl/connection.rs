@@ -1,18 +1,30 @@
 //! Where the servers are, and how to connect to them.
 //!
 //! Each setting comes from its option, else from its environment variable, else from the profile,
-//! else it has a default.
+//! else it has a default. The profile is asked for each connection anew, since its credentials and
+//! its ban on writes belong to its servers.
+
+mod credentials;
+mod hosts;
+mod in_profile;
 
 use std::path::PathBuf;
-use std::sync::OnceLock;
+use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
-use zookeeper_blocking::{Client, ClientBuilder, Sasl, Secret, Tls};
+use zeroize::Zeroizing;
+use zookeeper_blocking::{Client, ClientBuilder, Secret, Tls};
 
+pub(crate) use credentials::doubt;
+use in_profile::InProfile;
+
+use crate::context::split_servers;
 use crate::failure::Failure;
 use crate::help::GLOBAL;
-use crate::profile::Profile;
+use crate::output::Stderr;
+use crate::profile::Profiles;
+use crate::text_file::{self, expand};
 
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = GLOBAL)]
@@ -22,7 +34,8 @@ pub(crate) struct ConnectionArgs {
     #[arg(short = 'z', long, global = true, value_name = "SERVERS")]
     pub(crate) connect: Option<String>,
 
-    /// Use the servers and options of this profile; `zkctl --help` shows one
+    /// Use the servers and options of this profile; `zkctl --help` shows one. Its credentials go
+    /// only to the servers that it names
     #[arg(long, global = true, value_name = "NAME", env = "ZKCTL_PROFILE", hide_env = true)]
     pub(crate) profile: Option<String>,
 
@@ -34,67 +47,85 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true, value_name = "TIME", value_parser = duration)]
     pub(crate) session_timeout: Option<Duration>,
 
-    /// Also use a server that is cut off from its ensemble; it only answers reads
+    /// Also use a server that is cut off from its ensemble; it only answers reads. This is no
+    /// guard against writes: see --no-writes
     #[arg(long, global = true)]
     pub(crate) read_only: bool,
 
+    /// Refuse every write, and the four-letter words that change a server
+    #[arg(long, global = true)]
+    no_writes: bool,
+
     /// Log in with the credentials in this file, one per line: sasl:USER:PASSWORD, kerberos (the
-    /// ticket from kinit), or digest:USER:PASSWORD (as addauth does; this is not SASL)
+    /// ticket from kinit), or digest:USER:PASSWORD (as addauth does; this is not SASL). Lines that
+    /// begin with # are comments
     #[arg(long, global = true, value_name = "FILE")]
-    pub(crate) auth_file: Option<PathBuf>,
+    auth_file: Option<PathBuf>,
 
     /// Trust only these CAs (PEM), and connect by TLS
     #[arg(long, global = true, value_name = "FILE")]
-    pub(crate) ca: Option<PathBuf>,
+    ca: Option<PathBuf>,
 
     /// The client's certificate for TLS (PEM), and its key unless --key is given
     #[arg(long, global = true, value_name = "FILE")]
-    pub(crate) cert: Option<PathBuf>,
+    cert: Option<PathBuf>,
 
     /// The key of the client's certificate (PEM)
     #[arg(long, global = true, value_name = "FILE", requires = "cert")]
-    pub(crate) key: Option<PathBuf>,
+    key: Option<PathBuf>,
 
     /// Read the TLS and SASL settings of a Java client from its properties file; see also --jaas
     #[arg(long, global = true, value_name = "FILE")]
-    pub(crate) client_configuration: Option<PathBuf>,
+    client_configuration: Option<PathBuf>,
 
     /// Log in as the JAAS file of a Java client says: with a password, a Kerberos keytab or a
     /// ticket
     #[arg(long, global = true, value_name = "FILE", env = "ZKCTL_JAAS", hide_env = true)]
-    pub(crate) jaas: Option<PathBuf>,
+    jaas: Option<PathBuf>,
 
     /// The content of the credentials file, kept for the next client: a pipe can be read only once.
     #[arg(skip)]
-    pub(crate) credentials: OnceLock<Secret>,
+    credentials: Arc<OnceLock<Secret>>,
+
+    #[arg(skip)]
+    in_profile: Arc<InProfile>,
 }
 
 /// The variable for the servers, and those of other tools.
 const VARIABLES: [&str; 4] = ["ZKCTL_CONNECT", "ZOOKEEPER_SERVERS", "ZK_HOST", "ZKHOSTS"];
 
 impl ConnectionArgs {
-    /// Fills in the settings that only the profile has.
+    /// Reads the profile, and chooses the servers.
     pub(crate) fn with_profile(mut self) -> Result<Self, Failure> {
-        let profile = Profile::load(self.profile.as_deref())?;
+        let Profiles { chosen, timeout, session_timeout, banned } =
+            Profiles::load(self.profile.as_deref())?;
         // An explicitly chosen profile takes precedence over a variable, which may have been set
         // long ago.
-        let chosen = profile.connect.clone().filter(|_| self.profile.is_some());
+        let is_named = self.profile.is_some();
         self.connect = self
             .connect
-            .or(chosen)
+            .or_else(|| chosen.connect.clone().filter(|_| is_named))
             .or_else(|| VARIABLES.iter().find_map(|name| std::env::var(name).ok()))
-            .or(profile.connect);
-        self.timeout = self.timeout.or(parsed("timeout", profile.timeout)?);
-        self.session_timeout =
-            self.session_timeout.or(parsed("session_timeout", profile.session_timeout)?);
-        self.read_only |= profile.read_only;
-        self.auth_file = self.auth_file.or(profile.auth_file);
-        self.ca = self.ca.or(profile.ca);
-        self.cert = self.cert.or(profile.cert);
-        self.key = self.key.or(profile.key);
-        self.client_configuration = self.client_configuration.or(profile.client_configuration);
-        self.jaas = self.jaas.or(profile.jaas);
+            .or_else(|| chosen.connect.clone());
+        self.timeout = self.timeout.or(timeout);
+        self.session_timeout = self.session_timeout.or(session_timeout);
+        self.read_only |= chosen.read_only;
+        self.no_writes |= std::env::var_os("ZKCTL_NO_WRITES").is_some_and(|value| {
+            !["", "0", "false", "no", "off"].iter().any(|off| value.eq_ignore_ascii_case(off))
+        });
+        self.in_profile = Arc::new(InProfile::new(chosen, is_named, self.servers(), banned));
         Ok(self)
+    }
+
+    /// The same options for other servers.
+    pub(crate) fn at(&self, servers: &str) -> Self {
+        Self { connect: Some(servers.to_owned()), ..self.clone() }
+    }
+
+    /// The servers and options of another profile. Of these options, only `--no-writes` holds there.
+    pub(crate) fn of_profile(&self, name: &str) -> Result<Self, Failure> {
+        Self { profile: Some(name.to_owned()), no_writes: self.no_writes, ..Self::default() }
+            .with_profile()
     }
 
     /// The servers and the chroot, as in a connect string.
@@ -106,73 +137,111 @@ impl ConnectionArgs {
         self.timeout.unwrap_or(Duration::from_secs(30))
     }
 
+    /// Whether nothing may be changed on the servers.
+    pub(crate) fn forbids_writes(&self) -> bool {
+        self.no_writes || self.in_profile.bans(self.servers())
+    }
+
     /// The client's options, for the servers of `connect`.
     pub(crate) fn builder(&self, connect: &str) -> Result<ClientBuilder, Failure> {
-        let mut builder = Client::builder(connect)
+        self.at(connect).builder_via(connect)
+    }
+
+    /// The client's options for one server of the ensemble, as its configuration names it.
+    pub(crate) fn member_builder(
+        &self,
+        host: &str,
+        chroot: &str,
+    ) -> Result<ClientBuilder, Failure> {
+        let scheme = if self.servers().starts_with("zks://") { "zks://" } else { "" };
+        self.builder_via(&format!("{scheme}{host}{chroot}"))
+    }
+
+    /// The options for [`servers`](Self::servers), of a client that dials `connect`.
+    fn builder_via(&self, connect: &str) -> Result<ClientBuilder, Failure> {
+        let profile = self.in_profile.settings(self.servers());
+        if profile.is_withheld {
+            self.say_withheld();
+        }
+        let connect = match connect.trim_start().trim_start_matches("zk://") {
+            hosts if profile.is_zks && !hosts.contains("://") => format!("zks://{hosts}"),
+            _ => connect.to_owned(),
+        };
+        let mut builder = Client::builder(&connect)
             .connect_timeout(self.timeout())
             .call_timeout(self.timeout())
-            .read_only(self.read_only);
+            .read_only(self.read_only)
+            .forbid_writes(self.forbids_writes());
         if let Some(timeout) = self.session_timeout {
             builder = builder.session_timeout(timeout);
         }
-        if self.client_configuration.is_some() || self.jaas.is_some() {
-            let path = |file: &Option<PathBuf>| file.clone().unwrap_or_default();
-            builder = builder.java_config(path(&self.client_configuration), path(&self.jaas))?;
+        let file =
+            |option: &Option<PathBuf>, of_profile| option.as_ref().map(expand).or(of_profile);
+        let properties = file(&self.client_configuration, profile.client_configuration);
+        if let (None, Some(properties)) = (&properties, profile.anonymous_configuration) {
+            builder = builder.java_config_without_credentials(properties)?;
         }
-        if self.ca.is_some() || self.cert.is_some() {
-            builder = builder.tls(self.tls());
+        let jaas = file(&self.jaas, profile.jaas);
+        builder = builder.java_config(properties.unwrap_or_default(), jaas.unwrap_or_default())?;
+        let (ca, cert) = (file(&self.ca, profile.ca), file(&self.cert, profile.cert));
+        if ca.is_some() || cert.is_some() || profile.has_tls {
+            builder = builder.tls(tls(ca, cert, file(&self.key, profile.key)));
         }
-        for line in self.credentials()?.lines().filter(|line| !line.trim().is_empty()) {
-            builder = log_in(builder, line.trim())?;
-        }
-        Ok(builder)
+        let (source, text) = self.credentials(profile.auth_file)?;
+        credentials::add(builder, &source, &text)
     }
 
-    fn tls(&self) -> Tls {
-        let mut tls = Tls::new();
-        if let Some(file) = &self.ca {
-            tls = tls.ca_file(file);
-        }
-        if let Some(cert) = &self.cert {
-            tls = tls.identity_files(cert, self.key.as_ref().unwrap_or(cert));
-        }
-        tls
+    /// The ids by which ACLs name the `digest` credentials for [`servers`](Self::servers).
+    pub(crate) fn digest_ids(&self) -> Vec<String> {
+        let read = self.credentials(self.in_profile.settings(self.servers()).auth_file);
+        read.map(|(_, text)| credentials::digest_ids(&text)).unwrap_or_default()
     }
 
-    /// Reads the credentials from a file or the environment, because every user of the machine can
-    /// read arguments.
-    fn credentials(&self) -> Result<String, Failure> {
-        let Some(file) = &self.auth_file else {
-            return Ok(std::env::var("ZKCTL_AUTH").unwrap_or_default());
+    /// Whoever names a profile expects its login. The default profile is left for other servers
+    /// all the time.
+    fn say_withheld(&self) {
+        static ONCE: Once = Once::new();
+        ONCE.call_once(|| {
+            let (servers, _) = split_servers(self.servers());
+            let note = format!(
+                "the profile does not name {servers}, so its credentials are not used there"
+            );
+            if self.profile.is_some() {
+                Stderr::print(format_args!("zkctl: {note}\n"))
+            } else {
+                log::info!("{note}")
+            }
+        });
+    }
+
+    /// Returns where the credentials come from, and their lines. That is a file or the environment,
+    /// because every user of the machine can read arguments.
+    fn credentials(
+        &self,
+        of_profile: Option<PathBuf>,
+    ) -> Result<(String, Zeroizing<String>), Failure> {
+        let Some(file) = self.auth_file.clone().or(of_profile) else {
+            let text = std::env::var("ZKCTL_AUTH").unwrap_or_default();
+            return Ok(("$ZKCTL_AUTH".into(), text.into()));
         };
-        if let Some(read) = self.credentials.get() {
-            return Ok(String::from_utf8_lossy(read.expose()).into_owned());
-        }
-        let read =
-            std::fs::read_to_string(file).map_err(|error| Failure::io(file.display(), error))?;
-        self.credentials.get_or_init(|| Secret::from(&read));
-        Ok(read)
+        let text = match self.credentials.get() {
+            Some(read) => String::from_utf8_lossy(read.expose()).into_owned().into(),
+            None => text_file::read(&file)?,
+        };
+        self.credentials.get_or_init(|| Secret::from(text.as_str()));
+        Ok((file.display().to_string(), text))
     }
 }
 
-/// Adds `sasl:user:password`, `kerberos` or `scheme:credentials`.
-fn log_in(builder: ClientBuilder, line: &str) -> Result<ClientBuilder, Failure> {
-    if line == "kerberos" {
-        return Ok(builder.sasl(Sasl::kerberos()));
+fn tls(ca: Option<PathBuf>, cert: Option<PathBuf>, key: Option<PathBuf>) -> Tls {
+    let mut tls = Tls::new();
+    if let Some(file) = ca {
+        tls = tls.ca_file(file);
     }
-    let malformed = || {
-        Failure::usage(
-            "credentials must be sasl:USER:PASSWORD, kerberos, or SCHEME:CREDENTIALS such as \
-             digest:USER:PASSWORD; for a keytab, use --jaas",
-        )
-    };
-    let parts = line.split_once(':').filter(|(scheme, _)| *scheme != "kerberos");
-    let (scheme, credential) = parts.ok_or_else(malformed)?;
-    if scheme == "sasl" {
-        let (user, password) = credential.split_once(':').ok_or_else(malformed)?;
-        return Ok(builder.sasl(Sasl::digest(user, Secret::from(password))));
+    if let Some(cert) = &cert {
+        tls = tls.identity_files(cert, key.as_ref().unwrap_or(cert));
     }
-    Ok(builder.auth(scheme, credential))
+    tls
 }
 
 /// A TTL: as [`duration`], but a plain number is in milliseconds, as for zkCli.sh.
@@ -188,11 +257,4 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let time: jiff::SignedDuration =
         text.parse().map_err(|_| "expected a time such as 500ms, 10s or 1m30s")?;
     Duration::try_from(time).map_err(|_| "a time cannot be negative".into())
-}
-
-fn parsed(name: &str, text: Option<String>) -> Result<Option<Duration>, Failure> {
-    let parse = |text: String| {
-        duration(&text).map_err(|why| Failure::usage(format!("profile: {name}: {why}")))
-    };
-    text.map(parse).transpose()
 }

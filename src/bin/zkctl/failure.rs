@@ -170,6 +170,9 @@ fn of_error(error: &Error) -> u8 {
 /// Describes the common refusals in terms of the command line, with what to do next. Other errors
 /// keep the library's message.
 fn of_client(error: &Error) -> String {
+    if let (Error::AuthFailed { .. }, Some(doubt)) = (error, crate::connection::doubt()) {
+        return format!("{error}; {doubt}");
+    }
     if let Error::SessionExpired { .. } = error {
         return "the session has expired, and with it the ephemeral nodes".into();
     }

@@ -12,6 +12,7 @@ pub(crate) const SETTINGS: &str = "\
 Environment:
   ZKCTL_CONNECT   the servers, as for --connect (also ZOOKEEPER_SERVERS, ZK_HOST, ZKHOSTS)
   ZKCTL_AUTH      credentials, as in the file of --auth-file
+  ZKCTL_NO_WRITES as --no-writes, unless it is empty, 0, false, no or off
   ZKCTL_PROFILE, ZKCTL_TIMEOUT, ZKCTL_JAAS, ZKCTL_LOG   as --profile, --timeout, --jaas, --log
 
 Profiles are in ~/.config/zkctl/config.toml. Their settings are named like the options:
@@ -20,4 +21,10 @@ Profiles are in ~/.config/zkctl/config.toml. Their settings are named like the o
   connect = \"zk1.staging:2181,zk2.staging:2181\"
   [profile.production]
   connect = \"zks://zk1.example:2281/app\"
-  auth_file = \"/home/me/.zk-production\"";
+  auth_file = \"~/.zk-production\"
+  no_writes = true
+
+A profile's credentials go only to the hosts and ports of its `connect`, as it spells them.
+no_writes holds for those servers under any name of their addresses, also without the profile;
+a second profile with no_writes = false may write there. A relative path is looked for in the
+working directory, then beside config.toml. Files with settings may have up to 16 MiB.";

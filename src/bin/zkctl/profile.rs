@@ -9,32 +9,76 @@
 //! [profile.production]
 //! connect = "zks://zk1.example:2281/app"
 //! ca = "/etc/ssl/zookeeper-ca.pem"
-//! auth_file = "/home/me/.zk-production"
+//! auth_file = "~/.zk-production"
+//! no_writes = true
 //! ```
 
 use std::collections::BTreeMap;
+use std::fmt::{self, Display};
 use std::io;
-use std::path::PathBuf;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use serde::Deserialize;
+use serde::de::{self, Visitor};
+use serde::{Deserialize, Deserializer};
+use toml::Spanned;
 
+use crate::connection::duration;
 use crate::failure::Failure;
+use crate::text_file;
 
 /// The settings of one ensemble. Their names are those of the options.
 #[derive(Deserialize, Default, Clone, Debug)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Profile {
     pub(crate) connect: Option<String>,
-    pub(crate) timeout: Option<String>,
-    pub(crate) session_timeout: Option<String>,
-    #[serde(default)]
+    timeout: Option<Spanned<Time>>,
+    #[serde(alias = "session-timeout")]
+    session_timeout: Option<Spanned<Time>>,
+    #[serde(default, alias = "read-only")]
     pub(crate) read_only: bool,
+    /// `false` lifts the ban of another profile for the same servers.
+    #[serde(alias = "no-writes")]
+    pub(crate) no_writes: Option<bool>,
+    #[serde(alias = "auth-file")]
     pub(crate) auth_file: Option<PathBuf>,
     pub(crate) ca: Option<PathBuf>,
     pub(crate) cert: Option<PathBuf>,
     pub(crate) key: Option<PathBuf>,
+    #[serde(alias = "client-configuration")]
     pub(crate) client_configuration: Option<PathBuf>,
     pub(crate) jaas: Option<PathBuf>,
+}
+
+/// A time or a number of seconds, as text. A wrong one matters only in the profile that is used.
+#[derive(Clone, Debug)]
+struct Time(String);
+
+impl<'de> Deserialize<'de> for Time {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(Self(String::new()))
+    }
+}
+
+impl Visitor<'_> for Time {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a number of seconds, or a time such as \"500ms\"")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Self, E> {
+        Ok(Self(text.into()))
+    }
+
+    fn visit_i64<E: de::Error>(self, seconds: i64) -> Result<Self, E> {
+        Ok(Self(seconds.to_string()))
+    }
+
+    fn visit_f64<E: de::Error>(self, seconds: f64) -> Result<Self, E> {
+        Ok(Self(seconds.to_string()))
+    }
 }
 
 #[derive(Deserialize, Default)]
@@ -46,43 +90,105 @@ struct File {
     profile: BTreeMap<String, Profile>,
 }
 
-impl Profile {
-    /// Reads the named profile, or the default one. Without a file and a name, there are no
+/// What the file means for one command.
+#[derive(Default)]
+pub(crate) struct Profiles {
+    pub(crate) chosen: Profile,
+    pub(crate) timeout: Option<Duration>,
+    pub(crate) session_timeout: Option<Duration>,
+    /// The servers of the other profiles that forbid writes.
+    pub(crate) banned: Vec<String>,
+}
+
+impl Profiles {
+    /// Chooses the named profile, or the default one. Without a file and a name, there are no
     /// settings.
     pub(crate) fn load(name: Option<&str>) -> Result<Self, Failure> {
         let path = path();
-        let text = match std::fs::read_to_string(&path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound && name.is_none() => {
-                return Ok(Self::default());
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+        let text = match text_file::read(&path) {
+            Err(Failure::Io { error, .. }) if error.kind() == io::ErrorKind::NotFound => {
+                let Some(name) = name else { return Ok(Self::default()) };
                 return Err(Failure::usage(format!(
-                    "there is no profile {:?}, because {} does not exist (zkctl --help shows one)",
-                    name.unwrap_or_default(),
+                    "there is no profile {name:?}, because {} does not exist (zkctl --help shows one)",
                     path.display()
                 )));
             }
-            Err(error) => return Err(Failure::io(path.display(), error)),
+            text => text?,
         };
-        let mut file: File = toml::from_str(&text)
-            .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
-        let Some(name) = name.map(str::to_owned).or(file.default) else {
-            return Ok(Self::default());
+        // Without the line's text, in which somebody may have tried a password.
+        let problem = |span: Option<Range<usize>>, why: &dyn Display| {
+            let before = span.and_then(|span| text.get(..span.start));
+            let line = before.map(|before| format!("line {}: ", before.matches('\n').count() + 1));
+            Failure::usage(format!("{}: {}{why}", path.display(), line.unwrap_or_default()))
         };
-        file.profile.remove(&name).ok_or_else(|| {
-            let known: Vec<&str> = file.profile.keys().map(String::as_str).collect();
-            let known = known.join(", ");
-            Failure::usage(format!(
-                "{}: there is no profile {name:?}, only: {known}",
-                path.display()
-            ))
+        let mut file: File = toml::from_str(&text).map_err(|error| {
+            let at = error.span().and_then(|span| text.get(..span.start));
+            let line = at.and_then(|before| text.lines().nth(before.matches('\n').count()));
+            let is_pasted = |ch| "\u{a0}\u{200b}‘’“”".contains(ch);
+            let hint = match line.is_some_and(|line| line.contains(is_pasted)) {
+                true => "; the line has a space or a quote that is not ASCII",
+                false => "",
+            };
+            problem(error.span(), &format_args!("{}{hint}", error.message()))
+        })?;
+        let mut chosen = match name.map(str::to_owned).or(file.default) {
+            None => Profile::default(),
+            Some(name) => file.profile.remove(&name).ok_or_else(|| {
+                let known: Vec<&str> = file.profile.keys().map(String::as_str).collect();
+                problem(None, &format!("there is no profile {name:?}, only: {}", known.join(", ")))
+            })?,
+        };
+        chosen.find_files(&path).map_err(|name| problem(None, &format!("{name} is empty")))?;
+        let parsed = |time: &Option<Spanned<Time>>| {
+            let parse = |time: &Spanned<Time>| {
+                duration(&time.get_ref().0).map_err(|why| problem(Some(time.span()), &why))
+            };
+            time.as_ref().map(parse).transpose()
+        };
+        let banning = file.profile.into_values().filter(|other| other.no_writes == Some(true));
+        Ok(Self {
+            timeout: parsed(&chosen.timeout)?,
+            session_timeout: parsed(&chosen.session_timeout)?,
+            banned: banning.filter_map(|other| other.connect).collect(),
+            chosen,
         })
     }
 }
 
+impl Profile {
+    /// Expands `~`. A relative path that the working directory does not have is beside `config`.
+    /// Fails with the name of a setting that is empty.
+    fn find_files(&mut self, config: &Path) -> Result<(), &'static str> {
+        let Self { auth_file, ca, cert, key, client_configuration, jaas, .. } = self;
+        let is_empty = |file: &mut PathBuf| file.as_os_str().is_empty();
+        // For Java's files, that means none.
+        client_configuration.take_if(is_empty);
+        jaas.take_if(is_empty);
+        for (name, file) in [
+            ("auth_file", auth_file),
+            ("ca", ca),
+            ("cert", cert),
+            ("key", key),
+            ("client_configuration", client_configuration),
+            ("jaas", jaas),
+        ] {
+            let Some(file) = file else { continue };
+            if is_empty(file) {
+                return Err(name);
+            }
+            *file = text_file::expand(&*file);
+            if !file.exists() {
+                *file = config.parent().unwrap_or(config).join(&*file);
+            }
+        }
+        Ok(())
+    }
+}
+
 fn path() -> PathBuf {
-    let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".config"));
-    let directory = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).or_else(home);
+    let directory =
+        |name| std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
+    let directory =
+        directory("XDG_CONFIG_HOME").or_else(|| Some(directory("HOME")?.join(".config")));
     directory.unwrap_or_default().join("zkctl/config.toml")
 }

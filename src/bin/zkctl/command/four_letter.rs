@@ -9,7 +9,9 @@ use crate::servers::{AdminArgs, Server, query_each};
 /// Send a four-letter word, such as mntr or ruok, to each server
 ///
 /// Most servers answer only to srvr; their setting 4lw.commands.whitelist allows more. Their admin
-/// server answers to all words, and to its own commands, such as voting_view.
+/// server, if it is enabled, answers to all words, and to its own commands, such as voting_view.
+/// Where writes are forbidden, only the words and commands that are known to change nothing are
+/// sent.
 #[derive(Args, Debug)]
 pub(crate) struct FourLetter {
     /// The word

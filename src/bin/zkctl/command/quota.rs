@@ -9,7 +9,7 @@ use crate::failure::Failure;
 /// Show or change how many nodes and bytes a subtree may have
 ///
 /// The server logs a warning when a limit is exceeded. It refuses what exceeds a hard limit, if it
-/// runs with enforceQuota=true.
+/// runs with enforceQuota=true. The root cannot have a quota.
 #[derive(Args, Debug)]
 pub(crate) struct Quota {
     #[command(subcommand)]
@@ -77,8 +77,10 @@ impl Quota {
         match self.action {
             Action::Get { path } => get(context, &client, &context.path(&path), &place(&path)),
             Action::Set { path, limits } => {
+                check_place(&place(&path))?;
                 // Fails if there is no such node.
                 context.client()?.get_data(&context.path(&path))?;
+                check_count(&client, limits.nodes)?;
                 set(&client, &place(&path), &limits)
             }
             Action::Rm { path } => remove(&client, &place(&path)),
@@ -131,6 +133,40 @@ fn set(client: &Client, place: &str, new: &NewLimits) -> Result<(), Failure> {
     // The server counts what is used when the second node is created.
     let created = client.transaction().create(limits, change(b"")).create(used, "count=0,bytes=0");
     Ok(created.commit().map(drop)?)
+}
+
+/// Refuses a path whose quota would be mixed up with the nodes of other quotas. The client refuses
+/// what stops a server too, but only after the parents are created.
+fn check_place(place: &str) -> Result<(), Failure> {
+    let path = place.strip_prefix(QUOTAS).unwrap_or(place);
+    let why = if path.is_empty() {
+        "the root cannot have a quota: the servers would not start again"
+    } else if format!("{path}/").starts_with(&format!("{QUOTAS}/")) {
+        "the nodes of the quotas cannot have a quota"
+    } else if path.starts_with(&format!("/{LIMITS}"))
+        || path.split('/').any(|name| name == LIMITS || name == USED)
+    {
+        "servers would take this name for a part of a quota"
+    } else if path.trim_matches(['/', ' ']).is_empty() {
+        "servers would take this path for the root, which cannot have a quota"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::usage(format!("{}: {why}", if path.is_empty() { "/" } else { path })))
+}
+
+/// Servers before 3.7 read the count as 32 bits, at the next write below the path, and then stop
+/// for good.
+fn check_count(client: &Client, count: Option<i64>) -> Result<(), Failure> {
+    let is_new =
+        || client.server_version().is_ok_and(|version| (version.major, version.minor) >= (3, 7));
+    match count {
+        Some(count) if count > i32::MAX.into() && !is_new() => Err(Failure::usage(format!(
+            "--nodes must be at most {}: with more, servers before 3.7 would not start again",
+            i32::MAX
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// A node has at most one quota above, below and on it.

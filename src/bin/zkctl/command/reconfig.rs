@@ -1,4 +1,4 @@
-use std::fs;
+use std::collections::BTreeMap;
 
 use clap::Args;
 use zookeeper_blocking::op;
@@ -7,6 +7,7 @@ use super::config;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::write_stat;
+use crate::text_file;
 
 /// Change the servers of the ensemble, and print the new configuration
 ///
@@ -27,7 +28,8 @@ pub(crate) struct Reconfig {
     #[arg(short, long, value_name = "SERVER", value_delimiter = ',', conflicts_with_all = ["add", "remove"])]
     members: Vec<String>,
 
-    /// A file with the servers that there are afterwards, in the form that `zkctl config` prints
+    /// A file with the servers that there are afterwards, in the form that `zkctl config` prints.
+    /// Comments and other settings, as in a zoo.cfg, are skipped
     #[arg(short, long, conflicts_with_all = ["add", "remove", "members"])]
     file: Option<String>,
 
@@ -47,15 +49,11 @@ impl Reconfig {
             change = change.from_version(version);
         }
         let members = match &self.file {
-            Some(file) => {
-                let text = fs::read_to_string(file).map_err(|error| Failure::io(file, error))?;
-                let lines = text.lines().map(str::trim);
-                lines.filter(|line| line.starts_with("server.")).map(str::to_owned).collect()
-            }
-            None => self.members,
+            Some(file) => members_in(file)?,
+            None => servers(&self.members),
         };
         if !members.is_empty() {
-            change = change.members(servers(&members));
+            change = change.members(members);
         } else if self.add.is_empty() && self.remove.is_empty() {
             return Err(Failure::usage("there is no change; see --add, --remove and --members"));
         }
@@ -72,6 +70,54 @@ impl Reconfig {
         }
         Ok(())
     }
+}
+
+/// Returns the servers of a file, with their groups and weights. A line that is skipped by mistake
+/// would remove a server.
+fn members_in(file: &str) -> Result<String, Failure> {
+    let text = text_file::read(file)?;
+    let (mut members, mut seen) = (Vec::new(), BTreeMap::new());
+    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+        let wrong = |why: &str| Failure::usage(format!("{file}: line {number}: {why}"));
+        let line = line.split('#').next().unwrap_or_default().trim_end();
+        if line.is_empty() || line.starts_with('!') {
+            continue;
+        }
+        let (key, value) = line.split_once(['=', ':', ' ', '\t']).unwrap_or((line, ""));
+        let id = key.split_once('.').and_then(|(kind, id)| Some((kind, id.parse::<i64>().ok()?)));
+        match id {
+            Some(id @ ("server" | "group" | "weight", _)) => {
+                match seen.insert(id, (number, value)) {
+                    Some((first, other)) if other != value => {
+                        return Err(wrong(&format!("line {first} has {key} already")));
+                    }
+                    _ if line.contains([',', '"', '\'']) => {
+                        return Err(wrong("write one server per line, without commas and quotes"));
+                    }
+                    _ => members.push(line),
+                }
+            }
+            _ if key.starts_with("server.")
+                || has_two_ports(line)
+                || !line.contains(['=', ':']) =>
+            {
+                return Err(wrong("expected server.ID=HOST:PORT:PORT[:observer];CLIENTPORT"));
+            }
+            _ => {}
+        }
+    }
+    match members.is_empty() {
+        true => Err(Failure::usage(format!("{file}: there is no line server.ID=… in it"))),
+        false => Ok(members.join(",")),
+    }
+}
+
+/// Whether a line has `:PORT:PORT`, as those of servers do. The numbers of a time are smaller.
+fn has_two_ports(line: &str) -> bool {
+    let parts: Vec<&str> = line.split([':', ';']).skip(1).collect();
+    let is_port =
+        |part: &&str| part.trim_matches(['"', ',']).parse::<u16>().is_ok_and(|port| port > 1023);
+    parts.windows(2).any(|pair| pair.iter().all(is_port))
 }
 
 /// Formats a list for the servers. Scripts for zkCli.sh write `5=host:…`.

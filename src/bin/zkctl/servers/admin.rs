@@ -1,4 +1,4 @@
-//! The admin server: HTTP on a port of its own. Since ZooKeeper 3.5, it is enabled by default.
+//! The admin server: HTTP on a port of its own. ZooKeeper 3.5 to 3.9 enable it by default.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -21,6 +21,12 @@ pub(super) fn get(host: &str, port: u16, command: &str, timeout: Duration) -> io
     let mut answer = Vec::new();
     let mut chunk = [0; 8192];
     loop {
+        if answer.len() > MAX_ANSWER {
+            return Err(io::Error::other(format!(
+                "the answer is larger than {} MiB",
+                MAX_ANSWER >> 20
+            )));
+        }
         stream.set_read_timeout(Some(left(deadline)?))?;
         match stream.read(&mut chunk) {
             Ok(0) => break,
@@ -39,6 +45,9 @@ pub(super) fn get(host: &str, port: u16, command: &str, timeout: Duration) -> io
         io::Error::other(format!("this is not an admin server of ZooKeeper ({status})"))
     })
 }
+
+/// The list of all watches is the largest answer.
+const MAX_ANSWER: usize = 256 << 20;
 
 fn left(deadline: Instant) -> io::Result<Duration> {
     let left = deadline.saturating_duration_since(Instant::now());

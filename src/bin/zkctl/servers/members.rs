@@ -22,10 +22,9 @@ impl Member {
 
     fn parse(line: &str) -> Option<Self> {
         let (id, server) = line.trim().strip_prefix("server.")?.split_once('=')?;
-        let (server, client) = match server.split_once(';') {
-            Some((server, client)) => (server, Some(client)),
-            None => (server, None),
-        };
+        // From 3.10 on, the port for TLS may follow, also without one for plain connections.
+        let mut parts = server.split(';');
+        let (server, client) = (parts.next()?, parts.find(|client| !client.is_empty()));
         let role = ["participant", "observer"]
             .into_iter()
             .find_map(|role| Some((server.strip_suffix(role)?.strip_suffix(':')?, role)));
@@ -57,6 +56,8 @@ mod tests {
         let config = "server.1=zk1:2888:3888:participant;0.0.0.0:2181\n\
             server.2=zk2:2888:3888|zk2b:2888:3888:observer;2182\n\
             server.3=[::1]:2888:3888;127.0.0.1:2183\n\
+            server.5=zk5:2888:3888:participant;0.0.0.0:2181;0.0.0.0:2281\n\
+            server.6=zk6:2888:3888:participant;;0.0.0.0:2281\n\
             server.4=zk4:2888:3888\nversion=100000000";
         let found: Vec<_> = Member::all(config.as_bytes())
             .into_iter()
@@ -66,6 +67,8 @@ mod tests {
             (1, "participant", "zk1:2181"),
             (2, "observer", "zk2:2182"),
             (3, "participant", "127.0.0.1:2183"),
+            (5, "participant", "zk5:2181"),
+            (6, "participant", "zk6:2281"),
             (4, "participant", ""),
         ];
         assert_eq!(found, expected.map(|(id, role, at)| (id, role.to_owned(), at.to_owned())));

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::Value;
-use zookeeper_blocking::{Client, ClientBuilder, Error};
+use zookeeper_blocking::{Client, Error};
 
 pub(crate) use connections::Connection;
 pub(crate) use members::Member;
@@ -29,7 +29,8 @@ use crate::failure::{Failure, NO_CONNECTION, UNABLE};
 /// Where the admin servers are.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct AdminArgs {
-    /// The port of the servers' admin server (HTTP)
+    /// The port of the servers' admin server (HTTP), which needs admin.enableServer=true from
+    /// ZooKeeper 3.10 on
     #[arg(long, value_name = "PORT", default_value_t = 8080)]
     pub(crate) admin_port: u16,
 }
@@ -70,20 +71,27 @@ impl Server {
     /// A client that is connected to this server and no other.
     pub(crate) fn connect(&self, context: &Context) -> Result<Client, Failure> {
         let (_, chroot) = split_servers(self.connection.servers());
-        let client = self.builder(chroot)?.connect()?;
+        let client = self.connection.member_builder(&self.name, chroot)?.connect()?;
         context.signals.close_at_exit(&client);
         Ok(client)
     }
 
-    fn builder(&self, chroot: &str) -> Result<ClientBuilder, Failure> {
-        let is_secure = self.connection.servers().starts_with("zks://");
-        let scheme = if is_secure { "zks://" } else { "" };
-        self.connection.builder(&format!("{scheme}{}{chroot}", self.name))
+    /// Fails if the word or command changes the server, and that is forbidden.
+    fn check_allowed(&self, command: &str) -> Result<(), Failure> {
+        let only_reads = READING.split(' ').any(|reading| reading == command);
+        if only_reads || !self.connection.forbids_writes() {
+            return Ok(());
+        }
+        let why =
+            format!("{}: {command} may change the server, and writes are forbidden", self.name);
+        Err(Failure::usage(why))
     }
 
     /// Returns the answer to a four-letter word.
     pub(crate) fn query(&self, word: &str) -> Result<String, Failure> {
-        let answer = self.builder("")?.connect_timeout(self.timeout()).four_letter_word(word);
+        self.check_allowed(word)?;
+        let builder = self.connection.member_builder(&self.name, "")?;
+        let answer = builder.connect_timeout(self.timeout()).four_letter_word(word);
         let answer = answer.map_err(|error| match error {
             Error::Connect { tried, .. } => self.silent(tried.first().map_or("", |host| &host.why)),
             error => error.into(),
@@ -101,6 +109,7 @@ impl Server {
     /// Returns the answer of the admin server, which knows the four-letter words and other
     /// commands.
     pub(crate) fn query_admin(&self, admin: AdminArgs, command: &str) -> Result<Value, Failure> {
+        self.check_allowed(command)?;
         let host = self.name.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
         let host = host.map_or(self.name.as_str(), |(host, _)| host);
         let answer = admin::get(host, admin.admin_port, command, self.timeout())
@@ -124,6 +133,15 @@ impl Server {
         Failure::Refused { code: UNABLE, why: format!("{}: {why}", self.name) }
     }
 }
+
+/// The four-letter words and the admin server's commands that change nothing. Newer servers may
+/// have others of either kind.
+///
+/// Source: ZooKeeper 3.9, `FourLetterCommands.java` and `Commands.java`.
+const READING: &str = "conf config configuration connections cons dirs dump env envi environment \
+    get_trace_mask gtmk hash icfg initial_configuration is_read_only isro last_snapshot lead leader \
+    lsnp mntr monitor observers obsr ruok server_stats srvr stat stats sysp system_properties \
+    voting_view watch_summary watches watches_by_path wchc wchp wchs zabstate";
 
 /// Asks all servers at the same time, and returns the answers in the order of the servers.
 pub(crate) fn query_each<T: Send>(

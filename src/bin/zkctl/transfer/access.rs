@@ -18,7 +18,7 @@ pub(super) struct Access {
 
 impl Access {
     pub(super) fn new(ensemble: &Ensemble) -> Self {
-        let digests = Vec::new();
+        let digests = ensemble.connection.digest_ids();
         Self { client: ensemble.client.clone(), digests, identities: None }
     }
 

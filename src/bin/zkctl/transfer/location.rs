@@ -6,7 +6,6 @@ use super::ensemble::{Ensemble, Subtree};
 use super::file::Export;
 use super::tree_target::TreeTarget;
 use super::{Source, Target};
-use crate::connection::ConnectionArgs;
 use crate::context::{Context, absolute_path, split_servers};
 use crate::failure::Failure;
 
@@ -91,14 +90,9 @@ impl Location {
             }
             Self::Servers(text) => {
                 let (servers, path) = split_servers(text);
-                let connect = Some(servers.to_owned());
-                (ConnectionArgs { connect, ..context.connection.clone() }, path)
+                (context.connection.at(servers), path)
             }
-            Self::Profile { name, path } => {
-                let profile =
-                    ConnectionArgs { profile: Some(name.clone()), ..ConnectionArgs::default() };
-                (profile.with_profile()?, path.as_str())
-            }
+            Self::Profile { name, path } => (context.connection.of_profile(name)?, path.as_str()),
         };
         let client = connection.builder(connection.servers())?.connect()?;
         context.signals.close_at_exit(&client);

@@ -1,0 +1,78 @@
+//! The lines of `--auth-file` and of `$ZKCTL_AUTH`.
+
+use std::sync::OnceLock;
+
+use zookeeper_blocking::{Acl, ClientBuilder, Permissions, Sasl, Secret};
+
+use crate::failure::Failure;
+
+/// The schemes that mean the same for all servers. A server's plugins may add others.
+const SCHEMES: [&str; 5] = ["digest", "sasl", "x509", "ip", "ensemble"];
+
+static DOUBT: OnceLock<String> = OnceLock::new();
+
+/// Returns the likely cause if a server has refused the login: a line with an unusual scheme.
+pub(crate) fn doubt() -> Option<&'static str> {
+    DOUBT.get().map(String::as_str)
+}
+
+/// Adds the credentials of each line. Messages name the `source`, and quote nothing.
+pub(super) fn add(
+    mut builder: ClientBuilder,
+    source: &str,
+    text: &str,
+) -> Result<ClientBuilder, Failure> {
+    let lines = (1..).zip(text.lines().map(str::trim));
+    for (number, line) in lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
+        let malformed = || {
+            Failure::usage(format!(
+                "{source}: line {number}: credentials must be sasl:USER:PASSWORD, kerberos, or \
+                 SCHEME:CREDENTIALS such as digest:USER:PASSWORD; for a keytab, use --jaas"
+            ))
+        };
+        if line.eq_ignore_ascii_case("kerberos") {
+            builder = builder.sasl(Sasl::kerberos());
+            continue;
+        }
+        let (scheme, credential) = split(line).ok_or_else(malformed)?;
+        if !SCHEMES.contains(&scheme) {
+            DOUBT.get_or_init(|| {
+                format!(
+                    "{source}: line {number} begins with a scheme that the server may not have; \
+                     for a password, write digest:USER:PASSWORD or sasl:USER:PASSWORD"
+                )
+            });
+        }
+        builder = if scheme == "sasl" {
+            let (user, password) = credential.split_once(':').ok_or_else(malformed)?;
+            builder.sasl(Sasl::digest(user, Secret::from(password)))
+        } else {
+            builder.auth(scheme, credential)
+        };
+    }
+    Ok(builder)
+}
+
+/// Returns the ids by which ACLs name the `digest` credentials of the lines.
+pub(super) fn digest_ids(text: &str) -> Vec<String> {
+    let digests = text
+        .lines()
+        .filter_map(|line| split(line.trim()))
+        .filter(|(scheme, _)| *scheme == "digest");
+    let id = |(user, password)| Acl::digest(user, password, Permissions::ALL).id.to_string();
+    digests.filter_map(|(_, credential)| credential.split_once(':')).map(id).collect()
+}
+
+/// Splits `SCHEME:CREDENTIALS`, or `[addauth] SCHEME CREDENTIALS` as in zkCli.sh.
+fn split(line: &str) -> Option<(&str, &str)> {
+    let command = line.strip_prefix("addauth").filter(|rest| rest.starts_with(char::is_whitespace));
+    let line = command.map_or(line, str::trim_start);
+    let (scheme, rest) = line.split_at(line.find(|c: char| c == ':' || c.is_whitespace())?);
+    let known = SCHEMES.into_iter().find(|known| known.eq_ignore_ascii_case(scheme));
+    let credential = match rest.strip_prefix(':') {
+        Some(credential) => credential,
+        None if known.is_some() || command.is_some() => rest.trim_start(),
+        None => return None,
+    };
+    (!scheme.eq_ignore_ascii_case("kerberos")).then(|| (known.unwrap_or(scheme), credential))
+}
