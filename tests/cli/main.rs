@@ -4,6 +4,7 @@
 mod access;
 mod barriers_and_counters;
 mod copies;
+mod directories;
 mod elections;
 mod help;
 mod interactive;
@@ -12,6 +13,7 @@ mod lines;
 mod lock_faults;
 mod locks;
 mod members;
+mod moves;
 mod nodes;
 mod operations;
 mod private_nodes;

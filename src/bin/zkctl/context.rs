@@ -151,6 +151,11 @@ impl Context {
         Ok(())
     }
 
+    /// Whether a failure was [reported](Self::report).
+    pub(crate) fn has_reported(&self) -> bool {
+        self.reported.get().is_some()
+    }
+
     /// Prints a message to stderr, after the output so far.
     pub(crate) fn note(&self, message: impl Display) -> Result<(), Failure> {
         self.output.flush()?;

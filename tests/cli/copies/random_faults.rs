@@ -36,6 +36,15 @@ const FAULTS: [Fault; 6] = [
 
 #[test]
 fn fault_never_removes_or_opens_a_node_and_a_second_run_is_exact() {
+    for_each_case(|case, dice, round| case.run(dice, round));
+}
+
+#[test]
+fn round_trip_through_a_directory_is_exact_after_faults() {
+    for_each_case(|case, dice, round| case.run_through_directory(dice, round));
+}
+
+fn for_each_case(run: fn(&Case<'_>, &mut Rng, usize)) {
     let rounds = std::env::var("ZK_TEST_COPIES").map_or(12, |text| text.parse().expect("a number"));
     // Of its own, so that it is known when it has read all requests of a killed process.
     let server = Server::start();
@@ -44,7 +53,7 @@ fn fault_never_removes_or_opens_a_node_and_a_second_run_is_exact() {
     let mut dice = world::dice();
     for (round, fault) in (0..rounds).zip(FAULTS.into_iter().cycle()) {
         let case = Case { server: &server, terminal: &terminal, client: &client, fault };
-        case.run(&mut dice.fork(), round);
+        run(&case, &mut dice.fork(), round);
     }
 }
 
@@ -104,6 +113,32 @@ impl Case<'_> {
         }
         assert_eq!(copy, expected);
         assert_eq!(Tree::read(self.client, &from), source);
+    }
+
+    /// The directory has a stale tree at first.
+    fn run_through_directory(&self, dice: &mut Rng, round: usize) {
+        let [from, stale, to] = ["from", "stale", "to"].map(|name| format!("/{name}-{round}"));
+        let directory = format!("@$TMP/{round}/");
+        let mut source = Tree::random(dice, Acls::Owned);
+        source.write(self.client, &from);
+        source.stale(dice, Acls::Owned).write(self.client, &stale);
+        self.succeeds(&format!("zkctl cp -r {stale} {directory}"));
+        // A directory has no null data.
+        for node in source.0.values_mut() {
+            node.data.get_or_insert_default();
+        }
+
+        let download = format!("zkctl mirror -y {from} {directory}");
+        if !self.with_fault(dice, &download) {
+            self.succeeds(&download);
+        }
+        let upload = format!("zkctl mirror -y {directory} {to}");
+        let has_succeeded = self.with_fault(dice, &upload);
+        self.check_acls(&source, &Tree::default(), &Tree::read(self.client, &to));
+        if !has_succeeded {
+            self.succeeds(&upload);
+        }
+        assert_eq!(Tree::read(self.client, &to), source);
     }
 
     /// Each node has the ACL of the source, or still its old ACL and its old data.

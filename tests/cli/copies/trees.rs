@@ -32,7 +32,7 @@ pub(crate) enum Acls {
 
 /// Names that sort before a slash, that mean something to shells, JSON or file systems, or that
 /// differ only in case or in the form of an accent.
-const NAMES: [&str; 26] = [
+const NAMES: [&str; 29] = [
     "a",
     "A",
     "a b",
@@ -58,6 +58,9 @@ const NAMES: [&str; 26] = [
     "\u{65e5}\u{672c}",
     "\u{2028}",
     "zookeeper",
+    ".git",
+    "zknode.acl",
+    "%zknode.acl",
     "item-0000000001",
 ];
 
@@ -135,7 +138,7 @@ impl Tree {
             .0
             .iter()
             .map(|(path, node)| op::SetAcl::new(format!("{root}{path}"), node.acl.clone()));
-        client.submit_all(acls).expect("sent").for_each(|set| drop(set.expect("an ACL")));
+        client.submit_all(acls).expect("sent").for_each(|set| _ = set.expect("an ACL"));
     }
 
     /// Reads the subtree at `root`. It is empty if there is none.

@@ -6,7 +6,7 @@ use crate::transfer::{
     CopyArgs, Different, Location, Other, Rules, Selection, SelectionArgs, copy,
 };
 
-/// Copy a node or a subtree, also from one ensemble to another
+/// Copy a node or a subtree, also between ensembles, or to and from a directory
 ///
 /// FROM and TO are /PATH, zk://SERVERS/PATH, or PROFILE:/PATH with the servers and credentials of a
 /// profile; FROM may also be the @FILE of an export. TO is the path of the copy itself, not of its
@@ -19,12 +19,21 @@ use crate::transfer::{
 /// If a node's ACL does not let you write its children, it also grants everything to this machine's
 /// address until they are written. That ends after a failure or a signal too; after kill -9, or
 /// without a connection, it ends when the command is run again.
+///
+/// Either side may be a local @DIRECTORY; end a new one with a slash: `zkctl cp -r /configs/web
+/// @web/`. A file is a node, and a directory is a node with children. A directory's own data is in
+/// its file zknode.data, as with Solr; without that file, an existing node keeps its data. Its ACL is
+/// in zknode.acl, which also holds below it, and a counter that needs saving is in zknode.counter.
+/// Until a copy is whole, the directory has a file zknode.incomplete. Git's .git is neither copied nor
+/// deleted. Nodes with one of these names get a % in front. A symbolic link is read only if it leads
+/// to a file in the directory, and never written. Null data becomes empty data. A file may have up to
+/// 64 MiB, though servers take only 1 MiB by default.
 #[derive(Args, Debug)]
 pub(crate) struct Cp {
-    /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH or @FILE
+    /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY
     from: Location,
 
-    /// The copy: /PATH, zk://SERVERS/PATH or PROFILE:/PATH
+    /// The copy: /PATH, zk://SERVERS/PATH, PROFILE:/PATH or @DIRECTORY/
     to: Location,
 
     /// Copy everything below it too
@@ -46,8 +55,7 @@ impl Cp {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let different = if self.force { Different::Overwrite } else { Different::Fail };
         let rules = Rules { different, other: Other::Keep, args: self.args };
-        self.from.check_apart(&self.to, context)?;
-        let (source, mut target) = (self.from.source(context)?, self.to.target(context)?);
+        let (source, mut target) = Location::sides(context, &self.from, &self.to)?;
         copy(context, &*source, &mut *target, Selection::new(self.selection, self.recursive), rules)
     }
 }

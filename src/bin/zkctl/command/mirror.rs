@@ -13,20 +13,22 @@ use crate::transfer::{
 /// a terminal, it then needs --yes.
 ///
 /// Ephemeral nodes, excluded nodes, and nodes that cannot be read on either side stay as they are,
-/// and so do their parents. Nothing is deleted by an export that is incomplete.
+/// and so do their parents. Nothing is deleted by an export or a directory that is incomplete,
+/// nor by an empty directory.
 #[derive(Args, Debug)]
 pub(crate) struct Mirror {
-    /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH or @FILE
+    /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY
     from: Location,
 
-    /// The copy: /PATH, zk://SERVERS/PATH or PROFILE:/PATH
+    /// The copy: /PATH, zk://SERVERS/PATH, PROFILE:/PATH or @DIRECTORY/
     to: Location,
 
     /// Overwrite and delete nodes without a question
     #[arg(short, long)]
     yes: bool,
 
-    /// Delete nodes even if FROM is an export that is incomplete or was edited
+    /// Delete nodes even if FROM is an export that is incomplete or was edited, or a directory that
+    /// is incomplete or empty
     #[arg(long)]
     allow_incomplete: bool,
 
@@ -41,8 +43,7 @@ impl Mirror {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let other = Other::Delete { ask: !self.yes, if_incomplete: self.allow_incomplete };
         let rules = Rules { different: Different::Overwrite, other, args: self.args };
-        self.from.check_apart(&self.to, context)?;
-        let (source, mut target) = (self.from.source(context)?, self.to.target(context)?);
+        let (source, mut target) = Location::sides(context, &self.from, &self.to)?;
         copy(context, &*source, &mut *target, Selection::new(self.selection, true), rules)
     }
 }

@@ -25,6 +25,7 @@ mod lock;
 mod ls;
 mod man;
 mod mirror;
+mod mv;
 mod owner;
 mod party;
 mod queue;
@@ -100,6 +101,7 @@ commands! {
     Ls(ls),
     Man(man),
     Mirror(mirror),
+    Mv(mv),
     Owner(owner),
     Party(party),
     Queue(queue),
@@ -182,6 +184,7 @@ Subtrees:
   cp       copy, also to other servers    mirror   make a subtree like another
   export   write a subtree to a file      import   create the nodes of an export
   diff     how two subtrees differ        quota    how large a subtree may be
+  mv       move or rename a subtree
 
 Scripts:
   batch    many commands in one session   txn      all of several writes or none

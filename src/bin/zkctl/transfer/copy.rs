@@ -25,7 +25,7 @@ pub(crate) struct Rules {
 pub(crate) struct CopyArgs {
     /// Only print what would be done
     #[arg(short = 'n', long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
 
     /// Advance the sequence counters by at most this many steps in all. A step creates and deletes
     /// a child. Counters that need more are named, and stay as they are

@@ -1,21 +1,31 @@
-//! Where a subtree is: on this ensemble, on another one, or in a file.
+//! Where a subtree is: on this ensemble, on another one, in a file or in a directory.
 
 use std::str::FromStr;
 
+use super::directory::{Directory, DirectoryTarget};
 use super::ensemble::{Ensemble, Subtree};
 use super::file::Export;
+use super::overlap::overlap;
 use super::tree_target::TreeTarget;
 use super::{Source, Target};
 use crate::context::{Context, absolute_path, split_servers};
 use crate::failure::Failure;
+use crate::text_file;
 
-/// `/path`, `zk://servers/path`, `host:port/path`, `profile:/path` or `@file`.
+/// `/path`, `zk://servers/path`, `host:port/path`, `profile:/path`, `@file` or `@directory/`.
 #[derive(Clone, Debug)]
 pub(crate) enum Location {
     Here(String),
     Servers(String),
-    Profile { name: String, path: String },
+    Profile {
+        name: String,
+        path: String,
+    },
     File(String),
+    Directory(String),
+    /// A relative path that looks like a directory or a profile. It is a node only on a line of a
+    /// script or of the shell, where relative paths are common.
+    Unclear(String),
 }
 
 impl FromStr for Location {
@@ -27,6 +37,9 @@ impl FromStr for Location {
         }
         let profile = text.split_once(":/").filter(|(name, _)| !name.contains('/'));
         Ok(match (text.strip_prefix('@'), profile) {
+            (Some(name), _) if name.ends_with('/') || text_file::expand(name).is_dir() => {
+                Self::Directory(name.to_owned())
+            }
             (Some(file), _) => Self::File(file.to_owned()),
             _ if text == "-" => Self::File(text.to_owned()),
             (None, Some(("zk" | "zks", _))) => Self::Servers(text.to_owned()),
@@ -34,6 +47,7 @@ impl FromStr for Location {
                 Self::Profile { name: name.to_owned(), path: format!("/{path}") }
             }
             (None, None) if names_servers(text) => Self::Servers(text.to_owned()),
+            (None, None) if other_meaning(text).is_some() => Self::Unclear(text.to_owned()),
             (None, None) => Self::Here(text.to_owned()),
         })
     }
@@ -49,43 +63,97 @@ fn names_servers(text: &str) -> bool {
     hosts.peek().is_some() && hosts.all(port)
 }
 
+/// Returns what else a relative path may mean, and how that is written.
+fn other_meaning(text: &str) -> Option<String> {
+    let (first, rest) = text.split_once('/').unwrap_or((text, ""));
+    match (first, text.split_once(':')) {
+        // The way to write a node that looks like servers.
+        (".", _) if names_servers(rest) => None,
+        ("." | ".." | "~", _) => {
+            Some(format!("@{}/ for the directory", text.trim_end_matches('/')))
+        }
+        (_, Some((name, path))) if first.contains(':') => {
+            Some(format!("{name}:/{path} for the profile"))
+        }
+        _ => None,
+    }
+}
+
+/// The source and the target of a copy.
+type Sides = (Box<dyn Source>, Box<dyn Target>);
+
 impl Location {
     /// Opens the subtree for reading.
     pub(crate) fn source(&self, context: &Context) -> Result<Box<dyn Source>, Failure> {
-        if let Self::File(name) = self {
-            return Ok(Box::new(Export::open(context, name)?));
-        }
-        let (ensemble, root) = self.open(context)?;
-        Ok(Box::new(Subtree { ensemble, root }))
+        Ok(match self {
+            Self::File(name) => Box::new(Export::open(context, name)?),
+            Self::Directory(name) => Box::new(Directory::new(name)),
+            _ => Box::new(self.subtree(context)?),
+        })
     }
 
     /// Opens the subtree for writing. Nothing is written yet.
     pub(crate) fn target(&self, context: &Context) -> Result<Box<dyn Target>, Failure> {
-        let (ensemble, root) = self.open(context)?;
-        Ok(Box::new(TreeTarget::new(Subtree { ensemble, root })))
+        Ok(match self {
+            Self::Directory(name) => Box::new(DirectoryTarget::new(Directory::new(name))),
+            _ => Box::new(TreeTarget::new(self.subtree(context)?)),
+        })
     }
 
-    /// A subtree that contains its own copy would grow while it is copied.
-    pub(crate) fn check_apart(&self, other: &Self, context: &Context) -> Result<(), Failure> {
-        let (Self::Here(one), Self::Here(other)) = (self, other) else { return Ok(()) };
-        let [one, other] =
-            [one, other].map(|path| context.path(path).trim_end_matches('/').to_owned() + "/");
-        match one.starts_with(&other) || other.starts_with(&one) {
-            true => Err(Failure::usage("one of the subtrees contains the other")),
-            false => Ok(()),
+    /// Opens both sides of a copy. Fails if one contains the other, since the copy would change
+    /// its own source.
+    pub(crate) fn sides(context: &Context, from: &Self, to: &Self) -> Result<Sides, Failure> {
+        match (from, to) {
+            (Self::File(one) | Self::Directory(one), Self::Directory(other)) => {
+                let [one, other] = [one, other].map(|name| Directory::new(name).real_path());
+                let (one, other) = (one?, other?);
+                let is_stdin = matches!(from, Self::File(name) if name == "-");
+                if !is_stdin && (one.starts_with(&other) || other.starts_with(&one)) {
+                    return Err(Failure::usage(OVERLAP));
+                }
+            }
+            (Self::File(_) | Self::Directory(_), _) | (_, Self::Directory(_)) => {}
+            _ => {
+                let (from, to) = Self::subtrees(context, from, to)?;
+                return Ok((Box::new(from), Box::new(TreeTarget::new(to))));
+            }
         }
+        Ok((from.source(context)?, to.target(context)?))
     }
 
-    /// Connects to the ensemble, and returns the path there.
-    pub(crate) fn open(&self, context: &Context) -> Result<(Ensemble, String), Failure> {
+    /// The same for two subtrees of ensembles.
+    pub(super) fn subtrees(
+        context: &Context,
+        from: &Self,
+        to: &Self,
+    ) -> Result<(Subtree, Subtree), Failure> {
+        let (from, to) = (from.subtree(context)?, to.subtree(context)?);
+        if overlap(context, &from, &to)? { Err(Failure::usage(OVERLAP)) } else { Ok((from, to)) }
+    }
+
+    /// Connects to the ensemble.
+    fn subtree(&self, context: &Context) -> Result<Subtree, Failure> {
         let (connection, path) = match self {
-            Self::Here(path) => {
+            Self::Unclear(text) if !context.is_line => {
+                let (other, node) = (other_meaning(text).unwrap_or_default(), context.path(text));
+                return Err(Failure::usage(format!(
+                    "{text}: write {other}, or {node} for the node"
+                )));
+            }
+            Self::Here(path) | Self::Unclear(path) => {
                 let (client, connection) = (context.client()?.clone(), context.connection.clone());
-                return Ok((Ensemble { client, connection }, context.path(path)));
+                return Ok(Subtree {
+                    ensemble: Ensemble { client, connection },
+                    root: context.path(path),
+                });
+            }
+            Self::Directory(name) => {
+                let why = "only cp, mirror and diff take a directory";
+                return Err(Failure::usage(format!("@{name}: {why}")));
             }
             Self::File(name) => {
                 return Err(Failure::usage(format!(
-                    "@{name}: a file cannot be written like this; see `zkctl export`"
+                    "@{name}: a file cannot be written like this; see `zkctl export`, or write @{name}/ for a new directory"
                 )));
             }
             Self::Servers(text) => {
@@ -96,9 +164,11 @@ impl Location {
         };
         let client = connection.builder(connection.servers())?.connect()?;
         context.signals.close_at_exit(&client);
-        Ok((Ensemble { client, connection }, absolute_path("", path)))
+        Ok(Subtree { ensemble: Ensemble { client, connection }, root: absolute_path("", path) })
     }
 }
+
+const OVERLAP: &str = "one of the subtrees contains the other";
 
 #[cfg(test)]
 mod tests {
@@ -118,6 +188,11 @@ mod tests {
             ("staging:/a", r#"Profile { name: "staging", path: "/a" }"#),
             ("@a.json", r#"File("a.json")"#),
             ("-", r#"File("-")"#),
+            ("@new/", r#"Directory("new/")"#),
+            ("@.", r#"Directory(".")"#),
+            ("./a", r#"Unclear("./a")"#),
+            ("staging:a/b", r#"Unclear("staging:a/b")"#),
+            ("a/b:c", r#"Here("a/b:c")"#),
         ] {
             assert_eq!(format!("{:?}", text.parse::<Location>().expect("any text")), expected);
         }

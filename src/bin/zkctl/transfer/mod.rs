@@ -1,4 +1,4 @@
-//! Transfers of subtrees: `export`, `import`, `cp`, `mirror` and `diff`.
+//! Transfers of subtrees: `export`, `import`, `cp`, `mirror`, `diff` and `mv`.
 //!
 //! ```text
 //! source ─► selection ─┬─► lines of an export
@@ -15,12 +15,15 @@ mod compare;
 mod copy;
 mod counters;
 mod difference;
+mod directory;
 mod ensemble;
 mod export;
 mod file;
 mod file_check;
 mod line;
 mod location;
+mod moves;
+mod overlap;
 mod record;
 mod retry;
 mod selection;
@@ -37,6 +40,7 @@ pub(crate) use copy::{CopyArgs, Different, Other, Rules, copy};
 pub(crate) use difference::print;
 pub(crate) use export::export;
 pub(crate) use location::Location;
+pub(crate) use moves::move_subtree;
 pub(crate) use record::{Entry, Record, Why, place};
 pub(crate) use selection::{Selection, SelectionArgs};
 pub(crate) use sides::{Entries, Scope, Source, Target};

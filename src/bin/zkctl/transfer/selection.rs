@@ -14,7 +14,7 @@ use crate::failure::Failure;
 use crate::glob::Glob;
 use crate::output::counted;
 
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 pub(crate) struct SelectionArgs {
     /// Leave out these nodes and all below them: a name such as 'lock-*' at any depth, or a path
     /// such as 'web/tmp' from the root of the subtree, or a whole path. May be repeated

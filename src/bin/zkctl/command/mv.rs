@@ -1,0 +1,36 @@
+use clap::Args;
+
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::transfer::{CopyArgs, Location, move_subtree};
+
+/// Move or rename a node with everything below it
+///
+/// TO is the new path itself, not that of its parent. Missing parents are created. Data, ACLs and
+/// the counters of sequential nodes are kept, but versions and times start anew. A subtree with an
+/// ephemeral or unreadable node is not moved.
+///
+/// From /PATH to /PATH, a move of up to about 900 KiB is one transaction: it happens whole or not
+/// at all. Any other move copies first, and then deletes the nodes if they have not changed. The
+/// last line says which it was. If such a move is interrupted, -f continues it.
+#[derive(Args, Debug)]
+pub(crate) struct Mv {
+    /// The old path: /PATH, zk://SERVERS/PATH or PROFILE:/PATH
+    from: Location,
+
+    /// The new path, in one of the same forms
+    to: Location,
+
+    /// If TO exists, merge the subtrees, and overwrite nodes that differ
+    #[arg(short, long)]
+    force: bool,
+
+    #[command(flatten)]
+    args: CopyArgs,
+}
+
+impl Mv {
+    pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        move_subtree(context, [&self.from, &self.to], self.force, self.args)
+    }
+}

@@ -1,0 +1,152 @@
+//! Moves a subtree: in one transaction if it fits, or else by a copy that is followed by deletions.
+
+use zookeeper_blocking::{Client, Stat, Transaction, Version, op, path};
+
+use super::ensemble::Subtree;
+use super::tree_target::TreeTarget;
+use super::{CopyArgs, Different, Entry, Location, Other, Rules, Selection, SelectionArgs};
+use super::{Source, Why, copy, place};
+use crate::context::Context;
+use crate::existence::is_private;
+use crate::failure::{EXISTS, Failure};
+use crate::output::counted;
+
+/// A request may have 1 MiB. The rest is for what the estimate lacks.
+const MAX_TRANSACTION: usize = 900 << 10;
+/// An operation's bytes beside its path, data and ACL.
+const OPERATION: usize = 32;
+
+/// Moves `from` to `to`, which may exist only with `force`.
+pub(crate) fn move_subtree(
+    context: &Context,
+    [from, to]: [&Location; 2],
+    force: bool,
+    args: CopyArgs,
+) -> Result<(), Failure> {
+    let is_one_client = matches!((from, to), (Location::Here(_), Location::Here(_)));
+    let (from, to) = Location::subtrees(context, from, to)?;
+    if from.root == "/" {
+        return Err(Failure::usage("the root cannot be moved"));
+    }
+    let client = from.ensemble.client.clone();
+    let nodes = list(&from)?;
+    let is_taken = exists(&to.ensemble.client, &to.root)?;
+    if is_taken && !force {
+        let why = format!("{}: the node exists already (-f merges the subtrees)", to.root);
+        return Err(Failure::Refused { code: EXISTS, why });
+    }
+    let count = counted(nodes.len(), "node");
+    if is_one_client && !is_taken && !args.dry_run {
+        if let Some(transaction) = transaction(context, &from, &to.root, &nodes)? {
+            from.note_losses(context)?;
+            client.call(transaction)?;
+            return context.note(format_args!("{}: {count} moved in one transaction", from.root));
+        }
+    }
+
+    if from.ensemble.connection.forbids_writes() && !args.dry_run {
+        return Err(Failure::usage(format!("{}: writes are forbidden there", from.root)));
+    }
+    let rules = Rules { different: Different::Overwrite, other: Other::Keep, args };
+    copy(context, &from, &mut TreeTarget::new(to), everything(), rules)?;
+    if args.dry_run {
+        return context.note(format_args!("{}: {count} to delete", from.root));
+    }
+    let stays = |why: &str| {
+        Failure::usage(format!("{}: not deleted, since {why}; mv -f continues", from.root))
+    };
+    if context.has_reported() {
+        return context.report(&stays("the copy is incomplete"));
+    }
+    if list(&from)? != nodes {
+        return Err(stays("it has changed during the copy"));
+    }
+    for nodes in nodes.rchunks(1000) {
+        let deleted = client.write_many(nodes.iter().rev().map(deletion));
+        if let Some(error) = deleted.into_iter().find_map(Result::err) {
+            context.report(&error.into())?;
+            return context
+                .note(format_args!("{}: copied, but not all of it is deleted", from.root));
+        }
+    }
+    context
+        .note(format_args!("{}: {count} deleted after the copy, not in one transaction", from.root))
+}
+
+fn everything() -> Selection {
+    Selection::new(SelectionArgs::default(), true)
+}
+
+/// Returns the nodes, parents first. Fails if one of them cannot be moved.
+fn list(subtree: &Subtree) -> Result<Vec<(String, Stat)>, Failure> {
+    let nodes = subtree.ensemble.client.walk(&subtree.root).into_iter();
+    let movable = |(path, _, stat): (String, Vec<u8>, Stat)| match stat.is_ephemeral() {
+        true => Err(ephemeral(&path)),
+        false => Ok((path, stat)),
+    };
+    nodes.map(|node| movable(node?)).collect()
+}
+
+fn ephemeral(path: &str) -> Failure {
+    Failure::usage(format!("{path}: an ephemeral node cannot be moved; nothing is deleted"))
+}
+
+/// Deletes a node only if its data has not changed.
+fn deletion((path, stat): &(String, Stat)) -> op::Delete<'static> {
+    op::Delete::new(path.clone()).version(stat.version)
+}
+
+fn exists(client: &Client, path: &str) -> Result<bool, Failure> {
+    match client.exists(path) {
+        Err(error) if is_private(&error) => Ok(true),
+        stat => Ok(stat?.is_some()),
+    }
+}
+
+/// Returns the whole move, or `None` if it is too large.
+fn transaction(
+    context: &Context,
+    from: &Subtree,
+    to: &str,
+    nodes: &[(String, Stat)],
+) -> Result<Option<Transaction<'static>>, Failure> {
+    let client = &from.ensemble.client;
+    let size = |path: &str| client.chroot().len() + path.len() + OPERATION;
+    let mut bytes: usize = nodes.iter().map(|(path, _)| size(path)).sum();
+    let mut all = Transaction::new();
+    let parents: Vec<_> = std::iter::successors(path::parent(to), |at| path::parent(at)).collect();
+    for parent in parents.into_iter().rev() {
+        if !exists(client, parent)? {
+            all = all.create(parent.to_owned(), "");
+        }
+    }
+    let child = format!("zkctl-{:08x}", fastrand::u32(..));
+    let mut listed = nodes.iter();
+    for entry in from.read(context, everything().scope)? {
+        let record = match entry? {
+            Entry::Node(record) => record,
+            Entry::LeftOut { why: Why::Unreadable(failure), .. } => return Err(failure),
+            Entry::LeftOut { path, .. } => return Err(ephemeral(&place(&from.root, &path))),
+        };
+        let old = place(&from.root, &record.path);
+        let Some((_, stat)) = listed.next().filter(|(path, _)| *path == old) else {
+            return Err(Failure::usage(format!(
+                "{old}: the subtree is changing; nothing is moved"
+            )));
+        };
+        // Each child that was ever created has advanced the counter.
+        let steps = record.counter.saturating_sub(stat.num_children.unsigned_abs()) as usize;
+        let new = place(to, &record.path);
+        let step = path::join(&new, &child);
+        let acl: usize = record.acl.iter().map(|acl| acl.scheme.len() + acl.id.len() + 12).sum();
+        bytes += size(&new) + record.bytes().len() + acl;
+        bytes = bytes.saturating_add(steps.saturating_mul(2 * size(&step) + OPERATION));
+        if bytes > MAX_TRANSACTION {
+            return Ok(None);
+        }
+        all = (0..steps).fold(all.op(record.create(to)), |all, _| {
+            all.create(step.clone(), "").delete(step.clone(), Version::Any)
+        });
+    }
+    Ok(Some(nodes.iter().rev().map(deletion).fold(all, Transaction::op)))
+}

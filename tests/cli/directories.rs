@@ -1,0 +1,144 @@
+//! A local directory as a side of `cp`, `mirror` and `diff`.
+
+use crate::terminal::Terminal;
+
+#[test]
+fn tree_survives_the_round_trip() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; zkctl set -c /a/conf/x.xml '<x/>'; zkctl set /a/conf both; zkctl set -c /a/empty ''
+        $ cd $TMP; for name in .git zknode.data %zknode.data 'a b%20'; do zkctl set -c "/a/$name" "$name"; done
+        $ cd $TMP; zkctl set -c /a/queue ''; zkctl rm $(zkctl create -s /a/queue/item-); zkctl acl set /a/conf world:anyone:cra
+        $ cd $TMP; zkctl cp -r /a @out/
+        zkctl: out: 9 created, 0 changed, 0 deleted
+        $ cd $TMP/out; find . -type f | sort | while read f; do echo "$f: $(cat "$f")"; done
+        ./%%zknode.data: %zknode.data
+        ./%.git: .git
+        ./%zknode.data: zknode.data
+        ./a b%20: a b%20
+        ./conf/x.xml/zknode.acl: world:anyone:cdrwa
+        ./conf/x.xml/zknode.data: <x/>
+        ./conf/zknode.acl: world:anyone:cra
+        ./conf/zknode.data: both
+        ./empty: 
+        ./queue/zknode.counter: 1
+        $ cd $TMP; zkctl diff /a @out && zkctl cp -r @out /b && zkctl diff /a /b
+        zkctl: /b: 9 created, 0 changed, 0 deleted, 1 sequence counter advanced
+        $ zkctl create -s /b/queue/item-
+        /b/queue/item-0000000001
+        $ cd $TMP; zkctl mirror /a @out
+        zkctl: out: 0 created, 0 changed, 0 deleted
+        "#,
+    );
+}
+
+#[test]
+fn mirror_turns_files_into_directories_and_back_and_spares_git() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir -p repo/{.git,old/.git,was-parent}; touch repo/.git/config repo/gone repo/was-parent/child; echo -n 1 >repo/leaf
+        $ zkctl set -c /a/leaf/child 2; zkctl set /a/leaf 1; zkctl set -c /a/was-parent 3
+        $ cd $TMP; zkctl mirror /a @repo </dev/null
+        zkctl: this would overwrite 1 node and delete 2 nodes of repo; add --yes to do it
+        [2]
+        $ cd $TMP; zkctl mirror -y /a @repo; find repo -mindepth 1 -printf '%P %y\n' | sort
+        zkctl: repo: 1 created, 1 changed, 2 deleted
+        .git d
+        .git/config f
+        leaf d
+        leaf/child f
+        leaf/zknode.data f
+        old d
+        old/.git d
+        was-parent f
+        $ cd $TMP; cat repo/leaf/zknode.data repo/leaf/child repo/was-parent
+        123
+        $ cd $TMP; zkctl diff /a @repo
+        + /a/old
+        [1]
+        "#,
+    );
+}
+
+#[test]
+fn new_acl_of_a_directory_opens_nothing_below_it() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir out; echo world:anyone:r >out/zknode.acl; touch out/both out/only-here
+        $ cd $TMP; zkctl set -c /a/both ''; zkctl cp -rf /a @out 2>/dev/null; find out -type f | sort
+        out/both
+        out/only-here/zknode.acl
+        $ cat $TMP/out/only-here/zknode.acl
+        world:anyone:r
+        "#,
+    );
+}
+
+#[test]
+fn no_link_leads_out_of_the_directory() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir in outside; echo -n secret >outside/file; echo -n plain >in/plain; mkfifo in/pipe
+        $ cd $TMP; ln -s ../outside/file in/file; ln -s ../outside in/folder; ln -s plain in/same
+        $ cd $TMP; zkctl set -c /a/file/kept x; zkctl mirror -y @in /a
+        zkctl: in/file: the symbolic link leads to no file in the directory
+        zkctl: in/folder: the symbolic link leads to no file in the directory
+        zkctl: in/pipe: this is neither a regular file nor a directory
+        zkctl: /a: 2 created, 0 changed, 0 deleted
+        [2]
+        $ zkctl get /a/file/kept; zkctl get /a/same
+        xplain
+        $ cd $TMP; zkctl set -c /b/folder/file new; zkctl set -c /b/file new; zkctl mirror -y /b @in 2>&1 | grep -c 'symbolic link'
+        3
+        $ cd $TMP; ls outside; cat outside/file
+        file
+        secret
+        $ cd $TMP; ln -s in link; zkctl cp -r @in @link/sub/
+        zkctl: one of the subtrees contains the other
+        [2]
+        "#,
+    );
+}
+
+#[test]
+fn incomplete_directory_deletes_nothing() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl set -c /a/open ''; zkctl set -c /a/secret ''; zkctl acl set /a/secret world:anyone:a; zkctl set -c /b/other ''
+        $ cd $TMP; zkctl cp -r /a @out/ 2>/dev/null; ls out
+        open
+        zknode.counter
+        zknode.incomplete
+        $ cd $TMP; zkctl mirror -y @out /b
+        zkctl: this would delete 1 node of /b by an incomplete source[..]
+        [2]
+        $ cd $TMP; mkdir empty; zkctl mirror -y @empty /b
+        zkctl: this would delete 1 node of /b by an incomplete source[..]
+        [2]
+        $ cd $TMP; zkctl mirror -y @missing/ /b; zkctl ls /b
+        zkctl: missing: No such file or directory[..]
+        other
+        $ cd $TMP; zkctl acl set /a/secret world:anyone:cdrwa; zkctl cp -r /a @out 2>/dev/null; ls out
+        open
+        secret
+        "#,
+    );
+}
+
+#[test]
+fn path_that_may_mean_something_else_is_refused() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl set -c /a ''; zkctl cp /a ./backup
+        zkctl: ./backup: write @./backup/ for the directory, or /backup for the node
+        [2]
+        $ zkctl cp /a prod:app
+        zkctl: prod:app: write prod:/app for the profile, or /prod:app for the node
+        [2]
+        $ zkctl cp a b 2>/dev/null; echo 'cp ./a ./c' | zkctl batch 2>/dev/null; zkctl ls /
+        a
+        b
+        c
+        "#,
+    );
+}

@@ -1,0 +1,94 @@
+//! `mv`, and subtrees that overlap.
+
+use crate::terminal::Terminal;
+
+#[test]
+fn small_move_is_one_transaction() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl set -c /a/q/x 1; zkctl rm $(zkctl create -s /a/q/); zkctl acl set /a/q/x world:anyone:r
+        $ zkctl mv /a /new/b
+        zkctl: /a: 3 nodes moved in one transaction
+        $ for node in /new /new/b /new/b/q/x; do zkctl stat --format '{czxid}' $node; done | uniq | wc -l
+        1
+        $ zkctl ls /; zkctl acl get /new/b/q/x; zkctl create -s /new/b/q/
+        new
+        world:anyone:r
+        /new/b/q/0000000002
+        "#,
+    );
+}
+
+#[test]
+fn large_move_copies_and_then_deletes() {
+    Terminal::new().shows(
+        r#"
+        $ for name in x y; do head -c 600000 /dev/zero | zkctl set -c /a/$name -; done
+        $ zkctl mv -n /a /b >/dev/null
+        zkctl: /b: 3 to create, 0 to change, 0 to delete
+        zkctl: /a: 3 nodes to delete
+        $ zkctl mv /a /b; zkctl ls /; zkctl get /b/y | wc -c
+        zkctl: /b: 3 created, 0 changed, 0 deleted
+        zkctl: /a: 3 nodes deleted after the copy, not in one transaction
+        b
+        600000
+        $ zkctl set -c /c/x other; zkctl mv /c /b
+        zkctl: /b: the node exists already (-f merges the subtrees)
+        [4]
+        $ zkctl mv -f /c /b 2>/dev/null; zkctl ls /; zkctl ls /b; zkctl get /b/x
+        b
+        x
+        y
+        other
+        "#,
+    );
+}
+
+#[test]
+fn move_that_cannot_be_whole_changes_nothing() {
+    let terminal = Terminal::new();
+    let holder = zookeeper_blocking::Client::connect(&terminal.chroot.connect_string()).unwrap();
+    holder.ensure_path("/locks").unwrap();
+    let ephemeral = zookeeper_blocking::CreateMode::Ephemeral;
+    holder.call(zookeeper_blocking::op::Create::new("/locks/held").mode(ephemeral)).unwrap();
+    terminal.shows(
+        r#"
+        $ zkctl mv /locks /b
+        zkctl: /locks/held: an ephemeral node cannot be moved; nothing is deleted
+        [2]
+        $ zkctl set -c /secret/x ''; zkctl acl set /secret/x world:anyone:a; zkctl mv /secret /b
+        zkctl: get_data /secret/x: not authorized[..]
+        [7]
+        $ zkctl set -c /fixed/x ''; zkctl acl set /fixed world:anyone:cra; zkctl mv /fixed /b/c
+        zkctl: delete /fixed/x: [..] not authorized[..]
+        [7]
+        $ zkctl ls /
+        fixed
+        locks
+        secret
+        "#,
+    );
+}
+
+#[test]
+fn overlap_is_noticed_however_the_servers_are_named() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl set -c /p/a/1 ''; zkctl mv /p /p/a/b
+        zkctl: one of the subtrees contains the other
+        [2]
+        $ zkctl mirror -y /p/a "zk://${ZKCTL_CONNECT/127.0.0.1/localhost}/p"
+        zkctl: one of the subtrees contains the other
+        [2]
+        $ mkdir $TMP/zkctl; printf '[profile.same]\nconnect = "%s/p"\n' $ZKCTL_CONNECT >$TMP/zkctl/config.toml
+        $ XDG_CONFIG_HOME=$TMP zkctl mirror -y same:/a /p
+        zkctl: one of the subtrees contains the other
+        [2]
+        $ XDG_CONFIG_HOME=$TMP zkctl mv same:/a /pa 2>/dev/null; zkctl find /
+        /
+        /p
+        /pa
+        /pa/1
+        "#,
+    );
+}
