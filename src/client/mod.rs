@@ -34,6 +34,7 @@ pub(crate) mod scope;
 pub(crate) mod server;
 pub(crate) mod session;
 mod short_path;
+mod system_nodes;
 pub(crate) mod transaction;
 pub(crate) mod watch;
 
@@ -205,6 +206,12 @@ impl Client {
     /// latest reply.
     pub fn last_zxid(&self) -> i64 {
         self.shared().last_zxid()
+    }
+
+    /// Returns the number of requests that wait to be sent or for their replies, which
+    /// [`max_in_flight`](crate::ClientBuilder::max_in_flight) limits.
+    pub fn in_flight(&self) -> usize {
+        self.shared().in_flight_limit.inside()
     }
 
     /// Returns the number of watches that are set.

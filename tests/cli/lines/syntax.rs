@@ -45,6 +45,9 @@ fn script_goes_on_after_a_refused_line_but_not_inside_a_quote() {
         zkctl: line 3: the following required arguments were not provided: <PATH>
         zkctl: line 4: a quote has no end
         [2]
+        $ printf '\033[32mls /\n' | zkctl batch
+        zkctl: line 1: unrecognized subcommand '\u{1b}[32mls'
+        [2]
         $ printf 'get /a\nget /a\n' | zkctl shell
         1
         1
@@ -97,6 +100,17 @@ fn line_cannot_read_the_stdin_of_its_script() {
         [2]
         $ printf 'set / -\nget /\n' >$TMP/script; echo data | zkctl batch $TMP/script
         data
+        ",
+    );
+}
+
+#[test]
+fn command_of_a_line_does_not_read_the_rest_of_the_script() {
+    Terminal::new().shows(
+        r"
+        $ for line in 'lock /l -- cat' 'env / -- cat'; do { echo $line; yes '#' | head -100000; echo version; } | zkctl batch | head -3; done
+        zkctl [..]
+        zkctl [..]
         ",
     );
 }
