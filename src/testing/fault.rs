@@ -6,6 +6,9 @@ use std::time::Duration;
 use crate::proto::code::Code;
 use crate::proto::opcode::OpCode;
 
+/// The path of the requests that this crate's client sends by itself.
+const OWN_PATH: &str = "/zookeeper";
+
 /// A direction of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Direction {
@@ -34,8 +37,8 @@ pub enum Fault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Operation {
-    /// Any request but those with which a client keeps its session: pings, `Sync`, `CloseSession`,
-    /// credentials, and the restoring of watches.
+    /// Any request but those with which a client keeps its session: pings, credentials, the
+    /// restoring of watches, and `CloseSession`.
     Any,
     /// Creates a node, in any mode. The path of a sequential node does not have its number yet.
     Create,
@@ -57,8 +60,7 @@ pub enum Operation {
     Check,
     /// A transaction in which some operation has the path.
     Transaction,
-    /// Lets a server catch up. The client also sends it as a
-    /// [heartbeat](crate::ClientBuilder::sync_heartbeats).
+    /// Lets a server catch up.
     Sync,
     /// Sets a persistent watch.
     AddWatch,
@@ -75,7 +77,6 @@ impl Operation {
             Self::Any => !matches!(
                 op,
                 Op::Ping
-                    | Op::Sync
                     | Op::CloseSession
                     | Op::Auth
                     | Op::Sasl
@@ -104,7 +105,10 @@ impl Operation {
 
 /// Selects a request by its operation and its path.
 ///
-/// It also finds operations inside transactions, and reads that the client has merged.
+/// It also finds operations inside transactions, and reads that the client has merged. It never
+/// selects what this crate's client sends by itself: its
+/// [heartbeats](crate::ClientBuilder::sync_heartbeats), and the read of `/zookeeper` with which it
+/// probes a new connection.
 ///
 /// ```
 /// use zookeeper_blocking::testing::{Operation, Trigger};
@@ -253,6 +257,10 @@ impl Faults {
     pub(super) fn hits(&mut self, operations: &[(i32, String)]) -> Vec<Hit> {
         let Some((request, parts)) = operations.split_first() else { return Vec::new() };
         match OpCode::from_raw(request.0) {
+            Some(OpCode::Sync) if request.1 == OWN_PATH => Vec::new(),
+            Some(OpCode::MultiRead) if matches!(parts, [(_, path)] if path == OWN_PATH) => {
+                Vec::new()
+            }
             // Timing decides which reads are merged, so each counts as a request of its own.
             Some(OpCode::MultiRead) => (parts.iter().enumerate())
                 .filter_map(|(index, read)| {

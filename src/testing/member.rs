@@ -48,6 +48,9 @@ impl Member {
 
     /// Stops applying transactions. The member answers reads with old data, and its watches fire
     /// late.
+    ///
+    /// The heartbeat of a client that holds a lock is a `sync`, which needs the member to catch up.
+    /// [`sync_heartbeats`](crate::ClientBuilder::sync_heartbeats) turns that off.
     pub fn lag(&self, lag: Lag) -> io::Result<()> {
         self.driver.command(|ensemble, now| ensemble.lag(self.id, lag, now))
     }

@@ -3,10 +3,10 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
 
-use zookeeper_blocking::testing::{Ensemble, Operation, Server, Trigger};
-use zookeeper_blocking::{CreateMode, Version};
+use zookeeper_blocking::CreateMode;
+use zookeeper_blocking::testing::{Ensemble, Lag, Operation, Server, Trigger};
 
-use crate::fixtures::{LONG, connect, create, until};
+use crate::fixtures::{LONG, until};
 use crate::support::process::{alone, descriptors, threads};
 use crate::support::raw::Raw;
 use crate::support::wait::eventually;
@@ -95,20 +95,23 @@ fn the_requests_of_a_slow_reader_wait_for_it() {
 }
 
 #[test]
-fn a_client_that_never_reads_its_events_is_closed() {
-    let server = Ensemble::builder().session_timeouts(10 * LONG..=10 * LONG).keep_history(false);
-    let server = server.start().unwrap();
+fn a_client_with_too_much_to_read_is_closed() {
+    let server = Ensemble::builder().session_timeouts(10 * LONG..=10 * LONG).start().unwrap();
     let member = &server.members()[0];
-    let zk = connect(&server.connect_string());
-    let path = format!("/{}", "n".repeat(500_000));
-    create(&zk, &path);
-    let mut deaf = Raw::connect(member.address());
-    assert_eq!(deaf.call(op::ADD_WATCH, &Out::new().string("/").i32(1).0).unwrap().err, 0);
-    let writes = (0..400).find(|_| {
-        zk.set_data(&path, "", Version::Any).unwrap();
-        member.info().unwrap().connections == 1
-    });
-    assert!(writes > Some(130), "{writes:?}");
+    Raw::connect(member.address()).create("/large", &vec![7; 1_000_000], 0).unwrap();
+    for (reads, stays) in [(60, true), (80, false)] {
+        let mut deaf = Raw::connect(member.address());
+        let id = deaf.session.session_id;
+        // The reads wait behind the write, and are then answered all at once.
+        member.lag(Lag::Held).unwrap();
+        let path = format!("/{reads}");
+        let write = Out::new().i32(1).i32(op::CREATE).string(&path).buffer(b"").open_acl().i32(0);
+        let read = Out::new().i32(2).i32(op::GET_DATA).string("/large").bool(false);
+        deaf.send_all(&[vec![&*write.0], vec![&*read.0; reads]].concat()).unwrap();
+        until(&server, || server.node(&path).is_some());
+        member.catch_up().unwrap();
+        assert_eq!(server.sessions().iter().any(|s| s.id == id && s.member.is_some()), stays);
+    }
 }
 
 #[test]

@@ -106,14 +106,14 @@ fn an_isolated_member_serves_a_session_that_the_leader_has_expired() {
     let ensemble = Ensemble::builder().members(3).sync_limit(1_000).start().unwrap();
     let isolated = &ensemble.members()[0];
     let zk = client_of(isolated);
-    let session = zk.session().unwrap();
+    let session = zk.session_id();
     zk.create("/mine", "", CreateMode::Ephemeral).unwrap();
     isolated.isolate().unwrap();
-    ensemble.expire(session.id()).unwrap();
+    ensemble.expire(session).unwrap();
     assert!(ensemble.node("/mine").is_none());
     assert!(zk.exists("/mine").unwrap().is_some());
     isolated.rejoin().unwrap();
-    until(&ensemble, || !session.is_alive());
+    until(&ensemble, || zk.session_id() != session);
 }
 
 #[test]

@@ -125,6 +125,17 @@ fn merged_reads_count_and_fail_one_by_one() {
 }
 
 #[test]
+fn the_clients_own_requests_are_not_selected() {
+    let (_server, proxy, _zk) = proxied();
+    let armed = proxy.once(Trigger::new(Operation::Any, "*"), REFUSE);
+    // It probes its new connection. The `sync` is the same as a heartbeat.
+    let zk = proxy.client().unwrap();
+    zk.sync("/zookeeper").unwrap();
+    assert!(!armed.has_happened());
+    assert_eq!(zk.sync("/").unwrap_err().code(), Some(Code::NoAuth));
+}
+
+#[test]
 fn other_ports_are_not_affected() {
     let (server, proxy, _zk) = proxied();
     let armed = proxy.once(Trigger::new(Operation::Any, "*"), REFUSE);
