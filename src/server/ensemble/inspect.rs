@@ -96,6 +96,7 @@ impl NodeInfo {
 }
 
 impl Ensemble {
+    #[cfg(test)]
     pub(crate) fn zxid(&self) -> i64 {
         self.database.zxid
     }
