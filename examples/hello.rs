@@ -1,12 +1,13 @@
 //! Creates, reads, changes and deletes one node.
 //!
-//! Run it: `cargo run --example hello -- "$(scripts/zk-server start)"`
+//! Run it: `cargo run --features testing --example hello [-- host:port]`
+
+mod common;
 
 use zookeeper_blocking::{Client, CreateMode, Result};
 
 fn main() -> Result<()> {
-    env_logger::init();
-    let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:2181".into());
+    let servers = common::start();
     let zk = Client::connect(&servers)?;
 
     let path = zk.create("/hello-", "hi", CreateMode::EphemeralSequential)?;

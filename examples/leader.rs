@@ -1,6 +1,8 @@
 //! Elects a leader among two candidates, ends it, and shows how the other one takes over.
 //!
-//! Run it: `cargo run --example leader -- "$(scripts/zk-server start)"`
+//! Run it: `cargo run --features testing --example leader [-- host:port]`
+
+mod common;
 
 use std::thread;
 use std::time::Duration;
@@ -16,8 +18,7 @@ fn say(leader: Option<Contender>) {
 }
 
 fn main() -> Result<()> {
-    env_logger::init();
-    let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:2181".into());
+    let servers = common::start();
     let onlooker = Election::new(&Client::connect(&servers)?, "/leader")?;
     let seen = onlooker.observe();
     say(seen.recv()?);

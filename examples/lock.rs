@@ -1,6 +1,8 @@
 //! Acquires a lock, writes under it and loses it. The holder is notified, and its next write fails.
 //!
-//! Run it: `cargo run --example lock -- "$(scripts/zk-server start)"`
+//! Run it: `cargo run --features testing --example lock [-- host:port]`
+
+mod common;
 
 use std::thread;
 use std::time::Duration;
@@ -23,8 +25,7 @@ fn expire(servers: &str, session: SessionCredentials) -> Result<()> {
 }
 
 fn main() -> Result<()> {
-    env_logger::init();
-    let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:2181".into());
+    let servers = common::start();
     let other = Client::connect(&servers)?;
     other.ensure_path("/lock/state")?;
 

@@ -1,8 +1,11 @@
 //! A single-threaded program whose main loop polls the client like any other file descriptor.
 //!
-//! Run it: `cargo run --example main_loop -- "$(scripts/zk-server start)"`
+//! Run it: `cargo run --features testing --example main_loop [-- host:port]`
 //!
 //! No call here waits for a server, so the loop continues whatever happens to the connection.
+
+#[cfg(unix)]
+mod common;
 
 #[cfg(not(unix))]
 fn main() {
@@ -25,8 +28,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         Data(String),
     }
 
-    env_logger::init();
-    let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:2181".into());
+    let servers = common::start();
     let (sender, news) = poll_queue()?;
 
     let zk = Client::builder(&servers).when_full(WhenFull::Fail).start()?;

@@ -1,6 +1,8 @@
 //! Creates 1,000 nodes one after the other, then 1,000 with all requests in flight at once.
 //!
-//! Run it: `cargo run --release --example pipeline -- "$(scripts/zk-server start)"`
+//! Run it: `cargo run --release --features testing --example pipeline [-- host:port]`
+
+mod common;
 
 use std::time::Instant;
 
@@ -9,8 +11,7 @@ use zookeeper_blocking::{Client, CreateMode, Pending, Result, op};
 const NODES: usize = 1_000;
 
 fn main() -> Result<()> {
-    env_logger::init();
-    let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:2181".into());
+    let servers = common::start();
     let zk = Client::connect(&servers)?;
     zk.ensure_path("/pipeline/one")?;
     zk.ensure_path("/pipeline/many")?;

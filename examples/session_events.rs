@@ -1,15 +1,18 @@
 //! Shows the states of a session while its server is stopped and started again.
 //!
-//! Run it: `cargo run --example session_events -- "$(scripts/zk-server start)"`, and while it runs,
-//! in another terminal: `scripts/zk-server stop; sleep 3; scripts/zk-server start`
+//! Run it: `cargo run --features testing --example session_events [-- host:port]`
+//!
+//! It stops and restarts its own server. If you name another, such as that of `scripts/zk-server`,
+//! do so in a second terminal: `scripts/zk-server stop; sleep 3; scripts/zk-server start`
+
+mod common;
 
 use std::time::Duration;
 
 use zookeeper_blocking::{Client, EventKind, Result, SessionState, WatchMode};
 
 fn main() -> Result<()> {
-    env_logger::init();
-    let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:2181".into());
+    let servers = common::start();
     let zk = Client::connect(&servers)?;
     // A queue of states: none is missed, however late it is read. For a callback, use `on_state`.
     let states = zk.subscribe()?;
@@ -18,6 +21,10 @@ fn main() -> Result<()> {
     let watch = zk.add_watch("/", WatchMode::Recursive)?;
 
     println!("{}: stop the server now, then start it again", zk.state());
+    #[cfg(feature = "testing")]
+    if let Some(server) = common::SERVER.get() {
+        server.stop().expect("it runs");
+    }
     while let Ok(state) = states.recv_timeout(Duration::from_secs(60)) {
         println!("{state}");
         match state {
@@ -26,6 +33,10 @@ fn main() -> Result<()> {
                 let quick = zk.with_timeout(Duration::from_secs(1));
                 if let Err(error) = quick.exists("/") {
                     println!("meanwhile: {error}; applied: {:?}", error.applied());
+                }
+                #[cfg(feature = "testing")]
+                if let Some(server) = common::SERVER.get() {
+                    server.restart().expect("it is stopped");
                 }
             }
             SessionState::Connected => {

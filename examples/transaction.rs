@@ -1,6 +1,8 @@
 //! Renames a node in one step, provided that nobody has changed it in the meantime.
 //!
-//! Run it: `cargo run --example transaction -- "$(scripts/zk-server start)"`
+//! Run it: `cargo run --features testing --example transaction [-- host:port]`
+
+mod common;
 
 use zookeeper_blocking::{Client, CreateMode, Error, OpResult, Result, Stat, Version};
 
@@ -10,8 +12,7 @@ fn rename(zk: &Client, from: &str, to: &str, data: &[u8], stat: &Stat) -> Result
 }
 
 fn main() -> Result<()> {
-    env_logger::init();
-    let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:2181".into());
+    let servers = common::start();
     let zk = Client::connect(&servers)?;
     zk.create("/transaction", "", CreateMode::Persistent)?;
     zk.create("/transaction/draft", "text", CreateMode::Persistent)?;

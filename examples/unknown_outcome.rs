@@ -1,12 +1,13 @@
 //! The reply to a create is lost. Was the node created? Read it to find out.
 //!
-//! Run it: `cargo run --example unknown_outcome -- "$(scripts/zk-server start)"`
+//! Run it: `cargo run --features testing --example unknown_outcome [-- host:port]`
+
+mod common;
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::{io, thread};
+use std::{io, sync::Arc, thread};
 
 use zookeeper_blocking::{Applied, Client, Code, CreateMode, Result};
 
@@ -35,8 +36,7 @@ fn create_once(zk: &Client, path: &str, mine: &[u8]) -> Result<bool> {
 }
 
 fn main() -> std::result::Result<(), Box<dyn std::error::Error>> {
-    env_logger::init();
-    let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:2181".into());
+    let servers = common::start();
     let (hosts, chroot) = servers.split_at(servers.find('/').unwrap_or(servers.len()));
     let cut = Arc::new(AtomicBool::new(false));
     let proxy = proxy(hosts.split(',').next().unwrap_or(hosts).to_owned(), cut.clone())?;

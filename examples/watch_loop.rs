@@ -1,9 +1,11 @@
 //! Follows a node with one-shot watches, without missing the latest change.
 //!
-//! Run it: `cargo run --example watch_loop -- "$(scripts/zk-server start)"`
+//! Run it: `cargo run --features testing --example watch_loop [-- host:port]`
 //!
 //! One request reads the node and sets the watch, so no change is missed in between. Several quick
 //! changes may be seen as one: a watch reports that the node has changed, not its new data.
+
+mod common;
 
 use std::thread;
 
@@ -12,8 +14,7 @@ use zookeeper_blocking::{Client, Code, CreateMode, EventKind, Result, Version};
 const UPDATES: usize = 1_000;
 
 fn main() -> Result<()> {
-    env_logger::init();
-    let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:2181".into());
+    let servers = common::start();
     let zk = Client::connect(&servers)?;
     zk.create("/watch_loop", "update 0", CreateMode::Ephemeral)?;
 

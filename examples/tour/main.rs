@@ -1,7 +1,10 @@
-//! A tour on a real ensemble of three servers, with several processes, some of which are killed.
+//! A tour on an ensemble of three servers, with several processes, some of which are killed.
 //!
-//! Run it: `scripts/demo`, which starts the ensemble and sets `ZK_CONNECT` (the connect string) and
-//! `ZK_DIR` (the directory with each server's pid).
+//! | run it | servers |
+//! |---|---|
+//! | `cargo run --features testing --example tour` | those of `testing`, in this process |
+//! | `scripts/demo` | Apache's, which the script starts and names in `ZK_CONNECT` and `ZK_DIR` |
+//! | `cargo run --example tour -- host:port` | yours: it works in a new node, and kills no server |
 //!
 //! The processes are workers ([`worker`]), started from this same program. They watch a
 //! configuration and queue for a lock. First a lock holder is killed with `kill -9`, then one of
@@ -23,14 +26,16 @@ fn main() -> ExitCode {
     env_logger::init();
     let args: Vec<String> = std::env::args().skip(1).collect();
     let done = match args.as_slice() {
-        [] => Ensemble::from_env().and_then(|ensemble| story::tell(&ensemble)),
+        [] => Ensemble::own().and_then(|ensemble| story::tell(&ensemble)),
+        [servers] if !servers.starts_with('-') => story::tell(&Ensemble::at(servers)),
         [role, name, servers] if role == "worker" => worker::run(name, servers).map_err(Into::into),
-        _ => Err("the tour takes no arguments".into()),
+        _ => Err("the only argument is a connect string, such as host:2181".into()),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure(why)) => {
-            eprintln!("{}: {why}", args.get(1).map_or("tour", String::as_str));
+            let who = if args.len() == 3 { &args[1] } else { "tour" };
+            eprintln!("{}: {why}", who);
             ExitCode::FAILURE
         }
     }

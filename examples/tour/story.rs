@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::Lock;
-use zookeeper_blocking::{Client, Error, RetryPolicy, Version};
+use zookeeper_blocking::{Client, CreateMode, Error, RetryPolicy, Version};
 
 use crate::ensemble::Ensemble;
 use crate::stage::{Failure, Stage, micros};
@@ -13,16 +13,31 @@ const NAMES: [&str; 4] = ["ann", "bob", "cem", "dee"];
 
 pub(crate) fn tell(ensemble: &Ensemble) -> Result<(), Failure> {
     let stage = &mut Stage::new();
-    let zk = Client::connect(&ensemble.connect)?;
-    zk.delete_recursive("/tour")?;
-    zk.ensure_path("/tour")?;
-    let tour = zk.with_chroot("/tour")?;
+    let zk = Client::connect(&ensemble.connect_string())?;
+    // A new node, so that the tour touches nobody's data.
+    let root = zk.create("/tour-", "", CreateMode::PersistentSequential)?;
+    stage.say(format_args!("works in {root} on {}", ensemble.description()));
+    let told = chapters(stage, ensemble, &zk.with_chroot(&root)?, &root);
+    // Kills the workers that a failure has left.
+    stage.workers.clear();
+    let deleted = zk.delete_recursive(&root);
+    told?;
+    deleted?;
+    zk.close()?;
+    stage.end()
+}
 
-    share(stage, ensemble, &tour)?;
-    line_up(stage, &tour)?;
-    kill_holder(stage, &tour)?;
-    kill_server(stage, ensemble, &tour)?;
-    hand_over(stage, &tour)?;
+fn chapters(
+    stage: &mut Stage,
+    ensemble: &Ensemble,
+    tour: &Client,
+    root: &str,
+) -> Result<(), Failure> {
+    share(stage, ensemble, tour, root)?;
+    line_up(stage, tour)?;
+    kill_holder(stage, tour)?;
+    kill_server(stage, ensemble, tour)?;
+    hand_over(stage, tour)?;
 
     stage.chapter("At the end");
     for worker in 0..stage.workers.len() {
@@ -33,21 +48,21 @@ pub(crate) fn tell(ensemble: &Ensemble) -> Result<(), Failure> {
         }
     }
     one_at_a_time(stage);
-    stage.claim(contenders(&tour).is_empty(), "nobody is left in the queue");
-    zk.delete_recursive("/tour")?;
-    zk.close()?;
-    stage.end()
+    stage.claim(contenders(tour).is_empty(), "nobody is left in the queue");
+    Ok(())
 }
 
-fn share(stage: &mut Stage, ensemble: &Ensemble, tour: &Client) -> Result<(), Failure> {
+fn share(stage: &mut Stage, ensemble: &Ensemble, tour: &Client, root: &str) -> Result<(), Failure> {
     stage.chapter("Four processes share a configuration");
-    let servers = ensemble.len();
-    stage.claim(servers == 3, format_args!("{servers} of 3 servers are running"));
+    if ensemble.is_own() {
+        let servers = ensemble.len();
+        stage.claim(servers == 3, format_args!("{servers} of 3 servers are running"));
+    }
     tour.ensure_path("/config")?;
     tour.ensure_path("/ledger")?;
     tour.set_data("/config", "colour=red", Version::Any)?;
     for (index, name) in NAMES.into_iter().enumerate() {
-        stage.enter(name, &format!("{}/tour", servers_for(index, ensemble, tour)))?;
+        stage.enter(name, &format!("{}{root}", servers_for(index, ensemble, tour)))?;
         // Start them one after the other, so that their order in the queue is known.
         let joined = |stage: &Stage| {
             contenders(tour).last().is_some_and(|last| last == name)
@@ -69,12 +84,12 @@ fn share(stage: &mut Stage, ensemble: &Ensemble, tour: &Client) -> Result<(), Fa
 /// Returns the servers in a different order for each worker, so that the workers spread over them.
 /// The second worker starts with the server of the tour itself.
 fn servers_for(index: usize, ensemble: &Ensemble, tour: &Client) -> String {
-    let mut servers: Vec<&str> = ensemble.connect.split(',').collect();
+    let mut servers: Vec<String> = ensemble.hosts.clone();
     let own = tour.connected_host().unwrap_or_default();
     let own = servers.iter().position(|server| *server == own).unwrap_or_default();
     let n = servers.len();
     servers.rotate_left((own + index + n - 1) % n);
-    servers.join(",")
+    servers.join(",") + &ensemble.chroot
 }
 
 /// Changes the configuration. All running workers must notice it.
@@ -134,17 +149,19 @@ fn kill_holder(stage: &mut Stage, tour: &Client) -> Result<(), Failure> {
 
 fn kill_server(stage: &mut Stage, ensemble: &Ensemble, tour: &Client) -> Result<(), Failure> {
     stage.chapter("A server is killed");
+    if !ensemble.is_own() {
+        stage.say("leaves this out, because the servers are not its own");
+        return Ok(());
+    }
     let address = tour.connected_host().ok_or("not connected")?;
-    let server = ensemble.server(&address)?;
     let session = tour.session_id();
     let sessions: Vec<String> = stage.workers.iter().map(|w| w.session.clone()).collect();
     let with_it = stage.living().filter(|worker| worker.server == address).count();
-    stage.say(format_args!(
-        "kill -9 {}: server {}, a {}, to which the tour and {with_it} of the workers are connected",
-        server.pid, server.number, server.mode
-    ));
     let (states, holder) = (tour.subscribe()?, stage.holder());
-    server.kill()?;
+    let killed = ensemble.kill(&address)?;
+    stage.say(format_args!(
+        "{killed}, to which the tour and {with_it} of the workers were connected"
+    ));
     // Wait until the client has noticed. A call would wait for the next connection by itself.
     let _ = states.recv_timeout(Duration::from_secs(5));
     change(stage, tour, "colour=blue")?;

@@ -221,12 +221,61 @@ fn the_tour_keeps_its_claims() {
     }
     let log = ensemble.nodes()[0].log_path();
     let base = log.parent().and_then(Path::parent).expect("one directory per server");
-    let tour = Run::start("tour", |command| {
+    let printed = tour(|command| {
         command.env("ZK_CONNECT", ensemble.connect_string()).env("ZK_DIR", base);
     });
-    let printed = tour.end();
-    assert!(printed.last().expect("a result").ends_with("claims held"), "{printed:#?}");
-    assert!(!printed.iter().any(|line| line.contains("NOT SO")), "{printed:#?}");
+    assert!(printed.contains(": server ") && printed.contains(FAILED_OVER), "{printed}");
+}
+
+#[cfg(feature = "testing")]
+#[test]
+fn the_tour_needs_no_server_and_no_other_program() {
+    let printed = tour(|command| {
+        command.env_clear().env("PATH", "/nowhere");
+    });
+    assert!(printed.contains("kills server ") && printed.contains(FAILED_OVER), "{printed}");
+}
+
+#[test]
+fn the_tour_leaves_given_servers_as_they_were() {
+    let chroot = fresh_chroot();
+    let mut raw = chroot.server().raw();
+    raw.create(&format!("{}/tour", chroot.path()), b"", 0).expect("our chroot");
+    raw.close();
+    let printed = tour(|command| {
+        command.arg(chroot.connect_string());
+    });
+    assert!(printed.contains("✓ from cem to dee") && !printed.contains(FAILED_OVER), "{printed}");
+    assert_eq!(chroot.server().raw().children(chroot.path()), Ok(vec!["tour".to_owned()]));
+}
+
+const FAILED_OVER: &str = "✓ the client has reconnected to another server";
+
+/// Runs the tour, which must keep all its claims, and returns what it printed.
+#[track_caller]
+fn tour(set_up: impl FnOnce(&mut Command)) -> String {
+    let printed = Run::start("tour", set_up).end().join("\n");
+    assert!(printed.ends_with("claims held") && !printed.contains("NOT SO"), "{printed}");
+    printed
+}
+
+#[cfg(feature = "testing")]
+#[test]
+fn without_an_argument_each_example_starts_its_own_server() {
+    let names = [
+        "hello",
+        "leader",
+        "lock",
+        "main_loop",
+        "pipeline",
+        "session_events",
+        "transaction",
+        "unknown_outcome",
+        "watch_loop",
+    ];
+    for name in names {
+        prints_what_it_promises(Run::start(name, |_| {}));
+    }
 }
 
 #[test]
@@ -241,7 +290,7 @@ fn each_example_is_short_and_says_how_to_run_it() {
         let name = path.file_stem().expect("a name").to_string_lossy().into_owned();
         let source = source(&name);
         assert!(source.lines().count() <= 80, "{name} has more than 80 lines");
-        let run = format!("--example {name} -- ");
+        let run = format!("--example {name} ");
         assert!(source.lines().take(4).any(|line| line.contains(&run)), "{name}: how to run it");
         assert!(!promised(&name).is_empty(), "{name}: what it prints");
         assert!(own.contains(&format!("\nfn {name}()")), "{name} has no test here");
