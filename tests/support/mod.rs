@@ -1,11 +1,12 @@
 //! What all tests share: real servers, a scripted server, and a proxy that causes faults.
 //!
-//! Nothing here uses the library. These modules read and write raw bytes, so that a mistake in the
-//! library's codec cannot hide behind the same mistake in its tests.
+//! Nothing here uses the library, except to start its embedded server. These modules read and write
+//! raw bytes, so that a mistake in the library's codec cannot hide behind the same mistake in its
+//! tests.
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`server`] | real ZooKeeper: `Server`, `Ensemble`, kill, pause, restart; `fresh_chroot()` |
+//! | [`server`] | Apache's or the embedded: `Server`, `Ensemble`, kill, pause, restart; `fresh_chroot()` |
 //! | [`secured`] | options for servers with TLS, and for those that want a login |
 //! | [`certificates`], [`kerberos`], [`sasl`] | test certificates; a KDC; the login of `raw` |
 //! | [`scripted`] | a server that follows a script |

@@ -1,99 +1,49 @@
-//! Real ZooKeeper servers, one ([`Server`]) or several ([`Ensemble`]), to start, kill, pause and
+//! The servers of the tests, one ([`Server`]) or several ([`Ensemble`]), to start, kill, pause and
 //! restart. [`fresh_chroot`] uses the server that all non-destructive tests of a process share.
 //! `ZK_TEST_SERVERS` turns that server into an ensemble of the given size.
 //!
-//! `scripts/zk-server prepare` writes the servers' directories and command lines, so the tests use
-//! the same configuration as a server that is started by hand. The servers are children of the test
-//! process, which can therefore kill exactly what it started, and notices when a server dies.
+//! They are Apache's ([`apache`]), or with `ZK_TEST_EMBEDDED=1` those of the feature `testing`
+//! (`embedded`).
 //!
 //! Dropping stops the servers and removes their directory. If the test process is killed, even by
-//! -9, the [`Watchdog`] does the same. A test that fails prints the end of each server's log, and
+//! -9, the [`watchdog`] does the same. A test that fails prints the end of each server's log, and
 //! the directory stays.
 
-use std::fmt::Write as _;
-use std::fs::{self, File, OpenOptions};
+mod apache;
+#[cfg(feature = "testing")]
+mod embedded;
+mod options;
+mod watchdog;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::io::{self, Read, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::ops::{Deref, DerefMut};
-use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock};
-use std::thread;
+use std::ops::Deref;
+use std::path::PathBuf;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
+use std::{fmt, fs, thread};
 
-use super::certificates;
-use super::kerberos::Kdc;
-use super::ports;
-use super::process::{self, signal};
+use self::apache::Jvm;
+pub(crate) use self::options::Options;
+#[allow(unused_imports)]
+pub(crate) use self::watchdog::{Ward, temporary_directory};
 use super::raw::Raw;
-use super::txnlog::{self, Txn};
+use super::txnlog::Txn;
 use super::wait::{eventually, eventually_some, scaled};
 use super::world::{self, World};
 
-/// What differs from the usual configuration.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Options {
-    config: String,
-    flags: Vec<String>,
-    log: Option<Vec<u8>>,
-    secured: Vec<&'static str>,
-    tls_port: bool,
-    users: Option<String>,
-    kerberos: Option<PathBuf>,
+/// Whether the servers are those of the feature `testing`, instead of Apache's.
+pub(crate) fn is_embedded() -> bool {
+    std::env::var("ZK_TEST_EMBEDDED").is_ok_and(|value| value == "1")
 }
 
-/// See also [`super::secured`].
-impl Options {
-    pub(crate) fn new() -> Self {
-        Self::default()
-    }
-
-    /// Adds a line to each zoo.cfg; a key set twice has its last value.
-    pub(crate) fn config(mut self, line: &str) -> Self {
-        self.config.push_str(line);
-        self.config.push('\n');
-        self
-    }
-
-    /// Adds an argument of the Java machine, such as `-Djute.maxbuffer=4000`.
-    pub(crate) fn flag(mut self, flag: &str) -> Self {
-        self.flags.push(flag.to_owned());
-        self
-    }
-
-    /// Starts from this transaction log (see [`super::forge`]) instead of from nothing.
-    pub(crate) fn log(mut self, log: Vec<u8>) -> Self {
-        self.log = Some(log);
-        self.flag("-Dzookeeper.snapshot.trust.empty=true")
-            // A forged log may skip zxids, which 3.9.5 otherwise refuses.
-            .flag("-Dzookeeper.test.allowDiscontinuousProposals=true")
-    }
-
-    /// Clients log in with a password, as one of these users and no others.
-    pub(crate) fn users(mut self, users: &[(&str, &str)]) -> Self {
-        self.users = Some(jaas(users));
-        self.secured("--sasl")
-    }
-
-    /// Clients log in with tickets of this KDC.
-    pub(crate) fn kerberos(mut self, kdc: &Kdc) -> Self {
-        self.kerberos = Some(kdc.home().to_owned());
-        self.secured("--kerberos")
-    }
-
-    /// Secures the servers by an option of `scripts/zk-server`, such as `--tls`.
-    pub(super) fn secured(mut self, option: &'static str) -> Self {
-        self.secured.push(option);
-        self
-    }
-
-    /// Clients connect to a port that speaks nothing but TLS. (The witnesses and the four-letter
-    /// words of this module go to another one.)
-    pub(crate) fn tls_port(mut self) -> Self {
-        self.tls_port = true;
-        self.config("client.portUnification=false")
-    }
+/// Fails a test that asks the embedded server for something that only Apache's has.
+#[track_caller]
+fn needs_apache(what: &str) -> ! {
+    panic!("this test needs Apache's server, for {what}: see tests/live/apache_only.txt")
 }
 
 /// Whether servers accept TLS and logins, beside plain connections, where a test says nothing else.
@@ -101,7 +51,7 @@ pub(crate) fn is_secured() -> bool {
     std::env::var("ZK_TEST_SECURED").is_ok_and(|value| value == "1")
 }
 
-/// One real server, standalone.
+/// One server, standalone.
 #[derive(Debug)]
 pub(crate) struct Server {
     nodes: Nodes,
@@ -173,7 +123,7 @@ impl Deref for Place {
     }
 }
 
-/// An ensemble of real servers, with reconfig enabled; of one, where a test needs reconfig and no
+/// An ensemble, with reconfig enabled; of one, where a test needs reconfig and no
 /// failover.
 #[derive(Debug)]
 pub(crate) struct Ensemble {
@@ -225,23 +175,41 @@ impl Ensemble {
     /// Waits until every running node serves.
     #[track_caller]
     pub(crate) fn wait_ready(&self) {
-        for node in self.nodes().iter().filter(|node| node.pid().is_some()) {
+        for node in self.nodes().iter().filter(|node| node.host.runs()) {
             node.wait_ready();
         }
     }
 }
 
-/// One server process and its directory.
+/// The data of a server, by the names of its files.
+pub(crate) type Files = BTreeMap<OsString, Vec<u8>>;
+
+/// What runs a server. [`Node`] documents the methods.
+trait Host: fmt::Debug + Send + Sync {
+    fn runs(&self) -> bool;
+    fn kill(&self);
+    fn pause(&self);
+    fn resume(&self);
+    fn stop(&self);
+    fn launch(&self);
+    #[track_caller]
+    fn wait_ready(&self, node: &Node);
+    #[track_caller]
+    fn transactions_since(&self, zxid: i64) -> Vec<Txn>;
+    fn files(&self) -> Files;
+    fn replace_files(&self, files: &Files);
+    fn isolate(&self, is_isolated: bool);
+    fn jvm(&self) -> Option<&Jvm>;
+}
+
+/// One server.
 #[derive(Debug)]
 pub(crate) struct Node {
     id: usize,
     port: u16,
     /// Another one if `port` speaks only TLS.
     plain_port: u16,
-    home: PathBuf,
-    child: Mutex<Option<Child>>,
-    /// The offset in the log at which the current process began.
-    log_from: AtomicUsize,
+    host: Box<dyn Host>,
 }
 
 impl Node {
@@ -269,69 +237,63 @@ impl Node {
 
     /// The process, if one was started and not killed.
     pub(crate) fn pid(&self) -> Option<u32> {
-        self.child().as_ref().map(Child::id)
+        self.jvm().pid()
     }
 
     /// What the server said, over all its lives.
     pub(crate) fn log_path(&self) -> PathBuf {
-        self.home.join("log")
+        self.jvm().log_path()
     }
 
     /// Where the transaction logs and snapshots are.
     pub(crate) fn data(&self) -> PathBuf {
-        self.home.join("data/version-2")
+        self.jvm().data()
+    }
+
+    /// All transactions of this server, oldest first. See [`super::txnlog`] for ensembles.
+    #[track_caller]
+    pub(crate) fn transactions(&self) -> Vec<Txn> {
+        self.host.transactions_since(0)
+    }
+
+    /// A copy of the data, with every write that the server has confirmed.
+    pub(crate) fn files(&self) -> Files {
+        self.host.files()
+    }
+
+    /// Replaces the data of a server that does not run. Without files, it starts empty.
+    pub(crate) fn replace_files(&self, files: &Files) {
+        self.host.replace_files(files);
+    }
+
+    /// Cuts an embedded server off from the other members, or lets it join them again.
+    pub(crate) fn isolate(&self, is_isolated: bool) {
+        self.host.isolate(is_isolated);
     }
 
     /// Ends the process as a crash does: kill -9.
     pub(crate) fn kill(&self) {
-        if let Some(mut child) = self.child().take() {
-            end(&mut child);
-        }
+        self.host.kill();
     }
 
     /// Stops the process without ending it (SIGSTOP): its connections stay open, and silent.
     pub(crate) fn pause(&self) {
-        process::pause(self.pid().expect("a running server"));
+        self.host.pause();
     }
 
     /// Lets a paused process go on.
     pub(crate) fn resume(&self) {
-        signal(self.pid().expect("a running server"), "CONT");
+        self.host.resume();
     }
 
     /// Ends the process politely; by force when it takes more than 5 s.
     pub(crate) fn stop(&self) {
-        let Some(mut child) = self.child().take() else {
-            return;
-        };
-        signal(child.id(), "TERM");
-        signal(child.id(), "CONT");
-        for _ in 0..500 {
-            if child.try_wait().expect("our own child").is_some() {
-                break;
-            }
-            thread::sleep(Duration::from_millis(10));
-        }
-        end(&mut child);
+        self.host.stop();
     }
 
     /// Starts the process again, at the same port with the same data, and does not wait.
     pub(crate) fn launch(&self) {
-        let mut child = self.child();
-        assert!(child.is_none(), "server {} runs already", self.id);
-        let before = fs::metadata(self.log_path()).map_or(0, |log| log.len());
-        self.log_from.store(before as usize, Ordering::Relaxed);
-        let words = fs::read_to_string(self.home.join("command")).expect("as prepared");
-        let mut words = words.lines();
-        let log = || -> io::Result<File> {
-            OpenOptions::new().create(true).append(true).open(self.log_path())
-        };
-        let mut command = Command::new(words.next().expect("the path of java"));
-        command.args(words).stdin(Stdio::null());
-        command.stdout(log().expect("a log")).stderr(log().expect("a log"));
-        let started = command.spawn().expect("java starts");
-        watchdog().note("run", started.id());
-        *child = Some(started);
+        self.host.launch();
     }
 
     /// Stops the process if it runs, starts it again and waits until it serves.
@@ -344,26 +306,26 @@ impl Node {
 
     /// Adds a line to zoo.cfg, like [`Options::config`], which counts from the next start on.
     pub(crate) fn config(&self, line: &str) {
-        append(&self.home.join("zoo.cfg"), &format!("{line}\n"));
+        apache::append(&self.jvm().home.join("zoo.cfg"), &format!("{line}\n"));
     }
 
     /// From the next start on, clients log in with a password, as one of these users and no others.
     pub(crate) fn users(&self, users: &[(&str, &str)]) {
-        fs::write(self.home.join("jaas.conf"), jaas(users)).expect("our own file");
+        fs::write(self.jvm().home.join("jaas.conf"), options::jaas(users)).expect("our own file");
     }
 
     /// Waits until the server serves; panics with its log when it dies or takes a minute.
     #[track_caller]
     pub(crate) fn wait_ready(&self) {
-        if let Err(trouble) = self.try_ready() {
-            panic!("server {} does not serve: {trouble:?}\n{}", self.id, self.log_tail());
-        }
+        self.host.wait_ready(self);
     }
 
     /// `leader`, `follower`, `standalone`, `read-only` ..., or `None` while it does not serve.
     pub(crate) fn mode(&self) -> Option<String> {
         // A killed server has no mode, even if another process has its port now.
-        self.pid()?;
+        if !self.host.runs() {
+            return None;
+        }
         let text = self.four_letter_timeout("srvr", PROBE).ok()?;
         let mode = text.lines().find_map(|line| line.strip_prefix("Mode: "));
         mode.map(str::to_owned)
@@ -415,213 +377,62 @@ impl Node {
         Raw::connect(self.plain_address())
     }
 
-    /// The path of the server's log, and its last 50 lines, without those on four-letter words.
-    pub(crate) fn log_tail(&self) -> String {
-        let log = fs::read(self.log_path()).unwrap_or_default();
-        let log = String::from_utf8_lossy(&log);
-        let own =
-            |line: &&str| !(line.contains(" - Processing ") && line.contains(" command from "));
-        let lines: Vec<&str> = log.lines().filter(own).collect();
-        let mut text = format!("--- server {}: {}", self.id, self.log_path().display());
-        for line in &lines[lines.len().saturating_sub(50)..] {
-            let _ = write!(text, "\n{line}");
-        }
-        text
-    }
-
-    fn child(&self) -> MutexGuard<'_, Option<Child>> {
-        // A test that panicked while it held this lock has done no harm to the child.
-        self.child.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-    }
-
-    fn try_ready(&self) -> Result<(), Trouble> {
-        let mut trouble = None;
-        let mut settled = || {
-            if let Some(child) = self.child().as_mut() {
-                if let Some(status) = child.try_wait().expect("our own child") {
-                    trouble = Some(Trouble::Died(status.to_string()));
-                }
-            }
-            if self.port_taken() {
-                trouble = Some(Trouble::PortTaken);
-            }
-            trouble.is_some() || self.serves()
-        };
-        let start = std::time::Instant::now();
-        while !settled() {
-            if start.elapsed() > scaled(Duration::from_secs(60)) {
-                return Err(Trouble::Slow);
-            }
-            thread::sleep(Duration::from_millis(10));
-        }
-        trouble.map_or(Ok(()), Err)
-    }
-
-    /// Whether this server serves. Another test's server may have taken the port. (`ruok` answers
-    /// `imok` about 0.2 s too early.)
-    fn serves(&self) -> bool {
-        let ours = format!("dataDir={}/", self.home.join("data").display());
-        self.mode().is_some() && self.four_letter("conf").is_ok_and(|text| text.contains(&ours))
-    }
-
-    fn port_taken(&self) -> bool {
-        let log = fs::read(self.log_path()).unwrap_or_default();
-        let log = log.get(self.log_from.load(Ordering::Relaxed)..).unwrap_or_default();
-        let log = String::from_utf8_lossy(log);
-        log.contains("BindException") || log.contains("Address already in use")
+    /// The Java machine, for tests of Apache's process and files.
+    #[track_caller]
+    fn jvm(&self) -> &Jvm {
+        self.host.jvm().unwrap_or_else(|| needs_apache("its process or its files"))
     }
 }
 
 /// How long to wait for the mode of a server. A paused server never answers.
 const PROBE: Duration = Duration::from_secs(2);
 
-#[derive(Debug)]
-enum Trouble {
-    Died(String),
-    PortTaken,
-    Slow,
-}
-
-fn end(child: &mut Child) {
-    let pid = child.id();
-    // It may have ended by itself.
-    let _ = child.kill();
-    child.wait().expect("our own child");
-    watchdog().note("ended", pid);
-}
-
-/// The nodes of one directory; stopped, reported on and removed together.
+/// Servers that are started, stopped and reported on together.
 #[derive(Debug)]
 struct Nodes {
-    base: PathBuf,
+    /// The directory of Apache's servers.
+    base: Option<PathBuf>,
     list: Vec<Node>,
 }
 
 impl Nodes {
     fn start(count: usize, ensemble: bool, options: &Options) -> Self {
-        let is_plain = options.secured.is_empty();
-        let secured = (is_secured() && is_plain).then(|| options.clone().mtls().sasl());
-        let options = secured.as_ref().unwrap_or(options);
-        for _ in 0..5 {
-            let nodes = Self::prepare(count, ensemble, options);
-            for node in &nodes.list {
-                node.launch();
-            }
-            let troubles = nodes.list.iter().map(|node| (node, node.try_ready()));
-            match troubles.into_iter().find_map(|(node, ready)| Some((node, ready.err()?))) {
-                None => return nodes,
-                // Between choosing a port and binding it, another process took it.
-                Some((_, Trouble::PortTaken)) => continue,
-                Some((node, trouble)) => {
-                    panic!("server {} does not serve: {trouble:?}", node.id)
-                }
-            }
+        if !is_embedded() {
+            return apache::start(count, ensemble, options);
         }
-        panic!("five times in a row, somebody took a port that was free");
+        #[cfg(feature = "testing")]
+        return embedded::start(count, options);
+        #[cfg(not(feature = "testing"))]
+        panic!("ZK_TEST_EMBEDDED=1 needs the feature `testing`");
     }
 
-    fn prepare(count: usize, ensemble: bool, options: &Options) -> Self {
-        // From here on, `drop` cleans up, also when what follows panics.
-        let mut nodes = Self { base: temporary_directory(), list: Vec::new() };
-
-        let own = if ensemble { 3 * count } else { count };
-        let mut ports = ports::free(own + if options.tls_port { count } else { 0 });
-        let tls_ports = ports.split_off(own);
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/zk-server");
-        let mut command = Command::new("bash");
-        command.arg(script).arg("prepare").args(&options.secured).arg(&nodes.base);
-        if options.secured.iter().any(|option| option.ends_with("tls")) {
-            command.env("ZK_CERTIFICATES", certificates::home());
+    /// Prints the end of each log, and keeps the directory.
+    fn report(&self) {
+        for jvm in self.list.iter().filter_map(|node| node.host.jvm()) {
+            eprintln!("{}", jvm.log_tail());
         }
-        command.envs(options.kerberos.iter().map(|home| ("ZK_KERBEROS", home)));
-        let output = command.args(ports.iter().map(u16::to_string)).output().expect("bash");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "no server to test with\n{said}");
-
-        for id in 1..=count {
-            let home = nodes.base.join(id.to_string());
-            let plain_port = ports[if ensemble { 3 * (id - 1) } else { 0 }];
-            let port = tls_ports.get(id - 1).copied().unwrap_or(plain_port);
-            append(&home.join("zoo.cfg"), &options.config);
-            if options.tls_port {
-                let lines = format!("secureClientPort={port}\nsecureClientPortAddress=127.0.0.1\n");
-                append(&home.join("zoo.cfg"), &lines);
-            }
-            if let Some(users) = &options.users {
-                fs::write(home.join("jaas.conf"), users).expect("our own directory");
-            }
-            let words = fs::read_to_string(home.join("command")).expect("as prepared");
-            let (java, rest) = words.split_once('\n').expect("more than one word");
-            let words: Vec<&str> = [java].into_iter().chain(rest.lines()).collect();
-            // Behind the usual flags, so that they win, but before `-cp`, the first of the rest.
-            let at = words.iter().position(|word| *word == "-cp").expect("a class path");
-            let flags = options.flags.iter().map(String::as_str);
-            let words = words[..at].iter().copied().chain(flags).chain(words[at..].iter().copied());
-            let words: String = words.flat_map(|word| [word, "\n"]).collect();
-            fs::write(home.join("command"), words).expect("our own file");
-            let (child, log_from) = (Mutex::new(None), AtomicUsize::new(0));
-            let node = Node { id, port, plain_port, home, child, log_from };
-            if let Some(log) = &options.log {
-                fs::create_dir_all(node.data()).expect("our own directory");
-                fs::write(node.data().join("log.1"), log).expect("our own directory");
-            }
-            nodes.list.push(node);
+        if let Some(base) = &self.base {
+            watchdog::watchdog().note("kept", base.display());
         }
-        nodes
     }
 }
 
 impl Drop for Nodes {
     fn drop(&mut self) {
+        // Embedded servers stop by themselves.
+        let Some(base) = &self.base else { return };
         // Nothing to show of servers that never were.
         let failed = thread::panicking() && !self.list.is_empty();
         if failed {
-            report(&self.list);
-            watchdog().note("kept", self.base.display());
+            self.report();
         }
         for node in &self.list {
             node.kill();
         }
         if !failed {
             // The watchdog tries again when this process ends.
-            let _ = fs::remove_dir_all(&self.base);
+            let _ = fs::remove_dir_all(base);
         }
-    }
-}
-
-fn append(file: &Path, text: &str) {
-    let mut file = OpenOptions::new().append(true).open(file).expect("as prepared");
-    file.write_all(text.as_bytes()).expect("our own file");
-}
-
-/// The configuration of a server that knows these users and their passwords.
-fn jaas(users: &[(&str, &str)]) -> String {
-    let users = users.iter().map(|(user, password)| format!("\n    user_{user}=\"{password}\""));
-    let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
-    format!("Server {{\n    {module}{};\n}};\n", users.collect::<String>())
-}
-
-/// A new directory, which the watchdog removes after the end of this process.
-pub(crate) fn temporary_directory() -> PathBuf {
-    static NUMBER: AtomicU32 = AtomicU32::new(0);
-    let directory = loop {
-        let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-        let name = format!("zk-test-{}-{number}", std::process::id());
-        let directory = std::env::temp_dir().join(name);
-        match fs::create_dir(&directory) {
-            // Left by a process of the same number that was killed with its watchdog.
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-            made => break made.map(|()| directory).expect("a temporary directory"),
-        }
-    };
-    let directory = directory.canonicalize().expect("just made");
-    watchdog().note("made", directory.display());
-    directory
-}
-
-fn report(nodes: &[Node]) {
-    for node in nodes {
-        eprintln!("{}", node.log_tail());
     }
 }
 
@@ -657,15 +468,14 @@ impl Chroot {
         let mut raw = self.server.raw();
         let created = raw.exists(&self.path).expect("the chroot").czxid;
         raw.close();
-        txnlog::read_since(&self.server.data(), created)
+        self.server.host.transactions_since(created)
     }
 }
 
 impl Drop for Chroot {
     fn drop(&mut self) {
         if thread::panicking() {
-            report(&shared().nodes.list);
-            watchdog().note("kept", shared().nodes.base.display());
+            shared().nodes.report();
         }
     }
 }
@@ -690,85 +500,6 @@ pub(crate) fn fresh_chroot() -> Chroot {
 pub(crate) fn shared() -> &'static Place {
     static SHARED: OnceLock<Place> = OnceLock::new();
     SHARED.get_or_init(Place::start)
-}
-
-/// A process that outlives the test process by a moment. When its pipe closes, for whatever reason,
-/// it kills the remaining servers and removes their directories. A destructor cannot do that after
-/// kill -9, or for the shared server, which is a static. Tying a child's life to its parent's would
-/// need unsafe code.
-#[derive(Debug)]
-struct Watchdog {
-    pipe: Mutex<ChildStdin>,
-    /// Never waited for: it outlives us.
-    _process: Child,
-}
-
-impl Watchdog {
-    fn note(&self, what: &str, whom: impl std::fmt::Display) {
-        let mut pipe = self.pipe.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        writeln!(pipe, "{what} {whom}").expect("the watchdog lives");
-    }
-}
-
-fn watchdog() -> &'static Watchdog {
-    static WATCHDOG: OnceLock<Watchdog> = OnceLock::new();
-    WATCHDOG.get_or_init(|| {
-        // Ctrl-C reaches the whole process group, and the watchdog must survive it.
-        const SCRIPT: &str = r#"
-            trap '' INT TERM HUP
-            declare -A pids homes
-            while read -r what whom; do
-                case $what in
-                    run) pids[$whom]= ;;
-                    ended) unset "pids[$whom]" ;;
-                    made) homes[$whom]= ;;
-                    kept) unset "homes[$whom]" ;;
-                esac
-            done
-            for pid in "${!pids[@]}"; do kill -9 "$pid"; done
-            sleep 0.2
-            for home in "${!homes[@]}"; do rm -rf "$home"; done
-        "#;
-        let mut command = Command::new("bash");
-        command.args(["-c", SCRIPT]).stdin(Stdio::piped());
-        command.stdout(Stdio::null()).stderr(Stdio::null());
-        let mut child = command.spawn().expect("bash");
-        let pipe = Mutex::new(child.stdin.take().expect("piped"));
-        Watchdog { pipe, _process: child }
-    })
-}
-
-/// A process that a test started, and that must not outlive it: not even if it is stopped, and the
-/// test process is killed.
-#[derive(Debug)]
-pub(crate) struct Ward(Child);
-
-impl Ward {
-    pub(crate) fn start(command: &mut Command) -> Self {
-        let child = command.spawn().expect("starts");
-        watchdog().note("run", child.id());
-        Self(child)
-    }
-}
-
-impl Deref for Ward {
-    type Target = Child;
-
-    fn deref(&self) -> &Child {
-        &self.0
-    }
-}
-
-impl DerefMut for Ward {
-    fn deref_mut(&mut self) -> &mut Child {
-        &mut self.0
-    }
-}
-
-impl Drop for Ward {
-    fn drop(&mut self) {
-        end(&mut self.0);
-    }
 }
 
 /// Waits until a server's `mntr` (or other word) shows `line` somewhere.

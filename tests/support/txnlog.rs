@@ -44,19 +44,13 @@ pub(crate) struct Change {
     /// What was written, of creates and setData; `None` also for NULL.
     pub(crate) data: Option<Vec<u8>>,
     /// The version after the change, of setData and setACL; the parent's cversion, of creates.
+    /// The history of the embedded server has none, and gives -1.
     pub(crate) version: i32,
 }
 
-/// All transactions in a server's data directory ([`super::server::Node::data`]), oldest first.
+/// The transactions in a server's data directory from this zxid on, oldest first.
 ///
 /// The server may be running: a record that it is about to finish is waited for.
-#[track_caller]
-pub(crate) fn read(data: &Path) -> Vec<Txn> {
-    read_since(data, 0)
-}
-
-/// The same from this zxid on. The log of the shared server has the transactions of all earlier
-/// tests.
 #[track_caller]
 pub(crate) fn read_since(data: &Path, zxid: i64) -> Vec<Txn> {
     eventually_some("a log without a torn record", Duration::from_secs(5), || try_read(data, zxid))

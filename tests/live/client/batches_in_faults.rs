@@ -56,7 +56,7 @@ fn cuts_in_the_middle_of_batches_agree_with_the_results() {
         next += count;
         proxy.wait_caught(caught + 1);
     }
-    let tally = judge(&server.data(), &[book]);
+    let tally = judge(&server, &[book]);
     assert!(tally.done > 0 && tally.unknown_applied > 0 && tally.unknown_not > 0, "{tally:?}");
     assert_eq!(tally.done + tally.not_applied + tally.unknown(), next);
 }
@@ -97,7 +97,7 @@ fn a_server_that_stops_in_the_middle_leaves_a_batch_to_its_deadline() {
         done > 0 && done < 3_000
     });
     zk.get_data("/a").expect("goes on");
-    let tally = judge(&server.data(), &[book]);
+    let tally = judge(&server, &[book]);
     assert!(tally.done > 0 && tally.unknown() > 0, "{tally:?}");
 }
 

@@ -1,12 +1,10 @@
 //! What errors say about the settings and the state of real servers.
 
-use std::fs;
-
 use zookeeper_blocking::{Error, SessionState, Version, op};
 
 use crate::fixtures::clients::patience;
 use crate::fixtures::faults::{await_state, builder, connect, ms};
-use crate::support::server::{Ensemble, Options, Server};
+use crate::support::server::{Ensemble, Files, Options, Server};
 use crate::support::wait::eventually;
 
 #[test]
@@ -19,7 +17,7 @@ fn client_returns_after_a_loss_of_data_while_one_server_stays_away() {
         node.kill();
     }
     for node in ensemble.nodes() {
-        fs::remove_dir_all(node.data()).expect("the server's own directory");
+        node.replace_files(&Files::new());
     }
     await_state(&states, SessionState::Disconnected);
 

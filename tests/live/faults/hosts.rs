@@ -17,7 +17,7 @@ use crate::support::ports::{self, SilentPort};
 use crate::support::proxy::Proxy;
 use crate::support::raw::Raw;
 use crate::support::scripted::Scripted;
-use crate::support::server::{Ensemble, Options, Server, fresh_chroot, shared};
+use crate::support::server::{Ensemble, Files, Options, Server, fresh_chroot, shared};
 use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::eventually;
 use crate::support::wire::ConnectResponse;
@@ -34,7 +34,7 @@ fn wiped_server_is_not_hammered_and_a_new_session_is_made_once_the_old_one_is_ov
     let (old, states) = (client.session_id(), client.subscribe().expect("open"));
     let killed = Instant::now();
     server.kill();
-    fs::remove_dir_all(server.data()).expect("the server's own directory");
+    server.replace_files(&Files::new());
     let lost = await_state(&states, SessionState::Disconnected);
     server.launch();
     server.wait_ready();

@@ -1,7 +1,6 @@
 //! Servers are killed and connections cut or silenced while many calls are in flight. The result of
 //! each call agrees with the server's log.
 
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::{
@@ -44,7 +43,7 @@ fn killed_and_restarted_server_agrees_with_the_result_of_each_call() {
     load.wait_more(300);
     let books = load.finish();
     assert_same_session(&client, id, &states);
-    let tally = judge(&server.data(), &books);
+    let tally = judge(&server, &books);
     assert!(tally.done >= 1_200 && tally.unknown() > 0, "{tally:?}");
     for at in killed {
         let gap = first_done_after(&books, at + ms(50)).map(|gap| gap + ms(50));
@@ -86,7 +85,7 @@ fn results_agree_with_the_log_after_cut_connections() {
     let mut books = plain.finish();
     books.extend(repeating.finish());
     assert_same_session(&client, id, &states);
-    let tally = judge(&server.data(), &books);
+    let tally = judge(&server, &books);
     // Both kinds of unknown occurred, or the test has tested nothing.
     assert!(tally.unknown_applied > 0 && tally.unknown_not > 0, "{tally:?}");
     figure("32 cuts", tally);
@@ -108,7 +107,7 @@ fn strike(fault: impl Fn(&Proxy)) -> (Duration, Tally) {
     proxy.heal();
     load.wait_more(200);
     let books = load.finish();
-    let tally = judge(&server.data(), &books);
+    let tally = judge(&server, &books);
     assert!(tally.unknown() > 0, "{tally:?}");
     (noticed, tally)
 }
@@ -169,7 +168,7 @@ fn versioned_write_whose_reply_is_lost_is_unknown_and_never_refused() {
     proxy.drop_reply_to(op::SET_DATA);
     let stat = client.with_retry(policy).set_data("/a", b"last", any);
     assert_eq!(stat.expect("repeated").version, 3);
-    assert_eq!(txnlog::of_path(&txnlog::read(&server.data()), "/a").len(), 4);
+    assert_eq!(txnlog::of_path(&server.transactions(), "/a").len(), 4);
 }
 
 #[test]
@@ -179,7 +178,7 @@ fn refused_write_fails_and_is_not_in_the_log() {
     client.create("/a", b"", CreateMode::Persistent).expect("an empty server");
     let error = client.set_data("/a", b"x", 7).expect_err("version 0");
     assert_eq!((error.code(), error.applied()), (Some(Code::BadVersion), Applied::No));
-    let log = txnlog::read(&server.data());
+    let log = server.transactions();
     assert_eq!(txnlog::of_path(&log, "/a").len(), 1);
 }
 
@@ -234,8 +233,7 @@ fn rolling_restart_of_an_ensemble_under_load_loses_no_session_and_no_call() {
         assert_same_session(client, *id, states);
     }
     Raw::connect(ensemble.leader().address()).sync("/").expect("quorum");
-    let data: Vec<_> = ensemble.nodes().iter().map(|node| node.data()).collect();
-    let tally = judge_all(data.iter().map(PathBuf::as_path), &books);
+    let tally = judge_all(ensemble.nodes(), &books);
     assert!(tally.done >= 800, "{tally:?}");
     figure("rolling restart of 3 nodes", tally);
 }

@@ -157,7 +157,7 @@ fn write_at_the_server_that_the_session_left_is_not_applied_and_the_client_goes_
     assert_eq!(client.session_id(), own.id());
     let mut witness = Raw::connect(ensemble.leader().address());
     witness.sync("/").expect("quorum");
-    let log = txnlog::read(&ensemble.leader().data());
+    let log = ensemble.leader().transactions();
     let values: Vec<_> = txnlog::of_path(&log, "/a8")
         .into_iter()
         .filter_map(|txn| txn.changes[0].data.clone())

@@ -28,7 +28,6 @@ mod containers;
 mod deadlines;
 mod deleted_holders;
 mod discovery;
-mod docs;
 mod each_step;
 mod election;
 mod handles;

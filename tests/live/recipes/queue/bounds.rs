@@ -19,7 +19,6 @@ use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, cancelled, ms}
 use crate::fixtures::nodes::{assert_ours, await_children, children, in_callback, we};
 use crate::support::proxy::{Pick, Way};
 use crate::support::server::Server;
-use crate::support::txnlog;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -258,7 +257,7 @@ fn queue_is_never_larger_than_its_bound_with_many_who_put_and_take() {
     let had = had.into_inner().expect("no panic");
     assert_eq!(had.iter().collect::<HashSet<_>>().len(), PUTTERS * EACH);
     let (mut now, mut largest, mut full) = (0_usize, 0, 0);
-    for txn in txnlog::read(&server.data()) {
+    for txn in server.transactions() {
         for change in txn.changes.iter().filter(|c| c.path.starts_with("/a/queue/entry-")) {
             match change.op {
                 op::CREATE => now += 1,
