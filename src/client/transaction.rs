@@ -10,6 +10,8 @@ use crate::client::op::{
     Create, Created, Data, Delete, Encoded, Operation, SetData, Version, server_path,
 };
 use crate::client::{Client, Pending};
+#[cfg(doc)]
+use crate::error::Error;
 use crate::error::Result;
 use crate::proto::buffer::Buffer;
 use crate::proto::code::Code;

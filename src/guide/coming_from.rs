@@ -200,6 +200,7 @@
 //! | `QueueSharder` | none; use several queues |
 //! | `ServiceDiscovery`, `ServiceProvider`, `ServiceCache` | [`Discovery`], [`Picker`], [`ServiceCache`] |
 //! | `ModeledFramework` | [`Modeled`] |
+//! | `TestingServer`, `TestingCluster` | `testing::Server`, `testing::Ensemble`, with the feature `testing` |
 //!
 //! # The C client
 //!
