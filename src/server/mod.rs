@@ -33,7 +33,13 @@
 //! | the reply to a multiRead | 256 frames | `MarshallingError` |
 //! | the ACLs of a request, with `auth` expanded | 16 frames | `InvalidAcl` |
 //!
-//! SASL, quotas and reconfiguration are missing. Each use is reported as [`Effect::Unimplemented`].
+//! # Differences from Apache's server
+//!
+//! * SASL, quotas and reconfiguration are missing. Each use is reported as
+//!   [`Effect::Unimplemented`].
+//! * A request that ends too early closes its connection. Apache's answers `MarshallingError`.
+//! * Text is sent as UTF-8. Apache's writes a character beyond U+FFFF as two surrogates.
+//! * An election takes no time, and drops every write that was not committed.
 
 mod auth;
 mod database;

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::auth::{Identities, without_hash};
 use super::database::{Database, shuffled};
 use super::reply::{multi_end, multi_error, multi_item};
-use super::request::{NodeRead, Read};
+use super::request::{NodeRead, Read, SENSELESS};
 use super::settings::{Release, Settings};
 use super::watches::{ConnectionId, Event, WatchKind, Watches};
 use crate::proto::acl::{Acl, Permissions};
@@ -35,7 +35,13 @@ impl Reading<'_> {
         let mut w = Writer::new(out);
         match read {
             Read::Ping => {}
-            Read::Refused(code) => return Err(*code),
+            Read::Senseless { only_writes } => {
+                // Apache's server has begun its reply when it meets the first write.
+                if *only_writes {
+                    multi_end(&mut w);
+                }
+                return Err(SENSELESS);
+            }
             Read::Node(read) => self.node(read, &mut w)?,
             Read::Multi(reads) => self.multi(reads, out)?,
             Read::SetWatches { zxid, lists } => self.restore_watches(*zxid, lists),
@@ -121,9 +127,11 @@ impl Reading<'_> {
     }
 
     fn multi(&mut self, reads: &[NodeRead<'_>], out: &mut Vec<u8>) -> Result<(), Code> {
+        let header_len = out.len();
         for read in reads {
             let start = out.len();
             if start / MULTI_READ_FRAMES > self.settings.max_frame {
+                out.truncate(header_len);
                 return Err(Code::MarshallingError);
             }
             multi_item(&mut Writer::new(out), read.op.raw());

@@ -3,19 +3,20 @@
 use crate::proto::code::Code;
 use crate::proto::frame::{begin_frame, end_frame};
 use crate::proto::header::ReplyHeader;
-use crate::proto::jute::Writer;
+use crate::proto::jute::{Writer, patch_i32};
 
 /// A reply that lacks only its zxid, which is that of the member at the time of sending.
 pub(super) struct Reply(Vec<u8>);
 
 impl Reply {
-    /// If `body` fails, the reply has its code and no body.
+    /// If `body` fails, the reply has its code, and whatever it has written until then.
     pub(super) fn new(xid: i32, body: impl FnOnce(&mut Vec<u8>) -> Result<(), Code>) -> Self {
         let mut frame = Self::begin(xid, Code::Ok, 128);
-        match body(&mut frame) {
-            Ok(()) => Self(frame),
-            Err(code) => Self::empty(xid, code),
+        if let Err(code) = body(&mut frame) {
+            // After the length, the xid and the zxid.
+            patch_i32(&mut frame, 16, code.raw());
         }
+        Self(frame)
     }
 
     pub(super) fn empty(xid: i32, code: Code) -> Self {

@@ -50,7 +50,10 @@ pub(super) enum Read<'a> {
         prefix: Path<'a>,
     },
     WhoAmI,
-    Refused(Code),
+    /// A multiRead with an operation that is no read.
+    Senseless {
+        only_writes: bool,
+    },
 }
 
 pub(super) struct NodeRead<'a> {
@@ -74,10 +77,22 @@ pub(super) struct NodeWrite<'a> {
 
 pub(super) enum Action<'a> {
     Create(Create<'a>),
-    Delete { version: i32 },
-    SetData { data: Option<&'a [u8]>, version: i32 },
-    SetAcl { acl: Vec<Acl>, version: i32 },
-    Check { version: i32 },
+    Delete {
+        version: i32,
+    },
+    SetData {
+        data: Option<&'a [u8]>,
+        version: i32,
+    },
+    SetAcl {
+        acl: Vec<Acl>,
+        version: i32,
+    },
+    Check {
+        version: i32,
+    },
+    /// Fails the whole multi, unless an earlier operation fails.
+    Senseless,
 }
 
 pub(super) struct Create<'a> {
@@ -170,7 +185,10 @@ impl<'a> Request<'a> {
             Multi => {
                 Self::Write(multi(r, release)?.map_or(Write::Refused(SENSELESS), Write::Multi))
             }
-            MultiRead => Self::Read(multi_read(r)?.map_or(Read::Refused(SENSELESS), Read::Multi)),
+            MultiRead => Self::Read(multi_read(&mut r.clone())?.map_or_else(
+                || Read::Senseless { only_writes: matches!(multi(r, release), Ok(Some(_))) },
+                Read::Multi,
+            )),
             SetWatches | SetWatches2 => {
                 let (zxid, mut lists) = (r.i64()?, <[_; 5]>::default());
                 for list in lists.iter_mut().take(if op == SetWatches { 3 } else { 5 }) {
@@ -226,7 +244,10 @@ impl<'a> NodeWrite<'a> {
         let Action::Create(create) = &mut self.action else { return Some(self) };
         let keeps_op = release >= Release::V3_9 && self.op != OpCode::CreateTtl;
         self.op = match Mode::from_flags(create.flags, release) {
-            Some(Mode { ttl: true, .. }) => return (self.op == OpCode::CreateTtl).then_some(self),
+            Some(Mode { ttl: true, .. }) if self.op == OpCode::CreateTtl => return Some(self),
+            Some(Mode { ttl: true, .. }) => {
+                return (!keeps_op).then_some(Self { action: Action::Senseless, ..self });
+            }
             Some(Mode { container: true, .. }) => OpCode::CreateContainer,
             None if keeps_op => return None,
             _ if keeps_op => self.op,
@@ -238,7 +259,7 @@ impl<'a> NodeWrite<'a> {
 }
 
 /// The answer to a multi with an operation that does not belong there.
-const SENSELESS: Code = Code::MarshallingError;
+pub(super) const SENSELESS: Code = Code::MarshallingError;
 
 fn known(opcode: i32, release: Release) -> Option<OpCode> {
     OpCode::from_raw(opcode).filter(|op| release > Release::V3_4 || !op.is_after_3_4())

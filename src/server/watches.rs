@@ -116,9 +116,17 @@ impl Watches {
         let wanted = selection(watcher_type, release)?;
         let present = if release >= Release::V3_9 {
             self.get(id, path)
+        } else if path.is_empty() {
+            0
         } else {
-            // Older servers do not look whose watch it is.
-            self.watchers(path).fold(0, |all, (_, modes)| all | modes)
+            // Older servers do not look whose watch it is. And they fail at the top of a relative
+            // path, to which they climb if there are recursive watches and no data watch is found.
+            let present = self.watchers(path).fold(0, |all, (_, modes)| all | modes);
+            let climbs = self.recursive > 0 && wanted & DATA != 0 && present & DATA_TABLE == 0;
+            if !path.starts_with('/') && (climbs || !path.contains('/')) {
+                return Err(Code::MarshallingError);
+            }
+            present
         };
         if present & wanted == 0 { Err(Code::NoWatcher) } else { Ok(()) }
     }

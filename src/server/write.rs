@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::auth::Identities;
 use super::database::{Database, RESERVED};
 use super::reply::{multi_end, multi_error, multi_item};
-use super::request::{Action, Create, Mode, NodeWrite, Write};
+use super::request::{Action, Create, Mode, NodeWrite, SENSELESS, Write};
 use super::settings::{Release, Settings, duration};
 use super::transaction::{Change, NodeKind};
 use crate::path;
@@ -77,8 +77,9 @@ impl<'a> Draft<'a> {
             Write::Multi(writes) => {
                 let mut changes = Vec::with_capacity(writes.len());
                 for (at, write) in writes.iter().enumerate() {
-                    let change =
-                        self.check(write).map_err(|code| Refusal { code, at: Some(at) })?;
+                    let change = self
+                        .check(write)
+                        .map_err(|code| Refusal { code, at: (code != SENSELESS).then_some(at) })?;
                     changes.extend(change.inspect(|change| self.assume(change)));
                 }
                 Ok(changes)
@@ -100,6 +101,7 @@ impl<'a> Draft<'a> {
                 expect(self.permitted(path, Permissions::ADMIN)?.aversion, *version)?;
                 Change::SetAcl { path: path.to_owned(), acl }
             }
+            Action::Senseless => return Err(SENSELESS),
             Action::Check { version } => {
                 expect(self.permitted(valid(path)?, Permissions::READ)?.version, *version)?;
                 return Ok(None);

@@ -13,7 +13,7 @@ use crate::proto::opcode::OpCode;
 use crate::secret::Secret;
 use crate::server::database::shuffled;
 use crate::server::request;
-use crate::server::settings::{Release, Result, ServerError, duration, millis};
+use crate::server::settings::{Result, ServerError, duration, millis};
 use crate::server::transaction::Change;
 use crate::server::watches::ConnectionId;
 
@@ -68,7 +68,7 @@ impl Ensemble {
             timeout_ms: 0,
             session_id: 0,
             password: vec![0; PASSWORD_LEN],
-            read_only: (has_flag || self.settings.release == Release::V3_8_0).then_some(read_only),
+            read_only: has_flag.then_some(read_only),
         };
         if let Some((session, password)) = &granted {
             response.timeout_ms = i32::try_from(timeout).unwrap_or(i32::MAX);
