@@ -121,7 +121,7 @@ impl<'a> Draft<'a> {
             OpCode::CreateTtl if mode.ttl && (1..=MAX_TTL_MS).contains(&create.ttl_ms) => {
                 NodeKind::Ttl(duration(create.ttl_ms))
             }
-            _ if mode.ttl || op == OpCode::CreateTtl => return Err(Code::BadArguments),
+            _ if mode.ttl || create.ttl_ms >= 0 => return Err(Code::BadArguments),
             OpCode::CreateContainer => NodeKind::Container,
             _ if mode.ephemeral => NodeKind::Ephemeral(self.session),
             _ => NodeKind::Persistent,
@@ -138,6 +138,10 @@ impl<'a> Draft<'a> {
         }
         if matches!(parent.kind, NodeKind::Ephemeral(_)) {
             return Err(Code::NoChildrenForEphemerals);
+        }
+        // Apache's server commits such a create, and then fails to apply it.
+        if op == OpCode::CreateTtl && !mode.ttl {
+            return Err(Code::BadArguments);
         }
         Ok(Change::Create { path, data: create.data.map(Arc::from), acl, kind })
     }
