@@ -3,9 +3,13 @@
 //!
 //! The library and `zkctl` read every text file through this module.
 
+mod properties;
+
 use std::io::{self, BufRead, Cursor, Read};
 
 use zeroize::Zeroizing;
+
+pub use properties::{Property, properties};
 
 /// The limit for a file that is read whole: settings, credentials and certificates.
 pub const MAX_FILE: usize = 16 << 20;

@@ -1,7 +1,9 @@
-//! The format of Java's properties files.
+//! The settings in the properties file of a Java client.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+
+use crate::text::{self, Property};
 
 /// The settings of a file. Their names are compared in lower case, in which Kafka writes them.
 pub(super) struct Properties<'a> {
@@ -21,23 +23,13 @@ struct Setting {
 pub(super) const SECURE: &str = "zookeeper.client.secure";
 
 impl<'a> Properties<'a> {
-    /// Parses lines of `key=value`, `key: value` or `key value`, with comments, escapes and
-    /// continued lines. The errors quote nothing, since any text may be a password.
+    /// The errors quote nothing, since any text may be a password.
     pub(super) fn parse(file: &'a str, text: &str) -> Result<Self, String> {
         let at = |line: usize, why: &str| format!("{file}: line {line}: {why}");
         let (mut settings, mut mentions_tls) = (BTreeMap::<_, Setting>::new(), None);
-        let mut lines = (1..).zip(text.lines().map(str::trim_start));
-        while let Some((number, mut part)) = lines.next() {
-            if part.is_empty() || part.starts_with(['#', '!']) {
-                continue;
-            }
-            let mut line = String::new();
-            while let Some(start) = part.strip_suffix('\\').filter(|_| ends_with_backslash(part)) {
-                line.push_str(start);
-                part = lines.next().unwrap_or_default().1;
-            }
-            line.push_str(part);
-            let (name, value) = split(&line);
+        for property in text::properties(text) {
+            let Property { line: number, name, value } =
+                property.map_err(|error| format!("{file}: {error}"))?;
             if name.starts_with("-D")
                 || ["-Dzookeeper.", " zookeeper.", " javax."]
                     .iter()
@@ -46,14 +38,11 @@ impl<'a> Properties<'a> {
                 // It would be skipped like any setting of another library.
                 return Err(at(number, "write one setting per line, without `-D`"));
             }
-            let lower = line.to_ascii_lowercase();
+            let lower = format!("{name}={value}").to_ascii_lowercase();
             if lower.contains(SECURE) || lower.contains(SECURE_OF_KAFKA) {
                 mentions_tls = mentions_tls.or(Some(number));
             }
-            let broken = || at(number, "`\\u` is not followed by the code of a character");
-            let (name, value) = unescape(name).zip(unescape(value)).ok_or_else(broken)?;
-            // `ZKConfig` removes the spaces at the end too.
-            let (key, value) = standard(&name, value.trim());
+            let (key, value) = standard(&name, &value);
             let setting = Setting { name, line: number, value: Some(value) };
             // Java takes the last of equal names. Of different names, each program knows one.
             let differs = |other: &&Setting| {
@@ -154,47 +143,6 @@ const WITHOUT_MEANING: &[&str] = &[
     "zookeeper.ssl.trustStore.passwordPath",
     "zookeeper.ssl.trustStore.type",
 ];
-
-/// Whether the line continues: an odd number of backslashes ends it.
-fn ends_with_backslash(line: &str) -> bool {
-    line.bytes().rev().take_while(|b| *b == b'\\').count() % 2 == 1
-}
-
-/// Splits at the first separator that is not escaped.
-fn split(line: &str) -> (&str, &str) {
-    let mut escaped = false;
-    let end = line.find(|c: char| {
-        let ends = !escaped && (matches!(c, '=' | ':') || c.is_whitespace());
-        escaped = c == '\\' && !escaped;
-        ends
-    });
-    let (key, rest) = line.split_at(end.unwrap_or(line.len()));
-    let rest = rest.trim_start();
-    (key, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start())
-}
-
-fn unescape(text: &str) -> Option<String> {
-    let mut out = String::new();
-    let mut chars = text.chars();
-    while let Some(c) = chars.next() {
-        match c {
-            '\\' => match chars.next() {
-                Some('n') => out.push('\n'),
-                Some('t') => out.push('\t'),
-                Some('r') => out.push('\r'),
-                Some('f') => out.push('\u{c}'),
-                Some('u') => {
-                    let digits: String = chars.by_ref().take(4).collect();
-                    out.push(u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32)?);
-                }
-                Some(other) => out.push(other),
-                None => {}
-            },
-            c => out.push(c),
-        }
-    }
-    Some(out)
-}
 
 #[cfg(test)]
 mod tests {
