@@ -22,6 +22,7 @@ mod refusals;
 mod saved;
 mod screen;
 mod scripts;
+mod serve;
 mod shell;
 mod subtrees;
 #[path = "../support/mod.rs"]

@@ -32,6 +32,7 @@ mod queue;
 mod quota;
 mod reconfig;
 mod rm;
+mod serve;
 mod service;
 mod set;
 mod shell;
@@ -109,6 +110,7 @@ commands! {
     Reconfig(reconfig),
     #[command(alias = "del")]
     Rm(rm),
+    Serve(serve),
     Service(service),
     Set(set),
     Shell(shell),
@@ -201,6 +203,7 @@ Operations:
   config   the servers of the ensemble    reconfig change them
   4lw      ask each server directly       sync     until a server is up to date
   whoami   who the servers say you are    bench    how fast reads and writes are
+  serve    a server for tests, without Java
 
 At the terminal:
   ui       the tree, nodes and servers    shell    type commands

@@ -1,0 +1,204 @@
+//! `zkctl serve`: the library's `testing::Ensemble` as a process.
+
+mod control;
+mod data;
+mod import;
+mod settings;
+mod zoo_cfg;
+
+use std::ffi::OsString;
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{env, thread};
+
+use clap::Args;
+use crossbeam_channel::{never, select};
+use serde::Serialize;
+use zookeeper_blocking::testing::{Ensemble, Member};
+
+use crate::child::{CommandArgs, KILL_AFTER, Processes};
+use crate::context::Context;
+use crate::failure::Failure;
+use data::DataDir;
+use settings::Settings;
+
+/// Run a ZooKeeper server for tests and development
+///
+/// The server needs no Java, and works with clients in any language. It is not for production: all
+/// members are in this process, and nothing is replicated. It has no TLS, SASL, quotas or reconfig.
+///
+/// Prints the connect string when it serves, and runs until a signal ends it. With a command, it
+/// listens on a free port, runs the command with $ZKCTL_CONNECT and $ZKCTL_CONTROL set, passes
+/// signals on, and exits with the command's exit code.
+#[derive(Args, Debug)]
+#[command(after_long_help = format!("{EXAMPLES}\n\n{}\n\n{}", control::HELP, zoo_cfg::HELP))]
+pub(crate) struct Serve {
+    #[command(flatten)]
+    settings: Settings,
+
+    /// Read the settings from this zoo.cfg; options take precedence
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+
+    /// Start with the nodes of this export, unless --data has stored a tree already
+    #[arg(long, value_name = "FILE")]
+    import: Vec<String>,
+
+    /// Accept commands such as `expire` and `stop` on this port of 127.0.0.1; 0 is a free one
+    #[arg(long, value_name = "PORT")]
+    control: Option<u16>,
+
+    #[command(flatten)]
+    command: CommandArgs,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  zkctl serve --data ~/.local/state/zk
+  zkctl serve --members 3 --import fixture.jsonl -- pytest";
+
+/// The port on which clients expect ZooKeeper.
+const DEFAULT_PORT: u16 = 2181;
+
+/// How often to check that the server has not ended.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Serialize)]
+struct Serving {
+    connect: String,
+    control: Option<String>,
+}
+
+impl Serve {
+    pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        if context.is_line {
+            return Err(Failure::usage("serve cannot be a line of a script or of the shell"));
+        }
+        let command = self.command.words();
+        if command.is_some() && env::var_os("ZKCTL_PROFILE").is_some_and(|name| !name.is_empty()) {
+            return Err(Failure::usage(
+                "unset ZKCTL_PROFILE: a zkctl in the command would use the servers of that profile",
+            ));
+        }
+        let (ensemble, serving) = self.start(context, command.is_some())?;
+        if let Some(command) = command {
+            return run_command(context, &ensemble, serving, &command);
+        }
+        context.output.record(&serving, &serving.connect)?;
+        context.output.flush()?;
+        loop {
+            thread::sleep(CHECK_INTERVAL);
+            check(&ensemble)?;
+        }
+    }
+
+    fn start(
+        self,
+        context: &Context,
+        has_command: bool,
+    ) -> Result<(Arc<Ensemble>, Serving), Failure> {
+        let mut settings = self.settings;
+        if let Some(file) = &self.config {
+            zoo_cfg::complete(context, file, &mut settings)?;
+        }
+        let addresses = settings.addresses(if has_command { 0 } else { DEFAULT_PORT })?;
+        let mut builder = settings.builder()?.addresses(addresses);
+        let control = self.control.or(has_command.then_some(0)).map(control::listen).transpose()?;
+
+        let directory = settings.data.as_deref().map(DataDir::lock).transpose()?;
+        let stored = directory.as_ref().map(|directory| directory.read(context)).transpose()?;
+        let file = directory.as_ref().map(DataDir::file);
+        match (stored.flatten(), self.import.is_empty()) {
+            (Some(stored), has_no_import) => {
+                if !has_no_import {
+                    context.note("nothing is imported, because --data has stored a tree")?;
+                }
+                builder = builder.recover(stored.snapshot, stored.transactions);
+            }
+            (None, false) => {
+                let snapshot = import::snapshot(context, &settings, &self.import)?;
+                builder = builder.recover(snapshot, Vec::new());
+            }
+            (None, true) => {}
+        }
+        if let Some(mut directory) = directory {
+            builder = builder.journal(move |record| directory.write(record));
+        }
+        let ensemble = builder.start().map_err(|error| not_started(error, file.as_deref()))?;
+        let ensemble = Arc::new(ensemble);
+
+        let addresses = || ensemble.members().iter().map(Member::address);
+        let connect: Vec<_> = addresses().map(|address| to_dial(address).to_string()).collect();
+        let connect = connect.join(",");
+        context.note(format_args!(
+            "serving on {connect} for tests and development, not for production"
+        ))?;
+        if let Some(open) = addresses().find(|address| !address.ip().is_loopback()) {
+            context.note(format_args!("other machines can reach {open}, without encryption"))?;
+        }
+        let control = control.map(|listener| control::start(listener, &ensemble)).transpose()?;
+        if let (Some(control), Some(_)) = (control, self.control) {
+            context.note(format_args!("the control port is {control}"))?;
+        }
+        Ok((ensemble, Serving { connect, control: control.map(|address| address.to_string()) }))
+    }
+}
+
+/// Runs the command, and ends it if the server ends.
+fn run_command(
+    context: &Context,
+    ensemble: &Ensemble,
+    serving: Serving,
+    command: &[OsString],
+) -> Result<(), Failure> {
+    let variables = [
+        ("ZKCTL_CONNECT", serving.connect),
+        ("ZKCTL_CONTROL", serving.control.unwrap_or_default()),
+    ];
+    let signals = context.signals.take();
+    let mut processes = Processes::start(command, &variables, None)?;
+    loop {
+        select! {
+            recv(processes.ended) -> _ => break,
+            recv(signals) -> signal => processes.forward(signal.unwrap_or_default()),
+            default(CHECK_INTERVAL) => {
+                check(ensemble).inspect_err(|_| {
+                    processes.end(Instant::now() + KILL_AFTER, &never());
+                })?;
+            }
+        }
+    }
+    let status = processes.finish(Instant::now() + KILL_AFTER, &never())?;
+    check(ensemble)?;
+    Failure::of_child(status)
+}
+
+/// Fails if the server has ended, as it does when it cannot store a change.
+fn check(ensemble: &Ensemble) -> Result<(), Failure> {
+    let mut members = ensemble.members().iter();
+    members.try_for_each(|member| member.info().map(drop)).map_err(failed)
+}
+
+fn not_started(error: io::Error, data_file: Option<&Path>) -> Failure {
+    match (error.kind(), data_file) {
+        (ErrorKind::InvalidInput, _) => Failure::usage(error.to_string()),
+        (ErrorKind::InvalidData, Some(file)) => Failure::io(file.display(), error),
+        _ => failed(error),
+    }
+}
+
+fn failed(error: io::Error) -> Failure {
+    Failure::io("serve", error)
+}
+
+/// Returns the address at which a client on this machine reaches a listener.
+fn to_dial(listener: SocketAddr) -> SocketAddr {
+    match listener {
+        _ if !listener.ip().is_unspecified() => listener,
+        SocketAddr::V4(_) => (Ipv4Addr::LOCALHOST, listener.port()).into(),
+        SocketAddr::V6(_) => (Ipv6Addr::LOCALHOST, listener.port()).into(),
+    }
+}

@@ -1,0 +1,45 @@
+//! Turns exports into the first state of the server.
+//!
+//! They are imported on a private server, so that no client sees a part of them, and no part of
+//! them is stored.
+
+use std::iter;
+
+use clap::{Args, Command};
+use zookeeper_blocking::digest_id;
+
+use super::settings::Settings;
+use crate::command::import::Import;
+use crate::context::Context;
+use crate::failure::Failure;
+
+/// Returns a snapshot with the nodes of all files.
+pub(super) fn snapshot(
+    context: &Context,
+    settings: &Settings,
+    files: &[String],
+) -> Result<Vec<u8>, Failure> {
+    // The ACLs of an export need not allow its import.
+    let password: String = iter::repeat_with(fastrand::alphanumeric).take(32).collect();
+    let builder = settings.builder()?.super_user(&digest_id("import", &password));
+    let server = builder.sweep_interval(None).start();
+    let server = server.map_err(|error| super::not_started(error, None))?;
+
+    let mut private = context.again(None);
+    // The user's credentials and certificates are for other servers.
+    private.connection =
+        parse(&["--connect", &server.connect_string(), "--auth-file", "/dev/null"])?;
+    private.client()?.add_auth("digest", format!("import:{password}"))?;
+    let imported = files.iter().try_for_each(|file| parse::<Import>(&["--", file])?.run(&private));
+    private.close();
+    private.end(imported)?;
+    Ok(server.snapshot())
+}
+
+/// Reads arguments as from the command line, without defaults from the environment.
+fn parse<T: Args>(words: &[&str]) -> Result<T, Failure> {
+    let definition = T::augment_args(Command::new("serve").no_binary_name(true));
+    let matches = definition.mut_args(|arg| arg.env(None)).try_get_matches_from(words);
+    let parsed = matches.and_then(|matches| T::from_arg_matches(&matches));
+    parsed.map_err(|error| Failure::usage(error.to_string()))
+}

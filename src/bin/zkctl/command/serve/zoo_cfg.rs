@@ -1,0 +1,157 @@
+//! Reads the settings of a zoo.cfg.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::time::Duration;
+
+use zookeeper_blocking::text::{self, Latin1, Property, TextError};
+
+use super::settings::{self, Settings};
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::text_file;
+
+pub(super) const HELP: &str = "\
+Settings of --config; others are named and ignored:
+  clientPort, clientPortAddress (127.0.0.1 without it), the client address of server.N, dataDir,
+  tickTime, minSessionTimeout, maxSessionTimeout, syncLimit, extendedTypesEnabled (true without
+  it), DigestAuthenticationProvider.superDigest, and these system properties of Apache's server:
+  readonlymode.enabled, znode.container.checkIntervalMs, jute.maxbuffer";
+
+/// Fills in the settings that no option has set.
+pub(super) fn complete(
+    context: &Context,
+    file: &Path,
+    settings: &mut Settings,
+) -> Result<(), Failure> {
+    let name = file.display();
+    let invalid = |why: String| Failure::usage(format!("{name}: {why}"));
+    let opened = File::open(text_file::expand(file)).map_err(|error| Failure::io(&name, error))?;
+    let config = text::read_all(opened, Latin1::Everywhere).and_then(|text| Config::parse(&text));
+    let mut config = config.map_err(|error| match error {
+        TextError::Io(error) => Failure::io(&name, error),
+        error => invalid(error.to_string()),
+    })?;
+    let count = config.0.len();
+    config.apply(settings).map_err(invalid)?;
+    if config.0.len() == count {
+        return Err(invalid("it has no setting of a ZooKeeper server, such as clientPort".into()));
+    }
+    if !config.0.is_empty() {
+        let keys: Vec<_> = config.0.into_keys().collect();
+        context.note(format_args!("{name}: ignored: {}", keys.join(", ")))?;
+    }
+    Ok(())
+}
+
+/// The settings that have not been used yet.
+struct Config(BTreeMap<String, Property>);
+
+impl Config {
+    fn parse(text: &str) -> Result<Self, TextError> {
+        let settings = text::properties(text).map(|setting| {
+            let setting = setting?;
+            // Apache's server makes the system property `zookeeper.KEY` of a key that it does not
+            // know, so both names are in use.
+            let key = setting.name.strip_prefix("zookeeper.").unwrap_or(&setting.name);
+            Ok((key.to_owned(), setting))
+        });
+        settings.collect::<Result<_, _>>().map(Self)
+    }
+
+    fn apply(&mut self, to: &mut Settings) -> Result<(), String> {
+        self.apply_address(to)?;
+        fill(&mut to.data, self.take("dataDir", directory)?);
+        fill(&mut to.tick, self.take("tickTime", millis)?);
+        fill(&mut to.sweep_interval, self.take("znode.container.checkIntervalMs", millis)?);
+        let super_user = self.take("DigestAuthenticationProvider.superDigest", settings::secret)?;
+        fill(&mut to.super_user, super_user);
+        to.read_only_mode |= self.take("readonlymode.enabled", flag)?.unwrap_or(false);
+        to.min_session_timeout = self.take("minSessionTimeout", timeout)?.flatten();
+        to.max_session_timeout = self.take("maxSessionTimeout", timeout)?.flatten();
+        to.sync_limit = self.take("syncLimit", number)?;
+        to.max_request = self.take("jute.maxbuffer", size)?;
+        to.ttl_nodes = self.take("extendedTypesEnabled", flag)?;
+        Ok(())
+    }
+
+    fn apply_address(&mut self, to: &mut Settings) -> Result<(), String> {
+        let host = self.0.remove("clientPortAddress").map(|host| host.value);
+        let port = self.take("clientPort", port)?;
+        let servers: Vec<_> =
+            self.0.keys().filter(|key| key.starts_with("server.")).cloned().collect();
+        // A process for each line would give as many ensembles, each with a tree of its own.
+        if servers.len() > 1 && to.members.is_none() && to.listen.len() < 2 {
+            let count = servers.len();
+            return Err(format!(
+                "it names {count} servers, but zkctl serve cannot join other processes; \
+                 --members {count} runs all of them in this one"
+            ));
+        }
+        // Each is HOST:PORT:PORT[:ROLE][;[HOST:]CLIENT_PORT].
+        let lines: Vec<_> = servers.iter().filter_map(|key| self.0.remove(key)).collect();
+        if !to.listen.is_empty() {
+            return Ok(());
+        }
+        to.listen = match (host, port) {
+            (host, Some(port)) => vec![settings::resolve(&host.unwrap_or_default(), port)?],
+            (Some(_), None) => return Err("clientPortAddress needs clientPort".into()),
+            (None, None) => lines
+                .iter()
+                .filter_map(|line| line.value.split_once(';'))
+                .take(to.members.map_or(1, usize::from))
+                .map(|(_, client)| settings::address(client.trim()))
+                .collect::<Result<_, _>>()
+                .map_err(|why| format!("the client address of a server: {why}"))?,
+        };
+        Ok(())
+    }
+
+    fn take<T>(
+        &mut self,
+        key: &str,
+        parse: impl Fn(&str) -> Result<T, String>,
+    ) -> Result<Option<T>, String> {
+        let parse = |Property { line, name, value, .. }| {
+            parse(&value).map_err(|why| format!("line {line}: {name}: {why}"))
+        };
+        self.0.remove(key).map(parse).transpose()
+    }
+}
+
+fn fill<T>(setting: &mut Option<T>, value: Option<T>) {
+    *setting = setting.take().or(value);
+}
+
+fn directory(text: &str) -> Result<PathBuf, String> {
+    if text.is_empty() { Err("expected a directory".into()) } else { Ok(text.into()) }
+}
+
+fn number<T: FromStr>(text: &str) -> Result<T, String> {
+    text.parse().map_err(|_| "expected a whole number, and nothing after it".into())
+}
+
+fn port(text: &str) -> Result<u16, String> {
+    u16::try_from(number::<u64>(text)?).map_err(|_| "expected a port up to 65535".into())
+}
+
+/// Reads a decimal or hexadecimal number; Apache's documentation has `0xfffff`.
+fn size(text: &str) -> Result<usize, String> {
+    let hex = text.strip_prefix("0x").and_then(|hex| usize::from_str_radix(hex, 16).ok());
+    hex.map_or_else(|| number(text), Ok)
+}
+
+fn millis(text: &str) -> Result<Duration, String> {
+    number(text).map(Duration::from_millis)
+}
+
+/// Reads a session timeout, where -1 stands for the default.
+fn timeout(text: &str) -> Result<Option<Duration>, String> {
+    (text != "-1").then(|| millis(text)).transpose()
+}
+
+fn flag(text: &str) -> Result<bool, String> {
+    text.to_ascii_lowercase().parse().map_err(|_| "expected true or false".into())
+}
