@@ -10,6 +10,8 @@ mod place;
 mod proxy;
 pub mod rows;
 mod servers;
+#[cfg(feature = "serve")]
+pub mod serving;
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};

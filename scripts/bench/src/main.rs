@@ -17,6 +17,7 @@ zk-bench proxy HOST:PORT                cuts its connections at each line of inp
 zk-bench grow HOST:PORT N               makes a tree of so many nodes on a real server, if needed
 zk-bench prepare HOST:PORT              makes the nodes that the clients read on a real server
 zk-bench heartbeats HOST:PORT PID       see scripts/bench/heartbeats
+zk-bench serve ZKCTL NODES ROUNDS       see scripts/bench/serve
 zk-bench client PEER HOST:PORT WORK N LENGTH SIZE
                                         one measurement; prints its figures
 
@@ -50,6 +51,8 @@ fn main() -> ExitCode {
             .parse()
             .map_err(Into::into)
             .and_then(|pid| compare::heartbeats::run(follower, pid)),
+        #[cfg(feature = "serve")]
+        ["serve", arguments @ ..] => compare::serving::run(arguments),
         ["client", peer, job @ ..] => client(peer, job),
         _ => Err(USAGE.into()),
     })

@@ -88,6 +88,14 @@ pub struct Spread {
     pub most: f64,
 }
 
+impl Spread {
+    pub fn of(mut values: Vec<f64>) -> Option<Self> {
+        values.sort_by(f64::total_cmp);
+        let (&least, &most) = (values.first()?, values.last()?);
+        Some(Self { median: values[values.len() / 2], least, most })
+    }
+}
+
 impl Run {
     pub fn read(path: &Path) -> Result<Self> {
         let text = std::fs::read_to_string(path)?;
@@ -129,15 +137,12 @@ impl Run {
             };
             self.values(cell, peer, over).iter().filter_map(of).collect()
         };
-        let mut values: Vec<f64> = match figure {
+        Spread::of(match figure {
             "rate" => quotient("calls", "seconds", 1.0),
             "cpu" => quotient("cpu_us", "calls", 1.0),
             "per_call_switches" => quotient("switches", "calls", 1.0),
             _ => self.values(cell, peer, figure).into_iter().map(|(_, value)| value).collect(),
-        };
-        values.sort_by(f64::total_cmp);
-        let (&least, &most) = (values.first()?, values.last()?);
-        Some(Spread { median: values[values.len() / 2], least, most })
+        })
     }
 
     /// The median, which the tables show.

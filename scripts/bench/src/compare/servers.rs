@@ -173,7 +173,7 @@ fn secure(certificates: &Path) -> Result<String> {
 }
 
 /// Debian's jars, or those of an unpacked release at ZOOKEEPER_HOME.
-fn class_path() -> Result<String> {
+pub(super) fn class_path() -> Result<String> {
     let Some(home) = std::env::var_os("ZOOKEEPER_HOME") else {
         // The manifest of the first one names all others, except these.
         let jars = ["zookeeper", "slf4j-simple", "netty-codec", "netty-resolver"];
