@@ -11,8 +11,9 @@ use crate::secret::Secret;
 pub enum Release {
     /// 3.4.14. It has no containers, TTL nodes, persistent watches or multiRead.
     V3_4,
-    /// 3.8.0. `exists` and events need no permission, events carry no zxid, and a new watch
-    /// replaces one of another mode on the same path.
+    /// 3.8.0 as Debian builds it, which sends events only to those who may read the node. `exists`
+    /// needs no permission, events carry no zxid, and a new watch replaces one of another mode on
+    /// the same path.
     V3_8_0,
     /// 3.9.5.
     #[default]

@@ -1,7 +1,7 @@
 //! The watches that the connections of one member have set.
 //!
 //! Apache's server has one table for data watches and one for child watches. A persistent watch
-//! is in both, and a recursive one only in the first. Here they are two groups of bits.
+//! is in both, and so is a recursive one before 3.9. Here they are two groups of bits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -65,8 +65,10 @@ const PERSISTENT_DATA: Modes = 2;
 const RECURSIVE: Modes = 4;
 const CHILDREN: Modes = 8;
 const PERSISTENT_CHILDREN: Modes = 16;
+const RECURSIVE_CHILDREN: Modes = 32;
+const ANY_RECURSIVE: Modes = RECURSIVE | RECURSIVE_CHILDREN;
 const DATA_TABLE: Modes = DATA | PERSISTENT_DATA | RECURSIVE;
-const CHILD_TABLE: Modes = CHILDREN | PERSISTENT_CHILDREN;
+const CHILD_TABLE: Modes = CHILDREN | PERSISTENT_CHILDREN | RECURSIVE_CHILDREN;
 const ANY: Modes = DATA_TABLE | CHILD_TABLE;
 
 impl WatchKind {
@@ -75,7 +77,7 @@ impl WatchKind {
             Self::Data => DATA,
             Self::Children => CHILDREN,
             Self::Persistent => PERSISTENT_DATA | PERSISTENT_CHILDREN,
-            Self::Recursive => RECURSIVE,
+            Self::Recursive => ANY_RECURSIVE,
         }
     }
 }
@@ -96,13 +98,13 @@ impl Event {
 impl Watches {
     pub(super) fn add(&mut self, id: ConnectionId, path: &str, kind: WatchKind, release: Release) {
         // Before 3.9, a table has one mode for each connection and path.
-        let replaced = match kind {
-            _ if release >= Release::V3_9 => 0,
-            WatchKind::Data | WatchKind::Recursive => DATA_TABLE,
-            WatchKind::Children => CHILD_TABLE,
-            WatchKind::Persistent => ANY,
+        let (replaced, added) = match kind {
+            _ if release >= Release::V3_9 => (0, kind.modes() & !RECURSIVE_CHILDREN),
+            WatchKind::Data => (DATA_TABLE, DATA),
+            WatchKind::Children => (CHILD_TABLE, CHILDREN),
+            WatchKind::Persistent | WatchKind::Recursive => (ANY, kind.modes()),
         };
-        self.set(id, path, self.get(id, path) & !replaced | kind.modes());
+        self.set(id, path, self.get(id, path) & !replaced | added);
     }
 
     /// Answers checkWatches, for the type of watcher on the wire.
@@ -120,10 +122,14 @@ impl Watches {
             0
         } else {
             // Older servers do not look whose watch it is. And they fail at the top of a relative
-            // path, to which they climb if there are recursive watches and no data watch is found.
+            // path, to which they climb in a table with recursive watches and none on the path.
             let present = self.watchers(path).fold(0, |all, (_, modes)| all | modes);
-            let climbs = self.recursive > 0 && wanted & DATA != 0 && present & DATA_TABLE == 0;
-            if !path.starts_with('/') && (climbs || !path.contains('/')) {
+            let climbs = |table: Modes| {
+                let has_recursive = || self.entries().any(|it| it.2 & table & ANY_RECURSIVE != 0);
+                wanted & table != 0 && present & table == 0 && has_recursive()
+            };
+            let fails = || !path.contains('/') || climbs(DATA_TABLE) || climbs(CHILD_TABLE);
+            if !path.starts_with('/') && fails() {
                 return Err(Code::MarshallingError);
             }
             present
@@ -154,7 +160,7 @@ impl Watches {
     pub(super) fn fire(&mut self, event: Event, path: &str) -> BTreeSet<ConnectionId> {
         let tables = match event {
             Event::Created | Event::DataChanged => DATA_TABLE,
-            Event::ChildrenChanged => CHILD_TABLE,
+            Event::ChildrenChanged => CHILDREN | PERSISTENT_CHILDREN,
             Event::Deleted => ANY,
         };
         let mut fired: BTreeSet<_> = self.matching(path, tables).collect();
@@ -163,7 +169,7 @@ impl Watches {
         }
         if self.recursive > 0 && event != Event::ChildrenChanged {
             for above in std::iter::successors(path::parent(path), |path| path::parent(path)) {
-                fired.extend(self.matching(above, RECURSIVE));
+                fired.extend(self.matching(above, tables & ANY_RECURSIVE));
             }
         }
         fired
@@ -214,8 +220,8 @@ impl Watches {
 
     /// The only place that changes the tables, so that they agree.
     fn set(&mut self, id: ConnectionId, path: &str, modes: Modes) {
-        self.recursive += usize::from(modes & RECURSIVE != 0);
-        self.recursive -= usize::from(self.get(id, path) & RECURSIVE != 0);
+        self.recursive += usize::from(modes & ANY_RECURSIVE != 0);
+        self.recursive -= usize::from(self.get(id, path) & ANY_RECURSIVE != 0);
         if modes != 0 {
             let known = self.by_path.get_key_value(path);
             let path = known.map_or_else(|| path.into(), |(path, _)| Arc::clone(path));

@@ -260,14 +260,14 @@ impl Ensemble {
 
     /// Lets the clients of a member see a transaction that it has just applied.
     fn announce(&mut self, number: usize, transaction: &Transaction, triggers: &[Trigger]) {
-        let is_recent = self.settings.release >= Release::V3_9;
-        let zxid = if is_recent { transaction.zxid } else { -1 };
+        let release = self.settings.release;
+        let zxid = if release >= Release::V3_9 { transaction.zxid } else { -1 };
         for Trigger { event, path, acl } in triggers {
             let Some(member) = self.members.get_mut(&number) else { return };
             for id in member.watches.fire(*event, path) {
                 let may_read =
                     |to: &Connection| to.identities.check(acl, Permissions::READ).is_ok();
-                if !is_recent || self.connections.get(&id).is_some_and(may_read) {
+                if release == Release::V3_4 || self.connections.get(&id).is_some_and(may_read) {
                     self.send(id, event.frame(path, zxid));
                 }
             }

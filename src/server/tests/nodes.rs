@@ -95,12 +95,14 @@ fn acls_know_digests_addresses_and_the_super_user() {
 }
 
 #[test]
-fn only_3_9_hides_unreadable_nodes_from_exists_and_watches() {
+fn the_release_decides_whether_watches_and_exists_show_unreadable_nodes() {
     let hidden = create_as(OpCode::Create, "/a", &[Acl::world(Permissions::WRITE)], 0);
     let exists = read(OpCode::Exists, "/a", true);
-    for (release, expected) in
-        [(Release::V3_9, &["Ok", "NoAuth"][..]), (Release::V3_8_0, &["event 1 /a", "Ok", "Ok"])]
-    {
+    for (release, expected) in [
+        (Release::V3_9, &["Ok", "NoAuth"][..]),
+        (Release::V3_8_0, &["Ok", "Ok"]),
+        (Release::V3_4, &["event 1 /a", "Ok", "Ok"]),
+    ] {
         let (mut w, a) = world(Settings { release, ..Settings::default() });
         assert_eq!(w.ask(&a, &exists), ["NoNode"]);
         assert_eq!([w.ask(&a, &hidden), w.ask(&a, &exists)].concat(), expected);
