@@ -110,7 +110,8 @@ impl Process {
             at.clone_into(&mut address);
             Duration::from_nanos(nanos.parse()?)
         } else {
-            while let Err(error) = ask(&address) {
+            // A JVM that is still starting may accept a connection and never answer it.
+            while let Err(error) = ask(&address, Duration::from_millis(20)) {
                 if start.elapsed() > TIMEOUT {
                     return Err(format!("{kind}: {error}\n{}", fs::read_to_string(log)?).into());
                 }
@@ -139,17 +140,16 @@ pub(super) const IN_PROCESS: &str = "in-process";
 pub(super) fn in_process() -> Result<()> {
     let start = Instant::now();
     let server = Server::start()?;
-    ask(&server.connect_string())?;
+    ask(&server.connect_string(), TIMEOUT)?;
     cue::say(&format!("{} {}", server.address(), start.elapsed().as_nanos()))?;
     cue::wait_end()
 }
 
 /// Opens a session, and asks whether the root exists.
-fn ask(address: &str) -> Result<()> {
+fn ask(address: &str, patience: Duration) -> Result<()> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
-    // A JVM that is still starting may accept a connection and never answer it.
-    stream.set_read_timeout(Some(Duration::from_secs(1)))?;
+    stream.set_read_timeout(Some(patience))?;
     let mut exchange = |request: &[u8]| -> Result<Vec<u8>> {
         stream.write_all(request)?;
         let mut len = [0; 4];
