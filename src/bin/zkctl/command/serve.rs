@@ -106,7 +106,8 @@ impl Serve {
         }
         let addresses = settings.addresses(if has_command { 0 } else { DEFAULT_PORT })?;
         let mut builder = settings.builder()?.addresses(addresses);
-        let control = self.control.or(has_command.then_some(0)).map(control::listen).transpose()?;
+        let port = if has_command { self.control.or(Some(0)) } else { self.control };
+        let control = port.map(control::listen).transpose()?;
 
         let directory = settings.data.as_deref().map(DataDir::lock).transpose()?;
         let stored = directory.as_ref().map(|directory| directory.read(context)).transpose()?;

@@ -14,7 +14,7 @@ use crate::failure::Failure;
 use crate::text_file;
 
 pub(super) const HELP: &str = "\
-Settings of --config; others are named and ignored:
+Settings of --config, in this spelling; others are named and ignored:
   clientPort, clientPortAddress (127.0.0.1 without it), the client address of server.N, dataDir,
   tickTime, minSessionTimeout, maxSessionTimeout, syncLimit, extendedTypesEnabled (true without
   it), DigestAuthenticationProvider.superDigest, and these system properties of Apache's server:
