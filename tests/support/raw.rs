@@ -2,7 +2,7 @@
 //! or as a second client that takes a session over.
 
 use std::io::{self, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::{Shutdown, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use super::wait::scaled;
@@ -89,6 +89,11 @@ impl Raw {
     /// The next frame of any content; `None` when the server closed.
     pub(crate) fn read(&mut self) -> io::Result<Option<Vec<u8>>> {
         read_frame(&mut self.stream)
+    }
+
+    /// Ends the connection, but not the session. [`Self::read`] shows when the server has noticed.
+    pub(crate) fn hang_up(&self) -> io::Result<()> {
+        self.stream.shutdown(Shutdown::Write)
     }
 
     /// How long a read or a write may take from now on; 10 s at first.
