@@ -15,6 +15,8 @@ mod challenge;
 mod frames;
 mod replies;
 mod script;
+#[cfg(feature = "testing")]
+mod server;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -23,6 +25,8 @@ mod tests;
 pub use challenge::challenge;
 pub use frames::frames;
 pub use replies::replies;
+#[cfg(feature = "testing")]
+pub use server::server;
 pub use session::session;
 
 /// The bytes that a decoder may allocate for any input: the initial size of the frame buffer.

@@ -32,6 +32,12 @@ fn sessions_survive_the_corpus_and_what_is_made_of_it() {
     run("session", session);
 }
 
+#[cfg(feature = "testing")]
+#[test]
+fn the_server_survives_the_corpus_and_what_is_made_of_it() {
+    run("server", super::server);
+}
+
 fn run(target: &str, check: fn(&[u8], &dyn Fn(usize))) {
     let seeds = corpus(target);
     for input in &seeds {

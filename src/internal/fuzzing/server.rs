@@ -1,0 +1,165 @@
+//! Sends requests, damaged requests and other bytes to the server of the feature `testing`.
+
+mod input;
+
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::{Duration, Instant};
+
+use super::BASE;
+use super::script::Script;
+use crate::path;
+use crate::server::{ConnectionId, Effect, Ensemble, Release, Settings};
+
+const CLIENTS: usize = 3;
+const PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 40_000);
+
+/// The bytes that the server may allocate for each byte that it has received.
+const GROWTH: usize = 1024;
+
+/// Lets three clients send bytes, lose their connections and wait.
+///
+/// The first bytes select the release, the number of members and a size of reads. Two servers get
+/// the same bytes, one of them in reads of that size, and must have the same effects. A client's
+/// requests close no other connection. At the end the tree is sound, and the journal restores it.
+pub fn server(data: &[u8], allow: &dyn Fn(usize)) {
+    let mut script = Script(data);
+    let release = script.pick(&[Release::V3_9, Release::V3_8_0, Release::V3_4]);
+    let members = script.pick(&[1, 3]);
+    let settings = Settings { release, members, journal: true, ..Settings::default() };
+    let start = Instant::now();
+    let mut whole = Run::new(&settings, start, usize::MAX);
+    let mut pieces = Run::new(&settings, start, script.pick(&[1, 3, 7, 20]));
+
+    let mut received = 0;
+    while !script.is_over() {
+        let client = usize::from(script.byte()) % CLIENTS;
+        let step = match script.byte() {
+            ..250 => Step::Send(input::bytes(&mut script, whole.session(client).is_some())),
+            250..253 => Step::HangUp,
+            _ => Step::Wait(Duration::from_millis(100) * script.byte().into()),
+        };
+        if let Step::Send(bytes) = &step {
+            received += bytes.len();
+        }
+        allow(BASE + GROWTH * received);
+        let effects = whole.take(client, &step);
+        assert!(effects == pieces.take(client, &step), "the size of reads changes the effects");
+    }
+    allow(usize::MAX);
+    whole.check_state();
+}
+
+enum Step {
+    Send(Vec<u8>),
+    HangUp,
+    Wait(Duration),
+}
+
+struct Run {
+    ensemble: Ensemble,
+    now: Instant,
+    read_size: usize,
+    /// The last connection of each client.
+    clients: [Option<ConnectionId>; CLIENTS],
+    open: BTreeSet<ConnectionId>,
+    journal: Vec<Vec<u8>>,
+}
+
+impl Run {
+    fn new(settings: &Settings, now: Instant, read_size: usize) -> Self {
+        let (ensemble, clients) = (ensemble(settings, now), [None; CLIENTS]);
+        Self { ensemble, now, read_size, clients, open: BTreeSet::new(), journal: Vec::new() }
+    }
+
+    fn connection(&self, client: usize) -> Option<ConnectionId> {
+        self.clients.get(client).copied().flatten().filter(|id| self.open.contains(id))
+    }
+
+    fn session(&self, client: usize) -> Option<i64> {
+        self.ensemble.session_of(self.connection(client)?)
+    }
+
+    fn connect(&mut self, client: usize) -> ConnectionId {
+        let member = client % self.ensemble.settings().members + 1;
+        let id = self.ensemble.accept(member, PEER, self.now);
+        self.open.insert(id);
+        if let Some(last) = self.clients.get_mut(client) {
+            *last = Some(id);
+        }
+        id
+    }
+
+    /// Takes a step, and returns its effects.
+    fn take(&mut self, client: usize, step: &Step) -> Vec<Effect> {
+        let id = self.connection(client).unwrap_or_else(|| self.connect(client));
+        let session = self.session(client);
+        let sessions = [0, 1, 2].map(|each| (self.connection(each), self.session(each)));
+        match step {
+            Step::Send(bytes) => {
+                for read in bytes.chunks(self.read_size) {
+                    self.ensemble.receive(id, read, self.now);
+                }
+            }
+            Step::HangUp => {
+                self.ensemble.disconnected(id, self.now);
+                self.open.remove(&id);
+            }
+            Step::Wait(time) => {
+                self.now += *time;
+                self.ensemble.tick(self.now);
+            }
+        }
+        let effects: Vec<_> = std::iter::from_fn(|| self.ensemble.next_effect()).collect();
+        for effect in &effects {
+            match effect {
+                Effect::Send(to, frame) => {
+                    assert!(self.open.contains(to), "bytes for a closed connection");
+                    // Without a session, they may be the answer to a four-letter word.
+                    assert!(session.is_none() || is_frame(frame), "no frame: {frame:02x?}");
+                }
+                Effect::Close(closed) => {
+                    assert!(self.open.remove(closed), "a connection is closed twice");
+                    // A handshake can take a session over, and time can end one.
+                    let is_request = session.is_some() && matches!(step, Step::Send(_));
+                    let is_own = sessions.contains(&(Some(*closed), session));
+                    assert!(!is_request || is_own, "a request closes another's connection");
+                }
+                Effect::Committed(transaction) => self.journal.push(transaction.clone()),
+                Effect::Unimplemented(_) | Effect::Rejected(..) => {}
+            }
+        }
+        effects
+    }
+
+    fn check_state(&self) {
+        let (tree, sessions) = (self.ensemble.tree(), self.ensemble.sessions());
+        for (path, node) in &tree {
+            assert!(path::validate(path).is_ok(), "a node has the path {path:?}");
+            let children = tree.keys().filter(|it| path::parent(it) == Some(path)).count();
+            assert_eq!(usize::try_from(node.stat.num_children), Ok(children), "{path}");
+            let owner = sessions.iter().find(|it| it.ephemerals.contains(path));
+            assert_eq!(owner.map_or(0, |it| it.id), node.stat.ephemeral_owner, "{path}");
+        }
+        let snapshot = self.ensemble.snapshot();
+        for (snapshot, journal) in [(None, &*self.journal), (Some(&*snapshot), &[])] {
+            let mut again = ensemble(self.ensemble.settings(), self.now);
+            assert_eq!(
+                again.restore(snapshot, journal.iter().map(Vec::as_slice), self.now),
+                Ok(())
+            );
+            assert_eq!(again.tree(), tree);
+        }
+    }
+}
+
+#[allow(clippy::expect_used, reason = "a panic is how a fuzz target fails")]
+fn ensemble(settings: &Settings, now: Instant) -> Ensemble {
+    Ensemble::new(settings.clone(), now, 1_700_000_000_000).expect("valid settings")
+}
+
+fn is_frame(bytes: &[u8]) -> bool {
+    bytes
+        .split_first_chunk()
+        .is_some_and(|(len, body)| usize::try_from(i32::from_be_bytes(*len)) == Ok(body.len()))
+}

@@ -1,0 +1,170 @@
+//! Creates the bytes of a client. Most are valid, so that the damaged ones meet a server with
+//! sessions, nodes and watches.
+
+use super::super::script::Script;
+use crate::proto::frame::{begin_frame, end_frame};
+use crate::proto::jute::Writer;
+
+#[derive(Clone, Copy)]
+enum Field {
+    Path,
+    Paths,
+    Data,
+    Acl,
+    Flags,
+    Version,
+    Long,
+    Bool,
+    Scheme,
+    /// The operations of a multi or a multiRead.
+    Parts(&'static [Shape]),
+}
+
+use Field::*;
+
+/// An opcode, and the fields of its request.
+type Shape = (i32, &'static [Field]);
+
+const CREATE: &[Field] = &[Path, Data, Acl, Flags];
+
+const WRITES: &[Shape] = &[
+    (1, CREATE),
+    (15, CREATE),
+    (19, CREATE),
+    (21, &[Path, Data, Acl, Flags, Long]),
+    (2, &[Path, Version]),
+    (5, &[Path, Data, Version]),
+    (13, &[Path, Version]),
+];
+
+const READS: &[Shape] = &[(4, &[Path, Bool]), (8, &[Path, Bool])];
+
+const OTHERS: &[Shape] = &[
+    (3, &[Path, Bool]),
+    (6, &[Path]),
+    (7, &[Path, Acl, Version]),
+    (9, &[Path]),
+    (11, &[]),
+    (12, &[Path, Bool]),
+    (14, &[Parts(WRITES)]),
+    (14, &[Parts(&[(1, CREATE), (14, &[Parts(READS)]), (4, &[Path, Bool])])]),
+    (16, &[Data, Data, Data, Long]),
+    (17, &[Path, Flags]),
+    (18, &[Path, Flags]),
+    (22, &[Parts(READS)]),
+    (100, &[Flags, Scheme, Data]),
+    (101, &[Long, Paths, Paths, Paths]),
+    (102, &[Data]),
+    (103, &[Path]),
+    (104, &[Path]),
+    (105, &[Long, Paths, Paths, Paths, Paths, Paths]),
+    (106, &[Path, Flags]),
+    (107, &[]),
+    (-11, &[]),
+];
+
+const PATHS: &[&str] =
+    &["/a", "/b", "/a/a", "/a/b", "/a", "/b", "/a/a/a", "/a/", "/", "", "a", "/zookeeper", "/é"];
+
+const IDS: &[(&str, &str)] = &[
+    ("world", "anyone"),
+    ("world", "anyone"),
+    ("world", "anyone"),
+    ("digest", "a:b"),
+    ("digest", ":"),
+    ("auth", ""),
+    ("ip", "127.0.0.0/8"),
+    ("ip", "::/0"),
+];
+
+const WORDS: &[&[u8; 4]] = &[
+    b"conf", b"cons", b"crst", b"dirs", b"dump", b"envi", b"gtmk", b"hash", b"isro", b"mntr",
+    b"ruok", b"srst", b"srvr", b"stat", b"stmk", b"wchc", b"wchp", b"wchs",
+];
+
+/// Returns a request, or a handshake if there is no session. It may be damaged, or be replaced.
+pub(super) fn bytes(script: &mut Script<'_>, has_session: bool) -> Vec<u8> {
+    let mut out = Vec::new();
+    let start = begin_frame(&mut out);
+    let w = &mut Writer::new(&mut out);
+    if has_session {
+        let shapes = script.pick(&[WRITES, WRITES, READS, OTHERS, OTHERS]);
+        let (opcode, fields) = script.pick(shapes);
+        w.i32(script.byte().into());
+        w.i32(opcode);
+        fields.iter().for_each(|it| field(*it, script, w));
+    } else {
+        // The version of the protocol, the last zxid, the timeout, and a request for a new session.
+        w.i32(0);
+        w.i64(0);
+        w.i32(script.pick(&[30_000, 0, i32::MAX]));
+        w.i64(0);
+        w.buffer(Some(&[0; 16]));
+        field(Bool, script, w);
+    }
+    let (damage, at) = (script.byte(), 4 + usize::from(script.byte()) % (out.len() - 4));
+    let len = usize::from(script.byte() % 32);
+    match damage {
+        ..200 => {}
+        200..210 => out.truncate(at),
+        210..225 => overwrite(&mut out, at, script.bytes(len % 4 + 1)),
+        225..240 => {
+            let number = script.pick(&[-1, -2, 0, 1 << 16, 0xfffff, i32::MAX, i32::MIN]);
+            overwrite(&mut out, at, &number.to_be_bytes());
+        }
+        240..245 => out.extend_from_slice(script.bytes(len)),
+        245..250 => return script.pick(WORDS).to_vec(),
+        _ => return script.bytes(len).to_vec(),
+    }
+    end_frame(&mut out, start);
+    out
+}
+
+fn overwrite(out: &mut [u8], at: usize, bytes: &[u8]) {
+    out.iter_mut().skip(at).zip(bytes).for_each(|(old, new)| *old = *new);
+}
+
+fn field(kind: Field, script: &mut Script<'_>, w: &mut Writer<'_>) {
+    match kind {
+        Path => w.string(script.pick(PATHS)),
+        Paths => {
+            let count = script.pick(&[0, 1, 2]);
+            w.count(count);
+            (0..count).for_each(|_| field(Path, script, w));
+        }
+        Data => {
+            let len = script.pick(&[Some(0), None, Some(1), Some(5)]);
+            w.buffer(len.map(|len| script.bytes(len)));
+        }
+        Acl => {
+            let count = script.pick(&[1, 1, 1, 1, 2, 3, 0]);
+            w.count(count);
+            for _ in 0..count {
+                let (scheme, id) = script.pick(IDS);
+                w.i32(script.pick(&[31, 31, 31, 1, 16, -1]));
+                w.string(scheme);
+                w.string(id);
+            }
+        }
+        Flags => w.i32(script.pick(&[0, 0, 0, 1, 2, 3, 4, 5, 6, 7])),
+        Version => w.i32(script.pick(&[-1, -1, 0, 1])),
+        Long => w.i64(script.pick(&[1, 5_000, 0, -1, (1 << 40) - 1, i64::MAX, i64::MIN])),
+        Bool => w.bool(script.pick(&[true, false])),
+        Scheme => w.string(script.pick(IDS).0),
+        Parts(shapes) => {
+            for _ in 0..script.byte() % 4 {
+                let (opcode, fields) = script.pick(shapes);
+                part_header(opcode, w);
+                fields.iter().for_each(|it| field(*it, script, w));
+            }
+            part_header(-1, w);
+        }
+    }
+}
+
+/// The opcode -1 ends the list.
+fn part_header(opcode: i32, w: &mut Writer<'_>) {
+    w.i32(opcode);
+    w.bool(opcode == -1);
+    w.i32(-1);
+}
