@@ -16,12 +16,13 @@ pub(crate) fn threads() -> usize {
     entries("/proc/self/task")
 }
 
-/// The names of this process's threads, sorted.
+/// The names of this process's threads, sorted, without those of embedded servers.
 pub(crate) fn thread_names() -> Vec<String> {
     let tasks = fs::read_dir("/proc/self/task").expect("Linux");
     let names =
         tasks.flatten().filter_map(|task| fs::read_to_string(task.path().join("comm")).ok());
     let mut names: Vec<String> = names.map(|name| name.trim_end().to_owned()).collect();
+    names.retain(|name| name != "zk-server");
     names.sort();
     names
 }

@@ -79,7 +79,8 @@ fn prepare(count: usize, ensemble: bool, options: &Options) -> Nodes {
         let words: Vec<&str> = [java].into_iter().chain(rest.lines()).collect();
         // Behind the usual flags, so that they win, but before `-cp`, the first of the rest.
         let at = words.iter().position(|word| *word == "-cp").expect("a class path");
-        let flags = options.flags.iter().map(String::as_str);
+        let forged = options.log.iter().flat_map(|_| FORGED_LOG);
+        let flags = options.flags.iter().map(String::as_str).chain(forged);
         let words = words[..at].iter().copied().chain(flags).chain(words[at..].iter().copied());
         let words: String = words.flat_map(|word| [word, "\n"]).collect();
         fs::write(home.join("command"), words).expect("our own file");
@@ -94,6 +95,10 @@ fn prepare(count: usize, ensemble: bool, options: &Options) -> Nodes {
     }
     nodes
 }
+
+/// The flags for a log without a snapshot. It may skip zxids, which 3.9.5 otherwise refuses.
+const FORGED_LOG: [&str; 2] =
+    ["-Dzookeeper.snapshot.trust.empty=true", "-Dzookeeper.test.allowDiscontinuousProposals=true"];
 
 /// One server process and its directory.
 #[derive(Debug)]

@@ -50,7 +50,6 @@ fn builder(options: &Options) -> Builder {
         match key {
             "tickTime" => builder.tick(Duration::from_millis(number().into())),
             "syncLimit" => builder.sync_limit(number()),
-            "-Djute.maxbuffer" => builder.max_request(number() as usize),
             "-Dreadonlymode.enabled" => builder.read_only(value == "true"),
             "-Dzookeeper.extendedTypesEnabled" => builder.ttl_nodes(value == "true"),
             // A member joins at once, and grants sessions whenever it is read-only.

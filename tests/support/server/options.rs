@@ -38,9 +38,7 @@ impl Options {
     /// Starts from this transaction log (see [`crate::support::forge`]) instead of from nothing.
     pub(crate) fn log(mut self, log: Vec<u8>) -> Self {
         self.log = Some(log);
-        self.flag("-Dzookeeper.snapshot.trust.empty=true")
-            // A forged log may skip zxids, which 3.9.5 otherwise refuses.
-            .flag("-Dzookeeper.test.allowDiscontinuousProposals=true")
+        self
     }
 
     /// Clients log in with a password, as one of these users and no others.
