@@ -401,7 +401,7 @@ impl Nodes {
             return apache::start(count, ensemble, options);
         }
         #[cfg(feature = "testing")]
-        return embedded::start(count, ensemble, options);
+        return embedded::start(count, options);
         #[cfg(not(feature = "testing"))]
         panic!("ZK_TEST_EMBEDDED=1 needs the feature `testing`");
     }

@@ -16,8 +16,7 @@ use crate::support::wait::eventually;
 use crate::support::wire::op;
 use crate::support::world;
 
-pub(super) fn start(count: usize, is_ensemble: bool, options: &Options) -> Nodes {
-    let elects_itself = is_ensemble && count == 1;
+pub(super) fn start(count: usize, options: &Options) -> Nodes {
     let ensemble = Arc::new(builder(options).members(count).start().expect("loopback ports"));
     let empty = Arc::<[u8]>::from(ensemble.snapshot());
     if let Some(log) = &options.log {
@@ -27,7 +26,7 @@ pub(super) fn start(count: usize, is_ensemble: bool, options: &Options) -> Nodes
         let proxy = ensemble.proxy().expect("loopback ports");
         let (id, port) = (member.id(), proxy.addresses()[member.id() - 1].port());
         let (member, ensemble, empty) = (member.clone(), ensemble.clone(), empty.clone());
-        let host = Box::new(Embedded { proxy, member, ensemble, empty, elects_itself });
+        let host = Box::new(Embedded { proxy, member, ensemble, empty });
         Node { id, port, plain_port: port, host }
     };
     Nodes { base: None, list: ensemble.members().iter().map(node).collect() }
@@ -96,8 +95,6 @@ struct Embedded {
     ensemble: Arc<Ensemble>,
     /// The snapshot of a server that has never run.
     empty: Arc<[u8]>,
-    /// An ensemble of one begins a new epoch at each start, which a standalone server does not.
-    elects_itself: bool,
 }
 
 impl Embedded {
@@ -136,9 +133,6 @@ impl Host for Embedded {
     fn launch(&self) {
         assert!(!self.runs(), "server {} runs already", self.member.id());
         self.member.restart().expect("it is stopped");
-        if self.elects_itself {
-            self.member.elect().expect("its own quorum");
-        }
     }
 
     fn wait_ready(&self, node: &Node) {
