@@ -138,6 +138,7 @@ impl Ensemble {
     }
 
     /// Begins a new epoch under this member. All members that hear of it close their connections.
+    /// A standalone server has no epochs, and only closes its connections.
     pub(crate) fn elect(&mut self, member: usize, now: Instant) -> Result<()> {
         self.change_member(member, now, |member| {
             let refusal = ServerError::State("a member that is stopped or isolated cannot lead");
