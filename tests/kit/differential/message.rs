@@ -15,7 +15,7 @@ pub(super) enum Field {
     Zxid(i64),
     Stat(Stat),
     /// Its length comes first on the wire.
-    List(Vec<Field>),
+    List(Vec<Self>),
     /// Permissions, scheme and id.
     Acl(i32, String, String),
 }

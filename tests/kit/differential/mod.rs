@@ -107,7 +107,7 @@ fn play(seed: u64, [apache, embedded]: &mut [Side; 2], tally: &mut Tally) -> Res
 fn compare(theirs: &[Heard], ours: &[Heard]) -> Result<(), String> {
     let differs = |at: &usize| theirs.get(*at) != ours.get(*at);
     let Some(at) = (0..theirs.len().max(ours.len())).find(differs) else { return Ok(()) };
-    let show = |all: &[Heard]| all.get(at).map_or("nothing".to_owned(), |it| format!("{it:?}"));
+    let show = |all: &[Heard]| all.get(at).map_or_else(|| "nothing".into(), |it| format!("{it:?}"));
     Err(format!("  Apache:   {}\n  embedded: {}", show(theirs), show(ours)))
 }
 
