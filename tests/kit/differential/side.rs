@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::history::{CLIENTS, Hello, Step};
 use super::message::{Field, Heard, Origin, Request};
 use crate::support::raw::Raw;
-use crate::support::wire::{ConnectRequest, ConnectResponse, Out, op};
+use crate::support::wire::{ConnectRequest, ConnectResponse, Out, code, op};
 
 /// A deadline that only a broken server reaches.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -63,7 +63,13 @@ impl Side {
                 // A reset may discard the events that have not been read.
                 self.ping(client);
                 self.exchange(client, std::slice::from_ref(request));
-                self.ping(client);
+                match self.heard.last() {
+                    // Apache's server may still answer a ping while it closes the connection.
+                    Some(Heard::Reply { err: code::UNIMPLEMENTED | code::AUTH_FAILED, .. }) => {
+                        self.await_end(client);
+                    }
+                    _ => self.ping(client),
+                }
             }
             Step::Connect(hello) => self.connect(client, hello),
             Step::HangUp => self.hang_up(client),
