@@ -172,6 +172,8 @@ impl Tree {
 
     /// The rows that fit on the screen, and which of them is selected.
     pub(super) fn window(&mut self, height: usize) -> (&[Row], usize) {
+        // A terminal can be too small for any row.
+        let height = height.max(1);
         self.first = self.first.min(self.selected).max((self.selected + 1).saturating_sub(height));
         let end = (self.first + height).min(self.rows.len());
         (self.rows.get(self.first..end).unwrap_or_default(), self.selected - self.first)
@@ -302,5 +304,6 @@ mod tests {
         assert_eq!(tree.window(2).1, 0, "the window moves only if it must");
         tree.select("/");
         assert_eq!(tree.window(2).1, 0);
+        assert_eq!(tree.window(0).1, 0);
     }
 }
