@@ -189,9 +189,17 @@ fn nodes_are_created_and_deleted_after_a_question() {
 
 #[test]
 fn read_only_screen_writes_nothing() {
+    writes_nothing("--read-only");
+    writes_nothing("--no-writes");
+}
+
+fn writes_nothing(option: &str) {
     let terminal = terminal();
-    let screen =
-        Screen::open(&terminal, 24, "EDITOR='sed -i s/zk/x/' zkctl ui /app/db/host --read-only");
+    let screen = Screen::open(
+        &terminal,
+        24,
+        &format!("EDITOR='sed -i s/zk/x/' zkctl ui /app/db/host {option}"),
+    );
     screen.shows_part("││zk1 ");
     screen.press("e y d y n x Enter y v");
     screen.shows(

@@ -8,7 +8,7 @@ use crate::{text_file, ui};
 /// Show the tree, the nodes and the servers on the whole terminal
 ///
 /// All keys are on the screen. Changes light up when they happen. Nothing is written without a
-/// question, and with --read-only nothing can be written.
+/// question, and with --no-writes or --read-only nothing can be written.
 ///
 /// JSON and XML are indented, unless they have more than 128 levels or would then take more than
 /// 16 MiB. Control characters are shown as escapes, such as \x1b.

@@ -74,8 +74,8 @@ impl App {
         owner_sources: (Vec<Server>, AdminArgs),
         events: Sender<Event>,
     ) -> Self {
-        let writer =
-            (!context.connection.read_only).then(|| Writer::new(client.clone(), events.clone()));
+        let may_write = !context.connection.read_only && !context.connection.forbids_writes();
+        let writer = may_write.then(|| Writer::new(client.clone(), events.clone()));
         let mut app = Self {
             reads: Reads::new(client.clone(), events.clone()),
             writer,
