@@ -88,8 +88,8 @@ pub(crate) fn acl(of: In<'_, ACL_vector>) -> Vec<Acl> {
     let convert = |one: &ACL| {
         let permissions = Permissions::from_bits(one.perms);
         let scheme = text(one.id.scheme)?;
-        // The servers do not look at the id of this scheme.
-        let id = text(one.id.id).or((scheme == "auth").then_some(""))?;
+        // The servers do not look at the id of the scheme `auth`.
+        let id = if scheme == "auth" { "" } else { text(one.id.id)? };
         Some(Acl::new(permissions, scheme, id))
     };
     of.get()

@@ -4,7 +4,7 @@ use std::ffi::{c_char, c_int};
 use std::ptr;
 
 use crate::arguments::Context;
-use crate::boundary::{guard, guard_or};
+use crate::boundary::{guard_or, guard_without_cancel};
 use crate::codes::{CLOSED, ZINVALIDSTATE};
 use crate::log_lines::LogFn;
 use crate::session_id::ClientId;
@@ -19,7 +19,7 @@ extern "C" fn zoo_state(zh: Zh) -> c_int {
 /// Returns an error once the session has ended, and for a handle that is closed.
 #[unsafe(no_mangle)]
 extern "C" fn is_unrecoverable(zh: Zh) -> c_int {
-    guard(|| if zh.open()?.state() < 0 { Err(ZINVALIDSTATE) } else { Ok(()) })
+    guard_without_cancel(|| if zh.open()?.state() < 0 { Err(ZINVALIDSTATE) } else { Ok(()) })
 }
 
 /// Returns the session timeout: the one that the server has granted, or before that, the one that

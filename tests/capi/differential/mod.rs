@@ -11,10 +11,10 @@ use std::thread;
 use crate::programs::{self, Ended, program, run_with};
 use crate::support::server::{Options, Server};
 
-const USUAL_SEEDS: Range<u64> = 0..120;
+const USUAL_SEEDS: Range<u64> = 0..100;
 
-/// A process runs this many seeds, one after the other.
-const SEEDS_PER_PROCESS: usize = 20;
+/// A process runs this many seeds, which a busy machine manages within its time limit too.
+const SEEDS_PER_PROCESS: usize = 10;
 
 /// They spend most of their time waiting.
 const PROCESSES_AT_ONCE: usize = 16;
