@@ -91,14 +91,14 @@ pub(super) fn parse(
 /// Reads all lines, and hands each to `keep`.
 pub(super) fn check(
     context: &Context,
-    lines: Lines,
+    mut lines: Lines,
     mut keep: impl FnMut(&str) -> Result<(), Failure>,
 ) -> Result<Checked, Failure> {
     let name = lines.name().to_owned();
     let wrong = |number, why| Failure::usage(format!("{name}: line {number}: {why}"));
     let progress = Progress::new(context, format!("checking {name}"));
     let mut check = Check::default();
-    let read = lines.into_iter().try_for_each(|line| {
+    let read = lines.try_for_each(|line| {
         let (number, text) = line?;
         let is_node = check.take(number, &text).map_err(|why| wrong(number, why))?;
         progress.add(is_node.into());

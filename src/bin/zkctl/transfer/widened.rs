@@ -48,18 +48,23 @@ impl Widened {
 
     /// Whether the writer is to end now.
     pub(super) fn must_stop(&self) -> bool {
+        self.must_stop_with(&self.nodes.lock())
+    }
+
+    fn must_stop_with(&self, nodes: &BTreeMap<String, Vec<Acl>>) -> bool {
         self.is_over.load(Ordering::Acquire)
-            || (self.is_stopping() && !self.nodes.lock().values().any(|acl| is_sealed(acl)))
+            || (self.is_stopping() && !nodes.values().any(|acl| is_sealed(acl)))
     }
 
     /// Notes the nodes that are about to be widened, and holds the clean-up back while the result
     /// lives. Returns `None` if nothing may be written any more.
     pub(super) fn begin(&self, nodes: Vec<NodeAcl>) -> Option<MutexGuard<'_, ()>> {
         let turn = self.turn.lock();
-        if self.must_stop() {
+        let mut all = self.nodes.lock();
+        if self.must_stop_with(&all) {
             return None;
         }
-        self.nodes.lock().extend(nodes);
+        all.extend(nodes);
         Some(turn)
     }
 
@@ -117,7 +122,13 @@ impl Widened {
     /// Ends the copy for a signal. `ended` is disconnected when the command has cleaned up.
     pub(super) fn interrupt(&self, ended: &Receiver<()>) {
         self.is_stopping.store(true, Ordering::Release);
+        // Then none is widened any more.
+        if self.nodes.lock().is_empty() {
+            return;
+        }
         if ended.recv_timeout(GRACE).is_err_and(|error| error.is_timeout()) {
+            Failure::usage("restoring ACLs; another signal would leave them open to this machine")
+                .report();
             self.clean_up();
         }
     }
