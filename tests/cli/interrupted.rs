@@ -70,7 +70,7 @@ fn long_commands_survive_the_restart_of_a_server() {
     let terminal = Terminal::on(server.connect_string());
     terminal.shows(&format!("$ {MANY} > $TMP/n"));
     let mut wait = terminal.command("zkctl wait /n/15000 --within 60s").spawn().expect("a shell");
-    let mut import = terminal.command("zkctl import $TMP/n").spawn().expect("a shell");
+    let mut import = terminal.command("zkctl import $TMP/n 2> /dev/null").spawn().expect("a shell");
     terminal.shows("$ zkctl wait /n --children 1");
     server.kill();
     thread::sleep(Duration::from_millis(300));
