@@ -186,7 +186,7 @@ fn subtrees_are_copied_and_compared() {
         zkctl: /nothing: no such node
         [3]
         $ zkctl cp /a @file
-        zkctl: @file: a file cannot be written like this; see `zkctl export`
+        zkctl: @file: a file cannot be written like this; see `zkctl export`, or write @file/ for a new directory
         [2]
         "#,
     );
