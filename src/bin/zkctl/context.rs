@@ -163,10 +163,13 @@ impl Context {
         Ok(())
     }
 
+    pub(crate) fn can_ask(&self) -> bool {
+        io::stdin().is_terminal() && io::stderr().is_terminal()
+    }
+
     /// Asks for confirmation of something that cannot be undone. Fails without a terminal.
     pub(crate) fn confirm(&self, what: &str) -> Result<(), Failure> {
-        let is_terminal = io::stdin().is_terminal() && io::stderr().is_terminal();
-        let Some(mut stdin) = text_file::stdin().ok().filter(|_| is_terminal) else {
+        let Some(mut stdin) = text_file::stdin().ok().filter(|_| self.can_ask()) else {
             return Err(Failure::usage(format!("this would {what}; add --yes to do it")));
         };
         self.output.flush()?;

@@ -34,10 +34,10 @@ fn node_that_cannot_be_read_is_not_absent() {
 fn mirror_asks_before_its_first_write() {
     terminal_with_twins().shows(
         "
-        $ zkctl set /from/a new; zkctl create /from/0; zkctl mirror /from /to
+        $ zkctl set /from/c first; zkctl mirror /from /to
+        zkctl: /to: 0 created, 1 changed, 0 deleted
+        $ zkctl set /from/a new; zkctl create /from/0
         /from/0
-        zkctl: this would overwrite 1 node and delete 0 nodes of /to; add --yes to do it
-        [2]
         $ zkctl rm -r /from/b; zkctl mirror /from /to
         zkctl: this would overwrite 1 node and delete 2 nodes of /to; add --yes to do it
         [2]

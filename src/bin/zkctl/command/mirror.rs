@@ -10,7 +10,7 @@ use crate::transfer::{
 ///
 /// FROM and TO, ACLs and sequence counters are as for `cp`. Both sides are compared first. If nodes
 /// would be overwritten or deleted, mirror says how many, and asks before its first write. Without
-/// a terminal, it then needs --yes.
+/// a terminal, it writes nothing if it would delete, unless it has --yes.
 ///
 /// Ephemeral nodes, excluded nodes, and nodes that cannot be read on either side stay as they are,
 /// and so do their parents. Nothing is deleted by an export or a directory that is incomplete,

@@ -121,13 +121,13 @@ impl Copy<'_> {
                 self.root
             )));
         }
-        if ask && changed + deleted == 0 {
-            return Ok(Most { changed, deleted });
-        }
-        if ask {
-            let root = self.root;
-            self.context
-                .confirm(&format!("overwrite {overwrite} and delete {delete} of {root}"))?;
+        let what = format!("overwrite {overwrite} and delete {delete} of {}", self.root);
+        match (ask, changed, deleted) {
+            (false, ..) => {}
+            // Scripts have never needed --yes for that.
+            (true, _, 0) if !self.context.can_ask() => {}
+            (true, 0, 0) => return Ok(Most { changed, deleted }),
+            _ => self.context.confirm(&what)?,
         }
         // The data of a source in use goes on changing.
         Ok(Most { deleted, ..all })
