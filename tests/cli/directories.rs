@@ -112,9 +112,17 @@ fn incomplete_directory_deletes_nothing() {
         $ cd $TMP; zkctl mirror -y @out /b
         zkctl: this would delete 1 node of /b by an incomplete source[..]
         [2]
-        $ cd $TMP; mkdir empty; zkctl mirror -y @empty /b
+        $ cd $TMP; mkdir -p empty/.git; zkctl mirror -y @empty /b
         zkctl: this would delete 1 node of /b by an incomplete source[..]
         [2]
+        $ cd $TMP; mkdir top; cp -r out top/; zkctl mirror -y @top /b
+        zkctl: this would delete 1 node of /b by an incomplete source[..]
+        [2]
+        $ cd $TMP; zkctl export /b | head -1 | zkctl cp -r - @cut/ 2>/dev/null; zkctl mirror -y @cut /b
+        zkctl: this would delete 1 node of /b by an incomplete source[..]
+        [2]
+        $ cd $TMP; ls cut | grep incomplete
+        zknode.incomplete
         $ cd $TMP; zkctl mirror -y @missing/ /b; zkctl ls /b
         zkctl: missing: No such file or directory[..]
         other
@@ -135,10 +143,40 @@ fn path_that_may_mean_something_else_is_refused() {
         $ zkctl cp /a prod:app
         zkctl: prod:app: write prod:/app for the profile, or /prod:app for the node
         [2]
-        $ zkctl cp a b 2>/dev/null; echo 'cp ./a ./c' | zkctl batch 2>/dev/null; zkctl ls /
+        $ cd $TMP; mkdir local; zkctl cp ./local /b
+        zkctl: ./local: write @./local/ for the directory, or /local for the node
+        [2]
+        $ cd $TMP; zkctl cp ./a b 2>/dev/null; echo 'cp ./a ./c' | zkctl batch 2>/dev/null; zkctl ls /
         a
         b
         c
+        "#,
+    );
+}
+
+#[test]
+fn part_of_a_directory_has_the_acl_of_the_whole() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir -p all/part; echo world:anyone:cra >all/zknode.acl; touch all/part/x
+        $ cd $TMP; zkctl cp -r @all/part /a 2>/dev/null; zkctl acl get /a/x
+        world:anyone:cra
+        $ cd $TMP; zkctl set -c /open x; zkctl cp -r /open @all/open/ 2>/dev/null; cat all/open/zknode.acl
+        world:anyone:cdrwa
+        "#,
+    );
+}
+
+#[test]
+fn mirror_restores_empty_data_and_keeps_what_was_excluded() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; zkctl set -c /a/x/y 1; zkctl set -c /a/tmp 2; zkctl cp -r --exclude tmp /a @out/ 2>/dev/null
+        $ cd $TMP; zkctl set /a/x changed; zkctl cp -rf @out /a 2>/dev/null; zkctl get /a/x
+        changed
+        $ cd $TMP; zkctl mirror -y @out /a; zkctl get /a/x; zkctl get /a/tmp
+        zkctl: /a: 0 created, 1 changed, 0 deleted
+        2
         "#,
     );
 }

@@ -20,14 +20,17 @@ use crate::transfer::{
 /// address until they are written. That ends after a failure or a signal too; after kill -9, or
 /// without a connection, it ends when the command is run again.
 ///
-/// Either side may be a local @DIRECTORY; end a new one with a slash: `zkctl cp -r /configs/web
-/// @web/`. A file is a node, and a directory is a node with children. A directory's own data is in
-/// its file zknode.data, as with Solr; without that file, an existing node keeps its data. Its ACL is
-/// in zknode.acl, which also holds below it, and a counter that needs saving is in zknode.counter.
-/// Until a copy is whole, the directory has a file zknode.incomplete. Git's .git is neither copied nor
-/// deleted. Nodes with one of these names get a % in front. A symbolic link is read only if it leads
-/// to a file in the directory, and never written. Null data becomes empty data. A file may have up to
-/// 64 MiB, though servers take only 1 MiB by default.
+/// Either side may be a local directory, written with @; end a new one with a slash, as in `zkctl cp
+/// -r /configs/web @web/`. A file is a node, and a directory is a node with children. Git's .git is
+/// neither copied nor deleted. A symbolic link is read only if it leads to a file in the directory,
+/// and is never written. New files get your usual permissions, whatever their ACLs. Null data becomes
+/// empty data. A file may have up to 64 MiB, though servers take only 1 MiB by default.
+///
+/// What else a node has is in files of its directory. zknode.data has its data, as with Solr; without
+/// that file, cp leaves the data of an existing node, and mirror empties it. zknode.acl has its ACL,
+/// which also holds below it; without any, existing nodes keep theirs. zknode.counter has a sequence
+/// counter, and zknode.exclude the patterns that the copy has left out. zknode.incomplete is there until
+/// a copy is whole. A node with one of these names, or .git, gets a % in front.
 #[derive(Args, Debug)]
 pub(crate) struct Cp {
     /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY
@@ -55,7 +58,7 @@ impl Cp {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let different = if self.force { Different::Overwrite } else { Different::Fail };
         let rules = Rules { different, other: Other::Keep, args: self.args };
-        let (source, mut target) = Location::sides(context, &self.from, &self.to)?;
+        let (source, mut target) = Location::sides(context, &self.from, &self.to, rules)?;
         copy(context, &*source, &mut *target, Selection::new(self.selection, self.recursive), rules)
     }
 }

@@ -43,7 +43,7 @@ impl Mirror {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let other = Other::Delete { ask: !self.yes, if_incomplete: self.allow_incomplete };
         let rules = Rules { different: Different::Overwrite, other, args: self.args };
-        let (source, mut target) = Location::sides(context, &self.from, &self.to)?;
+        let (source, mut target) = Location::sides(context, &self.from, &self.to, rules)?;
         copy(context, &*source, &mut *target, Selection::new(self.selection, true), rules)
     }
 }

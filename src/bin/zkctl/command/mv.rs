@@ -7,7 +7,7 @@ use crate::transfer::{CopyArgs, Location, move_subtree};
 /// Move or rename a node with everything below it
 ///
 /// TO is the new path itself, not that of its parent. Missing parents are created. Data, ACLs and
-/// the counters of sequential nodes are kept, but versions and times start anew. A subtree with an
+/// the counters of sequential nodes are kept, but not what `cp` leaves out. A subtree with an
 /// ephemeral or unreadable node is not moved.
 ///
 /// From /PATH to /PATH, a move of up to about 900 KiB is one transaction: it happens whole or not

@@ -134,6 +134,7 @@ impl Copy<'_> {
     }
 
     fn write(&mut self, most: Most) -> Result<Summary, Failure> {
+        self.target.describe_source(self.source, self.selection);
         self.target.start(self.context, self.rules.args.counter_steps)?;
         let mut copied = self.run(Pass::Write(most));
         let (is_whole, mut unused) = (copied.is_ok(), Summary::default());

@@ -2,12 +2,12 @@
 
 use std::str::FromStr;
 
-use super::directory::{Directory, DirectoryTarget};
+use super::directory::{Directory, DirectorySource, DirectoryTarget};
 use super::ensemble::{Ensemble, Subtree};
 use super::file::Export;
 use super::overlap::overlap;
 use super::tree_target::TreeTarget;
-use super::{Source, Target};
+use super::{Other, Rules, Source, Target};
 use crate::context::{Context, absolute_path, split_servers};
 use crate::failure::Failure;
 use crate::text_file;
@@ -37,6 +37,10 @@ impl FromStr for Location {
         }
         let profile = text.split_once(":/").filter(|(name, _)| !name.contains('/'));
         Ok(match (text.strip_prefix('@'), profile) {
+            // As from `@$EMPTY/`.
+            (Some(name), _) if name.split('/').all(str::is_empty) => {
+                return Err("a file or a directory other than / must follow the @".into());
+            }
             (Some(name), _) if name.ends_with('/') || text_file::expand(name).is_dir() => {
                 Self::Directory(name.to_owned())
             }
@@ -87,22 +91,27 @@ impl Location {
     pub(crate) fn source(&self, context: &Context) -> Result<Box<dyn Source>, Failure> {
         Ok(match self {
             Self::File(name) => Box::new(Export::open(context, name)?),
-            Self::Directory(name) => Box::new(Directory::new(name)),
-            _ => Box::new(self.subtree(context)?),
+            Self::Directory(name) => Box::new(DirectorySource::open(Directory::new(name), true)?),
+            _ => Box::new(self.source_subtree(context)?),
         })
     }
 
     /// Opens the subtree for writing. Nothing is written yet.
     pub(crate) fn target(&self, context: &Context) -> Result<Box<dyn Target>, Failure> {
         Ok(match self {
-            Self::Directory(name) => Box::new(DirectoryTarget::new(Directory::new(name))),
+            Self::Directory(name) => Box::new(DirectoryTarget::new(Directory::new(name))?),
             _ => Box::new(TreeTarget::new(self.subtree(context)?)),
         })
     }
 
     /// Opens both sides of a copy. Fails if one contains the other, since the copy would change
     /// its own source.
-    pub(crate) fn sides(context: &Context, from: &Self, to: &Self) -> Result<Sides, Failure> {
+    pub(crate) fn sides(
+        context: &Context,
+        from: &Self,
+        to: &Self,
+        rules: Rules,
+    ) -> Result<Sides, Failure> {
         match (from, to) {
             (Self::File(one) | Self::Directory(one), Self::Directory(other)) => {
                 let [one, other] = [one, other].map(|name| Directory::new(name).real_path());
@@ -118,7 +127,13 @@ impl Location {
                 return Ok((Box::new(from), Box::new(TreeTarget::new(to))));
             }
         }
-        Ok((from.source(context)?, to.target(context)?))
+        let source = match (from, rules.other) {
+            (Self::Directory(name), Other::Keep) => {
+                Box::new(DirectorySource::open(Directory::new(name), false)?)
+            }
+            _ => from.source(context)?,
+        };
+        Ok((source, to.target(context)?))
     }
 
     /// The same for two subtrees of ensembles.
@@ -127,8 +142,18 @@ impl Location {
         from: &Self,
         to: &Self,
     ) -> Result<(Subtree, Subtree), Failure> {
-        let (from, to) = (from.subtree(context)?, to.subtree(context)?);
+        let (from, to) = (from.source_subtree(context)?, to.subtree(context)?);
         if overlap(context, &from, &to)? { Err(Failure::usage(OVERLAP)) } else { Ok((from, to)) }
+    }
+
+    /// An unclear source does no harm unless there is such a directory: a missing node is an error.
+    fn source_subtree(&self, context: &Context) -> Result<Subtree, Failure> {
+        match self {
+            Self::Unclear(path) if !text_file::expand(path).is_dir() => {
+                Self::Here(path.clone()).subtree(context)
+            }
+            _ => self.subtree(context),
+        }
     }
 
     /// Connects to the ensemble.
@@ -195,6 +220,9 @@ mod tests {
             ("a/b:c", r#"Here("a/b:c")"#),
         ] {
             assert_eq!(format!("{:?}", text.parse::<Location>().expect("any text")), expected);
+        }
+        for wrong in ["", "@", "@/", "@//"] {
+            assert!(wrong.parse::<Location>().is_err(), "{wrong}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The two sides of a transfer: where nodes come from, and where they go.
 
 use super::selection::Exclude;
-use super::{Entry, Record, Summary};
+use super::{Entry, Record, Selection, Summary};
 use crate::context::Context;
 use crate::failure::Failure;
 
@@ -69,6 +69,9 @@ pub(crate) trait Target {
     fn is_unfinished(&mut self, _old: &Record, _new: &Record) -> Result<bool, Failure> {
         Ok(false)
     }
+
+    /// Comes before `start`, for a target that records what it lacks.
+    fn describe_source(&mut self, _: &dyn Source, _: &Selection) {}
 
     /// Prepares the first write. At most `counter_steps` may be spent on the counters.
     fn start(&mut self, _: &Context, _counter_steps: u64) -> Result<(), Failure> {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use zookeeper_blocking::{Acl, path};
 
-use super::{COUNTER, DATA, GIT, at, invalid, meant, node_name, own_acl, own_file};
+use super::{COUNTER, DATA, Directory, GIT, at, invalid, meant, node_name, own_acl, own_file};
 use crate::failure::Failure;
 use crate::input::MAX_DATA;
 use crate::text_file;
@@ -21,9 +21,11 @@ pub(super) enum Links {
 }
 
 /// Returns the entries. A directory is listed before its own entry is returned.
-pub(super) fn entries(root: &Path, links: Links) -> Result<Entries<'static>, Failure> {
+pub(super) fn entries(directory: &Directory, links: Links) -> Result<Entries<'static>, Failure> {
+    let root = &directory.path;
     let real_root = root.canonicalize().map_err(at(root))?;
-    let mut walk = Walk { real_root, links, levels: Vec::new() };
+    let above = Level { acl: directory.acl_above()?, children: Vec::new() };
+    let mut walk = Walk { real_root, links, levels: vec![above] };
     let first = walk.directory(root, String::new())?;
     Ok(Box::new(std::iter::once(Entry::Node(first)).chain(walk).map(Ok)))
 }

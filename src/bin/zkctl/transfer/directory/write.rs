@@ -1,6 +1,5 @@
 //! A directory as the target of a copy. Each file appears whole, or not at all.
 
-use std::cell::Cell;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -8,16 +7,19 @@ use std::path::{Path, PathBuf};
 use zookeeper_blocking::Acl;
 
 use super::read::{self, Links};
-use super::{ACL, COUNTER, DATA, Directory, INCOMPLETE, TEMPORARY};
-use super::{at, invalid, node_name, own_acl, own_file};
+use super::{ACL, COUNTER, DATA, Directory, EXCLUDE, INCOMPLETE, TEMPORARY};
+use super::{at, children, invalid, is_empty, own_acl, own_file};
 use crate::acl::AclList;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::transfer::{Entries, Record, Scope, Summary, Target};
+use crate::transfer::{Entries, Record, Scope, Selection, Source, Summary, Target};
 
 pub(in crate::transfer) struct DirectoryTarget {
     directory: Directory,
-    is_recursive: Cell<bool>,
+    /// Whether the source has all nodes, apart from those that `excludes` name.
+    is_complete: bool,
+    excludes: Vec<String>,
+    acl_above: Vec<Acl>,
     is_marked: bool,
     /// The nodes with a counter. It is stored at the end, if their children do not imply it.
     counters: Vec<(PathBuf, u32)>,
@@ -26,9 +28,16 @@ pub(in crate::transfer) struct DirectoryTarget {
 }
 
 impl DirectoryTarget {
-    pub(in crate::transfer) fn new(directory: Directory) -> Self {
-        let (counters, emptied) = (Vec::new(), Vec::new());
-        Self { directory, is_recursive: Cell::new(false), is_marked: false, counters, emptied }
+    pub(in crate::transfer) fn new(directory: Directory) -> Result<Self, Failure> {
+        Ok(Self {
+            acl_above: directory.acl_above()?.unwrap_or_else(|| vec![Acl::open()]),
+            directory,
+            is_complete: false,
+            excludes: Vec::new(),
+            is_marked: false,
+            counters: Vec::new(),
+            emptied: Vec::new(),
+        })
     }
 
     /// Comes before each change.
@@ -49,7 +58,7 @@ impl DirectoryTarget {
             }
             path = parent;
         }
-        Ok(vec![Acl::open()])
+        Ok(self.acl_above.clone())
     }
 
     fn set_acl(&mut self, place: &Path, new: &Record) -> Result<(), Failure> {
@@ -93,24 +102,25 @@ impl Target for DirectoryTarget {
         &self.directory.name
     }
 
-    fn read<'a>(&self, _: &'a Context, scope: Scope) -> Result<Entries<'a>, Failure> {
-        self.is_recursive.set(scope.recursive);
+    fn read<'a>(&self, _: &'a Context, _: Scope) -> Result<Entries<'a>, Failure> {
         let root = &self.directory.path;
         // An empty directory is no node that could differ.
-        match root.read_dir().map(|mut files| files.next().is_some()) {
-            Ok(true) => read::entries(root, Links::Refuse),
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(at(root)(error)),
-            _ => Ok(Box::new(std::iter::empty())),
+        let is_missing = !root.try_exists().map_err(at(root))?;
+        match is_missing || (is_empty(root)? && own_file(root, ACL)?.is_none()) {
+            true => Ok(Box::new(std::iter::empty())),
+            false => read::entries(&self.directory, Links::Refuse),
         }
     }
 
-    /// A copy that was killed may have made the root, but not its files.
+    /// A copy that was killed may have made the root, but not its data.
     fn is_unfinished(&mut self, old: &Record, _: &Record) -> Result<bool, Failure> {
         let root = &self.directory.path;
-        Ok(old.path.is_empty()
-            && !old.has_children
-            && !old.has_data
-            && root.join(INCOMPLETE).exists())
+        Ok(old.path.is_empty() && is_empty(root)? && root.join(INCOMPLETE).exists())
+    }
+
+    fn describe_source(&mut self, source: &dyn Source, selection: &Selection) {
+        self.is_complete = selection.scope.recursive && source.is_complete();
+        self.excludes = selection.excludes();
     }
 
     fn create(&mut self, new: Record) -> Result<(), Failure> {
@@ -179,7 +189,9 @@ impl Target for DirectoryTarget {
             return remove(&place);
         }
         temporary(&place.join(DATA))?;
-        [DATA, COUNTER, INCOMPLETE, ACL].iter().try_for_each(|own| remove(&place.join(own)))?;
+        [DATA, COUNTER, EXCLUDE, INCOMPLETE, ACL]
+            .iter()
+            .try_for_each(|own| remove(&place.join(own)))?;
         fs::remove_dir(&place).map_err(at(&place))
     }
 
@@ -195,17 +207,16 @@ impl Target for DirectoryTarget {
         self.store_counters()?;
         let root = &self.directory.path;
         self.emptied.iter().filter(|place| *place != root).try_for_each(|place| to_file(place))?;
-        let is_complete = self.is_recursive.get() && !context.has_reported();
-        if is_complete { remove(&root.join(INCOMPLETE)) } else { Ok(()) }
+        if !self.is_complete || context.has_reported() {
+            return Ok(());
+        }
+        let patterns: String = self.excludes.iter().map(|pattern| format!("{pattern}\n")).collect();
+        match patterns.is_empty() {
+            true => remove(&root.join(EXCLUDE))?,
+            false => replace(&root.join(EXCLUDE), patterns.as_bytes())?,
+        }
+        remove(&root.join(INCOMPLETE))
     }
-}
-
-/// Returns the files of a directory that stand for nodes.
-fn children(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let files = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-    let files = files.map_err(at(directory))?.into_iter();
-    let is_node = |file: &fs::DirEntry| node_name(&file.file_name().to_string_lossy()).is_some();
-    Ok(files.filter(is_node).map(|file| file.path()).collect())
 }
 
 /// Turns a file into a directory with that data.
