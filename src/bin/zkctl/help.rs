@@ -15,7 +15,8 @@ Environment:
   ZKCTL_NO_WRITES as --no-writes, unless it is empty, 0, false, no or off
   ZKCTL_PROFILE, ZKCTL_TIMEOUT, ZKCTL_JAAS, ZKCTL_LOG   as --profile, --timeout, --jaas, --log
 
-Profiles are in ~/.config/zkctl/config.toml. Their settings are named like the options:
+Profiles are in zkctl/config.toml in $XDG_CONFIG_HOME or ~/.config. ZKCTL_CONNECT overrides the
+servers of the default one. Their settings are named like the options:
   default = \"staging\"
   [profile.staging]
   connect = \"zk1.staging:2181,zk2.staging:2181\"

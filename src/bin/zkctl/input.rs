@@ -39,7 +39,8 @@ impl DataArgs {
             }
             Some(name) => {
                 let file = File::open(text_file::expand(name));
-                read_all(name, file.map_err(|error| Failure::io(name, error))?)?
+                let what = format!("the file {name} (--literal takes @{name} as text)");
+                read_all(name, file.map_err(|error| Failure::io(what, error))?)?
             }
             None => argument.as_bytes().to_vec(),
         };

@@ -104,6 +104,7 @@ pub(crate) fn translate(args: impl IntoIterator<Item = OsString>) -> Vec<OsStrin
             }
             Some("-r") => ("--read-only", false),
             Some("-client-configuration") => ("--client-configuration", true),
+            Some("--no-writes") => ("--no-writes", false),
             // What `zkctl` always does.
             Some("-waitforconnection") => continue,
             // An option of zkctl with its value, or the command: the rest is left unchanged.

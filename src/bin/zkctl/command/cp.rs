@@ -23,14 +23,16 @@ use crate::transfer::{
 /// Either side may be a local directory, written with @; end a new one with a slash, as in `zkctl cp
 /// -r /configs/web @web/`. A file is a node, and a directory is a node with children. Git's .git is
 /// neither copied nor deleted. A symbolic link is read only if it leads to a file in the directory,
-/// and is never written. New files get your usual permissions, whatever their ACLs. Null data becomes
+/// and is never written. Other files, such as .gitignore, are nodes unless they are excluded. Bytes are
+/// kept as they are, also a final newline. New files get your usual permissions, whatever their ACLs. Null data becomes
 /// empty data. A file may have up to 64 MiB, though servers take only 1 MiB by default.
 ///
-/// What else a node has is in files of its directory. zknode.data has its data, as with Solr; without
-/// that file, cp leaves the data of an existing node, and mirror empties it. zknode.acl has its ACL,
-/// which also holds below it; without any, existing nodes keep theirs. zknode.counter has a sequence
-/// counter, and zknode.exclude the patterns that the copy has left out. zknode.incomplete is there until
-/// a copy is whole. A node with one of these names, or .git, gets a % in front.
+/// What else a node has is in files of its directory. zknode.data has its data, as with Solr;
+/// without that file, cp leaves the data of an existing node, and mirror empties it. zknode.acl has
+/// its ACL, which also holds below it; without any, existing nodes keep theirs. zknode.counter has
+/// a sequence counter, and zknode.exclude the patterns that the copy has left out.
+/// zknode.incomplete is there until a copy is whole. A node with one of these names, or .git, gets
+/// a % in front.
 #[derive(Args, Debug)]
 pub(crate) struct Cp {
     /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY

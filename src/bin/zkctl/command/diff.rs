@@ -7,9 +7,9 @@ use crate::transfer::{Location, Selection, SelectionArgs, compare, print};
 /// Print how two subtrees differ, and exit with 1 if they do
 ///
 /// FIRST and SECOND are as for `cp`, so that an ensemble can be compared with another one, an
-/// export or a directory. Nodes with - are only in the first, those with + only in the second, and those with ~
-/// differ. Ephemeral nodes and sequence counters are not compared. To see what `cp` or `mirror`
-/// would do, use --dry-run with them: there + means create, and - means delete.
+/// export or a directory. Nodes with - are only in the first, those with + only in the second, and
+/// those with ~ differ. Ephemeral nodes and sequence counters are not compared. To see what `cp` or
+/// `mirror` would do, use --dry-run with them: there + means create, and - means delete.
 #[derive(Args, Debug)]
 pub(crate) struct Diff {
     /// /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY

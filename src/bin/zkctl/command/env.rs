@@ -15,8 +15,9 @@ use reserved::is_reserved;
 
 /// Run a command with the data of a subtree as environment variables
 ///
-/// The data of /app/db/host is in DB_HOST, for the path /app. Nodes without data or with binary
-/// data are left out. Without a command, the variables are printed as for `eval`.
+/// The data of /app/db/host is in DB_HOST, for the path /app; all but letters and digits becomes _.
+/// The data is taken as it is, also a final newline. The data of /app itself is left out, and so
+/// are nodes with empty or binary data. Without a command, the variables are printed as for `eval`.
 ///
 /// Nothing runs and nothing is printed if a node may not be read, or if two nodes give one variable
 /// different values.
@@ -49,6 +50,7 @@ pub(crate) struct Env {
     #[arg(long, conflicts_with = "command")]
     export: bool,
 
+    /// The command and its arguments
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
 }

@@ -10,7 +10,9 @@ use crate::transfer::{
 ///
 /// The whole file is checked before the first write; a long pipe is kept in $TMPDIR for that. Nodes
 /// that are there already and equal are passed over, so an import that was interrupted continues
-/// when it is started again. For ACLs and sequence counters, see `zkctl cp --help`.
+/// when it is started again, with credentials that may read them. An incomplete export is imported
+/// as far as it goes, with a warning and the exit code 0. For ACLs and sequence counters, see
+/// `zkctl cp --help`.
 ///
 /// The file may be written by hand, with the fields of `export`, and with container (true) or
 /// ttl_ms. Other fields are refused. Where a line has no data or no acl, an existing node keeps its

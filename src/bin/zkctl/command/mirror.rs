@@ -13,8 +13,8 @@ use crate::transfer::{
 /// a terminal, it writes nothing if it would delete, unless it has --yes.
 ///
 /// Ephemeral nodes, excluded nodes, and nodes that cannot be read on either side stay as they are,
-/// and so do their parents. Nothing is deleted by an export or a directory that is incomplete,
-/// nor by an empty directory.
+/// and so do their parents. Nothing is deleted by an incomplete export or directory, nor by an
+/// empty directory. What --exclude has left out of an export or a directory stays excluded.
 #[derive(Args, Debug)]
 pub(crate) struct Mirror {
     /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY

@@ -12,12 +12,14 @@ use crate::shell::{self, Kind};
 
 /// Run a script that was written for zkCli.sh, from stdin
 ///
-/// This is also what zkctl does with options but no command: zkctl -server HOST <<EOF
+/// This is also what zkctl does with options but no command: zkctl -server HOST <<EOF. A command
+/// after the options is zkctl's own, in which @NAME is a file.
 ///
-/// The lines have the syntax of zkCli.sh, and store the same bytes. A quote counts only at the
-/// start of a word. Backslashes, #, @NAME and - are text, and words that a command has no use for
-/// are ignored, with a warning. Only the commands of zkCli.sh are known, and a line that begins
-/// with # is skipped. At a terminal, this is `zkctl shell`.
+/// The lines have the syntax of zkCli.sh 3.8 and 3.9, which lack rmr and ls2, and take a version
+/// only with -v. They store the same bytes. A quote counts only at the start of a word.
+/// Backslashes, #, @NAME and - are text, and words that a command has no use for are ignored, with
+/// a warning. Only the commands of zkCli.sh are known, and a line that begins with # is skipped. At
+/// a terminal, this is `zkctl shell`.
 ///
 /// After a failure the next line runs, unless no server answers at the start or after `connect`. If
 /// only the server has refused lines, the exit code is that of the last line, as in zkCli.sh. Any

@@ -17,7 +17,8 @@ use crate::output::counted;
 #[derive(Args, Debug, Default)]
 pub(crate) struct SelectionArgs {
     /// Leave out these nodes and all below them: a name such as 'lock-*' at any depth, or a path
-    /// such as 'web/tmp' from the root of the subtree, or a whole path. May be repeated
+    /// such as 'web/tmp' from the root of the subtree, or a whole path. One pattern each time; may
+    /// be repeated
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<Exclude>,
 
