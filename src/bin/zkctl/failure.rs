@@ -142,6 +142,9 @@ pub(crate) const NO_CONNECTION: u8 = 8;
 /// The exit code if a server cannot do something, or is configured not to.
 pub(crate) const UNABLE: u8 = 10;
 
+/// How the library's error ends for a write that `--no-writes` has stopped.
+const FORBIDDEN: &str = "writes are forbidden for this client";
+
 fn of_error(error: &Error) -> u8 {
     match error {
         Error::Recipe { why: RecipeError::TimedOut { .. }, .. } => 1,
@@ -175,6 +178,9 @@ fn of_client(error: &Error) -> String {
     }
     if let Error::SessionExpired { .. } = error {
         return "the session has expired, and with it the ephemeral nodes".into();
+    }
+    if matches!(error, Error::Invalid { .. }) && error.to_string().ends_with(FORBIDDEN) {
+        return format!("{error}, by --no-writes, $ZKCTL_NO_WRITES or no_writes in a profile");
     }
     let (Some(code), Some(at)) = (error.code(), error.at()) else {
         return error.to_string();
