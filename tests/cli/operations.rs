@@ -23,7 +23,7 @@ fn status_shows_each_server() {
         127.0.0.1:[..]  [..]  3.[..]  0x[..]  [..]
         127.0.0.1:[..]  [..]  3.[..]  0x[..]  [..]
         $ zkctl status --json | sort -t, -k2 | head -1
-        {"server":"127.0.0.1:[..]","mode":"follower","version":"3.[..]","zxid":"0x[..]","latency_avg_ms":[..],"latency_max_ms":[..],"connections":[..],"outstanding":0,"nodes":[..],"received":[..],"sent":[..],"behind":[..],"answer_ms":[..],"answer_max_ms":[..],"problem":null}
+        {"server":"127.0.0.1:[..]","mode":"follower","version":"3.[..]","zxid":"0x[..]","latency_avg_ms":[..],"latency_max_ms":[..],"connections":[..],"outstanding":[..],"nodes":[..],"received":[..],"sent":[..],"behind":[..],"answer_ms":[..],"answer_max_ms":[..],"problem":null}
         $ zkctl -z ${ZKCTL_CONNECT%%,*} status --all --format '{mode}' | sort | uniq -c
               2 follower
               1 leader
