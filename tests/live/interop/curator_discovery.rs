@@ -192,11 +192,12 @@ fn id_that_one_has_is_not_the_others() {
     eventually("ours is there again", patience(), || {
         registration.presence().made > known && java.ask("d", &["find", "mail"]) == "one=rust:2"
     });
-    registration.unregister().expect("was there");
-    // A record that is none fails nobody's search for the others on our side.
+    // A record that is none fails nobody's search for the others on our side. It is made while ours
+    // is there, because the server deletes the parent, a container, once that is empty.
     client
         .create("/a/services/mail/junk", "{", zookeeper_blocking::CreateMode::Persistent)
         .expect("new");
+    registration.unregister().expect("was there");
     java.ask("d", &["register", "mail", "one", "java", "4", "DYNAMIC"]);
     assert_eq!(list(&ours.instances("mail").expect("answered")), "one=java:4");
     client.delete("/a/services/mail/junk", Version::Any).expect("there");
