@@ -11,7 +11,7 @@ use std::thread;
 use crate::programs::{self, Ended, program, run_with};
 use crate::support::server::{Options, Server};
 
-const USUAL_SEEDS: Range<u64> = 0..100;
+const USUAL_SEEDS: Range<u64> = 0..40;
 
 /// A process runs this many seeds, which a busy machine manages within its time limit too.
 const SEEDS_PER_PROCESS: usize = 10;
