@@ -4,7 +4,7 @@ use std::fmt;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use mio::Poll;
 
@@ -209,9 +209,8 @@ impl Builder {
             sockets.add(listener, Route { member, proxy: None })?;
         }
 
-        let now = Instant::now();
-        let mut ensemble =
-            server::Ensemble::new(settings, now, clock::now_ms()).map_err(io_error)?;
+        let (now, unix_ms) = start_of_this_millisecond();
+        let mut ensemble = server::Ensemble::new(settings, now, unix_ms).map_err(io_error)?;
         if let Some((snapshot, transactions)) = recovered {
             let transactions = transactions.iter().map(Vec::as_slice);
             ensemble.restore(Some(&snapshot), transactions, now).map_err(io_error)?;
@@ -220,6 +219,15 @@ impl Builder {
         let (driver, thread) = Driver::start(state, poll)?;
         Ok(Ensemble::new(driver, thread, &addresses))
     }
+}
+
+/// Returns when the current millisecond of the wall clock began, and its number. The monotonic clock
+/// is read first, so that the server's wall clock is never behind that of its clients.
+fn start_of_this_millisecond() -> (Instant, i64) {
+    let now = Instant::now();
+    let wall = clock::after(Duration::ZERO).duration_since(UNIX_EPOCH).unwrap_or_default();
+    let past = Duration::from_nanos(u64::from(wall.subsec_nanos() % 1_000_000));
+    (now.checked_sub(past).unwrap_or(now), i64::try_from(wall.as_millis()).unwrap_or(i64::MAX))
 }
 
 impl fmt::Debug for Builder {

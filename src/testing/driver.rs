@@ -186,12 +186,12 @@ impl Serving {
                 log::error!("the test server ends, because it cannot poll: {error}");
                 state.end(error);
             }
-            let now = Instant::now();
             if let Some(sockets) = &mut state.sockets {
                 events.iter().for_each(|event| sockets.note(event));
-                sockets.read(&mut state.network, now);
+                sockets.read(&mut state.network, Instant::now());
             }
-            let Ok(next) = state.turn(now) else { return };
+            // Taken after the reads, so that no request is handled at a time before it was sent.
+            let Ok(next) = state.turn(Instant::now()) else { return };
             next_turn = next;
         }
     }

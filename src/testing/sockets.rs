@@ -110,7 +110,7 @@ impl Sockets {
             let has_more = if self.listeners.contains_key(&token) {
                 (0..BATCH).all(|_| self.accept(token, network, now))
             } else {
-                self.read_stream(token, network, now)
+                self.read_stream(token, network)
             };
             if has_more {
                 self.readable.insert(token);
@@ -142,13 +142,14 @@ impl Sockets {
     }
 
     /// Reads from a connection, and returns whether there may be more.
-    fn read_stream(&mut self, id: usize, network: &mut Network, now: Instant) -> bool {
+    fn read_stream(&mut self, id: usize, network: &mut Network) -> bool {
         let Some(stream) = self.streams.get_mut(&id) else { return false };
         for _ in 0..BATCH {
             if !network.wants_input(id) {
                 break;
             }
-            match stream.read(&mut self.buffer) {
+            let (read, now) = (stream.read(&mut self.buffer), Instant::now());
+            match read {
                 Ok(len @ 1..) => {
                     network.received(id, self.buffer.get(..len).unwrap_or_default(), now);
                 }

@@ -2,7 +2,7 @@
 
 use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::testing::{Change, Ensemble, NodeKind, Record, Release, Server, WatchKind};
@@ -68,6 +68,20 @@ fn tree_watches_and_history_show_what_clients_did() {
     let [_, created, refused] = &server.history()[..] else { panic!("{:?}", server.history()) };
     assert!(matches!(&created.changes[..], [Change::Create { path, .. }] if path == "/a"));
     assert_eq!((created.zxid, refused.code), (stat.czxid, Code::NoNode));
+}
+
+#[test]
+fn no_write_has_a_time_before_it_was_sent() {
+    for _ in 0..10 {
+        let server = Server::start().unwrap();
+        let mut raw = Raw::connect(server.address());
+        for _ in 0..20 {
+            let sent = UNIX_EPOCH.elapsed().unwrap().as_millis();
+            raw.set("/", b"", -1).unwrap();
+            let modified = server.node("/").unwrap().stat.modified();
+            assert!(modified.duration_since(UNIX_EPOCH).unwrap().as_millis() >= sent);
+        }
+    }
 }
 
 #[test]
