@@ -87,6 +87,9 @@
 //!   [children](Ensemble::children), or a [watch](Ensemble::watches) that has been set.
 //! * Select a request by [operation and path](Trigger), not by its position: recipes send requests
 //!   in the background. A fault that never finds its request fails the test.
+//! * [`Ensemble::history`] shows which writes a recipe sends. A counter's first `add` is a create,
+//!   and the later ones set the data. If its request is lost, the counter finds that out, and adds
+//!   once. If its reply is lost, it may return an error whose outcome is unknown.
 //! * Declare the server before its proxies and clients, so that it is dropped last. A client that
 //!   is dropped without a server waits for one for a moment.
 //! * Children come in an arbitrary order, as from Apache's servers. Another

@@ -149,7 +149,8 @@ impl Ensemble {
     ///
     /// The client finds out when it reconnects. Until then it may believe that it holds its locks,
     /// which a real expiry allows only if its process was paused. To let a session run out as it
-    /// does in an outage, use [`Proxy::partition`].
+    /// does in an outage, use [`Proxy::partition`]. A holder that watches its node may first see
+    /// that deleted, and report this as the cause.
     ///
     /// # Errors
     /// [`io::ErrorKind::NotFound`] if there is no such session. Fails without a quorum.

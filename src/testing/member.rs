@@ -47,7 +47,8 @@ impl Member {
     }
 
     /// Stops applying transactions. The member answers reads with old data, and its watches fire
-    /// late.
+    /// late. With [`Lag::UntilNeeded`], each write, sync and new session there makes it catch up
+    /// once, so connect a reader before the write that it shall miss. With [`Lag::Held`], they wait.
     ///
     /// The heartbeat of a client that holds a lock is a `sync`, which needs the member to catch up.
     /// [`sync_heartbeats`](crate::ClientBuilder::sync_heartbeats) turns that off.
@@ -100,7 +101,7 @@ impl Member {
     }
 
     /// Makes this member the leader of a new epoch. As in any election, the members close their
-    /// connections, and each session gets its whole timeout again.
+    /// connections, and each session gets its whole timeout again. A single member has no epochs.
     pub fn elect(&self) -> io::Result<()> {
         self.driver.command(|ensemble, now| ensemble.elect(self.id, now))
     }

@@ -47,7 +47,8 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "FILE")]
     import: Vec<String>,
 
-    /// Accept commands such as `expire` and `stop` on this port of 127.0.0.1; 0 is a free one
+    /// Accept commands such as `expire` and `stop` on this port of 127.0.0.1; 0 is a free one.
+    /// The end of --help lists them
     #[arg(long, value_name = "PORT")]
     control: Option<u16>,
 

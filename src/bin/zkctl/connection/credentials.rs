@@ -59,7 +59,7 @@ pub(super) fn digest_ids(text: &str) -> Vec<String> {
         .lines()
         .filter_map(|line| split(line.trim()))
         .filter(|(scheme, _)| *scheme == "digest");
-    let id = |(user, password)| Acl::digest(user, password, Permissions::ALL).id.to_string();
+    let id = |(user, password)| Acl::digest(user, password, Permissions::ALL).id;
     digests.filter_map(|(_, credential)| credential.split_once(':')).map(id).collect()
 }
 

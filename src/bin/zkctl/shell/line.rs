@@ -26,6 +26,10 @@ pub(super) struct ShellLine {
 }
 
 #[derive(Subcommand, Debug)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "there is one for each line, and clap flattens no Box"
+)]
 enum ShellCommand {
     /// Go to a node, where relative paths start
     Cd {

@@ -113,7 +113,7 @@ impl Runner {
             return match script::split(text) {
                 // The next lines may be the rest of the data, and must not be taken for commands.
                 Err(open @ Refusal::OpenQuote) => {
-                    self.finish_all().and(Err(Failure::from(open).at_line(number)))
+                    self.finish_all().and_then(|()| Err(Failure::from(open).at_line(number)))
                 }
                 words => Ok(words.map_err(Failure::from)),
             };
@@ -193,7 +193,7 @@ impl Runner {
                 return Err(failure);
             }
             self.last_code = Some(failure.report()).filter(|code| *code != 0);
-            self.first_code = self.first_code.or(self.last_code.filter(|_| counts));
+            self.first_code = self.first_code.or_else(|| self.last_code.filter(|_| counts));
         }
         self.state.renew()
     }

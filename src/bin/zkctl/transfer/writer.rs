@@ -61,7 +61,7 @@ impl Writer {
 
     fn send(&mut self) -> Result<(), Failure> {
         let work = std::mem::take(&mut self.next);
-        match self.work.as_ref().map(|sender| sender.send(work)) {
+        match self.work.as_ref().map(|sender| sender.send(work).map_err(drop)) {
             Some(Ok(())) => Ok(()),
             // The thread has ended early: because of an error.
             _ => self.join().map(drop),

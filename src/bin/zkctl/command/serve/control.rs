@@ -15,17 +15,19 @@ pub(super) const HELP: &str = "\
 The control port: connect by TCP, send one line, and read one. The reply is `ok` when the command
 has had its effect, or `error: ` and the cause. Members are numbered from 1, as in the connect
 string. Every user of this machine can connect.
-  expire SESSION      end a session at the server; the id is decimal or 0x...
+  expire SESSION      end a session at the server; the id is decimal or 0x..., as from
+                      `zkctl owner PATH`. A holder may first see its node deleted
   sweep               delete empty containers and expired TTL nodes now
   stop MEMBER         close its connections, and accept no new ones
   restart MEMBER      stop it if it runs, and start it with its nodes and sessions
   isolate MEMBER      cut it off from the other members, but not from its clients
   rejoin MEMBER       end that
-  lag MEMBER          let it answer reads with old data, until a write or a sync needs newer data
+  lag MEMBER          let it answer reads with old data. It catches up for each write, sync and
+                      new session, so for each run of zkctl, and then lags again
   hold MEMBER         the same, but writes, syncs and new sessions wait
   catch-up MEMBER     end either
   elect MEMBER        make it the leader
-In bash: exec 3<>/dev/tcp/${ZKCTL_CONTROL/://}; echo stop 1 >&3; cat <&3";
+In bash, which -c does not use: exec 3<>/dev/tcp/${ZKCTL_CONTROL/://}; echo stop 1 >&3; cat <&3";
 
 const MAX_LINE: u64 = 256;
 const MAX_CONNECTIONS: usize = 64;
