@@ -39,6 +39,7 @@
 //!   [`Effect::Unimplemented`].
 //! * A request that ends too early closes its connection. Apache's answers `MarshallingError`.
 //! * Text is sent as UTF-8. Apache's writes a character beyond U+FFFF as two surrogates.
+//! * `/zookeeper/config` cannot be created, as it can in 3.4.
 //! * An election takes no time, and drops every write that was not committed.
 
 mod auth;

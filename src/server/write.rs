@@ -139,6 +139,10 @@ impl<'a> Draft<'a> {
         if matches!(parent.kind, NodeKind::Ephemeral(_)) {
             return Err(Code::NoChildrenForEphemerals);
         }
+        // Only 3.4 lacks one of them, and its data may be served as a later release.
+        if RESERVED.contains(&path.as_str()) {
+            return Err(Code::BadArguments);
+        }
         // Apache's server commits such a create, and then fails to apply it.
         if op == OpCode::CreateTtl && !mode.ttl {
             return Err(Code::BadArguments);

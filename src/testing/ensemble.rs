@@ -184,8 +184,8 @@ impl Ensemble {
     /// Goes back to a [`snapshot`](Self::snapshot), as an operator does with a backup, and closes
     /// all connections.
     ///
-    /// The zxid goes back too. Like Apache's, the servers then reject clients that have seen a
-    /// later one.
+    /// The zxid goes back too. Like Apache's, a single server then rejects clients that have seen a
+    /// later one. Several members begin a new epoch, which may be ahead of those clients again.
     ///
     /// # Errors
     /// [`io::ErrorKind::InvalidData`] if the bytes are not a snapshot. Nothing changes then.

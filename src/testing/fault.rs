@@ -26,7 +26,8 @@ pub enum Fault {
     LoseRequest,
     /// Lets the server perform the request, and closes the connection in place of the reply.
     LoseReply,
-    /// Answers with this error code, and performs nothing. The connection stays open.
+    /// Answers with this error code, and performs nothing. The connection stays open. With
+    /// `Code::Ok`, the client is told of a success that has not happened.
     ///
     /// If the trigger names an operation inside a transaction, the transaction fails at that
     /// operation. Of reads that the client has merged, only the selected one fails.

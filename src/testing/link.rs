@@ -66,8 +66,8 @@ pub(super) struct Link {
     pub(super) hits: Option<Vec<Hit>>,
     /// The actions of the test for which that request waits.
     pub(super) actions: Vec<FaultId>,
-    /// By xid.
-    pub(super) reply_faults: Vec<(i32, ReplyFault)>,
+    /// By xid, each with the faults that have happened once it is applied.
+    pub(super) reply_faults: Vec<(i32, ReplyFault, Vec<FaultId>)>,
 }
 
 impl Link {

@@ -246,7 +246,7 @@ impl Network {
                 return Some(());
             }
             hits = link.hits.take().unwrap_or_default();
-            hits.iter().for_each(|hit| faults.set_happened(hit.id));
+            hits.iter().filter(|hit| !loses_reply(hit)).for_each(|hit| faults.set_happened(hit.id));
         }
         if hits.iter().any(|hit| hit.fault == Some(Fault::LoseRequest)) {
             self.close(id, now);
@@ -261,7 +261,8 @@ impl Network {
             _ => self.ensemble.receive(connection, frame, now),
         }
         if let Some(fault) = reply_fault(&hits, frame) {
-            link.reply_faults.extend(reply::xid(frame).map(|xid| (xid, fault)));
+            let ids = hits.iter().filter(|hit| loses_reply(hit)).map(|hit| hit.id).collect();
+            link.reply_faults.extend(reply::xid(frame).map(|xid| (xid, fault, ids)));
         }
         link.has_handshake = true;
         link.input.take(len);
@@ -290,9 +291,15 @@ impl Network {
     fn send(&mut self, connection: ConnectionId, frame: Vec<u8>, now: Instant) -> Option<()> {
         let id = *self.connections.get(&connection)?;
         let link = self.links.get_mut(&id)?;
-        let fault = link.reply_faults.iter().position(|(xid, _)| reply::xid(&frame) == Some(*xid));
+        let fault = link.reply_faults.iter().position(|(xid, ..)| reply::xid(&frame) == Some(*xid));
         let frame = match fault {
-            Some(at) => link.reply_faults.remove(at).1.apply(frame),
+            Some(at) => {
+                let (_, fault, ids) = link.reply_faults.remove(at);
+                if let Some(faults) = link.route.proxy.and_then(|id| self.proxies.get_mut(&id)) {
+                    ids.into_iter().for_each(|id| faults.set_happened(id));
+                }
+                fault.apply(frame)
+            }
             None => Some(frame),
         };
         match frame {
@@ -352,4 +359,9 @@ fn reply_fault(hits: &[Hit], request: &[u8]) -> Option<ReplyFault> {
             reads.collect::<Option<_>>().map(ReplyFault::FailReads)
         }
     }
+}
+
+/// Such a fault has not happened until there is a reply.
+fn loses_reply(hit: &Hit) -> bool {
+    hit.fault == Some(Fault::LoseReply)
 }

@@ -140,3 +140,21 @@ fn a_proxy_has_a_port_for_each_member() {
         assert_eq!(zk.exists("/").unwrap_err().code(), Some(Code::NoAuth));
     }
 }
+
+#[test]
+fn reply_is_not_lost_until_there_is_one() {
+    let ensemble = Ensemble::start(3).unwrap();
+    let proxy = ensemble.proxy().unwrap();
+    let is_follower = |member: &Member| member.info().unwrap().role == Role::Follower;
+    let number = ensemble.members().iter().position(is_follower).unwrap();
+    let (member, zk) =
+        (&ensemble.members()[number], connect(&proxy.addresses()[number].to_string()));
+    let armed = proxy.once(Trigger::new(Operation::Create, "/a"), Fault::LoseReply);
+    member.lag(Lag::Held).unwrap();
+    let pending = zk.submit(op::Create::new("/a")).unwrap();
+    ensemble.wait_until(LONG, || ensemble.node("/a").is_some()).unwrap();
+    assert!(!armed.has_happened());
+    member.catch_up().unwrap();
+    armed.wait(LONG).unwrap();
+    assert!(pending.wait().is_err());
+}

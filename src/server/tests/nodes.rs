@@ -113,6 +113,7 @@ fn the_release_decides_whether_watches_and_exists_show_unreadable_nodes() {
 fn release_3_4_refuses_later_operations_and_closes() {
     let (mut w, a) = world(Settings { release: Release::V3_4, ..Settings::default() });
     assert_eq!(w.zk.children("/zookeeper").unwrap(), ["quota"]);
+    assert_eq!(w.ask(&a, &create("/zookeeper/config", 1)), ["BadArguments"]);
     assert_eq!(w.ask(&a, &create("/a", CONTAINER)), ["Unimplemented", "closed"]);
     assert_eq!(w.log, ["the operation CreateContainer is not implemented in 3.4.14"]);
 }
