@@ -34,6 +34,7 @@ impl Chroot {
     }
 
     /// Converts the path of a write to the server's path, if the write may be sent.
+    #[inline(always)]
     pub(crate) fn down_to_write<'a>(
         &self,
         op: &'static str,
@@ -41,13 +42,18 @@ impl Chroot {
         write: Write,
         data: Option<&[u8]>,
     ) -> Result<Cow<'a, str>> {
-        let (valid, server_path) = match write {
-            Write::CreateSequential => (path::validate_sequential(path), self.down_numbered(path)),
-            _ => (path::validate(path), self.down(path)),
+        let invalid = |why| Error::invalid(op, path, why);
+        let server_path = if write == Write::CreateSequential {
+            path::validate_sequential(path).map_err(invalid)?;
+            self.down_numbered(path)
+        } else {
+            path::validate(path).map_err(invalid)?;
+            self.down(path)
         };
-        let valid = valid.and_then(|()| system_nodes::check(write, &server_path, data));
-        valid.map_err(|why| Error::invalid(op, path, why))?;
-        self.check_writable(op, path)?;
+        if self.forbids_writes || system_nodes::may_be_one(&server_path) {
+            system_nodes::check(write, &server_path, data).map_err(invalid)?;
+            self.check_writable(op, path)?;
+        }
         Ok(server_path)
     }
 

@@ -19,13 +19,19 @@ pub(crate) enum Write {
     Join,
 }
 
+/// The server compares the text, so this includes `/zookeeper2`.
+#[inline]
+pub(crate) fn may_be_one(path: &str) -> bool {
+    path.starts_with("/zookeeper")
+}
+
 /// Returns why the write must not be sent. `path` includes the chroot, and `None` is null data.
+#[cold]
 pub(crate) fn check(write: Write, path: &str, data: Option<&[u8]>) -> Result<(), &'static str> {
     if write == Write::Join {
         return check_joining(data.unwrap_or_default());
     }
-    // The server compares the text, so this includes `/zookeeper2`.
-    if !path.starts_with("/zookeeper") {
+    if !may_be_one(path) {
         return Ok(());
     }
     let below = path.rsplit_once('/').filter(|(parent, _)| !parent.is_empty());

@@ -138,12 +138,14 @@ impl<'a> Create<'a> {
 
     /// Checks everything that can be checked without the server, and returns the opcode and the
     /// server's path.
+    #[inline(always)]
     pub(crate) fn check(&self, chroot: &Chroot) -> Result<(OpCode, Cow<'_, str>)> {
         let write = if self.is_sequential() { Write::CreateSequential } else { Write::Create };
         let path = chroot.down_to_write("create", &self.path, write, self.data.as_deref())?;
         Ok((self.opcode()?, path))
     }
 
+    #[inline(always)]
     fn opcode(&self) -> Result<OpCode> {
         let invalid = |why: &str| Err(Error::invalid("create", &self.path, why));
         if self.acl.is_empty() {

@@ -83,6 +83,7 @@ impl<'a> SetData<'a> {
         Ok(())
     }
 
+    #[inline(always)]
     pub(crate) fn server_path(&self, chroot: &Chroot) -> Result<Cow<'_, str>> {
         chroot.down_to_write("set_data", &self.path, Write::SetData, self.data.as_deref())
     }
@@ -145,6 +146,7 @@ impl<'a> Delete<'a> {
         Ok(())
     }
 
+    #[inline(always)]
     pub(crate) fn server_path(&self, chroot: &Chroot) -> Result<Cow<'_, str>> {
         chroot.down_to_write("delete", &self.path, Write::Delete, None)
     }
