@@ -95,9 +95,12 @@ fn expired_session_closes_the_client_if_that_is_its_policy() {
 fn wrong_password_and_unknown_session_are_expiries_and_no_server_is_asked_twice() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
-    let victim = connect(&chroot.connect_string(), ms(5_000));
+    // No client, which would reconnect: the server would then close the other connection with that
+    // id, perhaps before it has answered.
+    let request = ConnectRequest { timeout_ms: 30_000, ..ConnectRequest::new() };
+    let victim = Raw::handshake(chroot.server().address(), &request).expect("a session").session;
     for credentials in [
-        SessionCredentials::new(victim.session_id(), vec![7; 16]),
+        SessionCredentials::new(victim.session_id, vec![7; 16]),
         SessionCredentials::new(0x1234_5678_9abc, vec![0; 16]),
     ] {
         let handshakes = || proxy.counts().to_server.handshakes;
@@ -108,7 +111,9 @@ fn wrong_password_and_unknown_session_are_expiries_and_no_server_is_asked_twice(
         assert!(matches!(error, Error::SessionExpired { .. }), "{error}");
         assert_eq!(handshakes(), before + 1);
     }
-    victim.exists("/").expect("unharmed");
+    let own = SessionCredentials::new(victim.session_id, victim.password);
+    let unharmed = builder(&chroot.connect_string(), ms(30_000)).attach(own).connect();
+    assert_eq!(unharmed.expect("the session is valid").session_id(), victim.session_id);
 }
 
 #[test]
