@@ -283,21 +283,25 @@ fn party_that_does_not_settle_is_waited_for() {
     let settle = scaled(ms(1_500));
     let member = partitioner(&client, "m").settle(settle).join().expect("joined");
     let stop = AtomicBool::new(false);
-    thread::scope(|scope| {
-        scope.spawn(|| {
+    let before_last_change = thread::scope(|scope| {
+        let changes = scope.spawn(|| {
             let restless = ShallowParty::new(&client, "/set/party", "z").expect("legal");
+            let mut last = Instant::now();
             while !stop.load(Ordering::SeqCst) {
+                last = Instant::now();
                 restless.join().expect("joined").leave().expect("was there");
                 thread::sleep(ms(20));
             }
+            last
         });
         let timed_out = member.acquire_timeout(settle * 2);
-        assert!(is_late(&timed_out), "{timed_out:?}");
         stop.store(true, Ordering::SeqCst);
+        assert!(is_late(&timed_out), "{timed_out:?}");
+        changes.join().expect("no panic")
     });
-    let started = Instant::now();
     let partition = member.acquire().expect("free");
-    assert!(started.elapsed() >= settle);
+    // The time counts from the last change that the member saw, which may be an earlier one.
+    assert!(before_last_change.elapsed() >= settle / 2);
     assert_eq!(partition.len(), ITEMS.len());
 }
 

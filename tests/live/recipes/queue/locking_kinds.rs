@@ -103,11 +103,11 @@ fn wait_goes_by_the_first_item_that_nobody_holds_and_asks_nothing_meanwhile() {
     other.put(Item::new("later").delay(scaled(ms(400)))).expect("put");
     other.put(Item::new("sooner").delay(scaled(ms(200)))).expect("put");
     assert_eq!(waiting.join().expect("no panic"), "sooner");
+    assert_eq!(get().join().expect("no panic"), "later");
     // A released item wakes a consumer that waits for a later one.
     let waiting = get();
     held.release().expect("held");
     assert_eq!(waiting.join().expect("no panic"), "held");
-    assert_eq!(text(&own.get().expect("in time")), "later");
     eventually("no watch left", patience(), || client.watch_count() == 0);
 }
 
