@@ -216,7 +216,7 @@ pub(super) fn io_error(error: ServerError) -> io::Error {
 }
 
 /// Fails the test from a destructor, unless it has failed already.
-#[allow(clippy::panic)]
+#[allow(clippy::panic, reason = "a panic is how a test fails")]
 pub(super) fn fail_test(why: &str) {
     if !thread::panicking() {
         panic!("{why}");

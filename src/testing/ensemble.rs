@@ -69,7 +69,7 @@ impl Deref for Server {
 /// use zookeeper_blocking::testing::{Ensemble, Lag};
 ///
 /// let ensemble = Ensemble::start(3)?;
-/// let [slow, other, _] = ensemble.members() else { unreachable!() };
+/// let (slow, other) = (&ensemble.members()[0], &ensemble.members()[1]);
 /// let reader = Client::connect(&slow.connect_string())?;
 /// let writer = Client::connect(&other.connect_string())?;
 ///

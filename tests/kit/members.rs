@@ -22,7 +22,7 @@ fn role(member: &Member) -> Role {
 #[test]
 fn a_lagging_member_shows_old_data_until_it_advances() {
     let ensemble = Ensemble::start(3).unwrap();
-    let [slow, other, _] = ensemble.members() else { unreachable!() };
+    let (slow, other) = (&ensemble.members()[0], &ensemble.members()[1]);
     let (reader, writer) = (client_of(slow), client_of(other));
     let (_, watch) = reader.watch_exists("/b").unwrap();
     slow.lag(Lag::Held).unwrap();

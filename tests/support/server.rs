@@ -28,7 +28,7 @@ use std::{fmt, fs, thread};
 
 use self::apache::Jvm;
 pub(crate) use self::options::Options;
-#[allow(unused_imports)]
+#[allow(unused_imports, reason = "not every test program needs them")]
 pub(crate) use self::watchdog::{Ward, temporary_directory};
 use super::raw::Raw;
 use super::txnlog::Txn;

@@ -197,8 +197,8 @@ impl ConnectionArgs {
         read.map(|(_, text)| credentials::digest_ids(&text)).unwrap_or_default()
     }
 
-    /// Whoever names a profile expects its login. The default profile is left for other servers
-    /// all the time.
+    /// A user who names a profile expects its login. With the default profile, other servers are
+    /// common.
     fn say_withheld(&self) {
         static ONCE: Once = Once::new();
         ONCE.call_once(|| {

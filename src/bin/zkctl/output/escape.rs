@@ -22,7 +22,7 @@ pub(super) fn colored(is_terminal: bool, code: u8, text: impl Display) -> String
     format!("\x1b{key}[{code}m{text}\x1b{key}[0m")
 }
 
-/// Tells zkctl's own escape sequences from those in data. It is random and never printed.
+/// Distinguishes zkctl's own escape sequences from those in data. It is random and never printed.
 static KEY: LazyLock<String> = LazyLock::new(|| format!("{:032x}", fastrand::u128(..)));
 
 /// Returns the text with escapes for all that a terminal would obey, except tabs and line ends, and

@@ -101,7 +101,7 @@ impl Place {
         matches!(self.command.as_deref(), Some("create" | "set")) && self.arguments == 1
     }
 
-    /// Whether the word belongs to another program's command line, which is not ours to judge.
+    /// Whether the word belongs to another program's command line, which zkctl does not check.
     fn is_foreign(&self) -> bool {
         self.is_after_dashes && !self.takes_data()
     }

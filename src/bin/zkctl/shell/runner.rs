@@ -36,7 +36,7 @@ pub(crate) enum Kind {
 const MAX_IN_FLIGHT: usize = 1 << 20;
 /// What a request counts at least: 128 are in flight.
 const MIN_SIZE: usize = MAX_IN_FLIGHT / 128;
-/// Requests overlap only after so many in a row were answered.
+/// Requests overlap only after this many in a row were answered.
 const MIN_STREAK: usize = 32;
 
 /// Runs a file, or stdin if its name is `-`.

@@ -106,7 +106,7 @@ impl Selection {
         self.has_left_children.get()
     }
 
-    /// Reads a source without its ephemeral nodes, and tells the user what is left out.
+    /// Reads a source without its ephemeral nodes, and reports what is left out.
     pub(crate) fn read<'a>(
         &'a self,
         context: &'a Context,

@@ -41,7 +41,7 @@ pub(crate) trait Source {
         &[]
     }
 
-    /// Tells the user what belongs to the subtree, but is in none of its records.
+    /// Reports what belongs to the subtree, but is in none of its records.
     fn note_losses(&self, _: &Context) -> Result<(), Failure> {
         Ok(())
     }

@@ -20,7 +20,7 @@ pub(super) struct Settings {
     #[arg(long, value_name = "ADDRESS", value_parser = address, value_delimiter = ',')]
     pub(super) listen: Vec<SocketAddr>,
 
-    /// Behave as an ensemble of so many servers, 1 to 9 [default: 1]
+    /// Behave as an ensemble of this many servers, 1 to 9 [default: 1]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u16).range(1..=9))]
     pub(super) members: Option<u16>,
 
