@@ -7,7 +7,7 @@ use crate::proto::code::Code;
 use crate::proto::opcode::OpCode;
 
 /// The path of the requests that this crate's client sends by itself.
-const OWN_PATH: &str = "/zookeeper";
+pub(super) const OWN_PATH: &str = "/zookeeper";
 
 /// A direction of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -60,6 +60,8 @@ pub(super) struct Link {
     pub(super) output: Pipe,
     /// Whether the first frame, the handshake, has been passed on.
     pub(super) has_handshake: bool,
+    /// Whether the ensemble has sent its first frame.
+    pub(super) has_replied: bool,
     /// Whether the client's side is gone, so that output is discarded.
     pub(super) is_broken: bool,
     /// The faults that have hit the next request, once the triggers have seen it.
@@ -80,6 +82,7 @@ impl Link {
             input: Pipe::default(),
             output: Pipe::default(),
             has_handshake: false,
+            has_replied: false,
             is_broken: false,
             hits: None,
             actions: Vec::new(),

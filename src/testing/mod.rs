@@ -26,6 +26,8 @@
 //! **It is not for production.** All members live in one thread and replicate nothing. It has no
 //! TLS, SASL, quotas or reconfiguration.
 //!
+//! At the level `debug` it logs requests, refusals, events and transactions, without their data.
+//!
 //! # Limits
 //!
 //! A connection that exceeds a limit, or sends bytes that are not the protocol, is closed. Other
@@ -46,6 +48,7 @@
 // | when are sockets read and written? | `sockets.rs` |
 // | what does the thread do, and who holds the lock? | `driver.rs` |
 // | when is a snapshot written? | `journal.rs` |
+// | what is logged? | `trace.rs` |
 //
 // The files of the first three rows use no socket, thread or clock.
 
@@ -61,6 +64,7 @@ mod pipe;
 mod proxy;
 mod reply;
 mod sockets;
+mod trace;
 
 pub use builder::Builder;
 pub use ensemble::{Ensemble, Server};

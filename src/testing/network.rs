@@ -7,6 +7,7 @@ use std::time::Instant;
 use super::fault::{Conditions, Fault, FaultId, Faults, Hit, Part};
 use super::link::{Link, ProxyId, Route, Stage, Step};
 use super::reply::{self, ReplyFault};
+use super::trace;
 use crate::proto::opcode::OpCode;
 use crate::server::{self, ConnectionId, Effect};
 
@@ -37,6 +38,8 @@ pub(super) struct Network {
     busy: BTreeSet<LinkId>,
     proxies: BTreeMap<ProxyId, Faults>,
     next_proxy: ProxyId,
+    /// How many entries of the history were offered to the log.
+    traced: usize,
 }
 
 impl Network {
@@ -49,6 +52,7 @@ impl Network {
             busy: BTreeSet::new(),
             proxies: BTreeMap::new(),
             next_proxy: 0,
+            traced: 0,
         }
     }
 
@@ -252,6 +256,9 @@ impl Network {
             self.close(id, now);
             return Some(());
         }
+        if trace::is_on() {
+            trace::request(link.route.member, self.ensemble.session_of(connection), frame);
+        }
         match hits.first() {
             Some(&Hit { fault: Some(Fault::Refuse(code)), part, .. })
                 if !matches!(part, Part::Read { .. }) =>
@@ -270,6 +277,9 @@ impl Network {
     }
 
     fn take_effects(&mut self, now: Instant) {
+        let history = self.ensemble.history();
+        let new = history.iter().skip(std::mem::replace(&mut self.traced, history.len()));
+        new.filter(|_| trace::is_on()).for_each(trace::transaction);
         while let Some(effect) = self.ensemble.next_effect() {
             match effect {
                 Effect::Send(connection, frame) => _ = self.send(connection, frame, now),
@@ -291,6 +301,10 @@ impl Network {
     fn send(&mut self, connection: ConnectionId, frame: Vec<u8>, now: Instant) -> Option<()> {
         let id = *self.connections.get(&connection)?;
         let link = self.links.get_mut(&id)?;
+        // The first frame is the handshake, which has no header.
+        if std::mem::replace(&mut link.has_replied, true) && trace::is_on() {
+            self.ensemble.session_of(connection).and_then(|id| trace::reply(id, &frame));
+        }
         let fault = link.reply_faults.iter().position(|(xid, ..)| reply::xid(&frame) == Some(*xid));
         let frame = match fault {
             Some(at) => {
