@@ -1,0 +1,156 @@
+//! What the replaced functions of libc do, without their pointers.
+
+use std::net::SocketAddr;
+
+use libc::{EAGAIN, EINPROGRESS, ETIMEDOUT};
+
+use crate::kernel::clock::{Face, NEVER, Nanos};
+use crate::kernel::files::{FIRST_FD, Fd, Result};
+use crate::kernel::scheduler::Wait;
+use crate::kernel::{self, Kernel};
+use crate::{ending, threads};
+
+pub(crate) fn now(face: Face) -> Nanos {
+    let time = kernel::with(|kernel| kernel.processes[kernel.owner()].clock.read(face, kernel.now));
+    // Afterwards, so that the time can be old when the caller gets it.
+    threads::preempt();
+    time
+}
+
+/// Returns the true time at which the caller's clock has counted `time`, or its `face` shows it.
+pub(crate) fn deadline(time: Nanos, face: Option<Face>) -> Nanos {
+    kernel::with(|kernel| {
+        let clock = kernel.processes[kernel.owner()].clock;
+        let shown = face.map_or(0, |face| clock.read(face, kernel.now));
+        if time == NEVER { NEVER } else { clock.after(time.saturating_sub(shown), kernel.now) }
+    })
+}
+
+/// Returns the deadline for a timeout of `poll` or `epoll_wait`.
+fn deadline_ms(timeout: i32) -> Nanos {
+    u64::try_from(timeout).map_or(NEVER, |ms| deadline(ms * 1_000_000, None))
+}
+
+pub(crate) fn sleep(until: Nanos) {
+    threads::wait(Wait::Sleep, until);
+    threads::preempt();
+}
+
+pub(crate) fn futex_wait(address: usize, until: Nanos) -> Result<usize> {
+    let is_woken = threads::wait(Wait::Futex(address), until).is_some();
+    threads::preempt();
+    if is_woken { Ok(0) } else { Err(ETIMEDOUT) }
+}
+
+pub(crate) fn futex_wake(address: usize, most: usize) -> usize {
+    let woken = kernel::with(|kernel| kernel.wake_futex(address, most));
+    threads::preempt();
+    woken
+}
+
+pub(crate) fn fill_random(bytes: &mut [u8]) -> usize {
+    kernel::with(|kernel| kernel.thread().random.fill(bytes));
+    bytes.len()
+}
+
+/// Repeats `attempt` after each wake-up, until it does not fail with `EAGAIN` or time is up.
+fn repeat<T>(
+    wait: Wait,
+    until: Nanos,
+    attempt: &mut dyn FnMut(&mut Kernel) -> Result<T>,
+) -> Result<T> {
+    threads::stop_if_doomed();
+    let mut is_last = until <= kernel::with(|kernel| kernel.now);
+    loop {
+        let result = kernel::with(&mut *attempt);
+        if is_last || !matches!(result, Err(EAGAIN)) {
+            threads::preempt();
+            return result;
+        }
+        is_last = threads::wait(wait, until).is_none();
+    }
+}
+
+/// Does something with a file. Waits as long as its options say, unless `flags` forbid it.
+fn on_file<T>(
+    fd: Fd,
+    is_write: bool,
+    flags: i32,
+    mut attempt: impl FnMut(&mut Kernel) -> Result<T>,
+) -> Result<T> {
+    let timeout = kernel::with(|kernel| {
+        kernel.descriptor(fd).map(|it| match is_write {
+            _ if it.is_nonblocking || flags & libc::MSG_DONTWAIT != 0 => 0,
+            true => it.write_timeout,
+            false => it.read_timeout,
+        })
+    })?;
+    repeat(Wait::File(fd), deadline(timeout, None), &mut attempt)
+}
+
+pub(crate) fn read(fd: Fd, into: &mut [u8], flags: i32) -> Result<usize> {
+    on_file(fd, false, flags, |kernel| kernel.read(fd, into, flags & libc::MSG_PEEK != 0))
+}
+
+pub(crate) fn write(fd: Fd, bytes: &[u8], flags: i32) -> Result<usize> {
+    on_file(fd, true, flags, |kernel| kernel.write(fd, bytes))
+}
+
+/// Keeps what the program writes to its standard output or error as events.
+pub(crate) fn print(bytes: &[u8]) -> usize {
+    let text = String::from_utf8_lossy(bytes);
+    kernel::try_with(|kernel| kernel.print(&text));
+    bytes.len()
+}
+
+pub(crate) fn accept(fd: Fd, flags: i32) -> Result<(Fd, SocketAddr)> {
+    on_file(fd, false, 0, |kernel| {
+        let accepted = kernel.accept(fd)?;
+        kernel.descriptor(accepted)?.is_nonblocking = flags & libc::SOCK_NONBLOCK != 0;
+        Ok((accepted, kernel.peer_address(accepted)?))
+    })
+}
+
+pub(crate) fn connect(fd: Fd, to: SocketAddr) -> Result<()> {
+    threads::stop_if_doomed();
+    kernel::with(|kernel| kernel.connect(fd, to))?;
+    let connected = on_file(fd, true, 0, |kernel| kernel.connected(fd));
+    connected.map_err(|errno| if errno == EAGAIN { EINPROGRESS } else { errno })
+}
+
+pub(crate) fn epoll_control(epoll: Fd, op: i32, fd: Fd, events: i32, data: u64) -> Result<()> {
+    require_simulated(fd, "epoll_ctl");
+    kernel::with(|kernel| {
+        if op != libc::EPOLL_CTL_ADD {
+            kernel.epoll_remove(epoll, fd)?;
+        }
+        if op == libc::EPOLL_CTL_DEL { Ok(()) } else { kernel.epoll_add(epoll, fd, events, data) }
+    })
+}
+
+pub(crate) fn epoll_wait(epoll: Fd, most: usize, timeout_ms: i32) -> Result<Vec<(i32, u64)>> {
+    let take = &mut |kernel: &mut Kernel| kernel.epoll_take(epoll, most);
+    match repeat(Wait::File(epoll), deadline_ms(timeout_ms), take) {
+        Err(EAGAIN) => Ok(Vec::new()),
+        ready => ready,
+    }
+}
+
+pub(crate) fn poll(files: &mut [libc::pollfd], timeout_ms: i32) -> usize {
+    files.iter().filter(|it| it.fd >= 0).for_each(|it| require_simulated(it.fd, "poll"));
+    let look = &mut |kernel: &mut Kernel| {
+        for it in files.iter_mut() {
+            it.revents =
+                if it.fd < 0 { 0 } else { kernel.readiness(it.fd, it.events.into()) as i16 };
+        }
+        Some(files.iter().filter(|it| it.revents != 0).count()).filter(|n| *n > 0).ok_or(EAGAIN)
+    };
+    repeat(Wait::AnyFile, deadline_ms(timeout_ms), look).unwrap_or(0)
+}
+
+fn require_simulated(fd: Fd, call: &str) {
+    if fd < FIRST_FD {
+        let why = format!("{call} on descriptor {fd}, which is neither TCP nor an eventfd");
+        ending::fail(ending::NOT_SIMULATED, &why, true);
+    }
+}

@@ -1,0 +1,245 @@
+//! Random faults. The seed chooses their kinds and rates first, so that seeds differ in character:
+//! some have many short faults of two kinds, and others a few long ones of ten.
+
+use std::thread;
+use std::time::Duration;
+
+use zookeeper_blocking::testing::{Direction, Ensemble, Lag, Member, Role};
+
+use crate::process::Process;
+use crate::sim::{Sim, ensembles};
+
+/// A kind of fault that [`Sim::chaos`] can cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Fault {
+    /// [`Process::pause`], also in the middle of its work.
+    Pause,
+    /// [`Process::kill`], and a restart later. It spares a process whose function has returned.
+    Kill,
+    /// [`Process::partition`].
+    Partition,
+    /// [`Process::hold`].
+    Hold,
+    /// [`Process::delay`].
+    Delay,
+    /// [`Process::stall`].
+    Stall,
+    /// [`Process::cut`].
+    Cut,
+    /// [`Process::lose_replies`].
+    LoseReplies,
+    /// A process loses its connections at once, and what it has sent arrives much later.
+    LateRequest,
+    /// [`Process::set_clock_rate`], up to 2 % from the true rate.
+    ClockRate,
+    /// [`Process::step_wall_clock`], by up to two hours.
+    WallClock,
+    /// [`Member::lag`], in an ensemble of several.
+    Lag,
+    /// [`Member::stop`], and a restart later. A majority may be stopped.
+    StopMember,
+    /// [`Member::isolate`].
+    IsolateMember,
+    /// [`Member::elect`].
+    Election,
+    /// [`Ensemble::sweep`].
+    Sweep,
+    /// [`Ensemble::expire`], before the session's time is up. Real servers do not do that, and a
+    /// guard cannot notice it in time.
+    Expire,
+}
+
+impl Fault {
+    /// All faults but [`Expire`](Self::Expire).
+    pub const USUAL: &[Self] = &[
+        Self::Pause,
+        Self::Kill,
+        Self::Partition,
+        Self::Hold,
+        Self::Delay,
+        Self::Stall,
+        Self::Cut,
+        Self::LoseReplies,
+        Self::LateRequest,
+        Self::ClockRate,
+        Self::WallClock,
+        Self::Lag,
+        Self::StopMember,
+        Self::IsolateMember,
+        Self::Election,
+        Self::Sweep,
+    ];
+}
+
+/// What ends a fault that does not end by itself.
+type Repair = Box<dyn FnOnce()>;
+
+struct Chaos {
+    sim: Sim,
+    longest: Duration,
+    repairs: Vec<(Duration, Repair)>,
+}
+
+pub(crate) fn run(sim: Sim, duration: Duration, allowed: &[Fault]) {
+    let (end, share) = (sim.now().saturating_add(duration), sim.choose(&[0.15, 0.4, 1.0]));
+    let mut faults: Vec<_> = allowed.iter().copied().filter(|_| sim.chance(share)).collect();
+    faults.extend((!allowed.is_empty()).then(|| sim.choose(allowed)));
+    // The longest pause between two faults, and the longest fault, in milliseconds.
+    let (gap, longest) = sim.choose(&[
+        (300, 300),
+        (1_500, 2_000),
+        (3_000, 12_000),
+        (8_000, 20_000),
+        (20_000, 45_000),
+    ]);
+    let mut chaos = Chaos { sim, longest: Duration::from_millis(longest), repairs: Vec::new() };
+    loop {
+        let next = sim.now() + Duration::from_millis(sim.random(0..=gap));
+        chaos.repair_until(next.min(end));
+        if sim.now() >= end {
+            return;
+        }
+        let (follows_message, messages) = (sim.chance(0.5), sim.random(1..=8) as u32);
+        let patience = Duration::from_millis(gap).min(end - sim.now().min(end));
+        let sender = follows_message.then(|| sim.wait_for_messages(messages, patience)).flatten();
+        if !faults.is_empty() {
+            sim.atomically(|| chaos.cause(sim.choose(&faults), sender));
+        }
+    }
+}
+
+impl Chaos {
+    fn repair_until(&mut self, time: Duration) {
+        self.repairs.sort_by_key(|(at, _)| *at);
+        let due = self.repairs.partition_point(|(at, _)| *at <= time);
+        for (at, repair) in self.repairs.drain(..due) {
+            thread::sleep(at.saturating_sub(self.sim.now()));
+            self.sim.atomically(repair);
+        }
+        thread::sleep(time.saturating_sub(self.sim.now()));
+    }
+
+    fn later(&mut self, time: Duration, repair: impl FnOnce() + 'static) {
+        self.repairs.push((self.sim.now() + time, Box::new(repair)));
+    }
+
+    /// Makes the same choices whether or not the fault is dropped, so that later faults stay.
+    fn cause(&mut self, fault: Fault, sender: Option<Process>) {
+        let sim = self.sim;
+        let short = sim.duration(self.longest / 300..=self.longest);
+        let long = Duration::from_millis(sim.random(0..=self.longest.as_millis() as u64));
+        let time = Duration::from_millis(sim.choose(&[short, long]).as_millis() as u64);
+        let (dice, target) = (sim.random(0..=u64::MAX), sim.random(0..=u32::MAX.into()) as usize);
+        match fault {
+            Fault::Lag
+            | Fault::StopMember
+            | Fault::IsolateMember
+            | Fault::Election
+            | Fault::Sweep
+            | Fault::Expire => {
+                let members = |zk: &'static Ensemble| zk.members().iter().map(move |it| (zk, it));
+                let members: Vec<_> = ensembles().into_iter().flat_map(members).collect();
+                if let Some(&(zk, member)) = pick(&members, target) {
+                    self.hit_member(fault, zk, member, time, dice);
+                }
+            }
+            _ => {
+                if let Some(process) = sender.or(pick(&Process::all(), target).copied()) {
+                    self.hit_process(fault, process, time, dice);
+                }
+            }
+        }
+    }
+
+    fn hit_process(&mut self, fault: Fault, process: Process, time: Duration, dice: u64) {
+        let is_spared = process.is_killed() || (fault == Fault::Kill && process.has_ended());
+        let what = match fault {
+            Fault::Cut | Fault::LoseReplies | Fault::ClockRate | Fault::WallClock => String::new(),
+            _ => format!(" for {time:?}"),
+        };
+        if is_spared || !self.sim.fault(&format!("{fault:?}"), format_args!("{process}{what}")) {
+            return;
+        }
+        let (is_even, number) = (dice % 2 == 0, dice / 2);
+        let direction = if is_even { Direction::ToServer } else { Direction::ToClient };
+        match fault {
+            Fault::Pause if is_even => process.pause(time),
+            Fault::Pause => process.pause_after((number % 40) as u32, time),
+            Fault::Kill => {
+                process.kill();
+                self.later(time, move || _ = process.is_killed().then(|| process.restart()));
+            }
+            Fault::Partition => process.partition(time),
+            Fault::Hold => process.hold(direction, time),
+            Fault::Delay => process.delay(direction, time / (2 + number % 20) as u32, time),
+            Fault::Stall => process.stall(time),
+            Fault::Cut => process.cut(),
+            Fault::LoseReplies => process.lose_replies(),
+            Fault::LateRequest => {
+                process.stall(time);
+                process.lose_replies();
+            }
+            Fault::ClockRate => process.set_clock_rate((980 + number % 41) as f64 / 1000.0),
+            Fault::WallClock => {
+                let millis = (7_200_000 >> (number % 20)) as i64;
+                process.step_wall_clock(if is_even { millis } else { -millis });
+            }
+            _ => {}
+        }
+    }
+
+    fn hit_member(
+        &mut self,
+        fault: Fault,
+        zk: &Ensemble,
+        member: &'static Member,
+        time: Duration,
+        dice: u64,
+    ) {
+        let (Ok(info), sessions) = (member.info(), zk.sessions()) else { return };
+        let session = pick(&sessions, dice as usize).map(|session| session.id);
+        let lag = if dice % 4 == 0 { Lag::Held } else { Lag::UntilNeeded };
+        let (id, is_running) = (member.id(), info.role != Role::Stopped);
+        let what = match (fault, session) {
+            (Fault::Lag, _) if info.role == Role::Follower && !info.lagging => {
+                format!("member {id} for {time:?}, {lag:?}")
+            }
+            (Fault::StopMember, _) if is_running => format!("member {id} for {time:?}"),
+            (Fault::IsolateMember, _) if zk.members().len() > 1 && !info.isolated => {
+                format!("member {id} ({:?}) for {time:?}", info.role)
+            }
+            (Fault::Election, _) if is_running && !info.isolated => format!("member {id}"),
+            (Fault::Sweep, _) => "containers and TTL nodes".to_owned(),
+            (Fault::Expire, Some(session)) => format!("session {session:#x}"),
+            _ => return,
+        };
+        if !self.sim.fault(&format!("{fault:?}"), what) {
+            return;
+        }
+        // These fail without a quorum, and then change nothing.
+        let _ = match (fault, session) {
+            (Fault::Lag, _) => member.lag(lag),
+            (Fault::StopMember, _) => member.stop(),
+            (Fault::IsolateMember, _) => member.isolate(),
+            (Fault::Election, _) => member.elect(),
+            (Fault::Expire, Some(session)) => zk.expire(session),
+            _ => zk.sweep().map(drop),
+        };
+        if !matches!(fault, Fault::Lag | Fault::StopMember | Fault::IsolateMember) {
+            return;
+        }
+        self.later(time, move || {
+            log::info!("{fault:?} of member {id} ends");
+            let _ = match fault {
+                Fault::Lag => member.catch_up(),
+                Fault::StopMember => member.restart(),
+                _ => member.rejoin(),
+            };
+        });
+    }
+}
+
+fn pick<T>(choices: &[T], number: usize) -> Option<&T> {
+    choices.get(number.checked_rem(choices.len())?)
+}

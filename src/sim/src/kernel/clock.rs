@@ -1,0 +1,88 @@
+//! The clocks of a process, as functions of the true time.
+
+use std::time::Duration;
+
+/// A length of time, or the true time since the start of the seed.
+pub(crate) type Nanos = u64;
+
+pub(crate) const NEVER: Nanos = Nanos::MAX;
+pub(crate) const SECOND: Nanos = 1_000_000_000;
+
+/// Far from zero, so that a program can subtract from an `Instant`.
+const MONOTONIC_START: Nanos = 10_000_000 * SECOND;
+/// 2030-01-01, 00:00 UTC.
+pub(crate) const WALL_START: Nanos = 1_893_456_000 * SECOND;
+/// The rate of a true clock, in parts per million.
+pub(crate) const TRUE_RATE: u64 = 1_000_000;
+
+pub(crate) fn nanos(time: Duration) -> Nanos {
+    time.as_nanos().try_into().unwrap_or(NEVER)
+}
+
+pub(crate) fn seconds(time: Nanos) -> String {
+    format!("{:4}.{:06} s", time / SECOND, time % SECOND / 1_000)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Face {
+    Monotonic,
+    Wall,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Clock {
+    /// The true time at which the rate was set.
+    since: Nanos,
+    /// What this clock had counted by then.
+    counted: Nanos,
+    rate: u64,
+    /// By how much the wall clock was set forward, in nanoseconds.
+    pub(crate) wall_offset: i64,
+}
+
+impl Default for Clock {
+    fn default() -> Self {
+        Self { since: 0, counted: 0, rate: TRUE_RATE, wall_offset: 0 }
+    }
+}
+
+impl Clock {
+    fn count(&self, now: Nanos) -> Nanos {
+        self.counted.saturating_add(scale(now - self.since, self.rate, TRUE_RATE))
+    }
+
+    pub(crate) fn read(&self, face: Face, now: Nanos) -> Nanos {
+        let start = match face {
+            Face::Monotonic => MONOTONIC_START,
+            Face::Wall => WALL_START.saturating_add_signed(self.wall_offset),
+        };
+        start.saturating_add(self.count(now))
+    }
+
+    /// Returns the true time at which this clock has counted at least `time` more.
+    pub(crate) fn after(&self, time: Nanos, now: Nanos) -> Nanos {
+        let rounding = if self.rate == TRUE_RATE || time == 0 { 0 } else { 2 };
+        now.saturating_add(scale(time.saturating_add(rounding), TRUE_RATE, self.rate))
+    }
+
+    /// Changes the rate, and moves the `deadlines` of the threads that wait by this clock.
+    pub(crate) fn set_rate<'a>(
+        &mut self,
+        rate: u64,
+        now: Nanos,
+        deadlines: impl Iterator<Item = &'a mut Nanos>,
+    ) {
+        let old = *self;
+        (self.since, self.counted, self.rate) = (now, old.count(now), rate);
+        for deadline in deadlines.filter(|at| (now + 1..NEVER).contains(at) && rate != old.rate) {
+            *deadline = self.after(old.count(*deadline) - self.counted, now);
+        }
+    }
+}
+
+fn scale(time: Nanos, times: u64, by: u64) -> Nanos {
+    if times == by {
+        return time;
+    }
+    (u128::from(time) * u128::from(times)).div_ceil(by.into()).try_into().unwrap_or(NEVER)
+}

@@ -1,0 +1,180 @@
+//! The simulated file descriptors, and their readiness: `epoll` and `eventfd`.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+
+use libc::{EAGAIN, EBADF, EEXIST, EINVAL, ENOENT, EPOLLERR, EPOLLET, EPOLLHUP, EPOLLIN, EPOLLOUT};
+
+use super::clock::{NEVER, Nanos};
+use super::scheduler::Wait;
+use super::tcp::Socket;
+use super::{Kernel, ProcessId};
+
+/// A file descriptor. Simulated ones are never reused.
+pub(crate) type Fd = i32;
+pub(crate) type Errno = i32;
+pub(crate) type Result<T> = std::result::Result<T, Errno>;
+
+/// The first simulated descriptor. Linux gives no process such a number.
+pub(crate) const FIRST_FD: Fd = 1 << 30;
+
+pub(crate) enum File {
+    Socket(Socket),
+    /// With the connections that were not accepted yet.
+    Listener(SocketAddr, VecDeque<Fd>),
+    Epoll(Vec<Interest>),
+    Counter(u64),
+}
+
+pub(crate) struct Interest {
+    fd: Fd,
+    events: i32,
+    data: u64,
+    /// Whether the file has changed since it was last reported.
+    has_edge: bool,
+}
+
+pub(crate) struct Descriptor {
+    pub(super) file: File,
+    pub(super) owner: ProcessId,
+    /// A duplicate has the same number. At zero, it is closed.
+    pub(crate) handles: u32,
+    pub(crate) is_nonblocking: bool,
+    pub(crate) read_timeout: Nanos,
+    pub(crate) write_timeout: Nanos,
+    epolls: Vec<Fd>,
+}
+
+impl Kernel {
+    pub(crate) fn open(&mut self, file: File, is_nonblocking: bool) -> Fd {
+        self.files.push(Descriptor {
+            file,
+            owner: self.owner(),
+            handles: 1,
+            is_nonblocking,
+            read_timeout: NEVER,
+            write_timeout: NEVER,
+            epolls: Vec::new(),
+        });
+        FIRST_FD + (self.files.len() - 1) as Fd
+    }
+
+    /// Returns a descriptor that was opened once.
+    pub(super) fn entry(&mut self, fd: Fd) -> &mut Descriptor {
+        &mut self.files[(fd - FIRST_FD) as usize]
+    }
+
+    /// Returns a descriptor that is open.
+    pub(crate) fn descriptor(&mut self, fd: Fd) -> Result<&mut Descriptor> {
+        let index = usize::try_from(fd.saturating_sub(FIRST_FD)).map_err(|_| EBADF)?;
+        self.files.get_mut(index).filter(|descriptor| descriptor.handles > 0).ok_or(EBADF)
+    }
+
+    /// Returns the open descriptors of a process.
+    pub(super) fn descriptors_of(&self, process: ProcessId) -> Vec<Fd> {
+        let all = (FIRST_FD..).zip(&self.files);
+        all.filter(|(_, it)| it.owner == process && it.handles > 0).map(|(fd, _)| fd).collect()
+    }
+
+    pub(crate) fn close(&mut self, fd: Fd) -> Result<()> {
+        let descriptor = self.descriptor(fd)?;
+        descriptor.handles -= 1;
+        if descriptor.handles == 0 {
+            for epoll in std::mem::take(&mut descriptor.epolls) {
+                let _ = self.interests(epoll).map(|all| all.retain(|interest| interest.fd != fd));
+            }
+            self.disconnect(fd);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn close_all(&mut self, process: ProcessId) {
+        for fd in self.descriptors_of(process) {
+            while self.close(fd).is_ok() {}
+        }
+    }
+
+    pub(crate) fn read(&mut self, fd: Fd, into: &mut [u8], peek: bool) -> Result<usize> {
+        match &mut self.descriptor(fd)?.file {
+            File::Counter(0) => Err(EAGAIN),
+            File::Counter(count) => {
+                *into.first_chunk_mut().ok_or(EINVAL)? = std::mem::take(count).to_ne_bytes();
+                Ok(8)
+            }
+            _ => self.receive(fd, into, peek),
+        }
+    }
+
+    pub(crate) fn write(&mut self, fd: Fd, bytes: &[u8]) -> Result<usize> {
+        let File::Counter(count) = &mut self.descriptor(fd)?.file else {
+            return self.send(fd, bytes);
+        };
+        *count = count.saturating_add(u64::from_ne_bytes(*bytes.first_chunk().ok_or(EINVAL)?));
+        self.notify(fd);
+        Ok(8)
+    }
+
+    /// Returns which of `events` are true of a file, and its errors. `poll` has the same bits.
+    pub(crate) fn readiness(&mut self, fd: Fd, events: i32) -> i32 {
+        let readable = |is: bool| if is { EPOLLIN } else { 0 };
+        let all = match self.descriptor(fd).map(|descriptor| &descriptor.file) {
+            Ok(File::Socket(_)) => self.socket_readiness(fd),
+            Ok(File::Listener(_, backlog)) => readable(!backlog.is_empty()),
+            Ok(File::Counter(count)) => readable(*count > 0) | EPOLLOUT,
+            Ok(File::Epoll(_)) => 0,
+            Err(_) => EPOLLERR,
+        };
+        all & (events | EPOLLERR | EPOLLHUP)
+    }
+
+    /// Wakes the threads that wait for a change of this file.
+    pub(super) fn notify(&mut self, fd: Fd) {
+        self.wake_all(Wait::File(fd));
+        self.wake_all(Wait::AnyFile);
+        for at in 0..self.entry(fd).epolls.len() {
+            let epoll = self.entry(fd).epolls[at];
+            for interest in self.interests(epoll).into_iter().flatten() {
+                interest.has_edge |= interest.fd == fd;
+            }
+            self.wake_all(Wait::File(epoll));
+        }
+    }
+
+    fn interests(&mut self, epoll: Fd) -> Result<&mut Vec<Interest>> {
+        match &mut self.descriptor(epoll)?.file {
+            File::Epoll(interests) => Ok(interests),
+            _ => Err(EINVAL),
+        }
+    }
+
+    pub(crate) fn epoll_add(&mut self, epoll: Fd, fd: Fd, events: i32, data: u64) -> Result<()> {
+        if self.descriptor(fd)?.epolls.contains(&epoll) {
+            return Err(EEXIST);
+        }
+        self.interests(epoll)?.push(Interest { fd, events, data, has_edge: true });
+        self.entry(fd).epolls.push(epoll);
+        self.wake_all(Wait::File(epoll));
+        Ok(())
+    }
+
+    pub(crate) fn epoll_remove(&mut self, epoll: Fd, fd: Fd) -> Result<()> {
+        let epolls = &mut self.descriptor(fd)?.epolls;
+        epolls.remove(epolls.iter().position(|other| *other == epoll).ok_or(ENOENT)?);
+        self.interests(epoll)?.retain(|interest| interest.fd != fd);
+        Ok(())
+    }
+
+    /// Returns the events and the data of up to `most` files that are ready, and at least one.
+    pub(crate) fn epoll_take(&mut self, epoll: Fd, most: usize) -> Result<Vec<(i32, u64)>> {
+        let (mut interests, mut ready) = (std::mem::take(self.interests(epoll)?), Vec::new());
+        for interest in &mut interests {
+            if ready.len() < most && (interest.has_edge || interest.events & EPOLLET == 0) {
+                interest.has_edge = false;
+                let events = self.readiness(interest.fd, interest.events);
+                ready.extend((events != 0).then_some((events, interest.data)));
+            }
+        }
+        *self.interests(epoll)? = interests;
+        if ready.is_empty() { Err(EAGAIN) } else { Ok(ready) }
+    }
+}

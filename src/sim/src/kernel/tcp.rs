@@ -1,0 +1,374 @@
+//! TCP between simulated processes: what is on its way, and when it arrives.
+
+use std::collections::VecDeque;
+use std::io::Read;
+use std::net::{Ipv4Addr, SocketAddr};
+
+use libc::{
+    EADDRINUSE, EADDRNOTAVAIL, EAGAIN, ECONNREFUSED, ECONNRESET, EINVAL, EISCONN, ENETUNREACH,
+    ENOTCONN, ENOTSOCK, EPIPE, EPOLLERR, EPOLLHUP, EPOLLIN, EPOLLOUT, EPOLLRDHUP,
+};
+
+use super::clock::{NEVER, Nanos};
+use super::files::{Errno, Fd, File, Result};
+use super::{Kernel, ProcessId};
+
+/// How many bytes may be sent to a socket and not yet read.
+const WINDOW: usize = 256 << 10;
+
+/// The faults of one direction of a process's connections.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Flow {
+    pub(crate) held_until: Nanos,
+    pub(crate) delay: Nanos,
+    pub(crate) delayed_until: Nanos,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Link {
+    pub(crate) outgoing: Flow,
+    pub(crate) incoming: Flow,
+}
+
+enum Segment {
+    Connect,
+    Accept,
+    Data(Vec<u8>),
+    End,
+    Reset,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum State {
+    #[default]
+    New,
+    Connecting,
+    Connected,
+    Failed(Errno),
+}
+
+#[derive(Default)]
+pub(crate) struct Socket {
+    state: State,
+    address: Option<SocketAddr>,
+    peer: Option<Fd>,
+    /// What is on its way to this socket, each with the earliest time of arrival.
+    in_flight: VecDeque<(Nanos, Segment)>,
+    /// Nothing arrives before this time.
+    stalled_until: Nanos,
+    arrived: VecDeque<u8>,
+    /// The bytes that are on their way or have arrived.
+    unread: usize,
+    has_read_end: bool,
+    has_sent_end: bool,
+}
+
+impl Kernel {
+    /// Returns a socket, even if it is closed.
+    fn socket(&mut self, fd: Fd) -> Result<&mut Socket> {
+        match &mut self.entry(fd).file {
+            File::Socket(socket) => Ok(socket),
+            _ => Err(ENOTSOCK),
+        }
+    }
+
+    fn open_socket(&mut self, fd: Fd) -> Result<&mut Socket> {
+        self.descriptor(fd)?;
+        self.socket(fd)
+    }
+
+    fn listener(&self, port: u16) -> Option<Fd> {
+        let mut all = (super::files::FIRST_FD..).zip(&self.files).filter(|(_, it)| it.handles > 0);
+        let listens = |file: &File| matches!(file, File::Listener(at, _) if at.port() == port);
+        all.find(|(_, it)| listens(&it.file)).map(|(fd, _)| fd)
+    }
+
+    fn free_port(&mut self) -> u16 {
+        loop {
+            self.last_port = self.last_port.checked_add(1).unwrap_or(10_000);
+            if self.listener(self.last_port).is_none() {
+                return self.last_port;
+            }
+        }
+    }
+
+    /// All processes share one range of ports.
+    pub(crate) fn bind(&mut self, fd: Fd, mut address: SocketAddr) -> Result<()> {
+        if !is_local(address) {
+            return Err(EADDRNOTAVAIL);
+        } else if address.port() == 0 {
+            address.set_port(self.free_port());
+        } else if self.listener(address.port()).is_some() {
+            return Err(EADDRINUSE);
+        }
+        self.open_socket(fd)?.address = Some(address);
+        Ok(())
+    }
+
+    pub(crate) fn listen(&mut self, fd: Fd) -> Result<()> {
+        let address = self.open_socket(fd)?.address.ok_or(EINVAL)?;
+        self.entry(fd).file = File::Listener(address, VecDeque::new());
+        Ok(())
+    }
+
+    pub(crate) fn accept(&mut self, fd: Fd) -> Result<Fd> {
+        match &mut self.descriptor(fd)?.file {
+            File::Listener(_, backlog) => backlog.pop_front().ok_or(EAGAIN),
+            _ => Err(EINVAL),
+        }
+    }
+
+    /// Begins to connect.
+    pub(crate) fn connect(&mut self, fd: Fd, to: SocketAddr) -> Result<()> {
+        if self.open_socket(fd)?.state != State::New {
+            return Err(EISCONN);
+        } else if !is_local(to) {
+            return Err(ENETUNREACH);
+        }
+        let far = Socket { address: Some(to), peer: Some(fd), ..Socket::default() };
+        let far = self.open(File::Socket(far), false);
+        let owner = self.listener(to.port()).map_or(super::SCENARIO, |fd| self.entry(fd).owner);
+        // Nobody has a handle of it until the connection has reached a listener.
+        (self.entry(far).owner, self.entry(far).handles) = (owner, 0);
+        let address = SocketAddr::new(to.ip(), self.free_port());
+        let near = self.socket(fd)?;
+        (near.state, near.peer) = (State::Connecting, Some(far));
+        near.address.get_or_insert(address);
+        self.transmit(fd, Segment::Connect)
+    }
+
+    /// Returns whether a socket is connected, or why it is not.
+    pub(crate) fn connected(&mut self, fd: Fd) -> Result<()> {
+        match self.open_socket(fd)?.state {
+            State::New => Err(ENOTCONN),
+            State::Connecting => Err(EAGAIN),
+            State::Connected => Ok(()),
+            State::Failed(errno) => Err(errno),
+        }
+    }
+
+    /// Returns what `SO_ERROR` has.
+    pub(crate) fn socket_error(&mut self, fd: Fd) -> Errno {
+        let failed = |errno: &Errno| matches!(*errno, ECONNREFUSED | ECONNRESET);
+        self.connected(fd).err().filter(failed).unwrap_or(0)
+    }
+
+    pub(crate) fn local_address(&mut self, fd: Fd) -> Result<SocketAddr> {
+        match &self.descriptor(fd)?.file {
+            File::Listener(address, _) | File::Socket(Socket { address: Some(address), .. }) => {
+                Ok(*address)
+            }
+            _ => Ok((Ipv4Addr::UNSPECIFIED, 0).into()),
+        }
+    }
+
+    pub(crate) fn peer_address(&mut self, fd: Fd) -> Result<SocketAddr> {
+        let peer = self.open_socket(fd)?.peer.ok_or(ENOTCONN)?;
+        self.socket(peer)?.address.ok_or(ENOTCONN)
+    }
+
+    pub(super) fn send(&mut self, fd: Fd, bytes: &[u8]) -> Result<usize> {
+        self.connected(fd)?;
+        let socket = self.socket(fd)?;
+        let peer = socket.peer.filter(|_| !socket.has_sent_end).ok_or(EPIPE)?;
+        let peer = self.socket(peer)?;
+        let len = bytes.len().min(WINDOW - peer.unread);
+        if len == 0 {
+            return if bytes.is_empty() { Ok(0) } else { Err(EAGAIN) };
+        }
+        peer.unread += len;
+        self.hash_bytes(&bytes[..len]);
+        if !is_heartbeat(bytes) {
+            self.count_message();
+        }
+        self.transmit(fd, Segment::Data(bytes[..len].to_vec())).map(|()| len)
+    }
+
+    pub(super) fn receive(&mut self, fd: Fd, into: &mut [u8], peek: bool) -> Result<usize> {
+        let socket = self.open_socket(fd)?;
+        if socket.arrived.is_empty() {
+            let is_over = socket.has_read_end || into.is_empty();
+            return if is_over { Ok(0) } else { self.connected(fd).and(Err(EAGAIN)) };
+        }
+        let len = (&*socket.arrived.make_contiguous()).read(into).unwrap_or(0);
+        if !peek {
+            socket.arrived.drain(..len);
+            let was_full = socket.unread == WINDOW;
+            socket.unread -= len;
+            socket.peer.filter(|_| was_full).into_iter().for_each(|peer| self.notify(peer));
+        }
+        Ok(len)
+    }
+
+    pub(crate) fn shutdown(&mut self, fd: Fd, how: i32) -> Result<()> {
+        self.connected(fd).map_err(|_| ENOTCONN)?;
+        self.socket(fd)?.has_read_end |= how != libc::SHUT_WR;
+        self.notify(fd);
+        if how == libc::SHUT_RD { Ok(()) } else { self.send_end(fd) }
+    }
+
+    fn send_end(&mut self, fd: Fd) -> Result<()> {
+        let has_sent_end = std::mem::replace(&mut self.socket(fd)?.has_sent_end, true);
+        if has_sent_end { Ok(()) } else { self.transmit(fd, Segment::End) }
+    }
+
+    /// Tells the other side that a file was closed.
+    pub(super) fn disconnect(&mut self, fd: Fd) {
+        match &mut self.entry(fd).file {
+            File::Listener(_, backlog) => {
+                std::mem::take(backlog).into_iter().for_each(|fd| _ = self.close(fd));
+            }
+            File::Socket(socket) if !socket.arrived.is_empty() => {
+                socket.arrived = VecDeque::new();
+                _ = self.transmit(fd, Segment::Reset);
+            }
+            _ => _ = self.send_end(fd),
+        }
+    }
+
+    pub(super) fn socket_readiness(&mut self, fd: Fd) -> i32 {
+        let Ok(socket) = self.socket(fd) else { return 0 };
+        let input = match socket.state {
+            State::New | State::Connecting => return 0,
+            State::Failed(_) => return EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLHUP | EPOLLERR,
+            State::Connected if socket.has_read_end => EPOLLIN | EPOLLRDHUP,
+            State::Connected if socket.arrived.is_empty() => 0,
+            State::Connected => EPOLLIN,
+        };
+        let peer = socket.peer.and_then(|peer| self.socket(peer).ok());
+        if peer.is_some_and(|peer| peer.unread < WINDOW) { input | EPOLLOUT } else { input }
+    }
+
+    /// Returns the faults on the way from one socket to another.
+    fn flows(&mut self, from: Fd, to: Fd) -> [Flow; 2] {
+        let (from, to) = (self.entry(from).owner, self.entry(to).owner);
+        if from == to {
+            return Default::default();
+        }
+        [self.processes[from].link.outgoing, self.processes[to].link.incoming]
+    }
+
+    fn transmit(&mut self, from: Fd, segment: Segment) -> Result<()> {
+        let to = self.socket(from)?.peer.ok_or(ENOTCONN)?;
+        let mut due = self.now + self.network.u64(self.max_latency / 8..self.max_latency);
+        for flow in self.flows(from, to) {
+            due = due.saturating_add(if self.now < flow.delayed_until { flow.delay } else { 0 });
+        }
+        self.socket(to)?.in_flight.push_back((due, segment));
+        if !self.in_flight.contains(&to) {
+            self.in_flight.push(to);
+        }
+        Ok(())
+    }
+
+    fn next_arrival(&mut self, fd: Fd) -> Option<Nanos> {
+        let socket = self.socket(fd).ok()?;
+        let (due, peer) = (socket.in_flight.front()?.0.max(socket.stalled_until), socket.peer?);
+        Some(self.flows(peer, fd).iter().fold(due, |due, flow| due.max(flow.held_until)))
+    }
+
+    /// Delivers what is due, and returns when the next segment is.
+    pub(super) fn deliver(&mut self) -> Nanos {
+        let (mut at, mut earliest) = (0, NEVER);
+        while let Some(&fd) = self.in_flight.get(at) {
+            match self.next_arrival(fd) {
+                None => _ = self.in_flight.remove(at),
+                Some(due) if due > self.now => (at, earliest) = (at + 1, earliest.min(due)),
+                // It may send an answer to a socket that was visited already.
+                Some(_) => (_, at, earliest) = (self.arrive(fd), 0, NEVER),
+            }
+        }
+        earliest
+    }
+
+    fn arrive(&mut self, fd: Fd) -> Result<()> {
+        let is_closed = self.entry(fd).handles == 0;
+        let socket = self.socket(fd)?;
+        let is_gone = is_closed || matches!(socket.state, State::Failed(_));
+        match socket.in_flight.pop_front().ok_or(EAGAIN)?.1 {
+            Segment::Connect => return self.arrive_at_listener(fd),
+            Segment::Data(_) if is_gone => return self.transmit(fd, Segment::Reset),
+            _ if is_gone => return Ok(()),
+            Segment::Accept => socket.state = State::Connected,
+            Segment::Data(bytes) => socket.arrived.extend(bytes),
+            Segment::End => socket.has_read_end = true,
+            Segment::Reset => socket.fail(),
+        }
+        self.notify(fd);
+        Ok(())
+    }
+
+    fn arrive_at_listener(&mut self, fd: Fd) -> Result<()> {
+        let port = self.socket(fd)?.address.ok_or(EINVAL)?.port();
+        let Some(listener) = self.listener(port) else { return self.transmit(fd, Segment::Reset) };
+        if let File::Listener(_, backlog) = &mut self.entry(listener).file {
+            backlog.push_back(fd);
+        }
+        (self.entry(fd).owner, self.entry(fd).handles) = (self.entry(listener).owner, 1);
+        self.socket(fd)?.state = State::Connected;
+        self.notify(listener);
+        self.transmit(fd, Segment::Accept)
+    }
+
+    // ---- faults ----
+
+    /// Returns both ends of each connection of a process to another one.
+    fn connections_of(&mut self, process: ProcessId) -> Vec<[Fd; 2]> {
+        let descriptors = self.descriptors_of(process);
+        let ends = |fd| {
+            let peer = self.socket(fd).ok()?.peer?;
+            (self.entry(peer).owner != process).then_some([fd, peer])
+        };
+        descriptors.into_iter().filter_map(ends).collect()
+    }
+
+    /// Lets nothing arrive on the present connections of a process before `until`.
+    pub(crate) fn stall(&mut self, process: ProcessId, until: Nanos) {
+        for fd in self.connections_of(process).into_iter().flatten() {
+            let _ = self.socket(fd).map(|it| it.stalled_until = it.stalled_until.max(until));
+        }
+    }
+
+    /// Breaks the connections of a process. What it has sent is lost, or arrives before the reset.
+    pub(crate) fn cut(&mut self, process: ProcessId, loses_sent: bool) {
+        for [near, far] in self.connections_of(process) {
+            if let Some(far) = self.socket(far).ok().filter(|_| loses_sent) {
+                far.in_flight.clear();
+            }
+            let _ = self.socket(near).map(Socket::fail);
+            let _ = self.transmit(near, Segment::Reset);
+            self.notify(near);
+        }
+    }
+
+    /// Ends all faults of the network.
+    pub(crate) fn heal_network(&mut self) {
+        self.processes.iter_mut().for_each(|process| process.link = Link::default());
+        let latest = self.now + self.max_latency;
+        for descriptor in &mut self.files {
+            if let File::Socket(socket) = &mut descriptor.file {
+                socket.stalled_until = 0;
+                socket.in_flight.iter_mut().for_each(|(due, _)| *due = latest.min(*due));
+            }
+        }
+    }
+}
+
+impl Socket {
+    fn fail(&mut self) {
+        self.state = match self.state {
+            State::Connecting => State::Failed(ECONNREFUSED),
+            State::New | State::Connected => State::Failed(ECONNRESET),
+            failed @ State::Failed(_) => failed,
+        };
+    }
+}
+
+fn is_local(address: SocketAddr) -> bool {
+    address.ip().is_loopback() || address.ip().is_unspecified()
+}
+
+/// Whether these bytes are a ping of ZooKeeper, or the `sync` that the client sends in its place.
+fn is_heartbeat(bytes: &[u8]) -> bool {
+    bytes == b"\0\0\0\x08\xff\xff\xff\xfe\0\0\0\x0b" || bytes.ends_with(b"\0\0\0\x0a/zookeeper")
+}

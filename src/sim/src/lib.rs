@@ -1,0 +1,108 @@
+//! Runs a threaded program, its ZooKeeper clients and an ensemble under a seed, in virtual time.
+//!
+//! The program is not changed: its threads, locks, channels, sleeps, clocks and TCP sockets are
+//! those of `std`. The seed decides which thread runs next, how long each message takes, and which
+//! faults happen. The same seed and the same binary give the same run.
+//!
+//! ```
+//! use std::time::Duration;
+//! use zookeeper_blocking::{Client, recipes::Lock, testing::Ensemble};
+//! use zookeeper_sim::Fault;
+//!
+//! zookeeper_sim::check(20, |sim| {
+//!     let zk = sim.ensemble(Ensemble::builder().members(3));
+//!     let worker = sim.process("worker", move || {
+//!         let client = Client::builder(&zk.connect_string()).start().unwrap();
+//!         let lock = Lock::new(&client, "/lock").unwrap();
+//!         while lock.acquire().is_err() {}
+//!     });
+//!     sim.chaos(Duration::from_secs(60), Fault::USUAL);
+//!     sim.eventually("the worker gets the lock", Duration::from_secs(60), || worker.has_ended());
+//! });
+//! ```
+//!
+//! The page `guide::simulation` of `zookeeper_blocking` shows how it finds a bug.
+//!
+//! | item | for |
+//! |---|---|
+//! | [`check`] | running a scenario with many seeds, from a `#[test]` |
+//! | [`Sim`] | ensembles, processes, random choices, chaos and checks |
+//! | [`Process`] | faults by hand: pause, kill, partition, wrong clocks |
+//! | [`Runner`] | several scenarios, and the results as values |
+//!
+//! # How it works
+//!
+//! This crate defines the functions of libc through which `std`, `parking_lot`, `crossbeam` and
+//! `mio` wait, read clocks, get random bytes and use sockets. Outside a simulation they call the
+//! real ones. Inside, one thread runs at a time. It may be preempted when it reads a clock, wakes
+//! another thread or sends, and time jumps ahead when all threads wait. Each seed runs in a new
+//! process of the system, which is forked from a second copy of the test program.
+//!
+//! Each run begins with a self-test, which fails if `std` no longer calls these functions. One seed
+//! in 50 runs twice, and a difference is a failure.
+//!
+//! # Limits
+//!
+//! * It needs Linux with glibc, and was tested on x86-64. On other systems the crate is empty.
+//! * A seed belongs to one binary. After a change of the code, it may give another run. To keep a
+//!   bug in the tests, cause its faults by hand.
+//! * The code of a test before [`check`] runs again in each copy of the test program.
+//! * Simulated processes share the program's statics and memory. Share state between them through
+//!   `std::sync::Mutex` or atomics, and do not wait while you hold that lock: a killed process
+//!   never releases it, and a paused one keeps it.
+//! * Any panic fails the seed, even if it is caught.
+//! * The simulation installs the logger. It keeps log records and printed lines as events.
+//! * The network is TCP on the loopback addresses, and `localhost` is the only name. Nothing
+//!   reaches the real network. Files, pipes, Unix sockets and child processes are real. A call
+//!   that blocks on one of them for 3 s fails the seed, and the failure names the call. So does a
+//!   thread that computes for 20 s without a call.
+//! * Random bytes from `/dev/urandom`, and system calls that bypass libc, are not simulated.
+//! * Threads switch only at calls, so it finds no bugs of memory ordering.
+//! * It shows nothing about what the [server](zookeeper_blocking::testing) does not model.
+//! * Where `personality(2)` is forbidden, as in Docker by default, stacks and statics have random
+//!   addresses. A seed that contends for a `parking_lot` lock there may not repeat in another run.
+//!
+//! | what | limit |
+//! |---|---|
+//! | virtual time of a seed | 1 hour, or [`Sim::set_time_limit`] |
+//! | calls in a row while some thread can always run | 5,000,000 |
+//! | memory of a seed | 16 GiB |
+//! | unread bytes of a connection, in each direction | 256 KiB; then the sender waits |
+//! | events that are kept | the last 50,000 |
+
+// | question | file |
+// |---|---|
+// | which functions are replaced? | `sys/symbols.rs`, `sys/heap.rs`; all `unsafe` is in `sys` |
+// | how does a thread wait, and pass on its turn? | `threads.rs` |
+// | what does a call on a socket do? | `calls.rs`, `kernel/files.rs`, `kernel/tcp.rs` |
+// | which thread runs next, and when does time jump? | `kernel/scheduler.rs` |
+// | what time is it for a process? | `kernel/clock.rs` |
+// | which faults does a seed draw? | `chaos.rs` |
+// | how does a seed get its own process? | `runner/worker.rs` |
+// | what if a thread blocks outside the simulation? | `runner/watchdog.rs` |
+// | which faults are dropped after a failure? | `runner/shrink.rs` |
+
+#![cfg(all(target_os = "linux", target_env = "gnu"))]
+
+mod calls;
+mod chaos;
+mod ending;
+mod kernel;
+mod outcome;
+mod process;
+mod runner;
+mod sim;
+#[allow(unsafe_code, reason = "it defines and calls functions of libc")]
+mod sys;
+mod threads;
+
+pub use chaos::Fault;
+pub use process::Process;
+pub use runner::report::{Failure, Report};
+pub use runner::{Runner, Scenario, check};
+pub use sim::{Sim, Verdict};
+
+/// Runs the programs of the guide's page.
+#[cfg(doctest)]
+#[doc = include_str!("../../guide/simulation.md")]
+mod guide {}

@@ -1,0 +1,105 @@
+//! What the runner asks of a seed's process, and what that answers. Both travel as lines of text.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufRead};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Job {
+    /// An index into the scenarios. The one after the last is the self-test.
+    pub(crate) scenario: usize,
+    pub(crate) seed: u64,
+    /// If there is a list, only these faults happen.
+    pub(crate) faults: Option<Vec<String>>,
+    /// How many events a failure reports. With 0, it does not report on the threads either.
+    pub(crate) events: usize,
+}
+
+impl Job {
+    pub(crate) fn encode(&self) -> String {
+        let faults = self.faults.as_ref().map_or_else(|| "*".into(), |faults| faults.join(","));
+        format!("{} {} {} {faults}\n", self.scenario, self.seed, self.events)
+    }
+
+    pub(crate) fn decode(line: &str) -> Option<Self> {
+        let mut fields = line.strip_suffix('\n')?.splitn(4, ' ');
+        Some(Self {
+            scenario: fields.next()?.parse().ok()?,
+            seed: fields.next()?.parse().ok()?,
+            events: fields.next()?.parse().ok()?,
+            faults: Some(fields.next()?).filter(|faults| *faults != "*").map(split_faults),
+        })
+    }
+}
+
+pub(crate) fn split_faults(list: &str) -> Vec<String> {
+    list.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Outcome {
+    /// A hash of each switch with its time, and of the messages.
+    pub(crate) digest: u64,
+    pub(crate) nanos: u64,
+    pub(crate) switches: u64,
+    /// The name and the description of each fault that has happened.
+    pub(crate) faults: Vec<(String, String)>,
+    /// For each `sometimes`, whether it was true.
+    pub(crate) reached: BTreeMap<String, bool>,
+    /// The check that has failed, and the message.
+    pub(crate) failure: Option<(String, String)>,
+    /// The last events before a failure, and what the threads wait for.
+    pub(crate) details: String,
+}
+
+/// Returns a record: one line, whose fields may contain anything but control characters 0 to 2.
+pub(crate) fn record(fields: &[&str]) -> String {
+    let escape = |field: &&str| field.replace(['\x01', '\x02'], "\u{fffd}").replace('\n', "\x02");
+    fields.iter().map(escape).collect::<Vec<_>>().join("\x01") + "\n"
+}
+
+impl Outcome {
+    pub(crate) fn encode(&self) -> String {
+        let mut text = String::new();
+        for (name, what) in &self.faults {
+            text += &record(&["fault", name, what]);
+        }
+        for (name, is_reached) in &self.reached {
+            text += &record(&["sometimes", name, &is_reached.to_string()]);
+        }
+        if let Some((check, message)) = &self.failure {
+            text += &record(&["failure", check, message, &self.details]);
+        }
+        let [digest, nanos, switches] =
+            [self.digest, self.nanos, self.switches].map(|n| n.to_string());
+        text + &record(&["counts", &digest, &nanos, &switches])
+    }
+
+    /// Reads records, up to the one with which the worker reports the end of the seed's process.
+    pub(crate) fn read(from: &mut impl BufRead) -> io::Result<Self> {
+        let (mut outcome, mut is_complete) = (Self::default(), false);
+        for line in from.lines() {
+            let line = line?.replace('\x02', "\n");
+            match line.split('\x01').collect::<Vec<_>>()[..] {
+                ["fault", name, what] => outcome.faults.push((name.into(), what.into())),
+                ["sometimes", name, is] => _ = outcome.reached.insert(name.into(), is == "true"),
+                ["failure", check, message, details] => {
+                    outcome.failure = Some((check.into(), message.into()));
+                    outcome.details = details.into();
+                }
+                ["counts", digest, nanos, switches] => {
+                    [outcome.digest, outcome.nanos, outcome.switches] =
+                        [digest, nanos, switches].map(|n| n.parse().unwrap_or(0));
+                    is_complete = true;
+                }
+                ["error", why] => return Err(io::Error::other(why)),
+                ["ended", status] => {
+                    let crash = ("crash".into(), format!("the process has ended with {status}"));
+                    outcome.failure = outcome.failure.or(Some(crash).filter(|_| !is_complete));
+                    return Ok(outcome);
+                }
+                _ => {}
+            }
+        }
+        Err(io::ErrorKind::UnexpectedEof.into())
+    }
+}

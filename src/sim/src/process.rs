@@ -1,0 +1,228 @@
+//! The handle of a simulated process, and its faults.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use std::{fmt, thread};
+
+use zookeeper_blocking::testing::Direction;
+
+use crate::kernel::clock::{TRUE_RATE, nanos};
+use crate::kernel::tcp::Flow;
+use crate::kernel::{self, Kernel, ProcessId};
+use crate::sim::locked;
+use crate::threads;
+
+type Main = Arc<dyn Fn() + Send + Sync>;
+
+static MAINS: Mutex<BTreeMap<ProcessId, Main>> = Mutex::new(BTreeMap::new());
+
+/// A simulated process on a machine of its own. It prints as its name.
+///
+/// A fault with a duration returns at once, and ends by itself or by [`Sim::heal`](crate::Sim::heal).
+/// Durations are in true time. `Duration::MAX` lasts until the healing.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Process(ProcessId);
+
+impl Process {
+    pub(crate) fn add(name: &str, is_target: bool) -> Self {
+        kernel::with(|kernel| {
+            let process = kernel::Process { name: name.into(), is_target, ..Default::default() };
+            kernel.processes.push(process);
+            Self(kernel.processes.len() - 1)
+        })
+    }
+
+    pub(crate) fn start(name: &str, main: Main) -> Self {
+        let process = Self::add(name, true);
+        locked(&MAINS).insert(process.0, main);
+        process.run();
+        process
+    }
+
+    pub(crate) fn target(kernel: &Kernel, id: ProcessId) -> Option<Self> {
+        kernel.processes[id].is_target.then_some(Self(id))
+    }
+
+    pub(crate) fn all() -> Vec<Self> {
+        locked(&MAINS).keys().copied().map(Self).collect()
+    }
+
+    fn run(self) {
+        let Some(main) = locked(&MAINS).get(&self.0).cloned() else { return };
+        self.change(|it| {
+            (it.is_killed, it.has_ended, it.starts) = (false, false, it.starts + 1);
+            (it.paused_until, it.planned_pause) = (0, None);
+        });
+        self.inspect(|| {
+            thread::spawn(move || {
+                kernel::with(|kernel| kernel.thread().name = Some(String::new()));
+                main();
+                self.change(|it| it.has_ended = true);
+            })
+        });
+    }
+
+    fn change<T>(self, change: impl FnOnce(&mut kernel::Process) -> T) -> T {
+        kernel::with(|kernel| change(&mut kernel.processes[self.0]))
+    }
+
+    /// Causes a fault, and records it as an event.
+    fn fault(self, what: fmt::Arguments<'_>, cause: impl FnOnce(&mut Kernel)) {
+        let event = format!("{self} {what}");
+        kernel::with(|kernel| {
+            kernel.event(event);
+            cause(kernel);
+        });
+    }
+
+    /// Returns how often the process was started. What an earlier start left behind is dead.
+    pub fn starts(self) -> u32 {
+        self.change(|it| it.starts)
+    }
+
+    /// Whether the process was killed, and not started again.
+    pub fn is_killed(self) -> bool {
+        self.change(|it| it.is_killed)
+    }
+
+    /// Whether its function has returned since its last start.
+    pub fn has_ended(self) -> bool {
+        self.change(|it| it.has_ended)
+    }
+
+    /// Runs `act` [atomically](crate::Sim::atomically) with this process's clock, even if the
+    /// process is paused. Use it to ask a guard of this process whether it is held.
+    pub fn inspect<T>(self, act: impl FnOnce() -> T) -> T {
+        threads::atomically(Some(self.0), act)
+    }
+
+    /// Stops all threads for `duration`, as `SIGSTOP` or a long garbage collection does. The clocks
+    /// go on, and the sockets stay open.
+    pub fn pause(self, duration: Duration) {
+        self.fault(format_args!("is paused for {duration:?}"), |kernel| {
+            let (until, process) = (kernel.after(duration), &mut kernel.processes[self.0]);
+            process.paused_until = process.paused_until.max(until);
+        });
+        threads::yield_now();
+    }
+
+    /// Pauses the process in the middle of its work, after so many calls.
+    pub(crate) fn pause_after(self, calls: u32, duration: Duration) {
+        self.change(|it| it.planned_pause = Some((calls, nanos(duration))));
+    }
+
+    /// Ends all threads, as `SIGKILL` does, and closes the sockets. No destructor runs. A thread
+    /// that is running goes on until it next waits or uses a socket.
+    ///
+    /// # Panics
+    /// If a thread of this process calls it.
+    #[track_caller]
+    pub fn kill(self) {
+        let is_own = kernel::with(|kernel| kernel.thread().process == self.0);
+        assert!(!is_own, "a process cannot kill itself");
+        while kernel::with(|kernel| kernel.stop_threads(self.0)) {
+            threads::yield_now();
+        }
+        self.fault(format_args!("is killed"), |kernel| {
+            kernel.processes[self.0].is_killed = true;
+            kernel.close_all(self.0);
+        });
+    }
+
+    /// Kills the process unless it is killed already, and runs its function again.
+    ///
+    /// # Panics
+    /// If a thread of this process calls it.
+    #[track_caller]
+    pub fn restart(self) {
+        if !self.is_killed() {
+            self.kill();
+        }
+        self.fault(format_args!("starts again"), |_| {});
+        self.run();
+    }
+
+    /// Makes its network silent in both directions. As with TCP, a connection that outlasts this
+    /// loses nothing. New connections get no answer.
+    pub fn partition(self, duration: Duration) {
+        self.hold(Direction::ToServer, duration);
+        self.hold(Direction::ToClient, duration);
+    }
+
+    /// Holds back what the process sends (`ToServer`) or receives (`ToClient`), including what is
+    /// on its way. It arrives afterwards, even if the sender has closed the connection.
+    pub fn hold(self, direction: Direction, duration: Duration) {
+        self.fault(format_args!("has {direction:?} held for {duration:?}"), |kernel| {
+            let (until, flow) = (kernel.after(duration), self.flow(kernel, direction));
+            flow.held_until = flow.held_until.max(until);
+        });
+    }
+
+    /// Adds `delay` to each message in one direction, for `duration`.
+    pub fn delay(self, direction: Direction, delay: Duration, duration: Duration) {
+        self.fault(format_args!("has {direction:?} {delay:?} late for {duration:?}"), |kernel| {
+            let (until, flow) = (kernel.after(duration), self.flow(kernel, direction));
+            (flow.delay, flow.delayed_until) = (nanos(delay), until);
+        });
+    }
+
+    fn flow(self, kernel: &mut Kernel, direction: Direction) -> &mut Flow {
+        let link = &mut kernel.processes[self.0].link;
+        match direction {
+            Direction::ToServer => &mut link.outgoing,
+            Direction::ToClient => &mut link.incoming,
+        }
+    }
+
+    /// Makes its present connections silent. New ones work, so a request can reach a server after
+    /// the client has moved on.
+    pub fn stall(self, duration: Duration) {
+        self.fault(format_args!("has its connections stalled for {duration:?}"), |kernel| {
+            kernel.stall(self.0, kernel.after(duration));
+        });
+    }
+
+    /// Breaks its connections. What is on its way is lost.
+    pub fn cut(self) {
+        self.fault(format_args!("loses its connections"), |kernel| kernel.cut(self.0, true));
+    }
+
+    /// Breaks its connections. What it has sent still arrives, but it gets no reply.
+    pub fn lose_replies(self) {
+        let what = format_args!("loses its connections and the replies");
+        self.fault(what, |kernel| kernel.cut(self.0, false));
+    }
+
+    /// Lets its clocks run `rate` times as fast as the true time, from 0.01 to 100.
+    ///
+    /// # Panics
+    /// If the rate is outside that range.
+    #[track_caller]
+    pub fn set_clock_rate(self, rate: f64) {
+        assert!((0.01..=100.0).contains(&rate), "a clock's rate must be 0.01 to 100, not {rate}");
+        self.fault(format_args!("has clocks with the rate {rate}"), |kernel| {
+            kernel.set_clock_rate(self.0, (rate * TRUE_RATE as f64).round() as u64);
+        });
+    }
+
+    /// Sets its wall clock forward by so many milliseconds, or back. `Instant` is not affected.
+    pub fn step_wall_clock(self, millis: i64) {
+        self.fault(format_args!("has its wall clock moved by {millis} ms"), |kernel| {
+            let offset = &mut kernel.processes[self.0].clock.wall_offset;
+            *offset = offset.saturating_add(millis.saturating_mul(1_000_000));
+        });
+    }
+}
+
+impl fmt::Display for Process {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.change(|it| it.name.clone()))
+    }
+}
+
+impl fmt::Debug for Process {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}

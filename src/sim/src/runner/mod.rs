@@ -1,0 +1,269 @@
+//! Runs seeds on all cores, each in a process of its own, and explains the first failure.
+
+pub(crate) mod report;
+mod self_test;
+mod shrink;
+mod watchdog;
+mod worker;
+
+use std::cell::Cell;
+use std::ops::Range;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+use std::{env, io, thread};
+
+use self::report::{Failure, Report};
+use self::worker::{Launch, Worker};
+use crate::outcome::{Job, Outcome, split_faults};
+use crate::sim::{Sim, locked};
+use crate::threads;
+
+/// The name of a scenario, and its function.
+pub type Scenario<'a> = (&'a str, &'a (dyn Fn(Sim) + Sync));
+
+/// The check that fails if a seed gives two different runs.
+const REPLAY: &str = "a seed repeats its run";
+const MAX_JOBS: usize = 1024;
+
+thread_local! {
+    /// How many runs this test has begun. A worker finds its run by this number.
+    static RUNS: Cell<u32> = const { Cell::new(0) };
+}
+
+/// Runs `scenario` with the seeds from 0 up to `seeds`, on all cores.
+///
+/// Call it on the thread of a `#[test]`, or from `main`. These variables change what it does:
+///
+/// | variable | effect |
+/// |---|---|
+/// | `ZK_SIM_SEED=241` | runs only this seed; `1000..5000` runs these |
+/// | `ZK_SIM_FAULTS=Pause.2,Cut.1` | drops all other faults of [`Sim::chaos`] and [`Sim::fault`] |
+/// | `ZK_SIM_EVENTS=500` | reports so many events before a failure, instead of 30 |
+///
+/// # Panics
+/// If a seed fails. The message has the command that repeats it, the faults that it needs, and
+/// its last events. Also if a [`Sim::sometimes`] was never true, unless `ZK_SIM_SEED` is set.
+#[track_caller]
+pub fn check(seeds: u64, scenario: impl Fn(Sim) + Sync) {
+    // A worker for a later run of the same test has no use for this one.
+    if worker::run_to_serve().is_some_and(|run| run > RUNS.get()) {
+        return RUNS.set(RUNS.get() + 1);
+    }
+    let test = worker::test_name().unwrap_or_default();
+    let report = Runner::from_environment(0..seeds).and_then(|it| it.run(&[(&test, &scenario)]));
+    let report = match report {
+        Ok(report) => report,
+        Err(error) => panic!("cannot simulate: {error}"),
+    };
+    if let Some(failure) = report.failures.first() {
+        let package = env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}"));
+        let command = match test.as_str() {
+            "" => "and the same command".to_owned(),
+            test => format!("cargo test{} -- --exact {test}", package.unwrap_or_default()),
+        };
+        let faults = failure.faults.as_ref().map(|faults| format!(" ZK_SIM_FAULTS={faults}"));
+        let faults = faults.unwrap_or_default();
+        panic!("{failure}to repeat it: ZK_SIM_SEED={}{faults} {command}", failure.seed);
+    }
+    let is_partial = env::var_os("ZK_SIM_SEED").is_some() || env::var_os("ZK_SIM_FAULTS").is_some();
+    let never: Vec<_> = report.never_reached().map(|(_, check)| check).collect();
+    assert!(is_partial || never.is_empty(), "never true in {seeds} seeds: {never:?}");
+}
+
+/// Runs several scenarios, and returns the results. For one scenario in a test, [`check`] is
+/// shorter.
+///
+/// Of `n` scenarios, seed `s` goes to number `s % n`.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Runner {
+    seeds: Range<u64>,
+    only: Option<String>,
+    jobs: usize,
+    replay_one_in: u64,
+    max_failures: usize,
+    time: Duration,
+    faults: Option<Vec<String>>,
+    events: usize,
+}
+
+impl Runner {
+    /// Returns a runner for these seeds.
+    pub fn new(seeds: Range<u64>) -> Self {
+        Self {
+            seeds,
+            only: None,
+            jobs: thread::available_parallelism().map_or(1, usize::from),
+            replay_one_in: 50,
+            max_failures: 1,
+            time: Duration::MAX,
+            faults: None,
+            events: 30,
+        }
+    }
+
+    fn from_environment(seeds: Range<u64>) -> io::Result<Self> {
+        fn variable<T>(
+            name: &str,
+            form: &str,
+            parse: fn(&str) -> Option<T>,
+        ) -> io::Result<Option<T>> {
+            let Some(value) = env::var_os(name) else { return Ok(None) };
+            let invalid = || invalid_input(format!("{name} must be {form}, not {value:?}"));
+            value.to_str().and_then(|value| parse(value.trim())).map(Some).ok_or_else(invalid)
+        }
+        let range = |text: &str| match text.split_once("..") {
+            Some((first, end)) => Some(first.parse().ok()?..end.parse().ok()?),
+            None => text.parse().ok().and_then(|seed: u64| Some(seed..seed.checked_add(1)?)),
+        };
+        let seeds = variable("ZK_SIM_SEED", "a number or FIRST..END", range)?.unwrap_or(seeds);
+        let mut runner = Self::new(seeds);
+        runner.faults = variable("ZK_SIM_FAULTS", "text", |list| Some(split_faults(list)))?;
+        let events = variable("ZK_SIM_EVENTS", "a number", |text| text.parse().ok())?;
+        runner.events = events.unwrap_or(runner.events);
+        Ok(runner)
+    }
+
+    /// Gives all seeds to the scenario with this name.
+    pub fn only(self, scenario: &str) -> Self {
+        Self { only: Some(scenario.to_owned()), ..self }
+    }
+
+    /// Sets how many seeds run at a time, from 1 to 1,024. Defaults to the number of cores.
+    pub fn jobs(self, jobs: usize) -> Self {
+        Self { jobs, ..self }
+    }
+
+    /// Runs one seed in so many twice, and fails it if the runs differ. Defaults to 50; 0 is never.
+    pub fn replay_one_in(self, seeds: u64) -> Self {
+        Self { replay_one_in: seeds, ..self }
+    }
+
+    /// Goes on until so many seeds have failed. Defaults to 1. Only the first failure is explained.
+    pub fn max_failures(self, failures: usize) -> Self {
+        Self { max_failures: failures.max(1), ..self }
+    }
+
+    /// Begins no seed after this much real time.
+    pub fn stop_after(self, time: Duration) -> Self {
+        Self { time, ..self }
+    }
+
+    /// Drops all faults but those in this list, as [`Failure::faults`] has it.
+    pub fn faults(self, list: &str) -> Self {
+        Self { faults: Some(split_faults(list)), ..self }
+    }
+
+    /// Sets how many events a failure reports. Defaults to 30.
+    pub fn events(self, events: usize) -> Self {
+        Self { events, ..self }
+    }
+
+    /// Runs the seeds. Call it on the thread of a `#[test]`, or from `main`.
+    ///
+    /// # Errors
+    /// If a setting is invalid, the self-test fails, or the program cannot be started again. A seed
+    /// that fails is no error: see [`Report::failures`].
+    pub fn run(&self, scenarios: &[Scenario<'_>]) -> io::Result<Report> {
+        if threads::is_simulated() {
+            return Err(invalid_input("a simulation cannot start another one".into()));
+        }
+        let run = RUNS.replace(RUNS.get() + 1);
+        if worker::run_to_serve() == Some(run) {
+            worker::serve(scenarios);
+        }
+        let (only, launch) = (self.validate(scenarios)?, Launch::new(run)?);
+        let mut worker = launch.start()?;
+        self_test::judge(&mut worker, scenarios.len())?;
+
+        let job = |seed: u64| {
+            let scenario = only.unwrap_or((seed % scenarios.len() as u64) as usize);
+            Job { scenario, seed, faults: self.faults.clone(), events: 0 }
+        };
+        let (began, shared) = (Instant::now(), Mutex::new((self.seeds.clone(), Report::default())));
+        let work = |worker: &mut Worker| loop {
+            let (mut state, is_late) = (locked(&shared), began.elapsed() >= self.time);
+            let is_over = is_late || state.1.failures.len() >= self.max_failures;
+            let Some(job) = state.0.next().filter(|_| !is_over).map(job) else { return Ok(()) };
+            drop(state);
+            match self.run_seed(worker, &job) {
+                Ok((outcome, runs)) => {
+                    locked(&shared).1.add(scenarios[job.scenario].0, job.seed, outcome, runs);
+                }
+                Err(error) => {
+                    locked(&shared).0 = 0..0;
+                    return Err(error);
+                }
+            }
+        };
+        let jobs = (self.seeds.end - self.seeds.start).min(self.jobs as u64);
+        thread::scope(|scope| {
+            let start = |_| scope.spawn(|| work(&mut launch.start()?));
+            let others: Vec<_> = (1..jobs).map(start).collect();
+            let panicked = |_| Err(io::Error::other("a thread of the runner has panicked"));
+            work(&mut worker)?;
+            others.into_iter().try_for_each(|other| other.join().unwrap_or_else(panicked))
+        })?;
+
+        let mut report = std::mem::take(&mut locked(&shared).1);
+        report.failures.sort_by_key(|failure| failure.seed);
+        if let Some(first) = report.failures.first_mut().filter(|first| first.check != REPLAY) {
+            *first = self.explain(&mut worker, job(first.seed), first)?;
+        }
+        Ok(report)
+    }
+
+    /// Returns the index of the scenario that gets all seeds, if one does.
+    fn validate(&self, scenarios: &[Scenario<'_>]) -> io::Result<Option<usize>> {
+        let names: Vec<_> = scenarios.iter().map(|(name, _)| *name).collect();
+        let is_name = |name: &String| name.chars().all(|c| c.is_alphanumeric() || ".-".contains(c));
+        if self.seeds.is_empty() || names.is_empty() {
+            return Err(invalid_input("there must be at least one seed and one scenario".into()));
+        } else if !(1..=MAX_JOBS).contains(&self.jobs) {
+            return Err(invalid_input(format!("there must be 1 to {MAX_JOBS} jobs")));
+        } else if let Some(name) = self.faults.iter().flatten().find(|name| !is_name(name)) {
+            return Err(invalid_input(format!("{name:?} is not the name of a fault, as Cut.1 is")));
+        }
+        let find = |only: &String| {
+            let unknown = || format!("there is no scenario {only:?}, only {}", names.join(", "));
+            names.iter().position(|name| name == only).ok_or_else(|| invalid_input(unknown()))
+        };
+        self.only.as_ref().map(find).transpose()
+    }
+
+    /// Returns the outcome, and how often the seed has run.
+    fn run_seed(&self, worker: &mut Worker, job: &Job) -> io::Result<(Outcome, u64)> {
+        let mut outcome = worker.run(job)?;
+        // By a hash, so that all scenarios get replays, however many there are.
+        let is_replayed = crate::kernel::mix(job.seed).checked_rem(self.replay_one_in) == Some(0);
+        if outcome.failure.is_some() || !is_replayed {
+            return Ok((outcome, 1));
+        }
+        let again = worker.run(job)?;
+        if again.digest != outcome.digest || again.failure.is_some() {
+            let why = "two runs differ: something depends on a file, an address or the real time";
+            outcome.failure = Some((REPLAY.into(), why.into()));
+        }
+        Ok((outcome, 2))
+    }
+
+    /// Drops the faults that a failure does not need, and runs it once more for its details.
+    fn explain(&self, worker: &mut Worker, job: Job, failure: &Failure) -> io::Result<Failure> {
+        // With one seed, the user wants to see that run.
+        let is_search = self.seeds.end - self.seeds.start > 1 && self.faults.is_none();
+        let job = if is_search { shrink::shrink(worker, job, &failure.check)? } else { job };
+        let outcome = worker.run(&Job { events: self.events.max(1), ..job.clone() })?;
+        let again = Failure::of(&failure.scenario, job.seed, outcome);
+        Ok(match again.filter(|again| again.check == failure.check) {
+            Some(again) => Failure { faults: job.faults.map(|faults| faults.join(",")), ..again },
+            None => Failure {
+                details: "It did not fail so in a second run.\n".into(),
+                ..failure.clone()
+            },
+        })
+    }
+}
+
+fn invalid_input(why: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, why)
+}

@@ -1,0 +1,97 @@
+//! Ends a seed whose running thread has left the simulation, and says where it is.
+//!
+//! It judges by the thread's state and the CPU time, so that a busy machine does not fail a seed.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use std::{fs, thread};
+
+use crate::ending::{self, NOT_SIMULATED};
+use crate::threads::{PROGRESS, RUNNING};
+
+/// In seconds: blocked in a system call, computing, and without any progress.
+const MAX_BLOCKED: u32 = 3;
+const MAX_COMPUTING: u64 = 20;
+const MAX_SILENT: u32 = 300;
+
+/// The system calls that are most likely to block.
+const CALLS: &[(libc::c_long, &str)] = &[
+    (libc::SYS_read, "read"),
+    (libc::SYS_readv, "readv"),
+    (libc::SYS_write, "write"),
+    (libc::SYS_recvfrom, "recv"),
+    (libc::SYS_recvmsg, "recvmsg"),
+    (libc::SYS_sendto, "send"),
+    (libc::SYS_accept4, "accept"),
+    (libc::SYS_connect, "connect"),
+    (libc::SYS_openat, "open"),
+    (libc::SYS_flock, "flock"),
+    (libc::SYS_wait4, "waitpid"),
+    (libc::SYS_waitid, "waitid"),
+    (libc::SYS_futex, "futex"),
+    (libc::SYS_clock_nanosleep, "clock_nanosleep"),
+    (libc::SYS_pselect6, "select"),
+    (libc::SYS_ppoll, "ppoll"),
+    #[cfg(target_arch = "x86_64")]
+    (libc::SYS_poll, "poll"),
+    #[cfg(target_arch = "x86_64")]
+    (libc::SYS_epoll_wait, "epoll_wait"),
+];
+
+pub(super) fn watch() -> ! {
+    let (mut seen, mut cpu_then, mut blocked, mut silent) = (u64::MAX, 0, 0, 0);
+    loop {
+        thread::sleep(Duration::from_secs(1));
+        let (progress, cpu) = (PROGRESS.load(Relaxed), cpu_seconds().unwrap_or(0));
+        if progress != seen {
+            (seen, cpu_then, blocked, silent) = (progress, cpu, 0, 0);
+        }
+        let call = blocking_call().filter(|_| !ending::is_ending());
+        (blocked, silent) = (if call.is_some() { blocked + 1 } else { 0 }, silent + 1);
+        let why = match call {
+            Some(call) if blocked >= MAX_BLOCKED => format!("the thread blocks in {call}"),
+            _ if cpu.saturating_sub(cpu_then) >= MAX_COMPUTING => {
+                format!("the thread has computed for {MAX_COMPUTING} s without a call")
+            }
+            _ if silent >= MAX_SILENT => format!("the thread has made no call for {MAX_SILENT} s"),
+            _ => continue,
+        };
+        ending::fail(NOT_SIMULATED, &why, false);
+    }
+}
+
+/// Returns the system call in which the running thread sleeps. Waiting for a disk is not sleeping.
+fn blocking_call() -> Option<String> {
+    let task = format!("/proc/self/task/{}", RUNNING.load(Relaxed));
+    stat(&task)?.first().filter(|state| *state == "S")?;
+    let text = fs::read_to_string(format!("{task}/syscall")).unwrap_or_default();
+    let mut fields = text.split(' ');
+    let Some(number) = fields.next().and_then(|number| number.parse().ok()) else {
+        return Some("a system call".to_owned());
+    };
+    let name = CALLS.iter().find(|(known, _)| *known == number).map(|(_, name)| *name);
+    let mut call = name.map_or_else(|| format!("system call {number}"), str::to_owned);
+    let fd = fields.next().and_then(|fd| u32::from_str_radix(fd.strip_prefix("0x")?, 16).ok());
+    let takes_fd = CALLS[..8].iter().any(|(known, _)| *known == number);
+    if let Some(Ok(file)) =
+        fd.filter(|_| takes_fd).map(|fd| fs::read_link(format!("/proc/self/fd/{fd}")))
+    {
+        call += &format!(" of {}", file.display());
+    }
+    Some(call)
+}
+
+fn cpu_seconds() -> Option<u64> {
+    let ticks = stat("/proc/self")?
+        .get(11..13)?
+        .iter()
+        .filter_map(|it| it.parse::<u64>().ok())
+        .sum::<u64>();
+    Some(ticks / 100)
+}
+
+/// Returns the fields of a task's `stat` after its name.
+fn stat(task: &str) -> Option<Vec<String>> {
+    let text = fs::read_to_string(format!("{task}/stat")).ok()?;
+    Some(text.rsplit_once(") ")?.1.split(' ').map(str::to_owned).collect())
+}

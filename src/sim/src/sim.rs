@@ -1,0 +1,284 @@
+//! The handle of the running simulation.
+
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use zookeeper_blocking::testing::{Builder, Ensemble, Role};
+
+use crate::chaos::{self, Fault};
+use crate::kernel::clock::{NEVER, TRUE_RATE, nanos};
+use crate::kernel::scheduler::Wait;
+use crate::kernel::{self, Kernel};
+use crate::process::Process;
+use crate::{ending, threads};
+
+/// The result of a condition: a `bool`, or a `Result` whose error says what is wrong.
+pub trait Verdict {
+    /// Returns what is wrong, or `None` if the condition is true.
+    fn complaint(self) -> Option<String>;
+}
+
+impl Verdict for bool {
+    fn complaint(self) -> Option<String> {
+        (!self).then(|| "the condition is false".to_owned())
+    }
+}
+
+impl<E: Display> Verdict for Result<(), E> {
+    fn complaint(self) -> Option<String> {
+        self.err().map(|error| error.to_string())
+    }
+}
+
+type Invariant = Arc<dyn Fn() + Send + Sync>;
+
+static INVARIANTS: Mutex<Vec<Invariant>> = Mutex::new(Vec::new());
+static ENSEMBLES: Mutex<Vec<&'static Ensemble>> = Mutex::new(Vec::new());
+
+/// Locks state of the simulation. A panic ends the process, so none is ever poisoned.
+pub(crate) fn locked<T>(state: &Mutex<T>) -> MutexGuard<'_, T> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+pub(crate) fn ensembles() -> Vec<&'static Ensemble> {
+    locked(&ENSEMBLES).clone()
+}
+
+pub(crate) fn check_invariants() {
+    let invariants = locked(&INVARIANTS).clone();
+    threads::atomically(None, || invariants.iter().for_each(|check| check()));
+}
+
+/// The running simulation. Any of its threads may use it.
+///
+/// The scenario's own thread, and the threads that it spawns, have no faults and a true clock. The
+/// seed ends when the scenario returns, even if other threads still run.
+///
+/// Without faults, a message takes at most 20 ms, and a thread may lose the CPU for up to 5 ms at
+/// each call. The seed chooses how often that happens.
+#[derive(Clone, Copy, Debug)]
+pub struct Sim(pub(crate) ());
+
+impl Sim {
+    /// Starts an ensemble, which lasts as long as the seed. The seed replaces the builder's.
+    ///
+    /// Call the methods that change it only from the scenario's threads: they use the caller's
+    /// clock.
+    ///
+    /// # Panics
+    /// If the builder has an invalid setting.
+    pub fn ensemble(self, builder: Builder) -> &'static Ensemble {
+        let builder = builder.seed(self.random(0..=u64::MAX));
+        let process = Process::add("zookeeper", false);
+        match process.inspect(|| builder.start()) {
+            Ok(ensemble) => {
+                let ensemble = Box::leak(Box::new(ensemble));
+                locked(&ENSEMBLES).push(ensemble);
+                ensemble
+            }
+            Err(error) => self.fail("ensemble", error),
+        }
+    }
+
+    /// Starts a process that runs `main`, and does so again at each restart. The threads that it
+    /// spawns and the sockets that it opens belong to it. They go on if `main` returns.
+    pub fn process(self, name: &str, main: impl Fn() + Send + Sync + 'static) -> Process {
+        Process::start(name, Arc::new(main))
+    }
+
+    /// Returns the process of the calling thread, or `None` for a thread of the scenario.
+    pub fn current_process(self) -> Option<Process> {
+        kernel::with(|kernel| Process::target(kernel, kernel.owner()))
+    }
+
+    /// Returns the true time since the start. An `Instant` shows the clock of its process.
+    pub fn now(self) -> Duration {
+        Duration::from_nanos(kernel::with(|kernel| kernel.now))
+    }
+
+    /// Sets the time after which a scenario that has not returned fails. Defaults to one hour.
+    pub fn set_time_limit(self, limit: Duration) {
+        kernel::with(|kernel| kernel.time_limit = nanos(limit).max(kernel.now));
+    }
+
+    // ---- choices ----
+
+    /// Returns a number that the seed chooses.
+    ///
+    /// # Panics
+    /// If the range is empty.
+    #[track_caller]
+    pub fn random(self, range: RangeInclusive<u64>) -> u64 {
+        assert!(!range.is_empty(), "nothing to choose from");
+        kernel::with(|kernel| kernel.thread().random.u64(range))
+    }
+
+    /// Returns true with a probability from 0 to 1.
+    pub fn chance(self, probability: f64) -> bool {
+        kernel::with(|kernel| kernel.thread().random.f64()) < probability
+    }
+
+    /// Returns one of the `choices`.
+    ///
+    /// # Panics
+    /// If there are none.
+    #[track_caller]
+    pub fn choose<T: Clone>(self, choices: &[T]) -> T {
+        assert!(!choices.is_empty(), "nothing to choose from");
+        choices[self.random(0..=choices.len() as u64 - 1) as usize].clone()
+    }
+
+    /// Returns a time in which each order of magnitude is equally likely. So a range from 1 ms to
+    /// 1 min gives many short times and some long ones. Times below 1 ms count as one order.
+    ///
+    /// # Panics
+    /// If the range is empty.
+    #[track_caller]
+    pub fn duration(self, range: RangeInclusive<Duration>) -> Duration {
+        assert!(!range.is_empty(), "nothing to choose from");
+        let (least, most) = (nanos(*range.start()), nanos(*range.end()));
+        let bits = |time: u64| u64::from(time.max(1 << 20).ilog2());
+        let top = self.random(bits(least)..=bits(most));
+        let (low, high) = (if top == 20 { 0 } else { 1 << top }, u64::MAX >> (63 - top));
+        Duration::from_nanos(self.random(low.max(least)..=high.min(most)))
+    }
+
+    // ---- faults ----
+
+    /// Causes random faults for `duration`, and then [heals](Self::heal).
+    ///
+    /// The seed chooses some of the `faults`, how often they happen, and how long they last: up to
+    /// 45 s. Half of them begin just after a process has sent a request.
+    pub fn chaos(self, duration: Duration, faults: &[Fault]) {
+        chaos::run(self, duration, faults);
+        self.heal();
+    }
+
+    /// Ends all faults of the processes, the network and the ensembles' members. It restarts what
+    /// was killed or stopped. Clocks get their true rate back, but keep the error that they have.
+    pub fn heal(self) {
+        threads::atomically(None, || {
+            kernel::with(|kernel| {
+                kernel.event("all faults end".to_owned());
+                kernel.heal_network();
+                for id in 0..kernel.processes.len() {
+                    kernel.processes[id].paused_until = 0;
+                    kernel.processes[id].planned_pause = None;
+                    kernel.set_clock_rate(id, TRUE_RATE);
+                }
+            });
+            for member in ensembles().into_iter().flat_map(Ensemble::members) {
+                let _ = (member.rejoin(), member.catch_up());
+                if member.info().is_ok_and(|info| info.role == Role::Stopped) {
+                    let _ = member.restart();
+                }
+            }
+            Process::all().into_iter().filter(|it| it.is_killed()).for_each(Process::restart);
+        });
+    }
+
+    /// Announces a fault of your own. Cause it only if this returns true.
+    ///
+    /// The fault is counted and reported like those of [`chaos`](Self::chaos), under its `kind` and
+    /// a number. After a failure, it is dropped if the failure does not need it.
+    #[must_use = "the fault may have been dropped"]
+    pub fn fault(self, kind: &str, what: impl Display) -> bool {
+        let what = what.to_string();
+        kernel::with(|kernel| kernel.offer_fault(kind, &what))
+    }
+
+    /// Waits until the processes have sent so many messages, not counting ZooKeeper's heartbeats.
+    /// Returns the sender of the last one, or `None` after `timeout`.
+    ///
+    /// That message is usually still on its way, so a fault that follows at once hits it.
+    pub fn wait_for_messages(self, count: u32, timeout: Duration) -> Option<Process> {
+        let until = kernel::with(|kernel| kernel.after(timeout));
+        let sender = threads::wait(Wait::Messages(count.max(1)), until)?;
+        kernel::with(|kernel| Process::target(kernel, sender))
+    }
+
+    // ---- checks ----
+
+    /// Fails the seed if `condition` is false at any moment at which all threads wait, or at the
+    /// end. It runs [atomically](Self::atomically), and must not wait.
+    pub fn always<V: Verdict>(
+        self,
+        check: &str,
+        condition: impl Fn() -> V + Send + Sync + 'static,
+    ) {
+        let check = check.to_owned();
+        let mut invariants = locked(&INVARIANTS);
+        invariants.push(Arc::new(move || self.assert(&check, condition())));
+        let is_first = invariants.len() == 1;
+        drop(invariants);
+        if is_first {
+            threads::atomically(Some(kernel::SCENARIO), || {
+                thread::spawn(|| {
+                    kernel::with(|kernel| kernel.thread().name = Some("always".into()));
+                    loop {
+                        threads::wait(kernel::with(|kernel| kernel.idle()), NEVER);
+                        check_invariants();
+                    }
+                })
+            });
+        }
+    }
+
+    /// Waits until `condition` is true, and fails the seed if it is not after `timeout`. It is
+    /// called at least four times a second, and may wait.
+    pub fn eventually<V: Verdict>(
+        self,
+        check: &str,
+        timeout: Duration,
+        mut condition: impl FnMut() -> V,
+    ) {
+        let (deadline, mut pause) = (self.now().saturating_add(timeout), Duration::from_millis(1));
+        loop {
+            let left = deadline.saturating_sub(self.now());
+            let Some(complaint) = condition().complaint() else { return };
+            if left.is_zero() {
+                ending::fail(check, &format!("{complaint}, after {timeout:?}"), true);
+            }
+            thread::sleep(pause.min(left));
+            pause = (2 * pause).min(Duration::from_millis(250));
+        }
+    }
+
+    /// Demands that `condition` is true in at least one call of at least one seed. It shows that
+    /// the scenario reaches a rare case. A call that is never made demands nothing.
+    pub fn sometimes(self, check: &str, condition: bool) {
+        kernel::with(|kernel| match kernel.outcome.reached.get_mut(check) {
+            Some(is_reached) => *is_reached |= condition,
+            None => _ = kernel.outcome.reached.insert(check.to_owned(), condition),
+        });
+    }
+
+    /// Fails the seed unless `condition` is true now. Rust's `assert!` works too; its check is
+    /// named after its line.
+    pub fn assert(self, check: &str, condition: impl Verdict) {
+        if let Some(complaint) = condition.complaint() {
+            self.fail(check, complaint);
+        }
+    }
+
+    /// Fails the seed.
+    pub fn fail(self, check: &str, message: impl Display) -> ! {
+        ending::fail(check, &message.to_string(), false)
+    }
+
+    /// Runs `act` at one instant: no time passes and no other thread runs, unless `act` waits.
+    pub fn atomically<T>(self, act: impl FnOnce() -> T) -> T {
+        threads::atomically(None, act)
+    }
+}
+
+impl Kernel {
+    pub(crate) fn set_clock_rate(&mut self, process: kernel::ProcessId, rate: u64) {
+        let threads = self.threads.iter_mut().filter(|thread| thread.process == process);
+        let deadlines = threads.map(|thread| &mut thread.until);
+        self.processes[process].clock.set_rate(rate, self.now, deadlines);
+    }
+}

@@ -1,0 +1,108 @@
+//! All `unsafe` code: the functions of libc that are replaced, and the real ones that `std` lacks.
+
+#![allow(unsafe_op_in_unsafe_fn, reason = "each function has the contract of its namesake in libc")]
+
+/// Calls the function of the C library that this crate has replaced.
+macro_rules! real {
+    ($name:ident($($arg:expr => $type:ty),*) -> $result:ty) => {{
+        use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
+        static FUNCTION: AtomicPtr<libc::c_void> = AtomicPtr::new(std::ptr::null_mut());
+        if FUNCTION.load(Relaxed).is_null() {
+            let name = concat!(stringify!($name), "\0");
+            FUNCTION.store(libc::dlsym(libc::RTLD_NEXT, name.as_ptr().cast()), Relaxed);
+        }
+        type Function = unsafe extern "C-unwind" fn($($type),*) -> $result;
+        std::mem::transmute::<*mut libc::c_void, Function>(FUNCTION.load(Relaxed))($($arg),*)
+    }};
+}
+
+mod heap;
+mod symbols;
+
+use std::io;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Command, ExitStatus};
+use std::sync::atomic::{AtomicU32, Ordering};
+
+pub(crate) use self::heap::reserve_heap;
+
+fn system_call(number: libc::c_long, [a, b, c]: [usize; 3]) -> libc::c_long {
+    // SAFETY: the callers in this file pass numbers, or the address of a futex that they borrow.
+    unsafe {
+        real!(syscall(number => libc::c_long, a => usize, b => usize, c => usize, 0 => usize) -> libc::c_long)
+    }
+}
+
+/// Lets the thread that waits at a gate go on.
+pub(crate) fn open(gate: &AtomicU32) {
+    gate.store(1, Ordering::Release);
+    let wake = libc::FUTEX_WAKE | libc::FUTEX_PRIVATE_FLAG;
+    system_call(libc::SYS_futex, [gate.as_ptr() as usize, wake as usize, 1]);
+}
+
+/// Waits until a gate is open, and closes it.
+pub(crate) fn pass(gate: &AtomicU32) {
+    let wait = libc::FUTEX_WAIT | libc::FUTEX_PRIVATE_FLAG;
+    while gate.swap(0, Ordering::Acquire) == 0 {
+        system_call(libc::SYS_futex, [gate.as_ptr() as usize, wait as usize, 0]);
+    }
+}
+
+pub(crate) fn thread_id() -> i32 {
+    system_call(libc::SYS_gettid, [0; 3]) as i32
+}
+
+/// Waits until a thread of this process, which is about to end, no longer exists.
+pub(crate) fn await_exit(thread: i32) {
+    let process = system_call(libc::SYS_getpid, [0; 3]);
+    while system_call(libc::SYS_tgkill, [process as usize, thread as usize, 0]) == 0 {
+        system_call(libc::SYS_sched_yield, [0; 3]);
+    }
+}
+
+/// Ends the process without running any of its code.
+pub(crate) fn exit(code: i32) -> ! {
+    // SAFETY: it has no preconditions.
+    unsafe { libc::_exit(code) }
+}
+
+/// Runs `child` in a copy of this process, and returns how that ended.
+pub(crate) fn in_child(child: impl FnOnce() -> i32) -> io::Result<ExitStatus> {
+    let mut status = 0;
+    // SAFETY: in a worker, the only other thread is the test harness, which waits without a lock.
+    match unsafe { libc::fork() } {
+        0 => exit(child()),
+        // SAFETY: `status` is valid.
+        pid if pid > 0 && unsafe { libc::waitpid(pid, &mut status, 0) } == pid => {
+            Ok(ExitStatus::from_raw(status))
+        }
+        _ => Err(io::Error::last_os_error()),
+    }
+}
+
+/// Keeps this thread and its future ones on one core, where a woken thread does not preempt its
+/// waker. A switch is then several times as fast. Nothing else depends on it.
+pub(crate) fn stay_on_one_core() {
+    // SAFETY: all zeroes are an empty set and the priority 0; the pointers are valid.
+    unsafe {
+        let (mut cores, core) = (std::mem::zeroed(), libc::sched_getcpu());
+        if (0..libc::CPU_SETSIZE).contains(&core) {
+            libc::CPU_SET(core as usize, &mut cores);
+            libc::sched_setaffinity(0, size_of_val(&cores), &cores);
+        }
+        if libc::sched_getscheduler(0) == libc::SCHED_OTHER {
+            libc::sched_setscheduler(0, libc::SCHED_BATCH, &std::mem::zeroed());
+        }
+    }
+}
+
+/// Gives the program the same addresses in each run, if the system allows that.
+pub(crate) fn without_random_addresses(command: &mut Command) {
+    let switch_off = || {
+        // SAFETY: it takes a number.
+        unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) };
+        Ok(())
+    };
+    // SAFETY: the closure only makes a system call.
+    unsafe { command.pre_exec(switch_off) };
+}

@@ -1,0 +1,5 @@
+//! Scenarios.
+
+use zookeeper_sim::Scenario;
+
+pub const ALL: &[Scenario<'static>] = &[];

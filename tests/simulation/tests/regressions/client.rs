@@ -1,0 +1,1 @@
+//! Faults that the simulation has found, each caused by hand.

@@ -1,0 +1,8 @@
+//! Faults that the simulation has found. A seed belongs to one build, so these tests cause their
+//! faults by hand.
+
+mod caches;
+mod client;
+mod locks;
+mod members;
+mod queues;
