@@ -14,6 +14,7 @@ type Guard = dyn Deref<Target = Hold> + Send + Sync;
 struct Entry {
     process: Process,
     start: u32,
+    weight: usize,
     guard: Weak<Guard>,
 }
 
@@ -32,35 +33,45 @@ impl Holders {
     /// Adds a guard that the calling process has just got, and checks it against the others. Only
     /// a new guard can raise their number, because a lost one stays lost.
     pub fn admit<G: Deref<Target = Hold> + Send + Sync + 'static>(self, guard: G) -> Arc<G> {
+        self.admit_as(guard, 1)
+    }
+
+    /// The same for a guard that counts as `weight` guards, such as a writer among readers.
+    pub fn admit_as<G>(self, guard: G, weight: usize) -> Arc<G>
+    where
+        G: Deref<Target = Hold> + Send + Sync + 'static,
+    {
         let (world, guard) = (self.world, Arc::new(guard));
         let process = world.current_process().unwrap();
         let weak = Arc::downgrade(&guard);
-        self.entries.lock().push(Entry { process, start: process.starts(), guard: weak });
+        self.entries.lock().push(Entry { process, start: process.starts(), weight, guard: weak });
         world.atomically(|| {
             let holding = self.holding();
-            // `Hold`: it does not report in time if its node is deleted, or lost in a restore.
-            let is_excused = world.has_begun(Action::Restore);
-            let is_within = holding.len() <= self.limit || is_excused;
+            let count: usize = holding.iter().map(|(_, _, weight)| weight).sum();
+            // `Hold`: it does not report in time if its node is lost in a restore.
+            let is_within = count <= self.limit || world.has_begun(Action::Restore);
             ensure!(world, "at most N guards hold", is_within, "these hold: {holding:?}");
         });
         guard
     }
 
-    /// Returns the guards of live processes that say that they hold, unless the operator may have
-    /// deleted their nodes.
-    pub fn holding(self) -> Vec<(Process, String)> {
+    /// Returns the process, node and weight of each guard of a live process that says that it holds.
+    fn holding(self) -> Vec<(Process, String, usize)> {
         let mut entries = self.entries.lock();
         entries.retain(|it| {
             it.guard.strong_count() > 0
                 && !it.process.is_killed()
                 && it.process.starts() == it.start
         });
-        let guards = entries.iter().filter_map(|it| Some((it.process, it.guard.upgrade()?)));
+        let guards =
+            entries.iter().filter_map(|it| Some((it.process, it.guard.upgrade()?, it.weight)));
         let guards: Vec<_> = guards.collect();
         drop(entries);
-        let held =
-            guards.into_iter().filter(|(process, guard)| process.inspect(|| guard.is_held()));
-        let held = held.map(|(process, guard)| (process, guard.path().to_owned()));
-        held.filter(|(_, path)| !self.world.may_be_deleted(path)).collect()
+        let held = guards.into_iter().filter(|(process, it, _)| process.inspect(|| it.is_held()));
+        let held = held.map(|(process, guard, weight)| (process, guard.path().to_owned(), weight));
+        // `Hold`: it does not report in time if somebody deletes its node.
+        let world = self.world;
+        held.filter(|(_, path, _)| !world.may_be_deleted(path) || world.zk.node(path).is_some())
+            .collect()
     }
 }

@@ -1,0 +1,219 @@
+//! What a thread does with its guard, and the checks on that guard.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use zookeeper_blocking::recipes::lock::{Hold, LockGuard, Sequencer};
+use zookeeper_blocking::testing::NodeKind;
+use zookeeper_blocking::{Loss, RecipeError, Result, Version};
+
+use super::contest::{Contest, RECOVERY, Turn};
+use super::history;
+use crate::holders::Holders;
+use crate::world::{Shared, millis, secs};
+
+/// More readers than there ever are. A writer counts as so many.
+const READERS: usize = 100;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Access {
+    Exclusive,
+    Shared,
+}
+
+/// What is known about the holders of one lock.
+#[derive(Clone, Copy)]
+pub struct Record {
+    contest: Contest,
+    pub path: &'static str,
+    holders: Holders,
+    fences: Shared<Vec<(Access, i64)>>,
+}
+
+impl Record {
+    pub fn new(contest: Contest, path: &'static str) -> Self {
+        let holders = Holders::new(contest.world, READERS);
+        Self { contest, path, holders, fences: Shared::default() }
+    }
+
+    /// Checks a new guard against the earlier ones.
+    pub fn admit<G>(self, guard: G, access: Access) -> Arc<G>
+    where
+        G: Deref<Target = Hold> + Send + Sync + 'static,
+    {
+        let weight = if access == Access::Exclusive { READERS } else { 1 };
+        let guard = self.holders.admit_as(guard, weight);
+        self.check_order(&guard, access);
+        guard
+    }
+
+    pub fn check_order(self, hold: &Hold, access: Access) {
+        let (world, zk) = (self.contest.world, self.contest.world.zk);
+        let is_rival = |other| access == Access::Exclusive || other == Access::Exclusive;
+        // Without its node it has no place in the order any more.
+        let Some(own) = zk.node(hold.path()) else { return };
+        let (fence, earlier) = (hold.fence(), self.fences.lock().clone());
+        let tree = zk.tree();
+        if self.contest.is_restored() || !tree.contains_key(hold.path()) {
+            return;
+        }
+        let before = tree.iter().find(|(path, node)| {
+            let is_reader = path.contains("__rlock__") || path.contains("__READ__");
+            history::parent(path) == self.path
+                && matches!(node.kind, NodeKind::Ephemeral(_))
+                && node.stat.czxid < own.stat.czxid
+                && is_rival(if is_reader { Access::Shared } else { Access::Exclusive })
+        });
+        let before = before.map(|(path, _)| path);
+        ensure!(world, "first come, first served", before.is_none(), "{hold:?} passed {before:?}");
+        let last = earlier.iter().filter(|it| is_rival(it.0)).map(|it| it.1).max();
+        ensure!(world, "fences grow", last < Some(fence), "{hold:?} came after {last:x?}");
+        self.fences.lock().push((access, fence));
+    }
+
+    /// Counts a writer that has become a reader.
+    pub fn admit_downgraded(self, guard: LockGuard) -> Arc<LockGuard> {
+        self.holders.admit(guard)
+    }
+}
+
+impl Turn<'_> {
+    /// Adds one to the counter of an exclusive lock, with no other protection than the guard's.
+    pub fn increment(&self, hold: &Hold) {
+        let (world, sequencer) = (self.contest.world, hold.sequencer());
+        let counter = history::counter(sequencer.lock_path());
+        let Ok((data, _)) = hold.session().get_data(&counter) else { return };
+        let next = history::number(&data).unwrap() + 1;
+        self.nap(secs(8));
+        let is_delegated = world.chance(0.3);
+        let fenced = match is_delegated {
+            true => sequencer.transaction(self.client).unwrap(),
+            false => hold.transaction(),
+        };
+        let Err(error) = fenced.set_data(counter, next.to_string(), Version::Any).commit() else {
+            return;
+        };
+        world.sometimes("a fenced write is refused", error.is_lost());
+        let knows = !error.is_lost() || !hold.is_held();
+        ensure!(world, "a guard learns from its transaction", knows, "{hold:?} got {error:?}");
+    }
+
+    /// Keeps the guard for a while, and compares what it says with the tree.
+    pub fn keep(&self, hold: &Hold) {
+        let (contest, world) = (self.contest, self.contest.world);
+        contest.sequencers.lock().push(hold.sequencer().to_string());
+        let (is_watched, mut was_held) = (world.chance(0.5), true);
+        for _ in 0..world.random(1..=3) {
+            match (is_watched, world.chance(0.5)) {
+                (true, true) => _ = hold.wait_lost(self.time(secs(16))),
+                (true, false) => _ = (hold.wait_lost(Duration::ZERO), self.nap(secs(16))),
+                (false, _) => self.nap(secs(16)),
+            }
+            let (was_there, loss) = (self.exists(hold.path()), hold.lost());
+            let is_sound = was_there || loss.is_some() || self.may_be_broken(hold.path());
+            ensure!(world, "a guard reports its loss in time", is_sound, "{hold:?} has no node");
+            let is_true = loss != Some(Loss::NodeDeleted) || self.is_gone(hold.path());
+            ensure!(world, "a reported deletion is true", is_true, "{hold:?} has its node");
+            ensure!(world, "a lost guard stays lost", was_held || loss.is_some(), "{hold:?}");
+            world.sometimes("a guard is lost by silence", loss == Some(Loss::Silence));
+            was_held = loss.is_none();
+        }
+        if was_held && !self.exists(hold.path()) && world.chance(0.5) {
+            self.wait_for_healing();
+            // `Hold`: without `wait_lost`, it takes a reconnect.
+            if !is_watched {
+                world.current_process().unwrap().cut();
+            }
+            world.sometimes("a guard outlives its node", hold.is_held());
+            let check = match is_watched {
+                true => "a guard that watches finds its node gone",
+                false => "a guard finds its node gone after a reconnect",
+            };
+            // A restore may have brought the node back.
+            world.eventually(check, RECOVERY, || !hold.is_held() || self.exists(hold.path()));
+        }
+    }
+
+    /// Keeps the guard until somebody asks for the lock, or for a while.
+    pub fn listen(&self, guard: &LockGuard) {
+        let world = self.contest.world;
+        let Ok(mut revocation) = guard.revocation() else { return };
+        let is_revoked = || {
+            let data = world.zk.node(guard.path()).map(|node| node.data);
+            data.map(|data| data.as_deref() == Some(b"__REVOKE__"))
+        };
+        match revocation.wait_requested(self.time(secs(30))) {
+            Ok(true) => {
+                world.sometimes("a lock is revoked", true);
+                let is_true = is_revoked() != Some(false) || self.contest.is_restored();
+                ensure!(world, "a reported revocation is true", is_true, "{guard:?}");
+            }
+            _ if is_revoked() == Some(true) => {
+                self.wait_for_healing();
+                let is_missed = matches!(revocation.wait_requested(RECOVERY), Ok(false));
+                let is_missed = is_missed && is_revoked() == Some(true);
+                ensure!(world, "a revocation arrives", !is_missed, "{guard:?}");
+            }
+            _ => {}
+        }
+    }
+
+    /// Drops the guard, or releases it. It is `None` if a check is looking at it, and will drop it.
+    pub fn finish<G: Deref<Target = Hold>>(&self, guard: Option<G>, release: fn(G) -> Result<()>) {
+        let world = self.contest.world;
+        let Some(guard) = guard.filter(|_| world.chance(0.6)) else { return };
+        let path = guard.path().to_owned();
+        let released = release(guard);
+        let is_true = match &released {
+            Ok(()) => self.is_gone(&path),
+            Err(error) if error.recipe() == Some(&RecipeError::NotHeld) => {
+                self.may_be_broken(&path)
+            }
+            Err(_) => true,
+        };
+        ensure!(world, "the result of release is true", is_true, "{path}: {released:?}");
+    }
+
+    /// Checks the latest sequencer of any process.
+    pub fn check_sequencer(&self) {
+        let (contest, world) = (self.contest, self.contest.world);
+        let Some(text) = contest.sequencers.lock().last().cloned() else { return };
+        let sequencer: Sequencer = text.parse().unwrap();
+        let was_there = self.exists(sequencer.path());
+        let Ok(is_held) = sequencer.check(self.client) else { return };
+        let is_true = if is_held { was_there } else { !self.exists(sequencer.path()) };
+        let is_true = is_true || contest.is_restored();
+        ensure!(world, "a sequencer tells the truth", is_true, "{text}: {is_held}");
+    }
+
+    pub fn exists(&self, path: &str) -> bool {
+        self.contest.world.zk.node(path).is_some()
+    }
+
+    fn is_gone(&self, path: &str) -> bool {
+        !self.exists(path) || self.contest.is_restored()
+    }
+
+    /// `Hold`: it does not report in time that somebody has deleted its node, or restored a copy.
+    fn may_be_broken(&self, path: &str) -> bool {
+        self.contest.world.may_be_deleted(path) || self.contest.is_restored()
+    }
+
+    /// A random time, which is short after the healing.
+    fn time(&self, most: Duration) -> Duration {
+        let world = self.contest.world;
+        world.duration(Duration::ZERO..=if world.is_healed() { millis(10) } else { most })
+    }
+
+    fn nap(&self, most: Duration) {
+        thread::sleep(self.time(most));
+    }
+
+    fn wait_for_healing(&self) {
+        while !self.contest.world.is_healed() {
+            thread::sleep(secs(1));
+        }
+    }
+}
