@@ -30,7 +30,7 @@ pub struct HeldLease {
 impl HeldLease {
     pub(super) fn new(lease: Lease, fence: i64, record: Vec<u8>, end: Instant) -> Self {
         let releases = {
-            let mut memory = lease.memory.lock();
+            let mut memory = lease.memory();
             memory.end = Some(end);
             memory.releases
         };
@@ -41,7 +41,7 @@ impl HeldLease {
     /// lease was acquired, and the time that has passed in this process since. It does not ask a
     /// server. It returns false once a later guard of the same handle has released the lease.
     pub fn is_held(&self) -> bool {
-        Instant::now() < self.end && self.lease.memory.lock().releases == self.releases
+        Instant::now() < self.end && self.lease.memory().releases == self.releases
     }
 
     /// Returns the end of the lease.
@@ -81,6 +81,9 @@ impl HeldLease {
     }
 
     fn release_by(&self, call: &Call<'_>) -> Result<()> {
+        if self.lease.find_other_holder(call)?.is_some() {
+            return Err(call.error(RecipeError::NotHeld));
+        }
         let queue = &self.lease.queue;
         let mut is_unsure = false;
         queue.while_held(call, |lock| match self.delete(&lock, call) {
@@ -107,7 +110,7 @@ impl HeldLease {
         if !self.owns(&data, &stat, lock, call)? {
             return Ok(false);
         }
-        let mut memory = self.lease.memory.lock();
+        let mut memory = self.lease.memory();
         (memory.end, memory.releases) = (None, memory.releases + 1);
         drop(memory);
         let delete =
@@ -127,7 +130,9 @@ impl HeldLease {
         if stat.czxid == self.fence || data != self.record {
             return Ok(stat.czxid == self.fence);
         }
-        let parent = call.exists(lock.session(), self.lease.path())?.stat();
-        Ok(parent.is_some_and(|parent| parent.czxid == stat.czxid))
+        match call.read(lock.session(), op::GetData::new(self.lease.path())) {
+            Err(error) if error.is_no_node() => Ok(false),
+            parent => Ok(parent?.1.czxid == stat.czxid),
+        }
     }
 }
