@@ -45,10 +45,12 @@
 //! | [`Partitioner`] | `<path>/party`, a [`ShallowParty`], and `<path>/locks/<item>`, a [`Lock`](crate::recipes::Lock) each | | Kazoo `SetPartitioner` |
 
 pub(crate) mod group;
+mod leftover;
 pub(crate) mod node_keeper;
 pub(crate) mod partition;
 pub(crate) mod partitioner;
 pub(crate) mod party;
+mod party_watch;
 pub(crate) mod persistent_node;
 
 pub use group::GroupMember;

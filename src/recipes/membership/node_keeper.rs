@@ -17,25 +17,23 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::background::Background;
 use crate::client::call::read::{Existence, UNKNOWN_CZXID};
 use crate::client::call::repeat::Repeat;
 use crate::client::call::wait::{CHECK_AFTER, Signal, UNREPORTED};
-use crate::client::op::{self, CreateMode};
+use crate::client::op::{self, CreateMode, Operation, Version};
 use crate::client::session::Session;
+use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
-use crate::error::{Applied, Error, RecipeError, Result};
+use crate::error::{Applied, Error, Result};
 use crate::path;
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::event::EventKind;
-use crate::proto::stat::Stat;
 use crate::recipes::common::monitor::Monitor;
-use crate::recipes::common::named_node;
 use crate::recipes::common::target::Target;
 use crate::recipes::common::worker::{Work, Worker};
-use crate::session::state::SessionState;
+use crate::recipes::membership::leftover::{Leftover, PersistentRecord, is_of_session};
 
 /// How long the node lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,81 +42,6 @@ pub(crate) enum Kind {
     Persistent,
     /// A container with a child that expires unless it is touched.
     Ttl(Duration),
-}
-
-/// A node that is no longer kept, and has to be deleted.
-pub(crate) enum Leftover {
-    /// Deleted with its session at the latest.
-    Ephemeral { session: Session, path: Arc<str> },
-    /// Outlives the session that created it: if that ends first, the next one deletes the node.
-    Persistent { client: Client, node: PersistentRecord },
-}
-
-/// A persistent node.
-#[derive(Clone)]
-pub(crate) struct PersistentRecord {
-    path: Arc<str>,
-    /// The transaction that created it. `None` if that is not known, because the answer is missing.
-    czxid: Option<i64>,
-    /// Whether it was [hidden](Existence::Hidden) when the keeper looked last.
-    is_hidden: bool,
-}
-
-impl PersistentRecord {
-    /// Whether it is this node, and not one that another client has created in its place.
-    fn is(&self, stat: &Stat) -> bool {
-        stat.ephemeral_owner == NO_OWNER && self.czxid.is_none_or(|czxid| stat.czxid == czxid)
-    }
-}
-
-impl Leftover {
-    /// Deletes the node and waits for the server. `NotHeld` if there is none, or it is another
-    /// session's.
-    pub(crate) fn remove(&self, call: &Call<'_>) -> Result<()> {
-        let (client, node) = match self {
-            Self::Ephemeral { session, path } => {
-                let is_own = |found| is_of_session(found, session, path, call);
-                return named_node::remove(session, path, is_own, call);
-            }
-            Self::Persistent { client, node } => (client, node),
-        };
-        let mut is_repeated = false;
-        let is_own =
-            |found: Existence| Ok(found.stat().map_or(node.is_hidden, |stat| node.is(&stat)));
-        call.in_a_session(client, |session| {
-            match named_node::remove(session, &node.path, is_own, call) {
-                // The delete whose reply was lost with the session had been done.
-                Err(Error::Recipe { why: RecipeError::NotHeld, .. }) if is_repeated => Ok(()),
-                removed => {
-                    removed.inspect_err(|error| is_repeated |= error.applied() == Applied::Unknown)
-                }
-            }
-        })
-    }
-
-    /// As [`remove_behind`](Self::remove_behind), for a node that is there. One that outlives its
-    /// session is deleted by one request, which is still sent if the client is closed right after
-    /// this: nobody would delete it later. But without a connection nobody knows what is there when
-    /// the request arrives.
-    pub(crate) fn remove_at_once(self) {
-        match self {
-            Self::Persistent { client, node } if client.state() == SessionState::Connected => {
-                let path = node.path.clone();
-                Background::of(&client).delete_own(path, Box::new(move |_, stat| node.is(stat)));
-            }
-            other => other.remove_behind(),
-        }
-    }
-
-    pub(crate) fn remove_behind(self) {
-        match self {
-            Self::Ephemeral { session, path } => Background::of(&session).delete_ephemeral(path),
-            Self::Persistent { client, node } => {
-                let path = node.path.clone();
-                Background::of(&client).delete_if_own(path, Box::new(move |_, stat| node.is(stat)));
-            }
-        }
-    }
 }
 
 /// What the keeper and the handle of the node share.
@@ -138,6 +61,8 @@ pub(crate) struct State {
     pub(crate) given: u64,
     /// Which of them the node holds.
     pub(crate) written: Option<u64>,
+    /// The last of them that may have reached the node.
+    pub(crate) sent: Option<u64>,
     /// The data written last: restored if the servers refuse newer data.
     pub(crate) before: Arc<[u8]>,
     /// The last data that the servers refused, by its count, and the reason.
@@ -186,6 +111,7 @@ impl Kept {
                 data,
                 given: 0,
                 written: None,
+                sent: None,
                 node: None,
                 lost_write: None,
                 outlives: false,
@@ -208,7 +134,8 @@ impl Kept {
         self.state.change(|state| {
             let lost_write = if state.is_ended { state.lost_write.take() } else { None };
             let may_be_own = state.is_own || lost_write.is_some();
-            let czxid = state.last_made.filter(|_| lost_write.is_none());
+            let czxid =
+                state.last_made.filter(|made| lost_write.is_none() && *made != UNKNOWN_CZXID);
             let session = state.node.take().map(|node| node.session).or(lost_write);
             let outlives = std::mem::take(&mut state.outlives);
             match kind {
@@ -226,12 +153,13 @@ impl Kept {
     /// If `error` says that the servers refuse new data, goes back to the data before, so that the
     /// node is kept. Returns whether it did.
     fn gives_up(&self, plan: &Plan, error: &Error) -> bool {
-        let is_refused = matches!(error, Error::Refused { .. } | Error::Invalid { .. });
-        is_refused
+        is_refusal(error)
             && self.state.change(|state| {
                 let is_new = state.made > 0 && state.written != Some(plan.given);
                 if is_new {
-                    state.refused = Some((plan.given, error.clone()));
+                    let was_sent = state.sent == Some(plan.given);
+                    let error = if was_sent { error.clone().unsure() } else { error.clone() };
+                    state.refused = Some((plan.given, error));
                 }
                 if is_new && state.given == plan.given {
                     (state.data, state.written) = (state.before.clone(), Some(plan.given));
@@ -374,7 +302,7 @@ impl NodeKeeper {
             // If the keeper is closed here, it has sent nothing. It may only be awake because the
             // node was deleted with its handle.
             call.throttle(session)?;
-            created = self.create(session, &plan.data, call)?;
+            created = self.create(session, plan, call)?;
         }
         let (found, watch) = call.watch_exists(session, &self.kept.path)?;
         if !found.exists() {
@@ -382,7 +310,12 @@ impl NodeKeeper {
             return Ok(Made::Again);
         }
         let made = |found: Existence, watch| {
-            let last = || created.or(self.kept.state.lock().last_made).unwrap_or(UNKNOWN_CZXID);
+            let last = || {
+                let state = self.kept.state.lock();
+                // A create whose reply was lost may have replaced the last one.
+                let is_new = self.kept.kind == Kind::Persistent && state.lost_write.is_some();
+                created.or(state.last_made.filter(|_| !is_new)).unwrap_or(UNKNOWN_CZXID)
+            };
             let czxid = found.stat().map_or_else(last, |stat| stat.czxid);
             Made::Exists { czxid, is_hidden: found == Existence::Hidden, watch }
         };
@@ -400,27 +333,44 @@ impl NodeKeeper {
                 Err(error) => Err(error),
             };
         }
-        if let Kind::Ttl(ttl) = self.kept.kind {
+        if let (Kind::Ttl(ttl), None) = (self.kept.kind, created) {
             self.touch(session, ttl, call)?;
         }
         if plan.is_written || created.is_some() {
             return Ok(made(found, watch));
         }
         drop(watch);
-        match call.write(
-            session,
-            op::SetData::new(&*self.kept.path, &*plan.data),
-            Repeat::Idempotent,
-        ) {
-            Err(error) if error.is_no_node() => return Ok(Made::Again),
+        // The version keeps a request that is late from replacing newer data.
+        let version = found.stat().map_or(Version::Any, |stat| stat.version.into());
+        let set = op::SetData::new(&*self.kept.path, &*plan.data).version(version);
+        match self.write(session, set, plan, call) {
+            Err(error) if error.is_no_node() || error.code() == Some(Code::BadVersion) => {
+                return Ok(Made::Again);
+            }
             set => set?,
         };
+        let czxid = found.stat().map_or(UNKNOWN_CZXID, |stat| stat.czxid);
         let (found, watch) = call.watch_exists(session, &self.kept.path)?;
-        Ok(if found.exists() { made(found, watch) } else { Made::Again })
+        Ok(if found.may_be(czxid) { made(found, watch) } else { Made::Again })
+    }
+
+    /// Performs a write that carries the data of `plan`.
+    fn write<O: Operation>(
+        &self,
+        session: &Session,
+        op: O,
+        plan: &Plan,
+        call: &Call<'_>,
+    ) -> Result<O::Reply> {
+        let written = call.write(session, op, Repeat::Idempotent);
+        if !written.as_ref().is_err_and(|error| error.applied() == Applied::No) {
+            self.kept.state.lock().sent = Some(plan.given);
+        }
+        written
     }
 
     /// Returns the transaction that created the node; `None` if there is one of this name.
-    fn create(&self, session: &Session, data: &[u8], call: &Call<'_>) -> Result<Option<i64>> {
+    fn create(&self, session: &Session, plan: &Plan, call: &Call<'_>) -> Result<Option<i64>> {
         // A persistent node that exists already is taken over. If that fails, it must not be
         // deleted. So look first: after a create without an answer, nobody knows whose node it is.
         if self.kept.kind == Kind::Persistent {
@@ -429,44 +379,57 @@ impl NodeKeeper {
                 return Ok(None);
             }
         }
-        self.kept.state.change(|state| state.lost_write = Some(session.clone()));
-        let created = self.request_create(session, data, call);
-        if matches!(created, Err(Error::Refused { .. } | Error::Invalid { .. })) {
-            self.kept.state.change(|state| state.lost_write = None);
+        let earlier = self.kept.state.change(|state| state.lost_write.replace(session.clone()));
+        let error = loop {
+            match self.request_create(session, plan, call) {
+                Err(error) if error.is_no_node() => {
+                    match self.target.ensure_above(call, &self.kept.path) {
+                        Ok(()) => {}
+                        Err(error) => break error,
+                    }
+                }
+                Err(error) => break error,
+                created => return created,
+            }
+        };
+        // Servers check the ACL first, so a refusal does not say that an earlier create has failed.
+        // An ephemeral node that exists is known by its session.
+        let may_be_own = error.is_node_exists() && self.kept.kind == Kind::Ephemeral;
+        if is_refusal(&error) && error.applied() == Applied::No && !may_be_own {
+            self.kept.state.change(|state| state.lost_write = earlier);
         }
-        created
+        if error.is_node_exists() { Ok(None) } else { Err(error) }
     }
 
     fn request_create(
         &self,
         session: &Session,
-        data: &[u8],
+        plan: &Plan,
         call: &Call<'_>,
     ) -> Result<Option<i64>> {
+        let create = op::Create::new(&*self.kept.path).data(&*plan.data);
+        let create = create.acl(self.kept.acl.iter().cloned());
         let mode = match self.kept.kind {
             Kind::Ephemeral => CreateMode::Ephemeral,
             Kind::Persistent => CreateMode::Persistent,
-            Kind::Ttl(_) => CreateMode::Container,
-        };
-        loop {
-            let create = op::Create::new(&*self.kept.path).mode(mode).data(data);
-            let create = create.acl(self.kept.acl.iter().cloned());
-            match call.write(session, create, Repeat::Idempotent) {
-                Ok(created) => return Ok(Some(created.zxid)),
-                Err(error) if error.is_node_exists() => {
-                    // If an answer was lost, the node may be ours. Otherwise another client has
-                    // created it since the look.
-                    if self.kept.kind == Kind::Persistent && error.applied() == Applied::No {
-                        self.kept.state.change(|state| state.lost_write = None);
-                    }
-                    return Ok(None);
-                }
-                Err(error) if error.is_no_node() => {
-                    self.target.ensure_above(call, &self.kept.path)?;
-                }
-                Err(error) => return Err(error),
+            Kind::Ttl(ttl) => {
+                // Servers keep a container that has never had a child.
+                let both = Transaction::new().op(create.mode(CreateMode::Container));
+                let results = self.write(session, both.op(self.child(ttl)), plan, call);
+                let results = results.map_err(|error| match error {
+                    Error::Transaction { code, at, .. } => Error::Refused { code, at },
+                    error => error,
+                })?;
+                return Ok(results.iter().find_map(OpResult::created).map(|created| created.zxid));
             }
-        }
+        };
+        self.write(session, create.mode(mode), plan, call).map(|created| Some(created.zxid))
+    }
+
+    /// Describes the child with the TTL.
+    fn child(&self, ttl: Duration) -> op::Create<'static> {
+        let path = path::join(&self.kept.path, TOUCHED);
+        op::Create::new(path).ttl(ttl).acl(self.kept.acl.iter().cloned())
     }
 
     /// Writes to the child with the TTL, which keeps the container alive.
@@ -481,9 +444,7 @@ impl NodeKeeper {
                 Err(error) if error.is_no_node() => {}
                 set => return set.map(drop),
             }
-            let create =
-                op::Create::new(touched.as_str()).ttl(ttl).acl(self.kept.acl.iter().cloned());
-            match call.write(session, create, Repeat::Idempotent) {
+            match call.write(session, self.child(ttl), Repeat::Idempotent) {
                 Err(error) if error.is_node_exists() => {}
                 // The container has expired: the next round creates it again.
                 Err(error) if error.is_no_node() => return Ok(()),
@@ -493,16 +454,10 @@ impl NodeKeeper {
     }
 }
 
-/// Whether the node that was `found` at `path` is an ephemeral one of `session`.
-fn is_of_session(found: Existence, session: &Session, path: &str, call: &Call<'_>) -> Result<bool> {
-    match found.stat() {
-        Some(stat) => Ok(stat.ephemeral_owner == session.id()),
-        None => call.owns(session, path),
-    }
+/// Whether a server or this client has refused a request as it is.
+pub(crate) fn is_refusal(error: &Error) -> bool {
+    matches!(error, Error::Refused { .. } | Error::Invalid { .. })
 }
-
-/// The `ephemeralOwner` of a node that is not ephemeral.
-const NO_OWNER: i64 = 0;
 
 /// The name that Curator's `PersistentTtlNode` uses.
 const TOUCHED: &str = "touch";

@@ -3,13 +3,14 @@
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use crate::client::call::wait::Signal;
 use crate::client::session::Session;
-use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::io::session_lease::Loss;
 use crate::recipes::common::held_node::HeldNode;
 use crate::recipes::lock::guard::Hold;
+use crate::recipes::membership::party_watch::PartyWatch;
 
 /// A member's share of the items that a [`Partitioner`](crate::recipes::Partitioner) divides.
 ///
@@ -18,9 +19,7 @@ use crate::recipes::lock::guard::Hold;
 #[must_use = "dropping the partition releases its items"]
 pub struct Partition<T> {
     session: Session,
-    /// Has an event once the party has changed since the items were divided. The event is left
-    /// inside.
-    party: Watch,
+    party: PartyWatch,
     held: Vec<(T, Hold)>,
 }
 
@@ -39,17 +38,20 @@ pub enum PartitionState {
 }
 
 impl<T> Partition<T> {
-    pub(crate) fn new(session: &Session, party: Watch, held: Vec<(T, Hold)>) -> Self {
+    pub(crate) fn new(session: &Session, party: PartyWatch, held: Vec<(T, Hold)>) -> Self {
         Self { session: session.refreshed(), party, held }
     }
 
-    /// Returns the state of the partition, without asking a server. It changes from
+    /// Returns the state of the partition, without waiting for a server. It changes from
     /// [`Acquired`](PartitionState::Acquired) to [`Release`](PartitionState::Release), and from
     /// either to [`Failure`](PartitionState::Failure), but never back.
+    ///
+    /// Servers do not report every change. So while the program asks or waits, the partition lists
+    /// the members in the background every 20 s.
     pub fn state(&self) -> PartitionState {
         if !self.is_held() {
             PartitionState::Failure
-        } else if self.party.has_news() {
+        } else if self.party.is_set() {
             PartitionState::Release
         } else {
             PartitionState::Acquired
@@ -66,13 +68,19 @@ impl<T> Partition<T> {
             state if state != *known => Some(Some(state)),
             state => (state == PartitionState::Failure).then_some(None),
         };
-        self.wait(timeout, changed).flatten()
+        let until = Deadline::after(timeout);
+        loop {
+            let found = self.wait(until.min(self.party.check_at()), changed);
+            if found.is_some() || until.is_over() {
+                return found.flatten();
+            }
+        }
     }
 
-    fn wait<U>(&self, timeout: Duration, ready: impl FnMut() -> Option<U>) -> Option<U> {
+    fn wait<U>(&self, until: Deadline, ready: impl FnMut() -> Option<U>) -> Option<U> {
         let nodes: Vec<_> = self.held.iter().map(|(_, hold)| hold.held()).collect();
-        let lists = [self.session.loss_waiters(), self.party.events().waiters()];
-        HeldNode::wait(&nodes, &lists, Deadline::after(timeout), ready)
+        let lists = [self.session.loss_waiters(), self.party.waiters()];
+        HeldNode::wait(&nodes, &lists, until, ready)
     }
 
     /// Whether this process may act as the owner of the items; see [`Hold::is_held`].
@@ -87,7 +95,7 @@ impl<T> Partition<T> {
 
     /// Waits up to `timeout` for the loss of the items; see [`Hold::wait_lost`].
     pub fn wait_lost(&self, timeout: Duration) -> Option<Loss> {
-        self.wait(timeout, || self.lost())
+        self.wait(Deadline::after(timeout), || self.lost())
     }
 
     /// Returns the time until which the items are certainly held; see [`Hold::deadline`].

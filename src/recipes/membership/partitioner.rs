@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::wait::Woken;
+use crate::client::call::wait::{Signal, Woken};
 use crate::client::op;
 use crate::client::session::Session;
 use crate::client::watch::{Watch, Watcher};
@@ -28,6 +28,7 @@ use crate::recipes::lock::queue::LockQueue;
 use crate::recipes::lock::role::Role;
 use crate::recipes::membership::partition::Partition;
 use crate::recipes::membership::party::{Membership, ShallowParty, identifier_in};
+use crate::recipes::membership::party_watch::PartyWatch;
 use crate::recipes::membership::persistent_node::KeptNode;
 
 /// Divides a set of items among the members of a party, so that each item has one owner at a time.
@@ -272,6 +273,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
             listed => listed?,
         };
         let Some(share) = self.partitioner.share(&children, node) else { return Ok(None) };
+        let watch = PartyWatch::new(session, children, watch);
         let mut held = Vec::with_capacity(share.len());
         for item in share {
             let queue = self.partitioner.queue(item)?;
@@ -282,7 +284,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
                 Err(error @ Error::SessionExpired { .. }) => return Err(error),
                 Err(error) => {
                     call.check()?;
-                    return if watch.has_news() { Ok(None) } else { Err(error) };
+                    return if watch.is_set() { Ok(None) } else { Err(error) };
                 }
             }
         }
@@ -329,7 +331,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
 
     /// Waits until this member is listed and the party has settled. Returns the items, and the
     /// watch that reports the next change of the party.
-    fn await_share(&self, session: &Session, call: &Call<'_>) -> Result<(Vec<&T>, Watch)> {
+    fn await_share(&self, session: &Session, call: &Call<'_>) -> Result<(Vec<&T>, PartyWatch)> {
         let node = path::name(self.path());
         loop {
             let (children, watch) = match self.watch_party(session, call) {
@@ -343,8 +345,11 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
             };
             match self.partitioner.share(&children, node) {
                 Some(share) => {
-                    match call.wait_for_until(&[&watch], self.partitioner.settled(children))? {
-                        Woken::Time => return Ok((share, watch)),
+                    let settled = self.partitioner.settled(children.clone());
+                    match call.wait_for_until(&[&watch], settled)? {
+                        Woken::Time => {
+                            return Ok((share, PartyWatch::new(session, children, watch)));
+                        }
                         Woken::Check => {}
                         Woken::Event => *self.partitioner.unchanged.lock() = None,
                     }
@@ -359,7 +364,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
     fn take(
         &self,
         share: Vec<&T>,
-        watch: &Watch,
+        watch: &PartyWatch,
         session: &Session,
         call: &Call<'_>,
     ) -> Result<Option<Vec<(T, Hold)>>> {
@@ -370,11 +375,11 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
                 Ok(hold) => held.push((item.clone(), hold)),
                 Err(error) => {
                     call.check()?;
-                    return if watch.has_news() { Ok(None) } else { Err(error) };
+                    return if watch.is_set() { Ok(None) } else { Err(error) };
                 }
             }
         }
-        Ok((!watch.has_news()).then_some(held))
+        Ok((!watch.is_set()).then_some(held))
     }
 
     fn watch_party(&self, session: &Session, call: &Call<'_>) -> Result<(ChildNames, Watch)> {

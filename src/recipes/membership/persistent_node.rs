@@ -12,7 +12,7 @@ use crate::error::{Error, RecipeError, Result};
 use crate::proto::acl::Acl;
 use crate::recipes::common::target::Target;
 use crate::recipes::common::worker::Worker;
-use crate::recipes::membership::node_keeper::{self, Kept, Kind, State};
+use crate::recipes::membership::node_keeper::{self, Kept, Kind, State, is_refusal};
 
 /// A node that exists until its handle is dropped: whenever it is missing, it is created again.
 /// This is Curator's `PersistentNode`.
@@ -100,7 +100,7 @@ impl PersistentNode {
     /// old TTL, and a node that is not a container never expires.
     ///
     /// Requires ZooKeeper 3.5.3, and servers that run with `extendedTypesEnabled`. On other
-    /// servers, `keep` fails and may leave the empty container.
+    /// servers, `keep` fails.
     #[doc(alias("PersistentTtlNode"))]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.kind = Kind::Ttl(ttl);
@@ -167,7 +167,7 @@ impl PersistentNode {
     fn start(&self, call: &Call<'_>) -> Result<KeptNode> {
         call.check()?;
         if let Kind::Ttl(ttl) = self.kind {
-            // Before the container is created, which would stay.
+            // Before the thread starts and creates the parents.
             op::Create::new(self.path()).ttl(ttl).check(&self.target.client.scope().chroot)?;
         }
         let kept = Kept::new(&self.target, self.kind, self.data.clone());
@@ -243,7 +243,8 @@ impl KeptNode {
     /// * [`Error::Timeout`] if it was not written within the client's call timeout. The write goes
     ///   on in the background, until a later call replaces it, even one whose data is refused.
     /// * The error of a server that refused the write, or [`Error::Invalid`] for too much data. The
-    ///   node keeps its old data.
+    ///   node keeps its old data, unless [`Error::applied`] returns
+    ///   [`Unknown`](crate::Applied::Unknown).
     /// * [`Error::Closed`].
     pub fn set_data(&self, data: impl AsRef<[u8]>) -> Result<()> {
         let data: Arc<[u8]> = data.as_ref().into();
@@ -262,7 +263,9 @@ impl KeptNode {
                 if state.written.is_some_and(|written| written >= wanted) {
                     return Some(Ok(()));
                 }
-                (state.failed.is_some() || state.is_ended).then(|| Err(state.failure(call)))
+                // Any other refusal is that of earlier data, and this data is still to be tried.
+                let has_failed = state.failed.as_ref().is_some_and(|error| !is_refusal(error));
+                (has_failed || state.is_ended).then(|| Err(state.failure(call)))
             });
             match written {
                 // The thread may have sent it, or will.
@@ -277,8 +280,8 @@ impl KeptNode {
     /// # Errors
     /// * [`RecipeError::NotHeld`] if the node did not exist.
     /// * [`Error::SessionExpired`], [`Error::Closed`]: the node was deleted with its session.
-    /// * [`Error::Timeout`] if it was not deleted within the client's call timeout. The deletion
-    ///   goes on in the background.
+    /// * [`Error::Timeout`] if it was not deleted within the client's call timeout, or
+    ///   [`Code::NoAuth`](crate::Code::NoAuth). The deletion goes on in the background.
     pub fn close(self) -> Result<()> {
         self.close_as("close")
     }
