@@ -225,6 +225,7 @@
 // | `secret.rs` | how passwords are kept in memory |
 // | `text.rs` | how text files are decoded, and their limits |
 // | `capi` | what C programs get: a crate of its own |
+// | `sim` | how a program runs under a seed, in virtual time: a crate of its own, for tests |
 // | `internal` | what the fuzz targets, the counting gates and the examples of the documentation call |
 //
 // `tests/README.md` does the same for the tests.

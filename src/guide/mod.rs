@@ -5,6 +5,7 @@
 //! | [`coming_from`] | users of Kazoo, Curator, the C client or the Java client: their names, and what behaves differently |
 //! | `security` | clients with TLS, SASL, Kerberos, ACLs: the options, their errors, the threat model. Appears in `cargo doc --all-features` |
 //! | `testing` | tests without Java: a server in the process, expired sessions, partitions, lost replies. Appears with the feature `testing` |
+//! | `simulation` | finding rare bugs in a service: random faults in virtual time, repeated by a seed. Appears with the feature `testing` |
 //! | [`performance`] | programs with many nodes or many calls: what to use, and what it costs |
 //! | [`embedding`] | programs with their own threads, signals, child processes or main loop |
 //! | [`upgrading`] | programs written for the first release: what to write instead |
@@ -14,6 +15,10 @@ pub mod embedding;
 pub mod performance;
 #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
 pub mod security;
+// The crate in src/sim runs the program of this page.
+#[cfg(all(feature = "testing", not(doctest)))]
+#[doc = include_str!("simulation.md")]
+pub mod simulation {}
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod upgrading;

@@ -95,6 +95,7 @@
 //! * Children come in an arbitrary order, as from Apache's servers. Another
 //!   [seed](Builder::seed) gives another order.
 //!
+//! To find the faults that you have not thought of, [simulate](super::simulation) your program.
 //! The server replicates nothing, and has no TLS or SASL. Run some tests on Apache ZooKeeper too.
 
 #[cfg(doc)]

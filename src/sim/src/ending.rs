@@ -1,6 +1,7 @@
 //! How a seed ends: its process reports the outcome, and exits.
 
 use std::backtrace::Backtrace;
+use std::env::current_dir;
 use std::io::Write;
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
@@ -83,7 +84,7 @@ fn describe(id: ThreadId) -> String {
             Wait::Join(other) => format!("waits for the end of {}", kernel.thread_name(other)),
             Wait::Idle(_) | Wait::Messages(_) => "waits for the other threads".to_owned(),
         };
-        let paused = kernel.processes[thread.process].paused_until > kernel.now;
+        let paused = kernel.processes[thread.process].is_paused(kernel.now);
         let until = match thread.until {
             _ if paused => ", and is paused".to_owned(),
             time if time == NEVER || time <= kernel.now => String::new(),
@@ -111,7 +112,8 @@ pub(crate) fn describe_if_asked() {
 /// Returns the innermost and the outermost frames of this thread that are in the program's own
 /// files, each with the function that it has called. Without debug information there are none.
 fn place() -> String {
-    let trace = Backtrace::force_capture().to_string();
+    const FOREIGN: [&str; 4] = ["/rustc/", "/registry/src/", "/sysdeps/", "nptl/"];
+    let (trace, here) = (Backtrace::force_capture().to_string(), current_dir().unwrap_or_default());
     let lines: Vec<_> = trace.lines().map(str::trim).collect();
     let (mut frames, mut called) = (Vec::new(), "");
     for pair in lines.windows(2) {
@@ -120,13 +122,13 @@ fn place() -> String {
         else {
             continue;
         };
-        let is_foreign = ["/rustc/", "/registry/src/", "src/sim/src/", "/sysdeps/", "/nptl/"];
-        if !is_foreign.iter().any(|part| file.contains(part))
-            && !function.contains("zookeeper_sim::")
+        let is_foreign = FOREIGN.iter().any(|part| file.contains(part));
+        // A backtrace names files relative to the current directory, where it can.
+        if !is_foreign && !here.join(file).starts_with(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))
         {
             frames.push(format!("      {} calls {called}\n", file.trim_start_matches("./")));
         }
-        called = function.split_once("<").map_or(function, |(name, _)| name);
+        called = function.split_once('<').map_or(function, |(name, _)| name);
         called = if called.is_empty() { function } else { called };
     }
     if frames.len() > 5 {

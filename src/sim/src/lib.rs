@@ -55,7 +55,7 @@
 //! * The network is TCP on the loopback addresses, and `localhost` is the only name. Nothing
 //!   reaches the real network. Files, pipes, Unix sockets and child processes are real. A call
 //!   that blocks on one of them for 3 s fails the seed, and the failure names the call. So does a
-//!   thread that computes for 20 s without a call.
+//!   thread that computes for 10 s without a call.
 //! * Random bytes from `/dev/urandom`, and system calls that bypass libc, are not simulated.
 //! * Threads switch only at calls, so it finds no bugs of memory ordering.
 //! * It shows nothing about what the [server](zookeeper_blocking::testing) does not model.

@@ -27,8 +27,7 @@ pub struct Process(ProcessId);
 impl Process {
     pub(crate) fn add(name: &str, is_target: bool) -> Self {
         kernel::with(|kernel| {
-            let process = kernel::Process { name: name.into(), is_target, ..Default::default() };
-            kernel.processes.push(process);
+            kernel.processes.push(kernel::Process::new(name, is_target));
             Self(kernel.processes.len() - 1)
         })
     }
@@ -50,9 +49,10 @@ impl Process {
 
     fn run(self) {
         let Some(main) = locked(&MAINS).get(&self.0).cloned() else { return };
-        self.change(|it| {
+        kernel::with(|kernel| {
+            let it = &mut kernel.processes[self.0];
             (it.is_killed, it.has_ended, it.starts) = (false, false, it.starts + 1);
-            (it.paused_until, it.planned_pause) = (0, None);
+            it.resume(kernel.now);
         });
         self.inspect(|| {
             thread::spawn(move || {
@@ -91,6 +91,14 @@ impl Process {
         self.change(|it| it.has_ended)
     }
 
+    /// Returns for how long it has been paused so far, in true time. A check of a deadline has to
+    /// allow for that.
+    pub fn time_paused(self) -> Duration {
+        Duration::from_nanos(kernel::with(|kernel| {
+            kernel.processes[self.0].time_paused(kernel.now)
+        }))
+    }
+
     /// Runs `act` [atomically](crate::Sim::atomically) with this process's clock, even if the
     /// process is paused. Use it to ask a guard of this process whether it is held.
     pub fn inspect<T>(self, act: impl FnOnce() -> T) -> T {
@@ -101,8 +109,7 @@ impl Process {
     /// go on, and the sockets stay open.
     pub fn pause(self, duration: Duration) {
         self.fault(format_args!("is paused for {duration:?}"), |kernel| {
-            let (until, process) = (kernel.after(duration), &mut kernel.processes[self.0]);
-            process.paused_until = process.paused_until.max(until);
+            kernel.processes[self.0].pause(nanos(duration), kernel.now);
         });
         threads::yield_now();
     }

@@ -165,8 +165,7 @@ impl Sim {
                 kernel.event("all faults end".to_owned());
                 kernel.heal_network();
                 for id in 0..kernel.processes.len() {
-                    kernel.processes[id].paused_until = 0;
-                    kernel.processes[id].planned_pause = None;
+                    kernel.processes[id].resume(kernel.now);
                     kernel.set_clock_rate(id, TRUE_RATE);
                 }
             });

@@ -57,11 +57,37 @@ pub(crate) struct Process {
     pub(crate) is_killed: bool,
     /// Whether its function has returned.
     pub(crate) has_ended: bool,
-    pub(crate) paused_until: Nanos,
+    paused_until: Nanos,
+    /// The length of all its pauses, up to `paused_until`.
+    paused_for: Nanos,
     /// After how many more points of preemption it is paused, and for how long.
     pub(crate) planned_pause: Option<(u32, Nanos)>,
     pub(crate) clock: Clock,
     pub(crate) link: Link,
+}
+
+impl Process {
+    pub(crate) fn new(name: &str, is_target: bool) -> Self {
+        Self { name: name.into(), is_target, ..Self::default() }
+    }
+
+    pub(crate) fn is_paused(&self, now: Nanos) -> bool {
+        self.paused_until > now
+    }
+
+    pub(crate) fn time_paused(&self, now: Nanos) -> Nanos {
+        self.paused_for - self.paused_until.saturating_sub(now)
+    }
+
+    /// A pause that lasts longer already goes on.
+    pub(crate) fn pause(&mut self, time: Nanos, now: Nanos) {
+        let until = now.saturating_add(time).max(self.paused_until);
+        (self.paused_for, self.paused_until) = (self.time_paused(now) + (until - now), until);
+    }
+
+    pub(crate) fn resume(&mut self, now: Nanos) {
+        (self.paused_for, self.paused_until, self.planned_pause) = (self.time_paused(now), 0, None);
+    }
 }
 
 pub(crate) struct Kernel {
@@ -101,7 +127,7 @@ impl Kernel {
             job,
             now: 0,
             time_limit: 3600 * SECOND,
-            processes: vec![Process { name: "scenario".into(), ..Process::default() }],
+            processes: vec![Process::new("scenario", false)],
             threads: vec![Thread::new(SCENARIO, seeds.fork())],
             running: 0,
             live: vec![0],

@@ -148,7 +148,8 @@ impl Kernel {
         }
         if let Some((calls, time)) = process.planned_pause.take() {
             if calls == 0 {
-                process.paused_until = process.paused_until.max(self.now.saturating_add(time));
+                process.pause(time, self.now);
+                self.event("the pause begins".to_owned());
                 return Ok(Some(0));
             }
             process.planned_pause = Some((calls - 1, time));

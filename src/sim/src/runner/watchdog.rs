@@ -11,7 +11,7 @@ use crate::threads::{PROGRESS, RUNNING};
 
 /// In seconds: blocked in a system call, computing, and without any progress.
 const MAX_BLOCKED: u32 = 3;
-const MAX_COMPUTING: u64 = 20;
+const MAX_COMPUTING: u64 = 10;
 const MAX_SILENT: u32 = 300;
 
 /// The system calls that are most likely to block.
