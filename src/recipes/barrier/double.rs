@@ -87,6 +87,8 @@ use crate::recipes::lock::guard::Hold;
 ///   counts for those that arrive, so call [`leave`](Inside::leave) before you enter again.
 /// * To wait for a member of Kazoo or Curator that enters when the barrier is already open.
 /// * To tell members from other children whose names are UUIDs. Use the path for nothing else.
+/// * To know who is inside if somebody deletes the node `ready`. Then `leave` may return early, and
+///   `try_enter` may return `None` although others have counted this member.
 /// * That a waiting member notices the open barrier if its connection is lost while the last member
 ///   arrives *and* all leave again. Then its wait ends at its deadline.
 #[derive(Clone)]
@@ -121,7 +123,8 @@ impl DoubleBarrier {
     /// permissions for everybody.
     ///
     /// Members need READ, WRITE, CREATE and DELETE on the barrier's node. Without WRITE, a member
-    /// of the next round that arrives while the last one leaves may miss the opening.
+    /// of the next round that arrives while the last one leaves may miss the opening. Also, `leave`
+    /// may overlook a member beyond N, and a `try_enter` that returns `None` may have counted.
     pub fn acl(mut self, acl: impl IntoIterator<Item = Acl>) -> Self {
         self.target.set_acl(acl);
         self
@@ -441,15 +444,19 @@ impl Inside {
             // Members that have not entered, with their czxids. They may be waiting for this one to
             // leave.
             let mut later: Vec<(String, i64)> = Vec::new();
-            // The members when this one was listed last.
+            // The members at the call, or when this one was listed last.
             let mut company = ChildNames::default();
+            let mut is_first = true;
             loop {
-                let list = op::GetChildrenWithStat::new(&*target.path);
-                let (names, node) = match call.read(&session, list) {
+                let list = || call.read(&session, op::GetChildrenWithStat::new(&*target.path));
+                // A server that lags may not show a member that has entered just now.
+                let is_first = std::mem::take(&mut is_first);
+                let listed = if is_first { call.up_to_date(&session, list) } else { list() };
+                let (names, node) = match listed {
                     Err(error) if error.is_no_node() => return Ok(()),
                     listed => listed?,
                 };
-                if names.contains(&own) {
+                if is_first || names.contains(&own) {
                     company.clone_from(&names);
                     // A member that enters the open barrier counts this one, and replaces `ready`.
                     if node.mzxid > self.ready || !later.is_empty() {
