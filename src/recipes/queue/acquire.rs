@@ -40,7 +40,8 @@ impl Holding<'_> {
     /// to be old.
     pub(crate) fn hold(&self, free: Vec<Entry>, most: usize) -> Result<Vec<HeldItem>> {
         let most = most.min(MOST_AT_ONCE);
-        let check = self.entries.directory.check(&self.entries.target, self.session, self.call)?;
+        let Items { directory, target, .. } = self.entries;
+        let check = directory.check(&free, target, self.session, self.call)?;
         let mut held = Vec::new();
         let mut free = free.into_iter();
         let mut is_blocked = false;

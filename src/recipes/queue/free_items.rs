@@ -78,9 +78,7 @@ impl FreeItems {
     pub(crate) fn try_get(&self, op: &'static str, most: usize) -> Result<Vec<HeldItem>> {
         let try_in = |session: &Session, call: &Call<'_>| {
             loop {
-                let is_any_ready = |free: &Vec<Entry>| self.entries.count_ready(free) > 0;
-                let list = || self.entries.with_first(session, call, || self.free(session, call));
-                let mut free = call.find(session, is_any_ready, list)?;
+                let mut free = call.up_to_date(session, || self.free(session, call))?;
                 free.truncate(self.entries.count_ready(&free));
                 if free.is_empty() || most == 0 {
                     return Ok(Vec::new());
@@ -99,7 +97,8 @@ impl FreeItems {
 
     fn get_in(&self, session: &Session, most: usize, call: &Call<'_>) -> Result<Vec<HeldItem>> {
         let list = || self.free(session, call);
-        let mut first = Some(self.entries.with_first(session, call, list));
+        // A server that lags may not show the first item, or show it as held.
+        let mut first = Some(call.up_to_date(session, list));
         loop {
             let mut free = first.take().unwrap_or_else(list)?;
             // Watches only if there is something to wait for: removing them costs two requests.

@@ -113,6 +113,9 @@ impl HeldItem {
 
     /// Removes the item from the queue for good. Waits up to the client's call timeout.
     ///
+    /// If the reply is lost, the client looks whether the hold and the item are gone. So it also
+    /// reports success if somebody has deleted the hold's node, and another client the item.
+    ///
     /// # Errors
     /// * [`RecipeError::NotHeld`]: the hold was lost, or the item was changed. Nothing was removed;
     ///   another consumer has the item or will get it.

@@ -250,7 +250,7 @@ impl LockingQueue {
     }
 
     /// Returns the number of items, held ones included. (Several that a Curator client put together
-    /// count as one.)
+    /// count as one.) The connected server may lag a little behind the others.
     ///
     /// # Errors
     /// Those of every read.

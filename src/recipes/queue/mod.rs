@@ -68,6 +68,24 @@
 //! delete its items and keep its node. If the node is a container, stop the consumers, let the
 //! server remove it, and create it as a persistent node.
 //!
+//! # When the numbers run out
+//!
+//! The server has 2^31 numbers for the children of a node. A consumer that removes an item with one
+//! of the last 16 million replaces the queue's node if it is empty, and the numbers start at 0.
+//!
+//! * The new node gets the data and the ACL that the consumer has read. A transaction cannot check
+//!   an ACL, so a change of it at that moment is undone. If the ACL has passwords, only a consumer
+//!   with the ADMIN permission replaces the node: no other one can read that ACL in full.
+//! * If two consumers replace the node one after the other, the second acts like a
+//!   [purge](#deleting-a-queue-that-is-in-use) of an empty queue.
+//!
+//! If the node is not replaced in time, all further items get the last number, or one that has
+//! overflowed. A put fails with [`SequenceExhausted`](crate::RecipeError::SequenceExhausted) while
+//! its name is in use, and these items are served in no certain order among themselves. Their names
+//! repeat, so a consumer writes the queue's node whenever it takes one. If it may not write that
+//! node or the item, or if another program removes such an item, the next item of that name can be
+//! lost as after a purge.
+//!
 //! # Retries and dead letters
 //!
 //! A queue does not count how often an item has failed. To limit the attempts, store their number

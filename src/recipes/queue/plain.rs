@@ -105,9 +105,7 @@ impl Queue {
     /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if a bounded queue still had no
     ///   room at the deadline.
     /// * [`RecipeError::SequenceExhausted`](crate::RecipeError::SequenceExhausted) if the queue has
-    ///   used all of its 2^31 sequence numbers. They start at 0 again once consumers have emptied
-    ///   it. If its ACL has passwords, the last item must be taken by a client with the ADMIN
-    ///   permission: no other one can read that ACL in full, and copy it to a new node.
+    ///   [used all of its 2^31 sequence numbers](super#when-the-numbers-run-out).
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
     /// * [`Error::Invalid`](crate::Error::Invalid) if the item has something that the queue's
     ///   [kind](QueueKind) does not allow, or is larger than the servers accept.
@@ -237,7 +235,8 @@ impl Queue {
     }
 
     /// Returns when the first item is due, which may be in the past. For queues of the kind
-    /// [`Delay`](QueueKind::Delay); returns `None` for other kinds, and if there is no item.
+    /// [`Delay`](QueueKind::Delay); returns `None` for other kinds, and if there is no item. The
+    /// connected server may lag a little behind the others.
     ///
     /// # Errors
     /// Those of every read.
@@ -287,8 +286,8 @@ impl Items {
     pub(crate) fn contains(&self, id: &str) -> Result<bool> {
         let id = self.id_in_name("contains", id)?;
         self.target.run(self.target.deadline(), "contains", |call| {
-            let contains = || Ok(self.list(call)?.iter().any(|entry| entry.id() == id));
-            call.find(&self.target.client, |is_there| *is_there, contains)
+            let entries = call.up_to_date(&self.target.client, || self.list(call))?;
+            Ok(entries.iter().any(|entry| entry.id() == id))
         })
     }
 }

@@ -30,7 +30,7 @@ use crate::proto::stat::Stat;
 use crate::recipes::common::clock;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::curator_format;
-use crate::recipes::queue::directory::Directory;
+use crate::recipes::queue::directory::{Directory, check_last_numbers};
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::kind::{Entry, QueueKind};
 use crate::recipes::queue::renewal::renew_if_due;
@@ -67,14 +67,14 @@ impl Items {
     }
 
     /// Calls `list` so that it shows the first item. A server that lags lacks the newest items,
-    /// and with priorities, one of them may be the first.
-    pub(crate) fn with_first(
+    /// and with priorities or times, one of them may be the first.
+    fn with_first(
         &self,
-        client: &Client,
         call: &Call<'_>,
         mut list: impl FnMut() -> Result<Vec<Entry>>,
     ) -> Result<Vec<Entry>> {
-        if self.kind.has_priorities() { call.up_to_date(client, list) } else { list() }
+        let is_ranked = self.kind.has_priorities() || self.kind == QueueKind::Delay;
+        if is_ranked { call.up_to_date(&self.target.client, list) } else { list() }
     }
 
     /// Creates the queue's node and its parents, where they are missing. The node itself is never a
@@ -115,7 +115,7 @@ impl Items {
             return Ok(Vec::new());
         }
         let client = &self.target.client;
-        let mut entries = self.with_first(client, call, || self.list(call))?;
+        let mut entries = self.with_first(call, || self.list(call))?;
         // Only if there is something to wait for: removing a watch costs a request. A watch that
         // was waited for need not be removed: taking the item fires it.
         let mut watch: Option<Watch> = None;
@@ -148,7 +148,7 @@ impl Items {
             loop {
                 let is_any_ready = |entries: &Vec<Entry>| self.count_ready(entries) > 0;
                 let client = &self.target.client;
-                let list = || self.with_first(client, call, || self.list(call));
+                let list = || self.with_first(call, || self.list(call));
                 let entries = call.find(client, is_any_ready, list)?;
                 let ready = self.ready(&entries, most);
                 if ready.is_empty() {
@@ -170,19 +170,20 @@ impl Items {
         holds: Option<&Target>,
         call: &Call<'_>,
     ) -> Result<usize> {
-        let mut discarded = 0;
+        let (client, mut discarded) = (&self.target.client, 0);
         let most = self.most_at_once(entries, holds) / OPS_WITH_HOLD;
         for entries in entries.chunks(most.max(1)) {
             let whole = |entry: &Entry| Lot {
                 path: self.target.below(&entry.name),
-                czxid: None,
+                created_by: client.last_zxid(),
                 version: Version::Any,
                 rest: None,
                 hold: holds.map(|holds| holds.below(&entry.name)),
             };
             let mut lots: Vec<_> = entries.iter().map(whole).collect();
             while !lots.is_empty() {
-                match self.commit(&lots, holds, Transaction::new(), &self.target.client, call)? {
+                let check = check_last_numbers(entries, &self.target, client, call)?;
+                match self.commit(&lots, holds, check.unwrap_or_default(), client, call)? {
                     Outcome::Done => {
                         discarded += lots.len();
                         break;
@@ -295,7 +296,7 @@ impl Items {
         most: usize,
         call: &Call<'_>,
     ) -> Result<Vec<Item>> {
-        let check = match self.directory.check(&self.target, session, call) {
+        let check = match self.directory.check(&entries, &self.target, session, call) {
             // Nothing is taken yet, whatever became of that write.
             Err(error) if self.target.client.scope().goes_on(&error) => return Ok(Vec::new()),
             check => check.map_err(|error| error.with_unsure(false))?,
@@ -332,8 +333,8 @@ impl Items {
             let rest = items.get(left..).filter(|rest| !rest.is_empty()).map(curator_format::pack);
             let take = |item: &[u8]| self.kind.item(&entry, item.to_owned());
             taken.extend(items.into_iter().take(left).map(take));
-            let (czxid, version) = (Some(stat.czxid), stat.version.into());
-            lots.push(Lot { path, czxid, version, rest, hold: None });
+            let (created_by, version) = (stat.czxid, stat.version.into());
+            lots.push(Lot { path, created_by, version, rest, hold: None });
         }
         if lots.is_empty() {
             return Ok(Vec::new());
@@ -404,15 +405,13 @@ impl Items {
         let Some(first) = lots.first() else { return Ok(Outcome::NotDone) };
         let exists = || call.exists(&self.target.client, &first.path);
         let found = call.up_to_date(&self.target.client, exists);
-        let is_as_it_was = |found: Existence| match first.czxid {
-            None => found.exists(),
-            // With another czxid, the queue was created again, and this is another item.
-            Some(czxid) => found
-                .stat()
-                .is_some_and(|stat| stat.czxid == czxid && first.version == stat.version.into()),
+        // A younger node is another item of the same name.
+        let is_as_it_was = |stat: Stat| {
+            stat.czxid <= first.created_by
+                && [Version::Any, stat.version.into()].contains(&first.version)
         };
         match found {
-            Ok(found) if is_as_it_was(found) => {
+            Ok(Existence::Present(stat)) if is_as_it_was(stat) => {
                 call.resolved();
                 Ok(Outcome::NotDone)
             }
@@ -425,8 +424,8 @@ impl Items {
 /// A node whose items are taken out, or the first of them.
 struct Lot {
     path: String,
-    /// The transaction that created the node, if it was read.
-    czxid: Option<i64>,
+    /// The transaction that created the node. If it was not read, the last one before the attempt.
+    created_by: i64,
     version: Version,
     /// The packed items that stay in it.
     rest: Option<Vec<u8>>,
