@@ -1,5 +1,123 @@
-//! Scenarios.
+//! Queues and barriers. The processes record their calls, and at the end these are compared with
+//! the server's history. That needs the layout of the nodes, but not the order of any requests.
 
-use zookeeper_sim::Scenario;
+mod barriers;
+mod history;
+mod judge;
+mod user;
 
-pub const ALL: &[Scenario<'static>] = &[];
+use std::time::Duration;
+
+use zookeeper_blocking::recipes::queue::QueueKind;
+use zookeeper_blocking::{Acl, CreateMode, Permissions};
+use zookeeper_sim::{Fault, Scenario, Sim};
+
+use self::user::{Setup, User};
+use crate::operator::{Action, is_restricted};
+use crate::world::{World, millis, secs};
+
+pub const ALL: &[Scenario<'static>] = &[
+    ("queue", &|sim| queue(sim, false)),
+    ("locking-queue", &|sim| queue(sim, true)),
+    ("large-queue", &large_queue),
+    ("barrier", &barriers::single),
+    ("double-barrier", &barriers::double),
+];
+
+/// Returns how long the chaos lasts, and the longest nap between two calls. So all seeds make about
+/// as many calls: some close together, and some across the recipes' timers.
+fn pace(sim: Sim) -> (Duration, Duration) {
+    sim.choose(&[(secs(3), millis(800)), (secs(12), secs(4)), (secs(45), secs(25))])
+}
+
+/// Returns the time for a call that waits for other processes.
+fn timeout(sim: Sim, pace: Duration) -> Duration {
+    let most = sim.choose(&[pace, pace, secs(50)]);
+    if sim.chance(0.1) { Duration::MAX } else { sim.duration(millis(1)..=most) }
+}
+
+fn queue(sim: Sim, is_locking: bool) {
+    use QueueKind::{CuratorPriority, Delay, Id, Priority, Simple};
+    let (world, (duration, pace)) = (World::new(sim), pace(sim));
+    let kind = sim.choose(&[Priority, Priority, CuratorPriority, Delay, Id, Simple]);
+    let limit = sim.chance(0.3).then(|| sim.random(1..=4) as usize);
+    let setup = Setup::new(world, kind, is_locking, limit, pace);
+    if sim.chance(0.4) {
+        prepare(setup, 0.7);
+    }
+    let processes = world.processes(sim.random(2..=4), move |number| {
+        let user = User::new(setup, number);
+        while !world.is_healed() {
+            user.step();
+            world.nap(pace);
+        }
+        // Its session stays alive.
+        std::mem::forget(user);
+    });
+    // The checks of a delay queue need clocks that differ, but do not jump.
+    let mut faults = Fault::USUAL.to_vec();
+    faults.retain(|fault| kind != Delay || *fault != Fault::WallClock);
+    for process in processes.iter().filter(|_| kind == Delay) {
+        process.step_wall_clock(sim.random(0..=pace.as_millis() as u64) as i64);
+    }
+    let actions = [Action::Acl, Action::Delete, Action::DeleteTree, Action::Exhaust];
+    world.chaos(duration, &faults, "/app", &actions);
+
+    // A further user helps only with what no waiting process can do.
+    let (mut helper, number) = (None, processes.len());
+    let count = |path| world.zk.children(path).map_or(0, |names| names.len());
+    sim.eventually("each wait ends, and no item is stuck", secs(600), || {
+        let (items, holds) = (count(setup.directory), count(user::HOLDS));
+        let (is_awaited, running) =
+            (setup.is_awaited(), processes.iter().filter(|it| !it.has_ended()).count());
+        // `queue`, "When the numbers run out": a renewal may bring back an ACL that was just changed.
+        let is_shut = world.zk.node(setup.directory).is_some_and(|it| is_restricted(&it.acl));
+        if items + holds + running == 0 || is_shut {
+            return Ok(());
+        }
+        if is_awaited == (items == 0) {
+            helper.get_or_insert_with(|| User::new(setup, number)).help(is_awaited);
+        }
+        Err(format!("{items} items, {holds} holds, {running} processes, awaited: {is_awaited}"))
+    });
+    judge::judge(setup);
+}
+
+/// Creates the node of the items, with data and an ACL. `used_up` is the chance that few of its
+/// numbers are left.
+fn prepare(setup: &Setup, used_up: f64) {
+    let (world, path) = (setup.world, setup.directory);
+    let work = Permissions::READ | Permissions::WRITE | Permissions::CREATE | Permissions::DELETE;
+    let admins =
+        [Acl::digest("admin", "a", Permissions::ALL), Acl::ip("10.0.0.1", Permissions::ALL)];
+    let acl = [world.choose(&admins), Acl::world(world.choose(&[work, Permissions::ALL]))];
+    let client = world.client_with(|options| options.when_disconnected(Default::default()));
+    client.ensure_path(path.rsplit_once('/').unwrap().0).unwrap();
+    let create = zookeeper_blocking::op::Create::new(path).data("settings").acl(acl);
+    client.call(create.mode(CreateMode::Persistent)).unwrap();
+    if world.chance(used_up) {
+        world.zk.set_sequence(path, i32::MAX - world.random(0..=8) as i32).unwrap();
+    }
+}
+
+/// A limit so large that some puts do not check each other.
+fn large_queue(sim: Sim) {
+    let (world, limit) = (World::new(sim), sim.random(1_000..=1_003) as usize);
+    let setup = Setup::new(world, QueueKind::Simple, false, Some(limit), secs(2));
+    if sim.chance(0.7) {
+        prepare(setup, 0.0);
+    }
+    let processes = world.processes(sim.random(2..=3), move |number| {
+        let user = User::new(setup, number);
+        for _ in 0..3 {
+            std::thread::sleep(millis(sim.random(0..=2_000)));
+            let count = if sim.chance(0.3) { limit - sim.random(0..=2) as usize } else { 1 };
+            user.put(count, sim.chance(0.3).then(|| sim.duration(millis(1)..=secs(2))));
+        }
+    });
+    let faults = [Fault::Lag, Fault::Hold, Fault::LoseReplies, Fault::LateRequest, Fault::Pause];
+    world.chaos(secs(5), &faults, "/app", &[]);
+    // Three calls of at most 30 s.
+    sim.eventually("each put ends", secs(120), || processes.iter().all(|it| it.has_ended()));
+    judge::judge(setup);
+}
