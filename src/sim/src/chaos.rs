@@ -39,7 +39,8 @@ pub enum Fault {
     Lag,
     /// [`Member::stop`], and a restart later. A majority may be stopped.
     StopMember,
-    /// [`Member::isolate`].
+    /// [`Member::isolate`]. While an isolated leader still serves, no member is stopped or elected.
+    /// That would give two leaders, which no client can notice.
     IsolateMember,
     /// [`Member::elect`].
     Election,
@@ -201,15 +202,22 @@ impl Chaos {
         let session = pick(&sessions, dice as usize).map(|session| session.id);
         let lag = if dice % 4 == 0 { Lag::Held } else { Lag::UntilNeeded };
         let (id, is_running) = (member.id(), info.role != Role::Stopped);
+        let is_cut_off =
+            |it: &Member| it.info().is_ok_and(|it| it.isolated && it.role == Role::Leader);
+        let may_elect = !zk.members().iter().any(is_cut_off);
         let what = match (fault, session) {
             (Fault::Lag, _) if info.role == Role::Follower && !info.lagging => {
                 format!("member {id} for {time:?}, {lag:?}")
             }
-            (Fault::StopMember, _) if is_running => format!("member {id} for {time:?}"),
+            (Fault::StopMember, _) if is_running && may_elect => {
+                format!("member {id} for {time:?}")
+            }
             (Fault::IsolateMember, _) if zk.members().len() > 1 && !info.isolated => {
                 format!("member {id} ({:?}) for {time:?}", info.role)
             }
-            (Fault::Election, _) if is_running && !info.isolated => format!("member {id}"),
+            (Fault::Election, _) if is_running && may_elect && !info.isolated => {
+                format!("member {id}")
+            }
             (Fault::Sweep, _) => "containers and TTL nodes".to_owned(),
             (Fault::Expire, Some(session)) => format!("session {session:#x}"),
             _ => return,
