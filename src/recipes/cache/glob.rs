@@ -76,7 +76,10 @@ use crate::recipes::common::worker::Worker;
 /// * To report changes of ACLs, or to tell a deleted node from one that this client may no longer
 ///   read. Such a node is reported as deleted, and as created once it may be read. These changes,
 ///   and writes in between, are found late, as in a [`Cache`](super::Cache). They are reported
-///   once, to one caller, and not in the order of transactions.
+///   once, to one caller, and not in the order of transactions. A `Glob` that is opened later
+///   cannot report them, so after a change of ACLs, begin that one with 0.
+/// * To continue after a reply that exceeds [`max_reply`](crate::ClientBuilder::max_reply), like a
+///   `Cache`. Waits then return that error. A new `Glob` can continue from your `zxid`.
 /// * To report deletions correctly if the client accepts
 ///   [read-only](crate::ClientBuilder::read_only) servers. Such a server may lack a node that
 ///   another one had, which is reported as a deletion.

@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::error::{At, Error, RecipeError, Result};
 use crate::proto::code::Code;
 use crate::recipes::common::monitor::Monitor;
-use crate::recipes::watch::callback::CallbackWatch;
+use crate::recipes::watch::callback::{CallbackWatch, EndsAt};
 use crate::recipes::watch::node_watch::DataWatch;
 use crate::recipes::watch::snapshot::{Data, Mark, NodeData};
 use crate::recipes::watch::subscription::Subscription;
@@ -28,8 +28,8 @@ use crate::recipes::watch::subscription::Subscription;
 /// # What it does not promise
 /// * That two processes have the same value at the same moment.
 /// * To be up to date during an outage, or while a callback blocks the event thread, which updates
-///   the value. If this client was not allowed to read the node and now is, the value can take 25 s
-///   to arrive.
+///   the value. If the node was [unreadable](ConfigurationProblem::Unreadable) for this client, the
+///   next value can take 30 s to arrive.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -92,7 +92,8 @@ pub enum ConfigurationProblem {
     /// The program's parser rejected the data of the node, for this reason.
     #[error("the node's value was refused: {0}")]
     Refused(String),
-    /// This client may not read the node at the moment.
+    /// This client may not read the node at the moment, or its data exceeds
+    /// [`max_reply`](crate::ClientBuilder::max_reply).
     #[error("{0}")]
     Unreadable(Error),
     /// No server could be reached yet, so the value is the default.
@@ -180,7 +181,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
             listeners: Mutex::default(),
         });
         let updated = shared.clone();
-        let watch = watch.start(move |node| {
+        let update = move |node: Result<Option<NodeData>>| {
             // The first call has the state that was read above.
             let is_known = matches!((&node, known.take()), (Ok(node), Some(read)) if mark(node.as_ref()) == read);
             if !is_known {
@@ -189,13 +190,17 @@ impl<T: Send + Sync + 'static> Configuration<T> {
                     let panicked = || ConfigurationProblem::Refused("the parser panicked".into());
                     parsed.unwrap_or_else(|_| Err(panicked()))
                 };
-                let problem = |error: Error| match error.code() {
-                    Some(Code::NoAuth) => ConfigurationProblem::Unreadable(error),
+                let problem = |error: Error| match (&error, error.code()) {
+                    (Error::TooLarge { .. }, _) | (_, Some(Code::NoAuth)) => {
+                        ConfigurationProblem::Unreadable(error)
+                    }
                     _ => ConfigurationProblem::Ended(error),
                 };
                 updated.update(node.map_err(problem).and_then(parse));
             }
-        })?;
+        };
+        let ends_at = EndsAt { no_node: false, large_reply: false };
+        let watch = CallbackWatch::<Data>::start(client, path, ends_at, Box::new(update))?;
         let (path, client) = (path.into(), client.clone());
         Ok(Self { shared, following: Arc::new(Following(watch)), path, client, is_legacy })
     }

@@ -32,16 +32,24 @@ use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::watch::snapshot::{Mark, Snapshot};
 
-/// Called with a node's state, with `None` for no node, with `NoAuth` when the node may not be
-/// read, and at last with the error that ended the watch.
+/// Called with a node's state, with `None` for no node, with an error when the node cannot be read
+/// for now, and at last with the error that ended the watch.
 pub(crate) type Callback<S> = Box<dyn FnMut(Result<Option<<S as Snapshot>::State>>) + Send>;
+
+/// Which answers end a callback, besides the end of the client.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EndsAt {
+    /// `NoNode`. Otherwise the watch waits for the node to be created.
+    pub(crate) no_node: bool,
+    /// [`Error::TooLarge`]. Otherwise the watch tries again, as after `NoAuth`.
+    pub(crate) large_reply: bool,
+}
 
 pub(crate) struct CallbackWatch<S: Snapshot> {
     /// Does not keep the client alive.
     client: Client,
     path: Box<str>,
-    /// Ends with `NoNode` instead of waiting for the node to be created.
-    existing: bool,
+    ends_at: EndsAt,
     stopped: AtomicBool,
     progress: Mutex<Progress<S>>,
 }
@@ -69,7 +77,7 @@ struct Progress<S: Snapshot> {
 enum Delivered {
     /// No node, or a node.
     State(Option<Mark>),
-    /// The node may not be read.
+    /// The node cannot be read for now.
     Refused,
 }
 
@@ -78,13 +86,13 @@ impl<S: Snapshot> CallbackWatch<S> {
     pub(crate) fn start(
         client: &Client,
         path: &str,
-        existing: bool,
+        ends_at: EndsAt,
         callback: Callback<S>,
     ) -> Result<Arc<Self>> {
         let watch = Arc::new(Self {
             client: client.non_owning(),
             path: path.into(),
-            existing,
+            ends_at,
             stopped: AtomicBool::new(false),
             progress: Mutex::new(Progress {
                 armed: None,
@@ -100,7 +108,7 @@ impl<S: Snapshot> CallbackWatch<S> {
         let compared = Arc::downgrade(&watch);
         let listener = client.add_listener(move |state| {
             if let Some(watch) = compared.upgrade().filter(|_| state.is_connected()) {
-                watch.compare();
+                watch.after_reconnect();
             }
         });
         watch.progress.lock().listener = Some(listener);
@@ -131,6 +139,17 @@ impl<S: Snapshot> CallbackWatch<S> {
             self.compare();
         }
         !self.is_stopped()
+    }
+
+    /// Finds out whether the servers were restored from a copy. Does not wait.
+    fn after_reconnect(self: &Arc<Self>) {
+        if S::IS_DATED {
+            return self.compare();
+        }
+        let is_reading = self.progress.lock().is_reading;
+        if !is_reading {
+            self.read();
+        }
     }
 
     /// Reads the node again if its stat differs from what was delivered. Does not wait.
@@ -238,7 +257,7 @@ impl<S: Snapshot> CallbackWatch<S> {
                 let mark = S::mark(&state);
                 self.deliver(Ok(Some(state)), Delivered::State(Some(mark)));
             }
-            Err(error) if error.is_no_node() && !self.existing => {
+            Err(error) if error.is_no_node() && !self.ends_at.no_node => {
                 self.await_creation();
             }
             Err(error) => self.on_error(error),
@@ -271,12 +290,18 @@ impl<S: Snapshot> CallbackWatch<S> {
             error if error.is_transient() => self.read(),
             // After a pause too: it may be allowed later. Asked first, because a callback that
             // panics ends this step.
-            error if error.code() == Some(Code::NoAuth) => {
+            error if self.may_pass(&error) => {
                 self.read();
                 self.deliver(Err(error), Delivered::Refused);
             }
             error => self.end(error),
         }
+    }
+
+    /// Whether the node cannot be read now, but perhaps later.
+    fn may_pass(&self, error: &Error) -> bool {
+        let is_large = matches!(error, Error::TooLarge { .. });
+        error.code() == Some(Code::NoAuth) || (is_large && !self.ends_at.large_reply)
     }
 
     fn deliver(&self, state: Result<Option<S::State>>, mark: Delivered) {
@@ -305,7 +330,7 @@ impl<S: Snapshot> CallbackWatch<S> {
         let mut progress = self.progress.lock();
         (progress.is_reading, progress.checked) = (false, Instant::now());
         progress.pause = match answer {
-            Err(error) if error.code() == Some(Code::NoAuth) => UNREADABLE.after(progress.pause),
+            Err(error) if self.may_pass(error) => UNREADABLE.after(progress.pause),
             answer => pause_after(answer, progress.pause),
         };
         let armed = if self.is_stopped() { progress.armed.take() } else { None };

@@ -1,14 +1,13 @@
 //! `DataWatch` and `ChildrenWatch`.
 
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::Client;
 use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::recipes::watch::blocking::BlockingWatch;
-use crate::recipes::watch::callback::CallbackWatch;
+use crate::recipes::watch::callback::{CallbackWatch, EndsAt};
 use crate::recipes::watch::snapshot::{Children, Data, NodeChildren, NodeData};
 use crate::recipes::watch::subscription::Subscription;
 use crate::recipes::watch::try_recv::TryRecv;
@@ -114,16 +113,11 @@ macro_rules! node_watch {
                 &self,
                 callback: impl FnMut(Result<Option<$state>>) + Send + 'static,
             ) -> Result<Subscription> {
-                let watch = self.start(callback)?;
-                Ok(Subscription::new(self.path(), move || watch.stop()))
-            }
-
-            pub(crate) fn start(
-                &self,
-                callback: impl FnMut(Result<Option<$state>>) + Send + 'static,
-            ) -> Result<Arc<CallbackWatch<$snapshot>>> {
-                let (target, existing) = (&self.0.target, self.0.existing);
-                CallbackWatch::start(&target.client, &target.path, existing, Box::new(callback))
+                let (client, path) = (&self.0.target.client, self.path());
+                let ends_at = EndsAt { no_node: self.0.existing, large_reply: true };
+                let callback = Box::new(callback);
+                let watch = CallbackWatch::<$snapshot>::start(client, path, ends_at, callback)?;
+                Ok(Subscription::new(path, move || watch.stop()))
             }
         }
 

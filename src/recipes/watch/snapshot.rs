@@ -11,6 +11,9 @@ pub(crate) trait Snapshot: Send + Sync + 'static {
     /// What the watch returns for a node that exists.
     type State: Send + 'static;
     type Read: Read;
+    /// Whether the stat has the time of the last change. If not, servers that were restored from a
+    /// copy may have another state with the same stat.
+    const IS_DATED: bool;
 
     fn read(path: &str, watcher: Watcher) -> Self::Read;
 
@@ -86,6 +89,7 @@ pub(crate) struct Data;
 impl Snapshot for Data {
     type State = NodeData;
     type Read = op::GetData<'static>;
+    const IS_DATED: bool = true;
 
     fn read(path: &str, watcher: Watcher) -> Self::Read {
         op::GetData::new(path.to_owned()).watcher(watcher)
@@ -110,6 +114,7 @@ pub(crate) struct Children;
 impl Snapshot for Children {
     type State = NodeChildren;
     type Read = op::GetChildrenWithStat<'static>;
+    const IS_DATED: bool = false;
 
     fn read(path: &str, watcher: Watcher) -> Self::Read {
         op::GetChildrenWithStat::new(path.to_owned()).watcher(watcher)

@@ -1,1 +1,56 @@
 //! Faults that the simulation has found, each caused by hand.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use zookeeper_blocking::recipes::value::{ConfigurationProblem, from_text};
+use zookeeper_blocking::recipes::{ChildrenWatch, Configuration};
+use zookeeper_blocking::testing::Ensemble;
+use zookeeper_blocking::{Client, CreateMode, Error, Version};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+#[test]
+fn configuration_continues_after_a_value_that_exceeds_max_reply() {
+    zookeeper_sim::check(5, |sim| {
+        let zk = sim.ensemble(Ensemble::builder());
+        let client = Client::builder(&zk.connect_string()).max_reply(4_000).connect().unwrap();
+        client.create("/limit", "1", CreateMode::Persistent).unwrap();
+        let limit = Configuration::<u32>::open(&client, "/limit", from_text).unwrap();
+
+        client.set_data("/limit", [b'0'; 5_000], Version::Any).unwrap();
+        sim.eventually("the problem is reported", PATIENCE, || limit.problem().is_some());
+        let problem = limit.problem();
+        client.set_data("/limit", "2", Version::Any).unwrap();
+
+        sim.eventually("the next value arrives", PATIENCE, || *limit.get() == 2);
+        assert!(matches!(problem, Some(ConfigurationProblem::Unreadable(Error::TooLarge { .. }))));
+        assert!(limit.problem().is_none());
+    });
+}
+
+#[test]
+fn callback_gets_other_children_that_have_the_same_zxid_after_a_restore() {
+    zookeeper_sim::check(5, |sim| {
+        let zk = sim.ensemble(Ensemble::builder());
+        let client = zk.client().unwrap();
+        client.create("/jobs", "", CreateMode::Persistent).unwrap();
+        let names = Arc::new(Mutex::new(Vec::new()));
+        let (watch, seen) = (ChildrenWatch::new(&client, "/jobs").unwrap(), names.clone());
+        let callback = watch.on_change(move |children| {
+            *seen.lock().unwrap() = children.unwrap().unwrap().names;
+        });
+        let _subscription = callback.unwrap();
+
+        let copy = zk.snapshot();
+        let deploy = |name: &str| {
+            let path = format!("/jobs/{name}");
+            zk.client().unwrap().create(&path, "", CreateMode::Persistent).unwrap();
+            sim.eventually("the callback gets it", PATIENCE, || *names.lock().unwrap() == [name]);
+            zk.node("/jobs").unwrap().stat
+        };
+        let before = deploy("old");
+        zk.restore(&copy).unwrap();
+        assert_eq!(deploy("new"), before);
+    });
+}
