@@ -166,9 +166,11 @@ impl History {
         self.is_filled = true;
     }
 
+    /// Notes that every node was read in this session, with the changes up to `zxid`.
     pub(crate) fn complete_up_to(&mut self, zxid: i64) {
-        self.settled = self.settled.max(zxid);
         self.known = self.known.max(zxid);
+        // Also what earlier sessions have settled: the nodes that showed it may be gone.
+        self.settled = self.known;
     }
 
     /// A new session has begun, whose server may lag behind the last one.

@@ -31,7 +31,7 @@
 //! # What they do not promise
 //! * Every intermediate state: two writes in quick succession may be delivered as one.
 //! * To report changes at once while this client has no permission to read the node: servers since
-//!   3.8.4 and 3.9.2 send no events for it. Such changes are delivered up to 25 s later. They
+//!   3.8.4 and 3.9.2 send no events for it. Such changes are delivered up to 30 s later. They
 //!   also use up the watch on the server, so the next change may be as late.
 //!
 //! They create no nodes. They correspond to Kazoo's watchers of the same names.

@@ -1,10 +1,12 @@
 //! Faults that the simulation has found, each caused by hand.
 
 use std::sync::{Arc, Mutex};
+use std::thread;
 use std::time::Duration;
 
+use zookeeper_blocking::recipes::cache::GlobChange;
 use zookeeper_blocking::recipes::value::{ConfigurationProblem, from_text};
-use zookeeper_blocking::recipes::{ChildrenWatch, Configuration};
+use zookeeper_blocking::recipes::{ChildrenWatch, Configuration, Glob};
 use zookeeper_blocking::testing::Ensemble;
 use zookeeper_blocking::{Client, CreateMode, Error, Version};
 
@@ -52,5 +54,24 @@ fn callback_gets_other_children_that_have_the_same_zxid_after_a_restore() {
         let before = deploy("old");
         zk.restore(&copy).unwrap();
         assert_eq!(deploy("new"), before);
+    });
+}
+
+#[test]
+fn glob_reports_an_unclear_list_although_its_node_is_gone_in_the_next_session() {
+    zookeeper_sim::check(5, |sim| {
+        let zk = sim.ensemble(Ensemble::builder());
+        let client = zk.client().unwrap();
+        client.ensure_path("/jobs/first").unwrap();
+        let saved = Glob::open(&client, "/jobs/*").unwrap().wait(0).unwrap().zxid;
+        client.delete("/jobs/first", Version::Any).unwrap();
+
+        let glob = Glob::open(&client, "/jobs/*").unwrap();
+        client.delete("/jobs", Version::Any).unwrap();
+        zk.expire(client.session().unwrap().id()).unwrap();
+        thread::sleep(PATIENCE);
+
+        let news = glob.try_wait(saved).unwrap().map(|news| news.changes);
+        assert_eq!(news, Some(vec![GlobChange::Unclear { path: "/jobs".into() }]));
     });
 }
