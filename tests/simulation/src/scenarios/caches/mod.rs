@@ -126,6 +126,10 @@ impl Reader {
         let Some(moment) = past.after(client, || writers::put(client, path, 4)) else {
             return Some(());
         };
+        // The page of `Configuration`: it tries again after a pause.
+        if past.was_larger(path, SMALL_REPLY) {
+            return Some(());
+        }
         // A few round trips of at most 40 ms, unless the connection is lost.
         let end = world.now() + secs(12);
         while let Err(why) = follower.view().has_events_up_to(moment) {

@@ -173,6 +173,10 @@ impl Past {
         self.look(|moments| moments.iter().any(|moment| moment.hides(path)))
     }
 
+    pub fn was_larger(self, path: &str, len: usize) -> bool {
+        self.find(0, |it| it.nodes.get(path).is_some_and(|node| node.data.len() > len)).is_some()
+    }
+
     /// Returns the moment that the client's server had reached when `request` succeeded.
     pub fn after(self, client: &Client, request: impl FnOnce() -> bool) -> Option<usize> {
         let restores = self.log.lock().restores;

@@ -164,7 +164,8 @@ impl GlobUser {
         println!("from {from:#x} to {zxid:#x}");
         let is_unclear = |change: &_| matches!(change, GlobChange::Unclear { .. });
         let restarts = zxid == 0 && from > 0 && news.changes.iter().any(is_unclear);
-        let is_in_order = zxid >= from || (restarts && reader.past.was_restored());
+        let may_restart = reader.past.was_restored() || self.view.may_go_back;
+        let is_in_order = zxid >= from || (restarts && may_restart);
         ensure!(world, "a glob's zxid grows", is_in_order, "{zxid:#x} after {from:#x}");
         world.sometimes("a glob begins again", restarts);
         if restarts {
@@ -203,10 +204,9 @@ impl Follower for GlobUser {
         };
         match news {
             Ok(Some(news)) => self.apply(reader, news),
-            Err(error) if !error.is_connection() && error.recipe().is_none() => {
-                return ended(reader, &error);
-            }
-            _ => {}
+            Ok(None) | Err(Error::Recipe { .. }) => {}
+            Err(error) if error.is_connection() || error.is_transient() => {}
+            Err(error) => return ended(reader, &error),
         }
         Some(())
     }
