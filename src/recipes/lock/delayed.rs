@@ -72,6 +72,8 @@ use crate::recipes::lock::queue::LockQueue;
 ///   again.
 /// * To keep out clients that do not look for the marker: a plain [`Lock`], Kazoo's and Curator's
 ///   locks.
+/// * To open at once after a failed `acquire` whose client may not read the marker. The marker may
+///   be that of a failed holder, so it stays, and the next client waits for its delay.
 /// * To stay closed if somebody deletes the marker by hand. That opens the lock at once.
 ///
 /// # Layout
@@ -152,8 +154,12 @@ impl DelayedLock {
     fn acquire_by(&self, call: &Call<'_>) -> Result<DelayedGuard> {
         self.queue.while_held(call, |hold| {
             let mut guard = DelayedGuard::new(hold, self);
+            if !self.mark(&mut guard, call)? {
+                return Ok(None);
+            }
+            guard.marked = Marked::Yes;
             // The hold may have been lost while this waited for the end of a delay.
-            Ok((self.mark(&mut guard, call)? && guard.is_held()).then_some(guard))
+            Ok(guard.is_held().then_some(guard))
         })
     }
 
@@ -169,8 +175,7 @@ impl DelayedLock {
         // If this succeeds, the server has confirmed that the lock is held.
         let held = || Transaction::new().check(node.as_str(), Version::Any);
         let write = |change| call.auxiliary().write(&session, change, Repeat::Idempotent);
-        // From the first send on, the marker may be this guard's.
-        guard.is_marked = true;
+        guard.marked = Marked::Maybe;
         loop {
             let acl = self.queue.target.acl.iter().cloned();
             let create = op::Create::new(&*marker).data(text).acl(acl);
@@ -187,6 +192,11 @@ impl DelayedLock {
             };
             if found == text.as_bytes() {
                 return Ok(true);
+            }
+            // If somebody has deleted the node, the marker may be that of a later holder, which was
+            // not gone at `since`.
+            if !call.exists(&session, &node)?.exists() {
+                return Ok(false);
             }
             let since = self.gone_since(stat.mzxid, since);
             // An unreadable marker still says that there is to be a delay.
@@ -228,15 +238,22 @@ pub struct DelayedGuard {
     marker: Arc<str>,
     /// The marker's data, which no other guard writes.
     text: Box<str>,
-    /// Whether the marker is this guard's, or may be.
-    is_marked: bool,
+    marked: Marked,
+}
+
+/// Whether the marker is that of a guard.
+enum Marked {
+    No,
+    /// A request that writes it may have been sent.
+    Maybe,
+    Yes,
 }
 
 impl DelayedGuard {
     fn new(hold: Hold, lock: &DelayedLock) -> Self {
         let marker = lock.queue.target.below(MARKER).into();
         let text = format!("{:x} {}", hold.fence(), lock.delay.as_millis()).into();
-        Self { hold, marker, text, is_marked: false }
+        Self { hold, marker, text, marked: Marked::No }
     }
 
     /// Releases the lock, with no delay for the next holder, and waits for the server to confirm
@@ -257,7 +274,7 @@ impl DelayedGuard {
     }
 
     fn open(&mut self, session: &Session, node: &str, call: &Call<'_>) -> Result<()> {
-        let open = opening(&self.marker, node, Version::Any);
+        let open = opening(&self.marker, node);
         let left = match call.auxiliary().write(session, open, Repeat::Idempotent) {
             Ok(_) => Ok(()),
             // An attempt whose reply was lost has deleted both, and the marker may be that of the
@@ -271,7 +288,7 @@ impl DelayedGuard {
             Err(error) if error.is_no_node() => Err(call.error(RecipeError::NotHeld)),
             Err(error) => return Err(error),
         };
-        self.is_marked = false;
+        self.marked = Marked::No;
         self.hold.disarm();
         left
     }
@@ -287,37 +304,48 @@ impl Deref for DelayedGuard {
 
 impl Drop for DelayedGuard {
     fn drop(&mut self) {
-        if self.is_marked {
-            self.hold.disarm();
-            let (background, node) = (Background::of(self.hold.session()), self.hold.path().into());
-            open_in_background(&background, node, self.marker.clone(), self.text.clone());
+        let text = match self.marked {
+            Marked::No => return,
+            Marked::Maybe => Some(self.text.clone()),
+            Marked::Yes => None,
+        };
+        self.hold.disarm();
+        let (background, node) = (Background::of(self.hold.session()), self.hold.path().into());
+        match text {
+            Some(text) => open_if_own(&background, node, self.marker.clone(), text),
+            None => open_in_background(&background, node, self.marker.clone()),
         }
     }
 }
 
-/// Deletes the marker and the holder's node: both, or neither if the lock was lost.
-fn opening(marker: &str, node: &str, version: Version) -> Transaction<'static> {
-    Transaction::new().delete(marker.to_owned(), version).delete(node.to_owned(), Version::Any)
+/// Deletes the marker and the holder's node: both, or neither if the lock was lost. No other client
+/// writes the marker while that node exists.
+fn opening(marker: &str, node: &str) -> Transaction<'static> {
+    Transaction::new().delete(marker.to_owned(), Version::Any).delete(node.to_owned(), Version::Any)
 }
 
-/// The same in the background, if the marker is this holder's. The request that created it may have
-/// been abandoned and still be in a queue. The `sync` is answered after it, and then the marker
-/// tells.
-fn open_in_background(background: &Background, node: String, marker: Arc<str>, text: Box<str>) {
-    let read = op::GetData::new(marker.to_string());
-    background.read(read, move |background, found| {
-        let own = found.ok().filter(|(found, _)| found == text.as_bytes());
-        let Some((_, stat)) = own else { return background.delete(node) };
-        // It may be sent twice: once the holder's node is gone, the transaction does nothing.
-        background.commit(opening(&marker, &node, stat.version.into()), |background, opened| {
-            match opened {
-                Ok(_) => {}
-                Err(ref error) if error.code() == Some(Code::NoAuth) => background
-                    .continue_after(opened, |again| open_in_background(again, node, marker, text)),
-                // One of the two is gone already. Delete at least the node.
-                Err(_) => background.delete(node),
-            }
-        });
+/// The same in the background.
+fn open_in_background(background: &Background, node: String, marker: Arc<str>) {
+    // It may be sent twice: once the holder's node is gone, the transaction does nothing.
+    background.commit(opening(&marker, &node), |background, opened| match opened {
+        Ok(_) => {}
+        Err(ref error) if error.code() == Some(Code::NoAuth) => {
+            background.continue_after(opened, |again| open_in_background(again, node, marker));
+        }
+        // One of the two is gone already. Delete at least the node.
+        Err(_) => background.delete(node),
+    });
+}
+
+/// The same if the marker has this `text`. The request that writes it may have been abandoned and
+/// still be in a queue. The `sync` is answered after it, and then the marker tells.
+///
+/// A marker that this client may not read stays: it may be that of a failed holder. To wait for the
+/// permission instead could block the lock for good.
+fn open_if_own(background: &Background, node: String, marker: Arc<str>, text: Box<str>) {
+    background.read(op::GetData::new(marker.to_string()), move |background, found| match found {
+        Ok((found, _)) if found == text.as_bytes() => open_in_background(background, node, marker),
+        _ => background.delete(node),
     });
 }
 

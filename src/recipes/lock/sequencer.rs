@@ -52,6 +52,8 @@ use crate::recipes::common::target::Target;
 /// # What it does not promise
 /// * That the lock is still held after `check` has returned true: it may be lost while the reply is
 ///   on its way.
+/// * That `check` is up to date if its server is a
+///   [former leader](crate::recipes#what-no-recipe-can-promise). `transaction` is.
 /// * To be a secret. Any client that can list the lock's nodes can create one. A sequencer
 ///   distinguishes current holders from former ones, not honest clients from dishonest ones.
 ///   Without permission to read the holder's node, `check` may compare only its unique name, and
@@ -107,8 +109,7 @@ impl Sequencer {
             // A server that lags behind could still show the node of a former holder.
             let found = call.up_to_date(&target.client, exists)?;
             // The name of a holder's node is unique, so that of a hidden one is proof enough.
-            let is_held =
-                found.exists() && found.stat().is_none_or(|stat| stat.czxid == self.czxid);
+            let is_held = found.may_be(self.czxid);
             if !is_held {
                 self.deletion.report();
             }
