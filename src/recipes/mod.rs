@@ -92,7 +92,8 @@
 //!   `is_held`, call `wait_lost(Duration::ZERO)` once after you get the guard.
 //! * A guard's [fence](lock::Hold::fence) is larger than that of every earlier holder.
 //!   [`sequencer`](lock::Hold::sequencer) turns it into text that another process can check.
-//! * A failed attempt leaves no node and no watch behind.
+//! * A failed attempt leaves no node and no watch behind. (A server before 3.5 cannot remove a
+//!   watch, and keeps it until it fires.)
 //! * Missing parents are created, as persistent nodes or, if you prefer, as
 //!   [containers](crate::Client::with_container_parents). Children whose names a recipe does not
 //!   recognise are ignored.
@@ -119,9 +120,14 @@
 //! than the largest it has seen. For writes to ZooKeeper itself, use the guard's
 //! [transaction](lock::Hold::transaction).
 //!
-//! In two more cases, the servers may give the lock to another client before this process notices
-//! the loss: if somebody deletes the holder's node, or if the machine was suspended, which also
-//! stops the clock that the client uses. The fence and the transaction protect you even then.
+//! In three more cases, the servers may give the lock to another client before this process notices
+//! the loss. The fence and the transaction protect you even then.
+//!
+//! * Somebody deletes the holder's node.
+//! * The machine was suspended, which also stops the clock that the client uses.
+//! * The client's server is a former leader that is cut off. It goes on answering for `syncLimit`
+//!   ticks. The other servers usually wait as long, but elect a new leader sooner if they are
+//!   restarted.
 //!
 //! # After a restore of the servers' data
 //!

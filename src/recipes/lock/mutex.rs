@@ -103,7 +103,8 @@ impl Lock {
     ///   node has run out of sequence numbers, after 2^31 acquisitions, and the client cannot
     ///   re-create it. (Usually you do not notice: after all contenders with valid numbers have had
     ///   their turn, the client re-creates the node, as a persistent one with the same data and
-    ///   ACL. The others queue again, this one time in no particular order.)
+    ///   ACL. The others queue again, this one time in no particular order. If you change the ACL
+    ///   at that moment, the new node may have the old one: a transaction cannot check an ACL.)
     /// * [`Code::NoAuth`](crate::Code::NoAuth) and other refusals, and
     ///   [`Error::Closed`](crate::Error::Closed).
     pub fn acquire(&self) -> Result<LockGuard> {
