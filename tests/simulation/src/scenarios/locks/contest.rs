@@ -35,15 +35,14 @@ pub struct Contest {
     pub world: World,
     /// The sequencers of all guards so far, as text.
     pub sequencers: Shared<Vec<String>>,
-    has_pauses: bool,
     /// Whether the directories have an ACL that the clients cannot read in full.
     hides_acl: bool,
 }
 
 impl Contest {
     pub fn new(sim: Sim) -> Self {
-        let (has_pauses, hides_acl) = (sim.chance(0.6), sim.chance(0.1));
-        Self { world: World::new(sim), sequencers: Shared::default(), has_pauses, hides_acl }
+        let hides_acl = sim.chance(0.1);
+        Self { world: World::new(sim), sequencers: Shared::default(), hides_acl }
     }
 
     pub fn style(self) -> NameStyle {
@@ -76,12 +75,10 @@ impl Contest {
                 self.contend(client, &handles, cancels);
             });
         });
-        let is_drawn = |fault: &Fault| self.has_pauses || *fault != Fault::Pause;
-        let faults: Vec<_> = Fault::USUAL.iter().copied().filter(is_drawn).collect();
         use Action::*;
         let mut actions = vec![Acl, Delete, DeleteTree, CreateRoot, Exhaust];
         actions.extend(world.chance(0.15).then_some(Restore));
-        world.chaos(world.choose(&[secs(10), secs(25), secs(60)]), &faults, "/app", &actions);
+        world.chaos(world.choose(&[secs(10), secs(25), secs(60)]), Fault::USUAL, "/app", &actions);
 
         if self.is_restored() {
             // Guards find out by themselves, but a revived node stays until its session ends.
@@ -99,7 +96,7 @@ impl Contest {
             tree.retain(|_, node| matches!(node.kind, NodeKind::Ephemeral(_)));
             if tree.is_empty() { Ok(()) } else { Err(format!("{:?}", tree.keys())) }
         });
-        // `Watch`: servers before 3.5 cannot remove a watch.
+        // `recipes`: servers before 3.5 cannot remove a watch.
         world.eventually("no watch is left behind", RECOVERY, || match zk.watches() {
             left if left.is_empty() || world.release == Release::V3_4 => Ok(()),
             left => Err(format!("{left:?}")),
@@ -202,19 +199,18 @@ impl<'a> Turn<'a> {
     /// Runs a call that acquires something, and checks when and how it ends.
     pub fn acquire<G>(&self, call: impl FnOnce(Wait) -> Result<Option<G>>) -> Option<G> {
         let (contest, world) = (self.contest, self.contest.world);
-        let start = world.now();
-        let result = call(self.wait);
-        let (end, cancels) = (world.now(), self.cancels.lock().clone());
-        if !contest.has_pauses {
-            let timeout = if let Wait::For(timeout) = self.wait { timeout } else { secs(30) };
-            // The process's clock may be 2 % slow.
-            let (wait, took) = (self.wait, end - start);
-            let is_in_time = took.mul_f64(0.97).saturating_sub(SLACK) <= timeout;
-            ensure!(world, "a wait ends at its deadline", is_in_time, "{wait:?} took {took:?}");
-            let missed =
-                cancels.iter().find(|it| it.0 > start + SLACK && it.1 < end - SLACK.min(end));
-            ensure!(world, "cancel ends a wait", missed.is_none(), "it missed {missed:?}");
-        }
+        let process = world.current_process().unwrap();
+        let clocks = || world.atomically(|| (world.now(), process.time_paused()));
+        let ((start, paused_before), result, (end, paused)) = (clocks(), call(self.wait), clocks());
+        let (wait, took, slack) = (self.wait, end - start, SLACK + (paused - paused_before));
+        // A client's call timeout is 2 s or 30 s, and its clock may be 2 % off.
+        let (least, most) = if let Wait::For(it) = wait { (it, it) } else { (secs(2), secs(30)) };
+        let is_in_time = took.mul_f64(0.97).saturating_sub(slack) <= most;
+        ensure!(world, "a wait ends at its deadline", is_in_time, "{wait:?} took {took:?}");
+        let cancels = self.cancels.lock().clone();
+        let missed =
+            cancels.iter().find(|it| it.0 > start + slack && it.1 < end.saturating_sub(slack));
+        ensure!(world, "cancel ends a wait", missed.is_none(), "it missed {missed:?}");
         let why = result.as_ref().err().and_then(Error::recipe);
         let is_exhausted = why == Some(&RecipeError::SequenceExhausted);
         world.sometimes("a wait is cancelled", why == Some(&RecipeError::Cancelled));
@@ -226,12 +222,7 @@ impl<'a> Turn<'a> {
                 Some(RecipeError::Cancelled) => cancels.iter().any(|it| it.1 >= start),
                 Some(RecipeError::SequenceExhausted) => world.has_begun(Action::Exhaust),
                 _ if error.code() == Some(Code::NoAuth) => world.has_begun(Action::Acl),
-                _ if is_timeout(&error) => {
-                    let timeout =
-                        if let Wait::For(timeout) = self.wait { timeout } else { secs(2) };
-                    (end - start).mul_f64(1.03) >= timeout
-                }
-                _ => false,
+                _ => is_timeout(&error) && took.mul_f64(1.03) >= least,
             };
             ensure!(world, "acquire fails only as documented", is_documented, "{error:?}");
             None

@@ -11,6 +11,7 @@ use zookeeper_sim::Sim;
 use super::contest::{Contest, Handles, Turn};
 use super::history;
 use super::holding::{Access, Record};
+use crate::operator::Action;
 use crate::world::{World, millis, secs};
 
 const PATH: &str = "/app/lock";
@@ -24,7 +25,7 @@ pub fn run(sim: Sim) {
         Delayed { record, lock: DelayedLock::new(lock, sim.duration(millis(100)..=secs(25))) }
     });
     if !contest.is_restored() {
-        check_history(contest.world);
+        check_history(contest.world, record);
     }
 }
 
@@ -62,7 +63,9 @@ fn read(marker: &[u8]) -> (i64, i64) {
 }
 
 /// A marker goes with its holder's release, or is replaced once the delay is over.
-fn check_history(world: World) {
+fn check_history(world: World, record: Record) {
+    let may_be_hidden =
+        world.acts.lock().iter().any(|it| it.action == Action::Acl && it.path == MARKER);
     // The time at which the session of each failed holder ended, by its fence.
     let mut failures = BTreeMap::new();
     history::replay(world, |change, entry, tree| {
@@ -75,7 +78,14 @@ fn check_history(world: World) {
                     failures.insert(fence, entry.time_ms);
                 } else {
                     let is_released = tree[path].owner == Some(entry.session);
-                    ensure!(world, "a release leaves no delay", !is_released, "{entry:?}");
+                    // `DelayedLock`: a failed `acquire` leaves a marker that it may not read.
+                    let is_excused = may_be_hidden && !record.has_granted(fence);
+                    ensure!(
+                        world,
+                        "a release leaves no delay",
+                        !is_released || is_excused,
+                        "{entry:?}"
+                    );
                 }
             }
             Change::SetData { path, .. } if path == MARKER => {

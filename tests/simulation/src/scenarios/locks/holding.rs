@@ -73,6 +73,10 @@ impl Record {
         self.fences.lock().push((access, fence));
     }
 
+    pub fn has_granted(self, fence: i64) -> bool {
+        self.fences.lock().iter().any(|it| it.1 == fence)
+    }
+
     /// Counts a writer that has become a reader.
     pub fn admit_downgraded(self, guard: LockGuard) -> Arc<LockGuard> {
         self.holders.admit(guard)
