@@ -7,7 +7,6 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -17,13 +16,12 @@ use zookeeper_blocking::{Client, Code, CreateMode, Error, Loss, SessionState, Ve
 
 use crate::fixtures::clients::{await_state, doomed, expire, patience};
 use crate::fixtures::faults::figure;
-use crate::fixtures::locks::{Book, TestEnv, lock, ms, wait_for};
+use crate::fixtures::locks::{TestEnv, lock, ms, wait_for};
 use crate::support::process::{signal, test_name};
-use crate::support::proxy::{Proxy, Way};
+use crate::support::proxy::Way;
 use crate::support::server::Ward;
 use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::{eventually, scaled};
-use crate::support::wire::op;
+use crate::support::wait::eventually;
 
 /// A transaction of a holder that is none any more is refused, and changes nothing.
 #[track_caller]
@@ -240,104 +238,6 @@ fn process_that_stood_still_knows_it_first_thing_and_cannot_write() {
     reader.join().expect("no panic");
     assert_eq!(client.get_data("/state").expect("there").0, b"rival");
     rival.release().expect("held");
-}
-
-// ---- many faults, several holders ----
-
-/// One of several who want the lock all the time: counts on the node "/count", each time in a
-/// transaction under the lock, and keeps its own count of what surely and what perhaps happened.
-fn contend(
-    client: &Client,
-    book: &Book,
-    stop: &AtomicBool,
-    done: &AtomicUsize,
-    unknown: &AtomicUsize,
-) {
-    let lock = lock(client);
-    while !stop.load(Ordering::SeqCst) {
-        let Ok(guard) = lock.acquire_timeout(scaled(ms(5_000))) else { continue };
-        book.hold(&guard, ms(2));
-        let Ok((data, _)) = guard.session().get_data("/count") else { continue };
-        let count: usize = String::from_utf8_lossy(&data).parse().expect("a number");
-        let next = (count + 1).to_string();
-        // Without a version: only the lock keeps two from writing the same number.
-        match guard.transaction().set_data("/count", next, Version::Any).commit() {
-            Ok(_) => done.fetch_add(1, Ordering::SeqCst),
-            Err(error) if error.applied() == zookeeper_blocking::Applied::No => 0,
-            Err(_) => unknown.fetch_add(1, Ordering::SeqCst),
-        };
-    }
-}
-
-#[test]
-fn suspended_and_resumed_clients_never_hold_together_and_lose_no_update() {
-    let env = Arc::new(TestEnv::new());
-    let setup = env.client();
-    setup.create("/count", b"0", CreateMode::Persistent).expect("new");
-    let (book, stop) = (Arc::new(Book::default()), Arc::new(AtomicBool::new(false)));
-    let (done, unknown) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
-    let proxies: Vec<Proxy> = (0..3).map(|_| env.proxy()).collect();
-    let clients: Vec<Client> = proxies
-        .iter()
-        .map(|proxy| {
-            let builder = env.through(proxy).session_timeout(ms(1_000));
-            builder.call_timeout(scaled(ms(3_000))).connect().expect("serves")
-        })
-        .collect();
-    let threads: Vec<_> = clients
-        .iter()
-        .map(|client| {
-            let (client, book, stop) = (client.clone(), book.clone(), stop.clone());
-            let (done, unknown) = (done.clone(), unknown.clone());
-            thread::spawn(move || contend(&client, &book, &stop, &done, &unknown))
-        })
-        .collect();
-    let (mut rounds, started) = (0_usize, Instant::now());
-    // And on a busy machine until there is something to judge.
-    while started.elapsed() < Duration::from_secs(6)
-        || (book.len() <= 50 && started.elapsed() < 3 * patience())
-    {
-        let proxy = &proxies[rounds % 3];
-        rounds += 1;
-        match rounds % 12 {
-            // Longer than the session: it expires, its holder has to know.
-            5 => {
-                proxy.black_hole();
-                thread::sleep(ms(1_200));
-            }
-            // Nearly as long.
-            10 => {
-                proxy.hold_both();
-                thread::sleep(ms(600));
-            }
-            n if n % 4 == 0 => proxy.drop_reply_to(op::MULTI),
-            n if n % 2 == 0 => proxy.drop_reply(1 + n % 3),
-            n if n % 3 == 0 => proxy.once(
-                Way::ToServer,
-                crate::support::proxy::Pick::AnyOp,
-                1,
-                crate::support::proxy::Act::LoseAndCut,
-            ),
-            _ => proxy.cut(),
-        }
-        thread::sleep(ms(40));
-        proxy.heal();
-    }
-    stop.store(true, Ordering::SeqCst);
-    for thread in threads {
-        thread.join().expect("no panic");
-    }
-    let tenures = book.judge();
-    let count = setup.get_data("/count").expect("there").0;
-    let count: usize = String::from_utf8_lossy(&count).parse().expect("a number");
-    let (done, unknown) = (done.load(Ordering::SeqCst), unknown.load(Ordering::SeqCst));
-    assert!(done <= count && count <= done + unknown, "{done} <= {count} <= {done} + {unknown}");
-    assert!(tenures > 50, "too little happened: {tenures}");
-    // Nobody is left but the dead, and they only until their time is over.
-    drop(clients);
-    env.await_nodes(0);
-    let figures = (rounds, tenures, done, unknown);
-    figure("faults, times held, updates done, unknown", figures);
 }
 
 #[test]

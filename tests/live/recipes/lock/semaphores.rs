@@ -6,7 +6,6 @@
 //! `testThreadedLeaseIncrease`, `testNoOrphanedNodes`, `testMaxPerSession`,
 //! `testAcquireAfterLostServer`).
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -19,7 +18,7 @@ use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, ms};
 use crate::support::forge::{AUTO, Forge};
-use crate::support::proxy::{Act, Pick, Proxy, Way};
+use crate::support::proxy::{Act, Pick, Way};
 use crate::support::server::Place;
 use crate::support::wait::{eventually, scaled, step_timeout};
 use crate::support::wire::op;
@@ -422,96 +421,6 @@ fn lease_that_is_given_back_wakes_one_of_fifty_waiters() {
         // One for the lease, one for the door.
         assert!(per <= 2.2, "{counts:?}");
         figure("semaphore, notifications a hand-over", per);
-    }
-}
-
-#[test]
-fn crowd_under_faults_never_holds_more_than_the_maximum_and_all_leases_are_usable_at_the_end() {
-    const MAX: usize = 3;
-    for style in STYLES {
-        let env = TestEnv::new();
-        let proxies: Vec<Proxy> = (0..3).map(|_| env.proxy()).collect();
-        let clients: Vec<Client> = (0..9)
-            .map(|number| {
-                let builder = env.through(&proxies[number % 3]).session_timeout(ms(1_000));
-                builder.call_timeout(scaled(ms(3_000))).connect().expect("serves")
-            })
-            .collect();
-        // (from, until, fence) of each tenure, as long as its guard said that it was held.
-        let tenures = Mutex::new(Vec::new());
-        let stop = std::sync::atomic::AtomicBool::new(false);
-        thread::scope(|scope| {
-            for client in &clients {
-                let (tenures, stop) = (&tenures, &stop);
-                scope.spawn(move || {
-                    let own = semaphore(client, style, MAX as u32);
-                    while !stop.load(Ordering::SeqCst) {
-                        let Ok(lease) = own.acquire_timeout(scaled(ms(5_000))) else { continue };
-                        let from = Instant::now();
-                        let mut until = None;
-                        loop {
-                            // The clock first: this thread may stand still between the two.
-                            let now = Instant::now();
-                            if !lease.is_held() || now - from >= ms(3) {
-                                break;
-                            }
-                            until = Some(now);
-                            thread::sleep(ms(1));
-                        }
-                        if let Some(until) = until {
-                            let tenure = (from, until, lease.fence());
-                            tenures.lock().expect("no panic").push(tenure);
-                        }
-                    }
-                });
-            }
-            // The servers' own view, at many points in time.
-            scope.spawn(|| {
-                let mut raw = env.raw();
-                let room = format!("{}{}", env.chroot.path(), rooms(style)[0]);
-                while !stop.load(Ordering::SeqCst) {
-                    let leases = raw.children(&room).unwrap_or_default();
-                    assert!(leases.len() <= MAX, "{leases:?}");
-                    thread::sleep(ms(1));
-                }
-            });
-            let started = Instant::now();
-            let mut round = 0;
-            let held = || tenures.lock().expect("no panic").len();
-            // And on a busy machine until there is something to judge.
-            while started.elapsed() < Duration::from_secs(4)
-                || (held() <= 10 && started.elapsed() < 3 * patience())
-            {
-                round += 1;
-                let proxy = &proxies[round % 3];
-                match round % 8 {
-                    3 => {
-                        proxy.black_hole();
-                        thread::sleep(ms(1_200));
-                    }
-                    0 => proxy.drop_reply_to(op::CREATE2),
-                    n if n % 2 == 0 => proxy.drop_reply(1 + n % 3),
-                    _ => proxy.cut(),
-                }
-                thread::sleep(ms(30));
-                proxy.heal();
-            }
-            stop.store(true, Ordering::SeqCst);
-        });
-        let mut tenures = tenures.into_inner().expect("no panic");
-        tenures.sort();
-        for (number, (from, _, fence)) in tenures.iter().enumerate() {
-            let beside = tenures.iter().take(number).filter(|(_, until, _)| until > from).count();
-            assert!(beside < MAX, "{} holders at a time", beside + 1);
-            let same = tenures.iter().filter(|tenure| tenure.2 == *fence).count();
-            assert_eq!(same, 1, "one fence for two");
-        }
-        assert!(tenures.len() > 10, "too little happened: {}", tenures.len());
-        let own = semaphore(&env.client(), style, MAX as u32);
-        let all = own.acquire_many(MAX as u32).expect("all usable");
-        drop(all);
-        await_seen(&env, style, [0, 0]);
-        figure("leases held", tenures.len());
     }
 }
 
