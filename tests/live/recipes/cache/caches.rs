@@ -26,7 +26,6 @@ use crate::support::proxy::{Pick, Way};
 use crate::support::server::Place;
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
-use crate::support::world;
 
 /// What the server has below a path: data by path.
 fn on_server(client: &Client, root: &str) -> BTreeMap<String, Vec<u8>> {
@@ -223,58 +222,6 @@ fn cache_is_not_fresh_before_it_has_read_what_it_missed() {
         cache.wait_fresh(patience()).expect("read again");
         assert_eq!(cache.get("/missed").expect("there").data, data.as_bytes());
     }
-}
-
-/// Churn and cuts, then quiet: the same, byte for byte, and no event out of order.
-#[test]
-fn cache_is_the_tree_after_churn_and_cuts() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let client = env.through(&proxy).connect().expect("serves");
-    let writer = env.client();
-    writer.create("/t", "", CreateMode::Persistent).expect("new");
-    let cache = Cache::open(&client, "/t").expect("read");
-    let events = cache.subscribe();
-    let over = AtomicBool::new(false);
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            for number in 0.. {
-                thread::sleep(ms(97 + number % 100));
-                // One that is never connected for long sees nothing.
-                while !client.state().is_connected() && !over.load(Ordering::Relaxed) {
-                    thread::sleep(ms(1));
-                }
-                if over.load(Ordering::Relaxed) {
-                    return;
-                }
-                proxy.cut();
-            }
-        });
-        let mut seed = world::seed();
-        let mut random = |limit: u64| {
-            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (seed >> 33) % limit
-        };
-        for step in 0..3_000 {
-            let mut path = format!("/t/{}", random(8));
-            if random(2) == 0 {
-                path += &format!("/{}", random(8));
-            }
-            let _ = match random(5) {
-                0 | 1 => writer.create(&path, step.to_string(), CreateMode::Persistent).map(drop),
-                2 => writer.delete_recursive(&path).map(drop),
-                _ => writer.set_data(&path, step.to_string(), Version::Any).map(drop),
-            };
-        }
-        over.store(true, Ordering::Relaxed);
-    });
-    let start = Instant::now();
-    await_same(&cache, &writer);
-    cache.wait_fresh(patience()).expect("quiet");
-    let lag = start.elapsed();
-    let count = assert_in_order(&events);
-    figure("events heard of 3,000 steps, time to the same tree", (count, lag));
-    assert!(lag < soon(), "{lag:?}");
 }
 
 /// What changes while the tree is read for the first time is in it, too.

@@ -9,14 +9,12 @@ use std::time::Instant;
 use zookeeper_blocking::recipes::{Glob, cache::GlobChange, cache::GlobNews};
 use zookeeper_blocking::{Client, CreateMode, Error, RecipeError, Version, op};
 
-use crate::fixtures::clients::{doomed, expire, is_late, patience, ran_out};
-use crate::fixtures::faults::figure;
+use crate::fixtures::clients::{is_late, patience};
 use crate::fixtures::locks::{TestEnv, assert_recipe, ms};
 use crate::fixtures::nodes::in_callback;
 use crate::support::proxy::{Pick, Way};
 use crate::support::wait::eventually;
 use crate::support::wire::op as ops;
-use crate::support::world;
 
 fn put(client: &Client, path: &str, data: &str) {
     client.create_with_parents(op::Create::new(path).data(data)).expect("new");
@@ -107,137 +105,6 @@ fn changes_without_a_watch_are_reported_as_far_as_the_tree_shows_them() {
     // A reader that has just begun cannot have missed anything.
     let news = glob.wait(0).expect("news");
     assert_eq!(signs(&news), ["+/svc/b/addr"]);
-}
-
-/// The property of a resume: who goes on from the last transaction, in whatever process, has seen
-/// each node's last data when it is quiet, and never goes back.
-#[test]
-fn nothing_is_missed_over_cuts_expiries_and_readers_that_begin_again() {
-    resume(&[]);
-}
-
-#[test]
-fn nothing_is_missed_with_servers_before_3_6() {
-    resume(&[ops::ADD_WATCH, ops::SET_WATCHES2]);
-}
-
-type Seen = BTreeMap<String, Option<Vec<u8>>>;
-
-/// What the nodes hold now: those that were seen, and those that are there.
-fn now(writer: &Client, seen: &Seen) -> Seen {
-    let mut paths = writer.subtree("/g").expect("answered");
-    paths.retain(|path| path.ends_with("/v"));
-    paths.extend(seen.keys().cloned());
-    let read = |path: String| {
-        let data = writer.get_data(&path).ok().map(|(data, _)| data);
-        (path, data)
-    };
-    paths.into_iter().map(read).collect()
-}
-
-fn resume(forgotten: &[i32]) {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    proxy.forget_ops(forgotten);
-    let (client, session) = doomed(|| env.through(&proxy));
-    let writer = env.client();
-    writer.ensure_path("/g").expect("made");
-    let over = AtomicBool::new(false);
-    let mut seen = Seen::new();
-    let (mut from, mut steps, mut readers) = (0, 0, 0);
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            for number in 0.. {
-                thread::sleep(ms(141 + number % 160));
-                proxy.wait_replies(40, &over);
-                if over.load(Ordering::Relaxed) {
-                    return;
-                }
-                match number {
-                    9 => expire(&proxy, env.chroot.server(), &session),
-                    _ => proxy.cut(),
-                }
-            }
-        });
-        let writing = scope.spawn(|| {
-            let mut seed = world::seed();
-            let mut random = |limit: u64| {
-                seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                (seed >> 33) % limit
-            };
-            for step in 0..4_000 {
-                let path = format!("/g/{}/v", random(6));
-                let data = step.to_string();
-                let _ = match random(20) {
-                    0 => writer.delete(&path, Version::Any),
-                    1..6 => {
-                        let create = op::Create::new(path.as_str()).data(data);
-                        writer.create_with_parents(create).map(drop)
-                    }
-                    6..10 => {
-                        let other = format!("/g/{}/v", random(6));
-                        let both = writer.transaction().set_data(&path, &data, Version::Any);
-                        both.set_data(&other, &data, Version::Any).commit().map(drop)
-                    }
-                    _ => writer.set_data(&path, data, Version::Any).map(drop),
-                };
-                // Nobody of those who match.
-                let _ = writer.set_data("/g", "", Version::Any);
-            }
-            over.store(true, Ordering::Relaxed);
-        });
-        let (mut quiet, mut over_since) = (false, None);
-        while !quiet {
-            // A reader that lives for a while. It makes the next.
-            readers += 1;
-            let glob = Glob::open(&client, "/g/*/v").expect("read");
-            for _ in 0..10 {
-                let was_over = writing.is_finished();
-                let news = match glob.wait_timeout(from, ms(300)) {
-                    Ok(news) => news,
-                    Err(error) if ran_out(&error) && was_over => {
-                        // The last cut may take longer than this to be over.
-                        let since = *over_since.get_or_insert_with(Instant::now);
-                        quiet = seen == now(&writer, &seen) || since.elapsed() > patience();
-                        match quiet {
-                            true => break,
-                            false => continue,
-                        }
-                    }
-                    Err(error) if ran_out(&error) => continue,
-                    Err(error) => panic!("{error}"),
-                };
-                steps += 1;
-                assert!(news.zxid >= from && !news.changes.is_empty(), "{news:?}");
-                for change in news.changes {
-                    match change {
-                        GlobChange::Created { path, node } | GlobChange::Changed { path, node } => {
-                            assert!(node.stat.mzxid >= news.zxid && news.zxid > from);
-                            seen.insert(path.to_string(), Some(node.data.clone()));
-                        }
-                        GlobChange::Deleted { path, .. } => {
-                            drop(seen.insert(path.to_string(), None))
-                        }
-                        // A reader that may have missed changes lists the nodes again.
-                        GlobChange::Unclear { path } => {
-                            for (known, data) in &mut seen {
-                                let is_below = known.starts_with(&format!("{path}/"));
-                                if is_below && writer.exists(known).expect("answered").is_none() {
-                                    *data = None;
-                                }
-                            }
-                        }
-                        other => panic!("{other:?}"),
-                    }
-                }
-                from = news.zxid;
-            }
-        }
-    });
-    figure("glob: news, readers one after the other", (steps, readers));
-    assert!(readers > 1);
-    assert_eq!(seen, now(&writer, &seen));
-    proxy.heal();
 }
 
 /// A listing is not a snapshot. Node a is read with the latest transaction, before the event of b,

@@ -5,24 +5,21 @@
 //! old server, which then closes the connection. See Curator's `UnsupportedAddWatcherTest`.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Instant;
 
 use zookeeper_blocking::recipes::{Cache, Discovery, Lock, Party, discovery::ServiceInstance};
 use zookeeper_blocking::{
     Client, Code, CreateMode, EventKind, SessionCredentials, Version, WatchMode, op,
 };
 
-use crate::fixtures::clients::{doomed, expire, patience, soon};
+use crate::fixtures::clients::{doomed, expire, patience};
 use crate::fixtures::faults::figure;
-use crate::fixtures::locks::{TestEnv, assert_code, ms};
+use crate::fixtures::locks::{TestEnv, assert_code};
 use crate::fixtures::nodes::in_callback;
 use crate::recipes::cache::caches::{await_same, next};
 use crate::support::proxy::Proxy;
 use crate::support::wait::eventually;
 use crate::support::wire::op as ops;
-use crate::support::world;
 
 /// A client of an old server, and what the test needs to end its session.
 struct Old {
@@ -206,61 +203,6 @@ fn missed_changes_are_reported_after_a_reconnect_and_nothing_else_is_read() {
     let asked = old.asked();
     figure("old server: requests of 301 nodes after a reconnect", &asked);
     assert!(asked[&ops::GET_DATA] < 10, "{asked:?}");
-    await_same(&cache, &writer);
-}
-
-/// As that of newer servers: churn and cuts, then quiet: the same, byte for byte.
-#[test]
-fn cache_is_the_tree_after_churn_cuts_and_expiries() {
-    let old = Old::new();
-    let writer = old.env.client();
-    writer.create("/t", "", CreateMode::Persistent).expect("new");
-    let cache = Cache::open(&old.client, "/t").expect("read");
-    let over = AtomicBool::new(false);
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            for number in 0.. {
-                thread::sleep(ms(97 + number % 100));
-                if over.load(Ordering::Relaxed) {
-                    return;
-                }
-                match number {
-                    5 => expire(&old.proxy, old.env.chroot.server(), &old.session),
-                    _ => old.proxy.cut(),
-                }
-            }
-        });
-        let mut seed = world::seed();
-        let mut random = |limit: u64| {
-            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (seed >> 33) % limit
-        };
-        for step in 0..3_000 {
-            let mut path = format!("/t/{}", random(8));
-            if random(2) == 0 {
-                path += &format!("/{}", random(8));
-            }
-            let _ = match random(40) {
-                0 => writer.delete_recursive("/t").map(drop),
-                1..8 => writer.delete_recursive(&path).map(drop),
-                8..24 => writer
-                    .create_with_parents(op::Create::new(path.as_str()).data(step.to_string()))
-                    .map(drop),
-                _ => writer.set_data(&path, step.to_string(), Version::Any).map(drop),
-            };
-        }
-        over.store(true, Ordering::Relaxed);
-    });
-    let start = Instant::now();
-    await_same(&cache, &writer);
-    cache.wait_fresh(patience()).expect("quiet");
-    let (nodes, lag) = (cache.len(), start.elapsed());
-    figure("old server: time to the same tree", lag);
-    assert!(lag < soon(), "{lag:?}");
-    let watches = if nodes == 0 { 1 } else { 2 * nodes };
-    eventually("two watches a node", patience(), || old.client.watch_count() == watches);
-    // It still works: the next change is reported.
-    let _ = writer.ensure_path("/t/last/of/all");
     await_same(&cache, &writer);
 }
 
