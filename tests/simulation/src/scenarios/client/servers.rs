@@ -1,0 +1,58 @@
+//! Lasting troubles of the servers, which the chaos causes too seldom for a single call to meet.
+
+use std::thread;
+use std::time::Duration;
+
+use zookeeper_blocking::Code;
+use zookeeper_blocking::testing::{Fault, Lag, Operation, Proxy, Role, Trigger};
+
+use crate::world::{World, millis, secs};
+
+/// Until the time `end`, keeps the followers behind, a member cut off, or the `proxy` overloaded.
+pub fn trouble(world: World, proxy: Option<&Proxy>, end: Duration) {
+    let members = world.zk.members();
+    let lags = world.chance(0.5);
+    // Such a member becomes read-only, and opens sessions without catching up.
+    let zone = (world.read_only && members.len() > 1).then(|| world.choose(members));
+    let expires = zone.is_some() || world.chance(0.1);
+    while world.now() < end {
+        let dice = world.random(0..=1 << 20) as usize;
+        world.atomically(|| {
+            for member in members {
+                let (info, id) = (member.info().unwrap(), member.id());
+                let is_in_zone = zone.as_ref().is_some_and(|zone| zone.id() == id);
+                if is_in_zone && !info.isolated && world.fault("Zone", id) {
+                    member.isolate().unwrap();
+                }
+                if lags && info.role == Role::Follower && !info.lagging && world.fault("Slow", id) {
+                    member.lag(Lag::UntilNeeded).unwrap();
+                }
+            }
+            let sessions = world.zk.sessions();
+            let session = sessions.get(dice % 8).filter(|_| expires).map(|session| session.id);
+            if let Some(id) = session.filter(|id| world.fault("Expire", format_args!("{id:#x}"))) {
+                // It fails without a quorum.
+                let _ = world.zk.expire(id);
+            }
+        });
+        if let Some(proxy) = proxy {
+            use Operation::*;
+            let all = [
+                Create,
+                Delete,
+                SetData,
+                Transaction,
+                Exists,
+                GetData,
+                GetChildren,
+                Sync,
+                AddWatch,
+            ];
+            let operation = world.choose(&all);
+            if world.fault("Throttle", format_args!("{operation:?}")) {
+                proxy.once(Trigger::new(operation, "*"), Fault::Refuse(Code::ThrottledOp));
+            }
+        }
+        thread::sleep(world.duration(millis(500)..=secs(4)));
+    }
+}
