@@ -79,6 +79,10 @@
 //! requests depend on earlier ones, submit them through [`Client::pipeline`]: if one of them is
 //! lost with the connection, the server applies none of the requests after it.
 //!
+//! A server may lag, so a read may miss what another client has just written, unless a
+//! [`sync`](Client::sync) precedes it. But a client never reads an older state than it has read or
+//! written before, also on another server or in a later session, unless the servers lose data.
+//!
 //! # Watching
 //!
 //! [`Client::watch_data`], [`Client::watch_children`] and [`Client::watch_exists`] read a node and

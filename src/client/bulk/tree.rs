@@ -105,6 +105,9 @@ impl Client {
     /// deleted. The call timeout applies to each request, so a large subtree may take longer than
     /// that. Many deletions share a request.
     ///
+    /// Before this reports that there is nothing to delete, it looks again behind a `sync`. On a
+    /// [read-only](SessionState::ReadOnly) server it cannot, so `Ok(0)` may be stale there.
+    ///
     /// # Errors
     /// [`Code::NoAuth`], or [`Code::NotEmpty`] if other clients add nodes faster than they can be
     /// deleted. Nodes that were already deleted stay deleted, and [`Error::applied`] then returns
@@ -191,7 +194,8 @@ impl Client {
     /// the node is left as it is. Returns the node's latest [`Stat`].
     ///
     /// A server may lag behind the others. So before this leaves the node as it is, or reports it
-    /// as missing, it reads the node again behind a `sync`.
+    /// as missing, it reads the node again behind a `sync`. On a
+    /// [read-only](SessionState::ReadOnly) server it cannot, so the result may be stale there.
     ///
     /// Only the version is compared. If another client deletes the node in the meantime, and
     /// creates it again, the new node may have the same version. Then its data is overwritten.
