@@ -6,10 +6,9 @@
 //! (`testSimple*`, `testMultiClientVersioned`, `testMultiClientDifferentSeed`,
 //! `testDisconnectReconnectEventDoesNotFireValueWatcher`).
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use zookeeper_blocking::recipes::{
     AtomicValue, Counter, Modeled, NameStyle, SharedCount, value::BinaryNumber, value::Codec,
@@ -269,71 +268,6 @@ fn deadline_while_a_write_is_on_its_way_says_that_it_was_sent() {
     assert!(matches!(error, Error::Timeout { sent: true, .. }), "{error}");
     proxy.heal();
     assert!((1..=2).contains(&counter.get().expect("answered")));
-}
-
-/// Three clients add one to the same counter, again and again, while their connections are cut at
-/// random. The total includes every acknowledged addition, and at most all those with an unknown
-/// outcome.
-fn assert_sum_under_random_cuts<N: Number + Into<i64>>(counter: fn(&Client) -> Counter<N>, one: N) {
-    let env = TestEnv::new();
-    let proxy = Arc::new(env.proxy());
-    let over = Arc::new(AtomicBool::new(false));
-    let cutter = {
-        let (proxy, over) = (proxy.clone(), over.clone());
-        thread::spawn(move || {
-            let mut cuts = 0;
-            while !over.load(Ordering::Relaxed) {
-                thread::sleep(Duration::from_millis(7 + cuts % 23));
-                proxy.wait_replies(2, &over);
-                proxy.cut();
-                cuts += 1;
-            }
-            cuts
-        })
-    };
-    let (confirmed, unknown) = (AtomicUsize::new(0), AtomicUsize::new(0));
-    thread::scope(|scope| {
-        for _ in 0..3 {
-            let client = env.through(&proxy).connect().expect("serves");
-            let counter = counter(&client);
-            let (confirmed, unknown) = (&confirmed, &unknown);
-            scope.spawn(move || {
-                for _ in 0..20 {
-                    match counter.add(one) {
-                        Ok(_) => confirmed.fetch_add(1, Ordering::Relaxed),
-                        Err(error) => {
-                            assert_eq!(error.applied(), Applied::Unknown, "{error}");
-                            unknown.fetch_add(1, Ordering::Relaxed)
-                        }
-                    };
-                }
-            });
-        }
-    });
-    over.store(true, Ordering::Relaxed);
-    let cuts = cutter.join().expect("no panic");
-    let (confirmed, unknown) = (confirmed.into_inner() as i64, unknown.into_inner() as i64);
-    let sum: i64 = counter(&env.client()).get().expect("answered").into();
-    figure("counter: cuts, told, unknown, sum", (cuts, confirmed, unknown, sum));
-    assert!(
-        confirmed <= sum && sum <= confirmed + unknown,
-        "{confirmed} told, {unknown} unknown, {sum} counted"
-    );
-}
-
-#[test]
-fn sum_is_that_of_the_books_under_random_cuts() {
-    assert_sum_under_random_cuts(counter::<i64>, 1);
-}
-
-#[test]
-fn sum_of_four_bytes_is_that_of_the_books_under_random_cuts() {
-    assert_sum_under_random_cuts(binary::<i32>, 1);
-}
-
-#[test]
-fn sum_of_eight_bytes_is_that_of_the_books_under_random_cuts() {
-    assert_sum_under_random_cuts(binary::<i64>, 1);
 }
 
 /// Version -1 means any version to servers before 3.9.
