@@ -3,7 +3,6 @@
 use std::fmt::Debug;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicI64, Ordering::SeqCst};
-use std::time::Instant;
 
 use zookeeper_blocking::testing::Proxy;
 use zookeeper_blocking::{
@@ -32,7 +31,6 @@ pub struct Caller {
     pub closes: bool,
     book: Shared<Book>,
     read_only: bool,
-    has_pauses: bool,
     /// Some clients keep their first bound handle.
     kept: Option<OnceLock<Session>>,
     /// The largest zxid of the replies so far.
@@ -71,7 +69,7 @@ impl Call {
 }
 
 impl Caller {
-    pub fn new(world: World, book: Shared<Book>, proxy: Option<&Proxy>, has_pauses: bool) -> Self {
+    pub fn new(world: World, book: Shared<Book>, proxy: Option<&Proxy>) -> Self {
         let (closes, read_only) = (world.chance(0.15), world.read_only && world.chance(0.8));
         let policy = if closes { ExpiryPolicy::Close } else { ExpiryPolicy::Renew };
         // With the small one, a few operations of `write_many` fill a request.
@@ -87,7 +85,7 @@ impl Caller {
             zk.set_hosts(&proxy.connect_string()).unwrap();
         }
         let kept = world.chance(0.15).then(OnceLock::new);
-        Self { world, zk, closes, book, read_only, has_pauses, kept, seen: AtomicI64::new(0) }
+        Self { world, zk, closes, book, read_only, kept, seen: AtomicI64::new(0) }
     }
 
     pub fn has_ended(&self) -> bool {
@@ -126,14 +124,17 @@ impl Caller {
         let zk = session.as_deref().unwrap_or(&self.zk).with_timeout(timeout).with_retry(policy);
         let name = format!("{name} at {:?}", world.now());
 
-        let (seen, committed, start) = (self.seen.load(SeqCst), self.committed(), Instant::now());
+        let process = world.current_process().unwrap();
+        let clock = || world.atomically(|| world.now().saturating_sub(process.time_paused()));
+        let (seen, committed, start) = (self.seen.load(SeqCst), self.committed(), clock());
         let result = act(&zk);
-        let took = start.elapsed();
+        let took = clock().saturating_sub(start);
         self.seen.fetch_max(zk.last_zxid(), SeqCst);
         println!("{name}, within {timeout:?}, {retries} tries: {result:?}");
 
-        // Half a second is for the scheduler. A recipe may wait a second for the reply to a write.
-        let is_timely = self.has_pauses || took <= timeout * timeouts + millis(1_500);
+        // A clock may be 2 % slow. A second is for the scheduler, and a recipe may wait a second
+        // longer for the reply to a write.
+        let is_timely = took <= (timeout * timeouts + secs(2)).mul_f64(1.03);
         ensure!(world, "a call ends by its deadline", is_timely, "{name}: {took:?} of {timeout:?}");
 
         // `SessionState::ReadOnly`: reads may be stale. `op::Sync`: a leader that was replaced may

@@ -47,16 +47,15 @@ fn run(
     ["/app", "/own"].into_iter().for_each(|path| setup.ensure_path(path).unwrap());
     drop(setup);
 
-    // A killed client promises nothing, and a paused one cannot keep a deadline.
-    let has_pauses = world.chance(0.4);
+    // A killed client promises nothing.
     let mut faults = [Fault::USUAL, &[Fault::Expire, Fault::LoseReplies]].concat();
-    faults.retain(|fault| *fault != Fault::Kill && (has_pauses || *fault != Fault::Pause));
+    faults.retain(|fault| *fault != Fault::Kill);
 
     let proxy = world.chance(0.25).then(|| &*Box::leak(Box::new(world.zk.proxy().unwrap())));
 
     let (book, callers) = (Shared::<Book>::default(), Shared::<Vec<&Caller>>::default());
     let processes = world.processes(world.random(2..=3), move |_| {
-        let caller = work(world, || Caller::new(world, book, proxy, has_pauses), &step);
+        let caller = work(world, || Caller::new(world, book, proxy), &step);
         callers.lock().push(caller);
     });
     let end = world.now() + secs(39);
@@ -112,10 +111,10 @@ fn work(
 /// Checks all that the results of the calls have claimed.
 fn judge(world: World, book: Shared<Book>) {
     let Book { goals, claims, .. } = std::mem::take(&mut *book.lock());
+    let log = Log::new(&world.zk.history());
+    claims.into_iter().for_each(|claim| claim(&log));
     // A clean-up pauses for up to 10 s, and a session that was given up lasts for up to 32 s.
     for (check, goal) in goals {
         world.eventually(check, secs(120), &goal);
     }
-    let log = Log::new(&world.zk.history());
-    claims.into_iter().for_each(|claim| claim(&log));
 }

@@ -13,18 +13,20 @@ pub fn trouble(world: World, proxy: Option<&Proxy>, end: Duration) {
     let members = world.zk.members();
     let lags = world.chance(0.5);
     // Such a member becomes read-only, and opens sessions without catching up.
-    let zone = (world.read_only && members.len() > 1).then(|| world.choose(members));
+    let zone = (world.read_only && members.len() > 1).then(|| &members[0]);
     let expires = zone.is_some() || world.chance(0.1);
     while world.now() < end {
         let dice = world.random(0..=1 << 20) as usize;
         world.atomically(|| {
             for member in members {
                 let (info, id) = (member.info().unwrap(), member.id());
-                let is_in_zone = zone.as_ref().is_some_and(|zone| zone.id() == id);
+                let is_in_zone = zone.is_some_and(|zone| zone.id() == id);
                 if is_in_zone && !info.isolated && world.fault("Zone", id) {
                     member.isolate().unwrap();
                 }
-                if lags && info.role == Role::Follower && !info.lagging && world.fault("Slow", id) {
+                if lags && info.role == Role::Follower && world.fault("Slow", id) {
+                    // A client cannot move to a member that is behind what it has seen.
+                    member.catch_up().unwrap();
                     member.lag(Lag::UntilNeeded).unwrap();
                 }
             }
