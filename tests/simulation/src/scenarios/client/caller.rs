@@ -82,7 +82,8 @@ impl Caller {
             if is_narrow { options.max_in_flight(2).when_full(WhenFull::Fail) } else { options }
         });
         if let Some(proxy) = proxy {
-            zk.set_hosts(&proxy.connect_string()).unwrap();
+            // It fails if the client has ended already.
+            let _ = zk.set_hosts(&proxy.connect_string());
         }
         let kept = world.chance(0.15).then(OnceLock::new);
         Self { world, zk, closes, book, read_only, kept, seen: AtomicI64::new(0) }

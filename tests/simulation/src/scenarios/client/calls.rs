@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use zookeeper_blocking::testing::Release::{V3_4, V3_8_0, V3_9};
 use zookeeper_blocking::{Applied, CreateMode, Error, Result, SessionState, Stat, Version, op};
 use zookeeper_sim::Sim;
 
 use super::caller::{Caller, Found};
 use super::log::number;
-use super::{judge, run};
+use super::{judge, run, servers};
 use crate::operator::Action;
 use crate::world::World;
 
@@ -16,10 +15,7 @@ use crate::world::World;
 pub const PATHS: [&str; 5] = ["/app", "/app/a", "/app/a/a", "/app/a/b", "/app/b"];
 
 pub fn plain(sim: Sim) {
-    let (release, read_only) = (sim.choose(&[V3_9, V3_9, V3_8_0, V3_4]), sim.chance(0.5));
-    let mut world = World::with(sim, release, |servers| servers.read_only(read_only));
-    println!("read-only {read_only} after all");
-    world.read_only = read_only;
+    let world = servers::often_read_only(sim);
     let step = move |caller: &Caller| if sim.chance(0.5) { write(caller) } else { read(caller) };
     judge(world, run(world, &[Action::Acl, Action::Delete], step));
 }

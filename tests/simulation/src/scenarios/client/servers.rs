@@ -4,9 +4,20 @@ use std::thread;
 use std::time::Duration;
 
 use zookeeper_blocking::Code;
+use zookeeper_blocking::testing::Release::{V3_4, V3_8_0, V3_9};
 use zookeeper_blocking::testing::{Fault, Lag, Operation, Proxy, Role, Trigger};
+use zookeeper_sim::Sim;
 
 use crate::world::{World, millis, secs};
+
+/// Returns a world whose servers allow the read-only mode in half of the seeds.
+pub fn often_read_only(sim: Sim) -> World {
+    let (release, read_only) = (sim.choose(&[V3_9, V3_9, V3_8_0, V3_4]), sim.chance(0.5));
+    let mut world = World::with(sim, release, |servers| servers.read_only(read_only));
+    println!("read-only {read_only} after all");
+    world.read_only = read_only;
+    world
+}
 
 /// Until the time `end`, keeps the followers behind, a member cut off, or the `proxy` overloaded.
 pub fn trouble(world: World, proxy: Option<&Proxy>, end: Duration) {
@@ -26,8 +37,7 @@ pub fn trouble(world: World, proxy: Option<&Proxy>, end: Duration) {
                 }
                 if lags && info.role == Role::Follower && world.fault("Slow", id) {
                     // A client cannot move to a member that is behind what it has seen.
-                    member.catch_up().unwrap();
-                    member.lag(Lag::UntilNeeded).unwrap();
+                    let _ = (member.catch_up(), member.lag(Lag::UntilNeeded));
                 }
             }
             let sessions = world.zk.sessions();

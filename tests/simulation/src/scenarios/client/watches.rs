@@ -9,12 +9,12 @@ use zookeeper_sim::Sim;
 
 use super::caller::Caller;
 use super::calls::{self, PATHS};
-use super::{judge, run};
+use super::{judge, run, servers};
 use crate::operator::{Action, is_within};
-use crate::world::{World, secs};
+use crate::world::secs;
 
 pub fn scenario(sim: Sim) {
-    let world = World::new(sim);
+    let world = servers::often_read_only(sim);
     let step = move |caller: &Caller| match sim.random(0..=9) {
         0..=3 => watch(caller),
         _ => calls::write(caller),
