@@ -255,8 +255,12 @@ impl<T, W: Clone> Machine<T, W> {
     ) -> Result<(), Disconnect> {
         self.check_reply(OpCode::Sync, header.err, &[])?;
         if header.err == 0 {
-            // From now on, the handshake keeps the client away from servers that are behind.
-            self.last_zxid = header.zxid.max(0);
+            // From now on, the handshake keeps the client away from servers that are behind. If the
+            // session began on a read-only server, it has a zxid that suffices for that, and its
+            // watches must report what has happened since.
+            if self.last_zxid == 0 {
+                self.last_zxid = header.zxid.max(0);
+            }
             self.earlier_zxid = 0;
         } else if header.zxid < self.earlier_zxid {
             return Err(protocol("the server is behind what this client has seen"));
