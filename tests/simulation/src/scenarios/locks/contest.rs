@@ -75,10 +75,12 @@ impl Contest {
                 self.contend(client, &handles, cancels);
             });
         });
+        let of_servers: &[_] = &[Fault::Lag, Fault::IsolateMember];
+        let faults = if world.chance(0.15) { of_servers } else { Fault::USUAL };
         use Action::*;
         let mut actions = vec![Acl, Delete, DeleteTree, CreateRoot, Exhaust];
         actions.extend(world.chance(0.15).then_some(Restore));
-        world.chaos(world.choose(&[secs(10), secs(25), secs(60)]), Fault::USUAL, "/app", &actions);
+        world.chaos(world.choose(&[secs(10), secs(25), secs(60)]), faults, "/app", &actions);
 
         if self.is_restored() {
             // Guards find out by themselves, but a revived node stays until its session ends.
@@ -155,7 +157,7 @@ impl Contest {
                 handles.cancel();
                 cancels.lock()[index].1 = world.now();
             }
-            if world.chance(0.2) {
+            if world.chance(0.4) {
                 turn.check_sequencer();
             }
         }

@@ -180,10 +180,11 @@ impl Turn<'_> {
         ensure!(world, "the result of release is true", is_true, "{path}: {released:?}");
     }
 
-    /// Checks the latest sequencer of any process.
+    /// Checks a recent sequencer of any process.
     pub fn check_sequencer(&self) {
         let (contest, world) = (self.contest, self.contest.world);
-        let Some(text) = contest.sequencers.lock().last().cloned() else { return };
+        let age = world.random(0..=2) as usize;
+        let Some(text) = contest.sequencers.lock().iter().rev().nth(age).cloned() else { return };
         let sequencer: Sequencer = text.parse().unwrap();
         let was_there = self.exists(sequencer.path());
         let Ok(is_held) = sequencer.check(self.client) else { return };
@@ -208,7 +209,10 @@ impl Turn<'_> {
     /// A random time, which is short after the healing.
     fn time(&self, most: Duration) -> Duration {
         let world = self.contest.world;
-        world.duration(Duration::ZERO..=if world.is_healed() { millis(10) } else { most })
+        let most = if world.is_healed() { millis(10) } else { most };
+        // Faults that outlast a session need a holder that does so too.
+        let least = if world.chance(0.15) { most / 2 } else { Duration::ZERO };
+        world.duration(least..=most)
     }
 
     fn nap(&self, most: Duration) {

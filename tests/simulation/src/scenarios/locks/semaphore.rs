@@ -36,8 +36,12 @@ pub fn run(sim: Sim) {
             let semaphore = open(&world.client());
             loop {
                 thread::sleep(secs(sim.random(1..=10)));
-                let least = if world.is_healed() { HIGHEST } else { 0 };
-                let _ = semaphore.set_max(sim.random(least.into()..=HIGHEST.into()) as u32);
+                if !world.is_healed() {
+                    let _ = semaphore.set_max(sim.random(0..=HIGHEST.into()) as u32);
+                } else if semaphore.get_max().is_ok_and(|stored| stored < max) {
+                    // Only then: each write removes the watches that were left behind.
+                    let _ = semaphore.set_max(max);
+                }
             }
         });
     }
