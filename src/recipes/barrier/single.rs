@@ -89,12 +89,15 @@ impl Barrier {
         let state = |parent: Existence| parent.stat().map(|parent| (parent.czxid, parent.pzxid));
         loop {
             let before = find(parent)?;
+            // A parent that comes and goes meanwhile would leave no trace.
+            if !before.exists() {
+                self.target.ensure_above(call, path)?;
+                continue;
+            }
             let create = op::Create::new(&**path).acl(acl.iter().cloned());
             match call.write(client, create, Repeat::IfNotApplied) {
                 Err(error) if error.is_node_exists() => return Ok(()),
-                Err(error) if error.is_no_node() => {
-                    self.target.ensure_above(call, path)?;
-                }
+                Err(error) if error.is_no_node() => {}
                 // The server looks at the parent's ACL before it looks for the node.
                 Err(error) if error.code() == Some(Code::NoAuth) && find(path)?.exists() => {
                     return Ok(());

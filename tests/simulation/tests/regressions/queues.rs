@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use zookeeper_blocking::recipes::barrier::Inside;
 use zookeeper_blocking::recipes::queue::{Item, QueueKind};
-use zookeeper_blocking::recipes::{DoubleBarrier, LockingQueue, Queue};
-use zookeeper_blocking::testing::{Ensemble, Fault, Lag, Member, Operation, Trigger};
+use zookeeper_blocking::recipes::{Barrier, DoubleBarrier, LockingQueue, Queue};
+use zookeeper_blocking::testing::{Direction, Ensemble, Fault, Lag, Member, Operation, Trigger};
 use zookeeper_blocking::{Applied, Client, RecipeError, Version};
 use zookeeper_sim::{Sim, check};
 
@@ -113,6 +113,28 @@ fn removal_whose_reply_is_lost_leaves_the_next_item_of_the_same_name() {
         let removed = queue(&proxy.client().unwrap(), QueueKind::Id).remove("x");
         assert_eq!(removed.unwrap_err().applied(), Applied::Unknown);
         assert_eq!(direct.take().unwrap().data, b"new");
+    });
+}
+
+#[test]
+fn create_whose_reply_is_lost_does_not_close_a_barrier_that_was_opened() {
+    check(3, |sim| {
+        let zk = sim.ensemble(Ensemble::builder());
+        let (proxy, path) = (&*Box::leak(Box::new(zk.proxy().unwrap())), "/app/barrier");
+        let make_parent = move || {
+            zk.client().unwrap().ensure_path("/app").unwrap();
+            proxy.hold(Direction::ToClient);
+        };
+        proxy.before(Trigger::new(Operation::Create, path), make_parent).unwrap();
+        let barrier = Barrier::new(&proxy.client().unwrap(), path).unwrap();
+        let creating = thread::spawn(move || barrier.create());
+        sim.eventually("it is closed", Duration::from_secs(5), || zk.node(path).is_some());
+        zk.client().unwrap().delete_recursive("/app").unwrap();
+        proxy.cut();
+        proxy.heal();
+        let created = creating.join().unwrap();
+        assert_eq!(created.unwrap_err().applied(), Applied::Unknown);
+        assert!(zk.node(path).is_none());
     });
 }
 
