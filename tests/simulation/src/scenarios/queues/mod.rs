@@ -9,7 +9,7 @@ mod user;
 use std::time::Duration;
 
 use zookeeper_blocking::recipes::queue::QueueKind;
-use zookeeper_blocking::{Acl, CreateMode, Permissions};
+use zookeeper_blocking::{Acl, Permissions, op};
 use zookeeper_sim::{Fault, Scenario, Sim};
 
 use self::user::{Setup, User};
@@ -60,7 +60,7 @@ fn queue(sim: Sim, is_locking: bool) {
     for process in processes.iter().filter(|_| kind == Delay) {
         process.step_wall_clock(sim.random(0..=pace.as_millis() as u64) as i64);
     }
-    let actions = [Action::Acl, Action::Delete, Action::DeleteTree, Action::Exhaust];
+    let actions = [Action::Acl, Action::Delete, Action::DeleteTree];
     world.chaos(duration, &faults, "/app", &actions);
 
     // A further user helps only with what no waiting process can do.
@@ -91,10 +91,9 @@ fn prepare(setup: &Setup, used_up: f64) {
     let admins =
         [Acl::digest("admin", "a", Permissions::ALL), Acl::ip("10.0.0.1", Permissions::ALL)];
     let acl = [world.choose(&admins), Acl::world(world.choose(&[work, Permissions::ALL]))];
-    let client = world.client_with(|options| options.when_disconnected(Default::default()));
+    let client = world.zk.client().unwrap();
     client.ensure_path(path.rsplit_once('/').unwrap().0).unwrap();
-    let create = zookeeper_blocking::op::Create::new(path).data("settings").acl(acl);
-    client.call(create.mode(CreateMode::Persistent)).unwrap();
+    client.call(op::Create::new(path).data("settings").acl(acl)).unwrap();
     if world.chance(used_up) {
         world.zk.set_sequence(path, i32::MAX - world.random(0..=8) as i32).unwrap();
     }

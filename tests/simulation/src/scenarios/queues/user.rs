@@ -101,7 +101,7 @@ impl Setup {
 
     fn new_item(&self) -> Item {
         let (world, item) = (self.world, Item::default());
-        let item = match self.kind {
+        let mut item = match self.kind {
             QueueKind::Priority if world.chance(0.7) => item.priority(world.choose(&[0, 100, 999])),
             QueueKind::CuratorPriority if world.chance(0.7) => {
                 item.priority(world.choose(&[-1, 7]))
@@ -114,7 +114,6 @@ impl Setup {
             _ => item,
         };
         let mut items = self.items.lock();
-        let mut item = item;
         item.data = format!("<{}>", items.len()).into_bytes();
         items.push(item.clone());
         item
