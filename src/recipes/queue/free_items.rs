@@ -129,14 +129,19 @@ impl FreeItems {
 
     /// The items that nobody holds, first to be served first. One round trip.
     fn free(&self, session: &Session, call: &Call<'_>) -> Result<Vec<Entry>> {
-        call.repeat(session, Repeat::Read, |session| {
+        let (taken, entries) = call.repeat(session, Repeat::Read, |session| {
             // In this order: an item that is consumed in between is in neither list.
             let taken = call.submit(session, op::GetChildren::new(&*self.taken.path))?;
             let entries = op::GetChildrenWithStat::new(&*self.entries.target.path);
             let entries = call.submit(session, entries)?;
             let taken = none_if_missing(call.wait(taken))?;
-            Ok(free_of(self.entries.ordered(call.wait(entries))?, &taken))
-        })
+            Ok((taken, self.entries.ordered(call.wait(entries))?))
+        })?;
+        // Otherwise each hold of a batch would fail, and be repeated by itself.
+        if taken.is_none() && self.entries.count_ready(&entries) > 1 {
+            self.taken.ensure(call, &self.taken.path)?;
+        }
+        Ok(free_of(entries, &taken.unwrap_or_default()))
     }
 
     /// Lists the holds and leaves a watch on their parent, which is created if it is missing.
@@ -201,9 +206,9 @@ fn free_of(mut entries: Vec<Entry>, taken: &ChildNames) -> Vec<Entry> {
     entries
 }
 
-fn none_if_missing(listed: Result<ChildNames>) -> Result<ChildNames> {
+fn none_if_missing(listed: Result<ChildNames>) -> Result<Option<ChildNames>> {
     match listed {
-        Err(error) if error.is_no_node() => Ok(ChildNames::default()),
-        listed => listed,
+        Err(error) if error.is_no_node() => Ok(None),
+        listed => listed.map(Some),
     }
 }

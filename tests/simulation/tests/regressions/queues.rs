@@ -64,6 +64,18 @@ fn lagging_server_does_not_contain_an_item_that_was_removed() {
     });
 }
 
+#[test]
+fn first_batch_of_holds_takes_few_round_trips() {
+    check(3, |sim| {
+        let proxy = sim.ensemble(Ensemble::builder()).proxy().unwrap();
+        let client = proxy.client().unwrap().with_timeout(Duration::from_secs(4));
+        let queue = LockingQueue::new(&client, "/queue").unwrap();
+        queue.put_many(["item"; 40]).unwrap();
+        proxy.delay(Direction::ToServer, Duration::from_millis(100));
+        assert_eq!(queue.try_get_many(40).unwrap().len(), 40);
+    });
+}
+
 /// Returns a server with a queue of ids whose only item, "old", has the last number, and a handle.
 /// Another child keeps consumers from replacing its node.
 fn used_up(sim: Sim) -> (&'static Ensemble, Queue) {

@@ -222,7 +222,7 @@ impl User {
 
     /// Puts an item for a user that waits for one, or else takes some.
     pub fn help(&self, is_awaited: bool) {
-        if is_awaited { self.put(1, None) } else { self.take(100, None) }
+        if is_awaited { self.put(1, None) } else { self.take(5, None) }
     }
 
     /// Without a time to `wait`, this uses the `try_` methods. So does `take`.
