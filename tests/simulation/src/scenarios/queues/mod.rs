@@ -9,6 +9,7 @@ mod user;
 use std::time::Duration;
 
 use zookeeper_blocking::recipes::queue::QueueKind;
+use zookeeper_blocking::testing::{Lag, Role};
 use zookeeper_blocking::{Acl, Permissions, op};
 use zookeeper_sim::{Fault, Scenario, Sim};
 
@@ -34,6 +35,11 @@ fn pace(sim: Sim) -> (Duration, Duration) {
 fn timeout(sim: Sim, pace: Duration) -> Duration {
     let most = sim.choose(&[pace, pace, secs(50)]);
     if sim.chance(0.1) { Duration::MAX } else { sim.duration(millis(1)..=most) }
+}
+
+fn count(world: World, path: &str) -> usize {
+    let node = world.atomically(|| world.zk.node(path));
+    node.map_or(0, |node| node.stat.num_children as usize)
 }
 
 fn queue(sim: Sim, is_locking: bool) {
@@ -65,9 +71,8 @@ fn queue(sim: Sim, is_locking: bool) {
 
     // A further user helps only with what no waiting process can do.
     let (mut helper, number) = (None, processes.len());
-    let count = |path| world.zk.children(path).map_or(0, |names| names.len());
     sim.eventually("each wait ends, and no item is stuck", secs(600), || {
-        let (items, holds) = (count(setup.directory), count(user::HOLDS));
+        let (items, holds) = (count(world, setup.directory), count(world, user::HOLDS));
         let (is_awaited, running) =
             (setup.is_awaited(), processes.iter().filter(|it| !it.has_ended()).count());
         // `queue`, "When the numbers run out": a renewal may bring back an ACL that was just changed.
@@ -110,10 +115,18 @@ fn large_queue(sim: Sim) {
         let user = User::new(setup, number);
         for _ in 0..3 {
             std::thread::sleep(millis(sim.random(0..=2_000)));
-            let count = if sim.chance(0.3) { limit - sim.random(0..=2) as usize } else { 1 };
+            let room = limit.saturating_sub(count(world, setup.directory) + sim.choose(&[0, 0, 1]));
+            let count = if sim.chance(0.4) { room.max(1) } else { 1 };
             user.put(count, sim.chance(0.3).then(|| sim.duration(millis(1)..=secs(2))));
         }
     });
+    // The chaos is too short to cause many lags.
+    for member in world.zk.members() {
+        let is_follower = member.info().is_ok_and(|info| info.role == Role::Follower);
+        if is_follower && sim.chance(0.5) && sim.fault("LongLag", member.id()) {
+            member.lag(Lag::UntilNeeded).unwrap();
+        }
+    }
     let faults = [Fault::Lag, Fault::Hold, Fault::LoseReplies, Fault::LateRequest, Fault::Pause];
     world.chaos(secs(5), &faults, "/app", &[]);
     // Three calls of at most 30 s.
