@@ -6,10 +6,11 @@ mod history;
 mod judge;
 mod user;
 
+use std::thread;
 use std::time::Duration;
 
 use zookeeper_blocking::recipes::queue::QueueKind;
-use zookeeper_blocking::testing::{Lag, Role};
+use zookeeper_blocking::testing::{Direction, Lag, Role};
 use zookeeper_blocking::{Acl, Permissions, op};
 use zookeeper_sim::{Fault, Scenario, Sim};
 
@@ -66,6 +67,9 @@ fn queue(sim: Sim, is_locking: bool) {
     for process in processes.iter().filter(|_| kind == Delay) {
         process.step_wall_clock(sim.random(0..=pace.as_millis() as u64) as i64);
     }
+    if sim.chance(0.5) {
+        thread::spawn(move || overtake(world, pace.min(secs(2))));
+    }
     let actions = [Action::Acl, Action::Delete, Action::DeleteTree];
     world.chaos(duration, &faults, "/app", &actions);
 
@@ -86,6 +90,20 @@ fn queue(sim: Sim, is_locking: bool) {
         Err(format!("{items} items, {holds} holds, {running} processes, awaited: {is_awaited}"))
     });
     judge::judge(setup);
+}
+
+/// Holds back one request after the other, so that other processes and sweeps come first.
+fn overtake(world: World, time: Duration) {
+    while !world.is_healed() {
+        let sender = world.wait_for_messages(world.random(1..=12) as u32, time);
+        let Some(sender) = sender.filter(|it| world.fault("Overtaken", it)) else { continue };
+        sender.hold(Direction::ToServer, time);
+        for _ in 0..10 {
+            thread::sleep(time / 10);
+            // It fails without a quorum.
+            let _ = world.atomically(|| world.zk.sweep());
+        }
+    }
 }
 
 /// Creates the node of the items, with data and an ACL. `used_up` is the chance that few of its
@@ -114,7 +132,7 @@ fn large_queue(sim: Sim) {
     let processes = world.processes(sim.random(2..=3), move |number| {
         let user = User::new(setup, number);
         for _ in 0..3 {
-            std::thread::sleep(millis(sim.random(0..=2_000)));
+            thread::sleep(millis(sim.random(0..=2_000)));
             let room = limit.saturating_sub(count(world, setup.directory) + sim.choose(&[0, 0, 1]));
             let count = if sim.chance(0.4) { room.max(1) } else { 1 };
             user.put(count, sim.chance(0.3).then(|| sim.duration(millis(1)..=secs(2))));
