@@ -107,7 +107,7 @@ fn wait_for_a_far_item_ends_with_an_earlier_one_and_asks_nothing_meanwhile() {
     // More than one look at the clock.
     thread::sleep(ms(1_300));
     assert!(!waiting.is_finished());
-    assert_eq!(proxy.counts().to_server.requests(), 2, "a list, and one with a watch");
+    assert_eq!(proxy.counts().to_server.requests(), 3, "a sync, a list, and one with a watch");
     other.put(Item::new("late").due(SystemTime::now())).expect("put");
     assert_eq!(waiting.join().expect("no panic"), "late");
     eventually("the watch is gone", patience(), || client.watch_count() == 0);

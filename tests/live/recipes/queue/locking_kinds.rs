@@ -95,7 +95,7 @@ fn wait_goes_by_the_first_item_that_nobody_holds_and_asks_nothing_meanwhile() {
     // More than one look at the clock.
     thread::sleep(ms(1_300));
     assert!(!waiting.is_finished());
-    assert_eq!(proxy.counts().to_server.requests(), 4, "both lists, and once more with watches");
+    assert_eq!(proxy.counts().to_server.requests(), 5, "a sync, both lists, and both with watches");
     other.put(Item::new("late").due(SystemTime::now())).expect("put");
     assert_eq!(waiting.join().expect("no panic"), "late");
     let waiting = get();
