@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::fixtures::locks::ms;
 use crate::fixtures::nemesis_actor::now_us;
@@ -155,12 +155,6 @@ impl Upsets {
         let until_us = now_us() + 3_000_000;
         self.0.lock().expect("no panic").push((from_us, until_us));
         fault
-    }
-
-    /// Whether a server was upset at this time of our own clock.
-    pub(crate) fn excuse_at(&self, at: Instant) -> bool {
-        let ago = u64::try_from(at.elapsed().as_micros()).expect("not so long ago");
-        self.excuse(now_us() - ago)
     }
 
     /// Whether a server was upset at this time.

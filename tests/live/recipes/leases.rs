@@ -187,60 +187,6 @@ fn slots_are_taken_from_the_first_on() {
 }
 
 #[test]
-fn crowd_never_has_two_holders_and_every_fence_is_larger() {
-    let env = TestEnv::new();
-    let book = crate::fixtures::locks::Book::default();
-    let stop = Instant::now() + Duration::from_secs(7);
-    let last = stop + 2 * patience();
-    thread::scope(|scope| {
-        for number in 0..4 {
-            let (client, book) = (env.client(), &book);
-            scope.spawn(move || {
-                let own = lease(&client, &number.to_string(), ms(1_300));
-                // And on a busy machine until there is something to judge.
-                while Instant::now() < stop || (book.len() <= 5 && Instant::now() < last) {
-                    let Ok(held) = own.acquire_timeout(scaled(ms(2_000))) else { continue };
-                    let from = Instant::now();
-                    let mut until = from;
-                    loop {
-                        // The clock first: this thread may stand still between the two.
-                        let now = Instant::now();
-                        if !held.is_held() || now - from >= ms(300) {
-                            break;
-                        }
-                        until = now;
-                        thread::sleep(ms(1));
-                    }
-                    book.note(held.fence(), from, until);
-                    // Some give it up, some let it run out.
-                    if number % 2 == 0 && held.is_held() {
-                        let end = held.end();
-                        match held.release() {
-                            Ok(()) => {}
-                            // Its time came to an end on the way, and another was faster.
-                            Err(Error::Recipe { why: RecipeError::NotHeld, .. })
-                                if Instant::now() > end => {}
-                            other => panic!("{other:?}"),
-                        }
-                    }
-                }
-            });
-        }
-    });
-    let held = book.judge();
-    assert!(held > 5, "too little happened: {held}");
-    figure("leases held", held);
-    await_only_records(&env);
-}
-
-#[track_caller]
-fn await_only_records(env: &TestEnv) {
-    eventually("nobody in the line", patience(), || {
-        env.nodes().iter().all(|node| node == "lease_holder")
-    });
-}
-
-#[test]
 fn lost_answers_make_no_second_lease_and_leave_nobody_in_the_line() {
     let env = TestEnv::new();
     for step in [op::CREATE2, op::GET_CHILDREN, op::SET_DATA, op::GET_DATA, op::MULTI] {

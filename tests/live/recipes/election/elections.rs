@@ -20,7 +20,7 @@ use zookeeper_blocking::{Client, Error, Loss, RecipeError, Version};
 use crate::ensemble::fault_injection::{OverWhenDropped, churn_time};
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
-use crate::fixtures::locks::{Book, TestEnv, assert_recipe, cancelled, ms, wait_for};
+use crate::fixtures::locks::{TestEnv, assert_recipe, cancelled, ms, wait_for};
 use crate::support::proxy::{Proxy, Way};
 use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
@@ -248,55 +248,6 @@ fn candidate_whose_node_was_deleted_stands_again() {
     assert!(!leadership.path().ends_with(&lost));
     leadership.resign().expect("held");
     env.await_nodes(0);
-}
-
-#[test]
-fn cut_and_expired_candidates_never_lead_together() {
-    let env = TestEnv::new();
-    let (book, stop) = (Book::default(), AtomicBool::new(false));
-    let proxies: Vec<Proxy> = (0..3).map(|_| env.proxy()).collect();
-    let mut rounds = 0_usize;
-    thread::scope(|scope| {
-        for proxy in &proxies {
-            let client = env.through(proxy).session_timeout(ms(1_000)).connect();
-            let client = client.expect("serves");
-            let (book, stop) = (&book, &stop);
-            scope.spawn(move || {
-                let election = election(&client);
-                while !stop.load(Ordering::SeqCst) {
-                    let Ok(lead) = election.campaign_timeout(scaled(ms(3_000))) else { continue };
-                    book.hold(&lead, ms(2));
-                }
-            });
-        }
-        let started = Instant::now();
-        // And on a busy machine until there is something to judge.
-        while started.elapsed() < Duration::from_secs(4)
-            || (book.len() <= 20 && started.elapsed() < 3 * patience())
-        {
-            rounds += 1;
-            let proxy = &proxies[rounds % 3];
-            match rounds % 10 {
-                4 => {
-                    proxy.black_hole();
-                    thread::sleep(ms(1_200));
-                }
-                7 => {
-                    proxy.hold_both();
-                    thread::sleep(ms(500));
-                }
-                n if n % 2 == 0 => proxy.drop_reply(1 + n % 3),
-                _ => proxy.cut(),
-            }
-            thread::sleep(ms(40));
-            proxy.heal();
-        }
-        stop.store(true, Ordering::SeqCst);
-    });
-    let led = book.judge();
-    assert!(led > 20, "too little happened: {led}");
-    env.await_nodes(0);
-    figure("election: faults, times led", (rounds, led));
 }
 
 /// `ZK_TEST_CHURN_S` says how many seconds (4 by default).

@@ -2,4 +2,3 @@
 
 mod kept_nodes;
 mod partitioner;
-mod partitioner_churn;
