@@ -97,7 +97,7 @@ impl<S: Snapshot> CallbackWatch<S> {
             progress: Mutex::new(Progress {
                 armed: None,
                 listener: None,
-                is_reading: false,
+                is_reading: true,
                 pause: Duration::ZERO,
                 delivered: None,
                 checked: Instant::now(),
@@ -143,13 +143,7 @@ impl<S: Snapshot> CallbackWatch<S> {
 
     /// Finds out whether the servers were restored from a copy. Does not wait.
     fn after_reconnect(self: &Arc<Self>) {
-        if S::IS_DATED {
-            return self.compare();
-        }
-        let is_reading = self.progress.lock().is_reading;
-        if !is_reading {
-            self.read();
-        }
+        if S::IS_DATED { self.compare() } else { self.read() }
     }
 
     /// Reads the node again if its stat differs from what was delivered. Does not wait.
@@ -171,7 +165,7 @@ impl<S: Snapshot> CallbackWatch<S> {
         let _ = Background::submit_with(&self.client, Duration::ZERO, exists, compare);
     }
 
-    /// Whether the node differs from what was delivered, and is not about to be read.
+    /// Whether the node differs from what was delivered.
     fn is_missed(&self, found: &Result<Option<Stat>>) -> bool {
         let progress = self.progress.lock();
         let is_known = match (&progress.delivered, found) {
@@ -181,15 +175,17 @@ impl<S: Snapshot> CallbackWatch<S> {
             (_, Err(error)) => error.code() != Some(Code::NoAuth),
             _ => false,
         };
-        !is_known && !progress.is_reading
+        !is_known
     }
 
     fn is_stopped(&self) -> bool {
         self.stopped.load(Ordering::SeqCst)
     }
 
+    /// Does nothing while a request is in flight. Its answer comes after the event that asks for a
+    /// read, and its watch cannot be removed until then.
     fn read(self: &Arc<Self>) {
-        if self.is_stopped() {
+        if self.is_stopped() || self.progress.lock().is_reading {
             return;
         }
         let epoch = self.client.shared().epoch_and_state().0;
@@ -207,6 +203,7 @@ impl<S: Snapshot> CallbackWatch<S> {
         let again = self.clone();
         let synced = move |synced: Result<String>| {
             let mut progress = again.progress.lock();
+            progress.is_reading = false;
             progress.pause = pause_after(&synced, progress.pause);
             let may_lag =
                 |error: Error| error.is_transient() && error.code() != Some(Code::NotReadOnly);

@@ -75,3 +75,23 @@ fn glob_reports_an_unclear_list_although_its_node_is_gone_in_the_next_session() 
         assert_eq!(news, Some(vec![GlobChange::Unclear { path: "/jobs".into() }]));
     });
 }
+
+#[test]
+fn callback_leaves_no_watch_if_an_event_follows_a_reconnect() {
+    zookeeper_sim::check(5, |sim| {
+        let zk = sim.ensemble(Ensemble::builder());
+        let client = zk.client().unwrap();
+        client.create("/jobs", "", CreateMode::Persistent).unwrap();
+        // The reconnect and the event wait for the event thread together.
+        let _slow = client.add_listener(|_| thread::sleep(Duration::from_secs(5)));
+        let subscription = ChildrenWatch::new(&client, "/jobs").unwrap().on_change(drop).unwrap();
+        thread::sleep(PATIENCE);
+
+        zk.members()[0].restart().unwrap();
+        zk.client().unwrap().create("/jobs/new", "", CreateMode::Persistent).unwrap();
+        thread::sleep(PATIENCE);
+        drop(subscription);
+
+        sim.eventually("no watch is left", PATIENCE, || zk.watches().is_empty());
+    });
+}
