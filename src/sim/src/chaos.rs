@@ -35,7 +35,7 @@ pub enum Fault {
     ClockRate,
     /// [`Process::step_wall_clock`], by up to two hours.
     WallClock,
-    /// [`Member::lag`], in an ensemble of several.
+    /// [`Member::lag`] of a follower. In a quarter of the seeds, all followers lag from the start.
     Lag,
     /// [`Member::stop`], and a restart later. A majority may be stopped.
     StopMember,
@@ -95,6 +95,12 @@ pub(crate) fn run(sim: Sim, duration: Duration, allowed: &[Fault]) {
         (20_000, 45_000),
     ]);
     let mut chaos = Chaos { sim, longest: Duration::from_millis(longest), repairs: Vec::new() };
+    // A stale read needs a lag at the right moment, which short lags seldom meet.
+    if allowed.contains(&Fault::Lag) && sim.chance(0.25) {
+        for (zk, member) in members() {
+            sim.atomically(|| chaos.hit_member(Fault::Lag, zk, member, duration, 1));
+        }
+    }
     loop {
         let next = sim.now() + Duration::from_millis(sim.random(0..=gap));
         chaos.repair_until(next.min(end));
@@ -122,7 +128,7 @@ impl Chaos {
     }
 
     fn later(&mut self, time: Duration, repair: impl FnOnce() + 'static) {
-        self.repairs.push((self.sim.now() + time, Box::new(repair)));
+        self.repairs.push((self.sim.now().saturating_add(time), Box::new(repair)));
     }
 
     /// Makes the same choices whether or not the fault is dropped, so that later faults stay.
@@ -139,9 +145,7 @@ impl Chaos {
             | Fault::Election
             | Fault::Sweep
             | Fault::Expire => {
-                let members = |zk: &'static Ensemble| zk.members().iter().map(move |it| (zk, it));
-                let members: Vec<_> = ensembles().into_iter().flat_map(members).collect();
-                if let Some(&(zk, member)) = pick(&members, target) {
+                if let Some(&(zk, member)) = pick(&members(), target) {
                     self.hit_member(fault, zk, member, time, dice);
                 }
             }
@@ -246,6 +250,11 @@ impl Chaos {
             };
         });
     }
+}
+
+fn members() -> Vec<(&'static Ensemble, &'static Member)> {
+    let members = |zk: &'static Ensemble| zk.members().iter().map(move |member| (zk, member));
+    ensembles().into_iter().flat_map(members).collect()
 }
 
 fn pick<T>(choices: &[T], number: usize) -> Option<&T> {
