@@ -42,7 +42,7 @@ pub fn is_within(path: &str, root: &str) -> bool {
 }
 
 /// Whether the operator has set this ACL.
-pub fn is_restricted(acl: &[Acl]) -> bool {
+fn is_restricted(acl: &[Acl]) -> bool {
     acl.contains(&own_entry())
 }
 
@@ -102,6 +102,15 @@ pub fn run(world: World, root: &str, allowed: &[Action], end: Duration) {
         operator.put_back(Duration::MAX);
         !world.zk.tree().values().any(|node| is_restricted(&node.acl))
     });
+    // `Lock::acquire` and `queue`: the renewal of a node may bring back the ACL that it had.
+    if !operator.restricted.is_empty() {
+        thread::spawn(move || {
+            loop {
+                thread::sleep(secs(15));
+                operator.put_back(Duration::MAX);
+            }
+        });
+    }
 }
 
 impl Operator {

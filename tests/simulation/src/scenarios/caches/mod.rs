@@ -29,7 +29,7 @@ pub const ALL: &[Scenario<'static>] = &[
     ("cache", &|sim| follow(sim, &[cache])),
     ("glob", &|sim| follow(sim, &[glob])),
     ("watch", &|sim| follow(sim, &[data_watch, children_watch, configuration, shared_count])),
-    ("shared_watches", &|sim| {
+    ("shared-watches", &|sim| {
         follow(sim, &[cache, glob, data_watch, children_watch, configuration, plain_watch]);
     }),
     ("discovery", &discovery::scenario),

@@ -8,12 +8,12 @@ use std::time::Duration;
 use zookeeper_blocking::recipes::NameStyle;
 use zookeeper_blocking::testing::{NodeKind, Release};
 use zookeeper_blocking::{
-    Acl, Client, Code, CreateMode, Error, Permissions, RecipeError, Result, Version, op,
+    Acl, Client, Code, CreateMode, Error, Permissions, RecipeError, Result, op,
 };
 use zookeeper_sim::{Fault, Sim};
 
 use super::history;
-use crate::operator::{self, Action};
+use crate::operator::Action;
 use crate::world::{Shared, World, millis, secs};
 
 /// The time in which a client of a healed world reconnects, and repeats a read that is due. That
@@ -89,11 +89,9 @@ impl Contest {
         }
         // Each of 9 threads ends its turn within a minute, and then has a short one.
         world.eventually("each waiter gets its turn", secs(900), || {
-            self.open_copied_acls();
             processes.iter().all(|process| process.has_ended())
         });
         world.eventually("no node is left behind", RECOVERY, || {
-            self.open_copied_acls();
             let mut tree = zk.tree();
             tree.retain(|_, node| matches!(node.kind, NodeKind::Ephemeral(_)));
             if tree.is_empty() { Ok(()) } else { Err(format!("{:?}", tree.keys())) }
@@ -124,16 +122,6 @@ impl Contest {
                 client.ensure_path(path.rsplit_once('/').unwrap().0).unwrap();
                 client.call(op::Create::new(*path).data("the admin's").acl(acl.clone())).unwrap();
             }
-        }
-    }
-
-    /// `Lock::acquire`: the renewal of a node may bring back the ACL that it had a moment ago.
-    fn open_copied_acls(self) {
-        let zk = self.world.zk;
-        for (path, _) in zk.tree().iter().filter(|(_, node)| operator::is_restricted(&node.acl)) {
-            let login = format!("{}:{}", operator::USER, operator::PASSWORD);
-            let client = Client::builder(&zk.connect_string()).auth("digest", login).start();
-            let _ = client.unwrap().set_acl(path, [Acl::open()], Version::Any);
         }
     }
 

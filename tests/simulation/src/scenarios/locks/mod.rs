@@ -25,7 +25,7 @@ use zookeeper_sim::Scenario;
 
 pub const ALL: &[Scenario<'static>] = &[
     ("lock", &mutex::run),
-    ("read_write_lock", &read_write::run),
+    ("read-write-lock", &read_write::run),
     ("semaphore", &semaphore::run),
-    ("delayed_lock", &delayed::run),
+    ("delayed-lock", &delayed::run),
 ];

@@ -12,9 +12,7 @@ use zookeeper_blocking::recipes::{Election, Latch, NameStyle};
 use zookeeper_sim::{Fault, Process, Sim};
 
 use super::terms::Terms;
-use super::{
-    CHAOS, RECOVERY, acl_of, check_acls, ephemerals, keep_acls_open, lifetime, require, timeout,
-};
+use super::{CHAOS, RECOVERY, acl_of, check_acls, ephemerals, lifetime, require, timeout};
 use crate::operator::Action::*;
 use crate::world::{Shared, World, millis, secs};
 
@@ -49,7 +47,6 @@ pub fn run(sim: Sim) {
     let observed = Shared::default();
     sim.process("observer", move || observe(world, style, observed));
     world.chaos(CHAOS, Fault::USUAL, "/app", &[Acl, Delete, DeleteTree, CreateRoot, Grow, Exhaust]);
-    keep_acls_open(world);
 
     sim.eventually("each call ends", RECOVERY, || settled.lock().len() == count as usize);
     let settled = settled.lock().clone();

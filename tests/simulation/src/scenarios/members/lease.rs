@@ -11,9 +11,7 @@ use zookeeper_blocking::{Client, RecipeError, Result};
 use zookeeper_sim::{Fault, Sim};
 
 use super::terms::Terms;
-use super::{
-    CHAOS, RECOVERY, acl_of, check_acls, ephemerals, keep_acls_open, require, stay, timeout,
-};
+use super::{CHAOS, RECOVERY, acl_of, check_acls, ephemerals, require, stay, timeout};
 use crate::operator::Action::*;
 use crate::world::{Shared, World, millis, secs};
 
@@ -66,7 +64,6 @@ pub fn run(sim: Sim) {
     let faults = Vec::from_iter(Fault::USUAL.iter().copied().filter(|it| *it != Fault::ClockRate));
     let faults = [&faults[..], &[Fault::Expire]].concat();
     world.chaos(CHAOS, &faults, "/app", &[Acl, Delete, DeleteTree, CreateRoot, Exhaust]);
-    keep_acls_open(world);
 
     sim.eventually("each process gets the lease", RECOVERY, || *served.lock() == count);
     sim.eventually("each ephemeral node belongs to a live handle", RECOVERY, || {

@@ -11,10 +11,9 @@ use std::thread;
 use std::time::Duration;
 
 use zookeeper_blocking::testing::Change;
-use zookeeper_blocking::{Acl, Client, Permissions, Version};
+use zookeeper_blocking::{Acl, Permissions};
 use zookeeper_sim::Scenario;
 
-use crate::operator;
 use crate::world::{World, millis, secs};
 
 pub const ALL: &[Scenario<'static>] = &[
@@ -50,23 +49,6 @@ fn stay() -> ! {
 /// Returns an ACL that allows everything, and differs between the processes.
 fn acl_of(number: usize) -> [Acl; 2] {
     [Acl::open(), Acl::digest(&number.to_string(), "password", Permissions::READ)]
-}
-
-/// `Lock::acquire`: the renewal of a node may bring back the ACL that it had a moment ago. So the
-/// operator looks again from time to time.
-fn keep_acls_open(world: World) {
-    let login = format!("{}:{}", operator::USER, operator::PASSWORD);
-    thread::spawn(move || {
-        while world.has_begun(operator::Action::Exhaust) {
-            thread::sleep(secs(30));
-            let nodes = world.zk.tree().into_iter();
-            for (path, _) in nodes.filter(|(_, node)| operator::is_restricted(&node.acl)) {
-                let options =
-                    Client::builder(&world.zk.connect_string()).auth("digest", login.clone());
-                let _ = options.start().unwrap().set_acl(&path, [Acl::open()], Version::Any);
-            }
-        }
-    });
 }
 
 /// Checks that a directory that a recipe has replaced with a copy got an ACL that it had before.

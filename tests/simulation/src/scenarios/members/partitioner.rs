@@ -11,10 +11,7 @@ use zookeeper_blocking::recipes::lock::Hold;
 use zookeeper_blocking::recipes::membership::{Partition, PartitionMember, PartitionState};
 use zookeeper_sim::{Fault, Process, Sim};
 
-use super::{
-    CHAOS, RECOVERY, acl_of, check_acls, ephemerals, keep_acls_open, lifetime, require, stay,
-    timeout,
-};
+use super::{CHAOS, RECOVERY, acl_of, check_acls, ephemerals, lifetime, require, stay, timeout};
 use crate::holders::Holders;
 use crate::operator::Action::*;
 use crate::world::{Shared, World, millis, secs};
@@ -57,7 +54,6 @@ pub fn run(sim: Sim) {
         stay()
     });
     world.chaos(CHAOS, Fault::USUAL, "/app", &[Acl, Delete, DeleteTree, CreateRoot, Exhaust]);
-    keep_acls_open(world);
 
     let members = || {
         let shares = shares.lock().clone().into_iter();

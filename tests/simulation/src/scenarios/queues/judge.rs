@@ -89,7 +89,9 @@ impl<'a> Judge<'a> {
             let is_kept = new.writes.iter().all(|data| so_far.iter().any(|it| it.data == *data));
             ensure!(self.world, "the queue's node keeps its data", is_kept, "{new:?}");
             let is_renewed = before.last().is_some_and(|old| old.deleted == new.created);
-            self.world.sometimes("a queue's node is renewed", is_renewed);
+            if index > 0 {
+                self.world.sometimes("a queue's node is renewed", is_renewed);
+            }
             // `queue`, "When the numbers run out": it may copy what was changed meanwhile.
             let had_acl =
                 |it: &&Node| it.acl == new.acl || it.acls.iter().any(|(_, a)| *a == new.acl);

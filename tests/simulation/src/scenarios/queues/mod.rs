@@ -15,7 +15,7 @@ use zookeeper_blocking::{Acl, Permissions, op};
 use zookeeper_sim::{Fault, Scenario, Sim};
 
 use self::user::{Setup, User};
-use crate::operator::{Action, is_restricted};
+use crate::operator::Action;
 use crate::world::{World, millis, secs};
 
 pub const ALL: &[Scenario<'static>] = &[
@@ -79,9 +79,7 @@ fn queue(sim: Sim, is_locking: bool) {
         let (items, holds) = (count(world, setup.directory), count(world, user::HOLDS));
         let (is_awaited, running) =
             (setup.is_awaited(), processes.iter().filter(|it| !it.has_ended()).count());
-        // `queue`, "When the numbers run out": a renewal may bring back an ACL that was just changed.
-        let is_shut = world.zk.node(setup.directory).is_some_and(|it| is_restricted(&it.acl));
-        if items + holds + running == 0 || is_shut {
+        if items + holds + running == 0 {
             return Ok(());
         }
         if is_awaited == (items == 0) {
