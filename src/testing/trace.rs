@@ -57,7 +57,10 @@ pub(super) fn transaction(transaction: &Transaction) {
             Change::SetAcl { path, .. } => write!(text, " set the ACL of {path}"),
             Change::SetSequence { path, next } => write!(text, " count {path} from {next}"),
             Change::OpenSession { id, .. } => write!(text, " open session {id:#x}"),
-            Change::CloseSession { id } => write!(text, " end session {id:#x}"),
+            Change::CloseSession { id } if transaction.xid == 0 => {
+                write!(text, " expire session {id:#x}")
+            }
+            Change::CloseSession { id } => write!(text, " close session {id:#x}"),
         };
     }
     if !text.is_empty() {

@@ -46,17 +46,24 @@
 //! * It needs Linux with glibc, and was tested on x86-64. On other systems the crate is empty.
 //! * A seed belongs to one binary. After a change of the code, it may give another run. To keep a
 //!   bug in the tests, cause its faults by hand.
-//! * The code of a test before [`check`] runs again in each copy of the test program.
+//! * The code of a test before [`check`] runs again in each copy of the test program, and what it
+//!   creates there is never dropped. It is not simulated: a `HashMap` from there has another order
+//!   in each run, and the replays do not notice that. So create everything inside the scenario.
 //! * Simulated processes share the program's statics and memory. Share state between them through
 //!   `std::sync::Mutex` or atomics, and do not wait while you hold that lock: a killed process
-//!   never releases it, and a paused one keeps it.
-//! * Any panic fails the seed, even if it is caught.
+//!   never releases it, and a paused one keeps it. A killed thread that waited on a shared channel
+//!   takes the next wake-up with it.
+//! * Any panic fails the seed, even if it is caught. A crash, such as a stack overflow, is reported
+//!   without its faults and events.
 //! * The simulation installs the logger. It keeps log records and printed lines as events.
 //! * The network is TCP on the loopback addresses, and `localhost` is the only name. Nothing
 //!   reaches the real network. Files, pipes, Unix sockets and child processes are real. A call
 //!   that blocks on one of them for 3 s fails the seed, and the failure names the call. So does a
 //!   thread that computes for 10 s without a call.
-//! * Random bytes from `/dev/urandom`, and system calls that bypass libc, are not simulated.
+//! * All loopback addresses share one range of ports. Of a socket's options, only the timeouts have
+//!   an effect. After a reset, each call on the socket fails with `ConnectionReset`.
+//! * `/dev/urandom`, C's `gettimeofday` and `time`, and system calls that bypass libc are not
+//!   simulated.
 //! * Threads switch only at calls, so it finds no bugs of memory ordering.
 //! * It shows nothing about what the [server](zookeeper_blocking::testing) does not model.
 //! * Where `personality(2)` is forbidden, as in Docker by default, stacks and statics have random

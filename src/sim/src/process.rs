@@ -119,8 +119,10 @@ impl Process {
         self.change(|it| it.planned_pause = Some((calls, nanos(duration))));
     }
 
-    /// Ends all threads, as `SIGKILL` does, and closes the sockets. No destructor runs. A thread
-    /// that is running goes on until it next waits or uses a socket.
+    /// Ends all threads, as `SIGKILL` does, and closes the sockets. No destructor runs.
+    ///
+    /// A thread that was preempted or woken may hold a lock that all processes share. So it first
+    /// goes on until it next waits or uses a socket, even if the process is paused.
     ///
     /// # Panics
     /// If a thread of this process calls it.

@@ -182,7 +182,7 @@ impl Sim {
     /// Announces a fault of your own. Cause it only if this returns true.
     ///
     /// The fault is counted and reported like those of [`chaos`](Self::chaos), under its `kind` and
-    /// a number. After a failure, it is dropped if the failure does not need it.
+    /// a number. After a failure, it is dropped if the same check fails without it.
     #[must_use = "the fault may have been dropped"]
     pub fn fault(self, kind: &str, what: impl Display) -> bool {
         let what = what.to_string();
@@ -201,33 +201,29 @@ impl Sim {
 
     // ---- checks ----
 
-    /// Fails the seed if `condition` is false at any moment at which all threads wait, or at the
-    /// end. It runs [atomically](Self::atomically), and must not wait.
+    /// Fails the seed if `condition` is false when all threads wait, when time has jumped, or at the
+    /// end. It runs [atomically](Self::atomically). While it waits for a lock, it sees nothing.
     pub fn always<V: Verdict>(
         self,
         check: &str,
         condition: impl Fn() -> V + Send + Sync + 'static,
     ) {
         let check = check.to_owned();
-        let mut invariants = locked(&INVARIANTS);
-        invariants.push(Arc::new(move || self.assert(&check, condition())));
-        let is_first = invariants.len() == 1;
-        drop(invariants);
-        if is_first {
-            threads::atomically(Some(kernel::SCENARIO), || {
-                thread::spawn(|| {
-                    kernel::with(|kernel| kernel.thread().name = Some("always".into()));
-                    loop {
-                        threads::wait(kernel::with(|kernel| kernel.idle()), NEVER);
-                        check_invariants();
-                    }
-                })
-            });
-        }
+        let invariant: Invariant = Arc::new(move || self.assert(&check, condition()));
+        locked(&INVARIANTS).push(invariant.clone());
+        // A thread for each, so that one that waits for a lock does not keep the others from running.
+        let watch = move || {
+            kernel::with(|kernel| kernel.thread().name = Some("always".into()));
+            loop {
+                threads::wait(kernel::with(|kernel| kernel.idle()), NEVER);
+                self.atomically(&*invariant);
+            }
+        };
+        threads::atomically(Some(kernel::SCENARIO), || thread::spawn(watch));
     }
 
     /// Waits until `condition` is true, and fails the seed if it is not after `timeout`. It is
-    /// called at least four times a second, and may wait.
+    /// called at least four times a second. It may wait, and its result then counts even if it is late.
     pub fn eventually<V: Verdict>(
         self,
         check: &str,

@@ -59,6 +59,48 @@ fn always_sees_a_state_that_lasts_a_microsecond() {
 }
 
 #[test]
+fn always_sees_what_the_passing_of_time_breaks() {
+    let failure = failure(|sim| {
+        let valid_until = Arc::new(Mutex::new(5 * SECOND));
+        let seen = valid_until.clone();
+        sim.always("valid", move || sim.now() < *seen.lock().unwrap());
+        sim.atomically(|| {
+            sleep(60 * SECOND);
+            *valid_until.lock().unwrap() = 100 * SECOND;
+        });
+    });
+    assert_eq!(failure.check, "valid");
+}
+
+#[test]
+fn always_that_waits_for_a_lock_does_not_stop_the_others() {
+    static LOCK: Mutex<()> = Mutex::new(());
+    static IS_BAD: AtomicBool = AtomicBool::new(false);
+    let failure = failure(|sim| {
+        sim.always("waits", || LOCK.lock().is_ok());
+        sim.always("good", || !IS_BAD.load(SeqCst));
+        let _held = LOCK.lock();
+        for is_bad in [false, true, false] {
+            IS_BAD.store(is_bad, SeqCst);
+            sleep(SECOND);
+        }
+    });
+    assert_eq!(failure.check, "good");
+}
+
+#[test]
+fn details_do_not_crowd_out_the_other_events() {
+    let failure = failure(|sim| {
+        println!("the cause");
+        (1..=500).for_each(|number| log::debug!("detail {number}."));
+        eprint!("half a line");
+        sim.fail("test", "");
+    });
+    assert_has(&failure.details, &["the cause", "detail 491.", "half a line"]);
+    assert!(!failure.details.contains("detail 490."));
+}
+
+#[test]
 fn always_is_checked_at_the_end() {
     assert_eq!(failure(|sim| sim.always("never", || false)).check, "never");
 }
@@ -194,7 +236,7 @@ fn digest_depends_on_the_seeds_alone() {
 #[ignore = "fails; another test runs it"]
 fn needs_two_of_many_faults() {
     // An earlier run of the same test, which the workers of the next one pass over.
-    check(1, |_| {});
+    check(1, |sim| assert!(sim.fault("Needed", "")));
     check(100, |sim| {
         let is_armed = sim.chance(0.2);
         let happened: Vec<_> = (1..=40).filter(|n| sim.fault("Disk full", n)).collect();
@@ -207,7 +249,7 @@ fn failure_prints_a_command_that_repeats_it_with_only_the_needed_faults() {
     let test = "needs_two_of_many_faults";
     let output = output_of_failing(test, &[]);
     let command = output.split("to repeat it: ").nth(1).unwrap().lines().next().unwrap();
-    assert_has(command, &["ZK_SIM_FAULTS=Disk-full.7,Disk-full.30 cargo test", test]);
+    assert_has(command, &["ZK_SIM_FAULTS=Disk-full.7,Disk-full.30 ZK_SIM_CHECK=2 cargo", test]);
 
     let variables: Vec<_> = command.split(' ').filter_map(|word| word.split_once('=')).collect();
     let failure =
@@ -235,6 +277,13 @@ fn invalid_settings_are_refused() {
     assert_has(&error(Runner::new(0..1).jobs(0)), &["1 to 1024 jobs"]);
     assert_has(&error(Runner::new(0..1).only("b")), &["no scenario \"b\", only a"]);
     assert_has(&error(Runner::new(0..1).faults("Cut 1")), &["not the name of a fault"]);
+}
+
+#[test]
+fn run_that_shows_nothing_is_an_error() {
+    let error = |runner: Runner| runner.run(&[("a", &|_| {})]).unwrap_err().to_string();
+    assert_has(&error(Runner::new(0..1).faults("Cut.1")), &["seed 0 has no fault Cut.1"]);
+    assert_has(&error(Runner::new(0..1).stop_after(Duration::ZERO)), &["before the first seed"]);
 }
 
 #[test]

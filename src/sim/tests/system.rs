@@ -193,6 +193,7 @@ fn network_faults_hold_delay_and_break() {
 
         server.stall(20 * SECOND);
         stream.set_read_timeout(Some(5 * SECOND)).unwrap();
+        assert_eq!(stream.read_timeout().unwrap(), Some(5 * SECOND));
         assert_eq!(exchange(&mut stream).unwrap_err().kind(), ErrorKind::WouldBlock);
         let mut second = TcpStream::connect(address).unwrap();
         assert_about(time(&mut second), 0.0);
@@ -220,6 +221,28 @@ fn killed_process_stops_and_loses_its_sockets() {
         sleep(SECOND * 3 / 2);
         assert_eq!((ticks.load(SeqCst), ticker.is_killed(), ticker.starts()), (4, false, 2));
         exchange(&mut TcpStream::connect(address).unwrap()).unwrap();
+    });
+}
+
+#[test]
+fn process_can_be_killed_before_it_runs_and_while_it_spins() {
+    check(10, |sim| {
+        let unborn = sim.atomically(|| {
+            let process = sim.process("never", || panic!("it has run"));
+            process.kill();
+            process
+        });
+        let spinner = sim.process("spinner", || {
+            loop {
+                let began = Instant::now();
+                while began.elapsed() < Duration::from_millis(20) {}
+                sleep(Duration::from_millis(1));
+            }
+        });
+        sleep(Duration::from_millis(10));
+        spinner.kill();
+        sleep(SECOND);
+        assert!(unborn.is_killed() && spinner.is_killed());
     });
 }
 

@@ -90,6 +90,14 @@ impl Process {
     }
 }
 
+struct Event {
+    time: Nanos,
+    thread: ThreadId,
+    text: String,
+    /// Whether it was logged at the level `debug`, as the server's requests are.
+    is_detail: bool,
+}
+
 pub(crate) struct Kernel {
     pub(crate) job: Job,
     pub(crate) now: Nanos,
@@ -108,7 +116,7 @@ pub(crate) struct Kernel {
     network: Rng,
     max_latency: Nanos,
     last_port: u16,
-    events: VecDeque<(Nanos, ThreadId, String)>,
+    events: VecDeque<Event>,
     /// What was printed after the last complete line.
     line: String,
     /// How many faults of each kind were offered.
@@ -172,10 +180,14 @@ impl Kernel {
     }
 
     pub(crate) fn event(&mut self, text: String) {
+        self.log(text, false);
+    }
+
+    pub(crate) fn log(&mut self, text: String, is_detail: bool) {
         if self.events.len() == MAX_EVENTS {
             self.events.pop_front();
         }
-        self.events.push_back((self.now, self.running, text));
+        self.events.push_back(Event { time: self.now, thread: self.running, text, is_detail });
     }
 
     /// Adds printed text to the events. `eprintln!` writes a line in several pieces.
@@ -189,10 +201,11 @@ impl Kernel {
 
     /// Returns whether the next fault of this kind is to happen, and records it if so.
     pub(crate) fn offer_fault(&mut self, kind: &str, what: &str) -> bool {
-        let number = self.offered.entry(kind.to_owned()).or_default();
-        *number += 1;
         // The name stands in commands for a shell.
-        let name = format!("{}.{number}", kind.replace(|c: char| !c.is_alphanumeric(), "-"));
+        let kind = kind.replace(|c: char| !c.is_alphanumeric(), "-");
+        let number = self.offered.entry(kind.clone()).or_default();
+        *number += 1;
+        let name = format!("{kind}.{number}");
         if self.job.faults.as_ref().is_some_and(|kept| !kept.contains(&name)) {
             return false;
         }
@@ -213,13 +226,21 @@ impl Kernel {
         }
     }
 
-    /// Returns as many of the last events as the job asks for, one on each line.
-    pub(crate) fn last_events(&self) -> String {
-        let events = self.events.iter().skip(self.events.len().saturating_sub(self.job.events));
-        let line = |(time, thread, text): &(Nanos, ThreadId, String)| {
-            format!("{} {:<16} {text}\n", clock::seconds(*time), self.thread_name(*thread))
-        };
-        events.map(line).collect()
+    /// Returns as many of the last events as the job asks for, and a third as many details.
+    pub(crate) fn last_events(&mut self) -> String {
+        if !self.line.is_empty() {
+            self.print("\n");
+        }
+        let (mut left, mut lines) = ([self.job.events, self.job.events / 3], Vec::new());
+        for Event { time, thread, text, is_detail } in self.events.iter().rev() {
+            let left = &mut left[usize::from(*is_detail)];
+            if let Some(fewer) = left.checked_sub(1) {
+                let (time, thread) = (clock::seconds(*time), self.thread_name(*thread));
+                lines.push(format!("{time} {thread:<20} {text}\n"));
+                *left = fewer;
+            }
+        }
+        lines.into_iter().rev().collect()
     }
 }
 

@@ -27,7 +27,7 @@ pub(crate) enum Wait {
     File(Fd),
     AnyFile,
     Join(ThreadId),
-    /// Until no other thread can run, and one has run since this turn.
+    /// Until no other thread can run, or time has jumped, and that is new since this turn.
     Idle(u64),
     /// For so many more messages of the processes under test.
     Messages(u32),
@@ -65,7 +65,7 @@ impl Thread {
             gate: Box::leak(Box::default()),
             pthread: 0,
             has_ended: false,
-            wait: Wait::Turn,
+            wait: Wait::Sleep,
             until: 0,
             woken_by: None,
             is_atomic: false,
@@ -90,8 +90,10 @@ pub(super) struct Schedule {
     /// Whether a preempted thread sometimes loses the CPU for milliseconds.
     has_stalls: bool,
     busy_calls: u32,
-    /// Counts the turns of threads that did not wait for [`Wait::Idle`].
+    /// Counts the jumps of time, and the turns of threads that did not wait for [`Wait::Idle`].
     turns: u64,
+    /// Whether only idle threads have run since the last jump.
+    has_jumped: bool,
     ready: Vec<ThreadId>,
 }
 
@@ -99,7 +101,8 @@ impl Schedule {
     pub(super) fn new(mut random: Rng) -> Self {
         let preempts_one_in = random.choice([4, 12, 30, 100]).unwrap_or(4);
         let has_stalls = random.bool();
-        Self { random, preempts_one_in, has_stalls, busy_calls: 0, turns: 0, ready: Vec::new() }
+        let (busy_calls, turns, has_jumped, ready) = Default::default();
+        Self { random, preempts_one_in, has_stalls, busy_calls, turns, has_jumped, ready }
     }
 }
 
@@ -137,13 +140,16 @@ impl Kernel {
             return Err(Stuck::BusyLoop);
         }
         let thread = &self.threads[self.running];
-        if thread.is_atomic || thread.is_doomed {
+        if thread.is_atomic {
             return Ok(None);
         }
         self.now += CALL;
+        if self.now > self.time_limit {
+            return Err(Stuck::TimeLimit);
+        }
         let process = &mut self.processes[thread.process];
         // A server is one thread, whose requests have random delays already.
-        if !process.is_target && thread.process != super::SCENARIO {
+        if thread.is_doomed || (!process.is_target && thread.process != super::SCENARIO) {
             return Ok(None);
         }
         if let Some((calls, time)) = process.planned_pause.take() {
@@ -185,7 +191,9 @@ impl Kernel {
                 }
                 earliest = earliest.min(due);
             }
-            let ready = schedule.random.choice(&schedule.ready).copied();
+            schedule.has_jumped &= idle.is_some();
+            let ready = (!schedule.has_jumped).then(|| schedule.random.choice(&schedule.ready));
+            let ready = ready.flatten().copied();
             schedule.turns += u64::from(ready.is_some());
             if let Some(next) = ready.or(idle) {
                 self.outcome.switches += u64::from(next != self.running);
@@ -196,7 +204,9 @@ impl Kernel {
             if earliest == NEVER {
                 return Err(Stuck::Deadlock);
             }
-            (self.now, self.schedule.busy_calls) = (earliest.min(self.time_limit), 0);
+            self.now = earliest.min(self.time_limit).max(self.now);
+            (schedule.busy_calls, schedule.turns, schedule.has_jumped) =
+                (0, schedule.turns + 1, true);
             if earliest > self.time_limit {
                 return Err(Stuck::TimeLimit);
             }

@@ -39,15 +39,19 @@ thread_local! {
 /// | `ZK_SIM_SEED=241` | runs only this seed; `1000..5000` runs these |
 /// | `ZK_SIM_FAULTS=Pause.2,Cut.1` | drops all other faults of [`Sim::chaos`] and [`Sim::fault`] |
 /// | `ZK_SIM_EVENTS=500` | reports so many events before a failure, instead of 30 |
+/// | `ZK_SIM_CHECK=2` | in a test with several calls of `check`, begins with the second |
 ///
 /// # Panics
 /// If a seed fails. The message has the command that repeats it, the faults that it needs, and
 /// its last events. Also if a [`Sim::sometimes`] was never true, unless `ZK_SIM_SEED` is set.
 #[track_caller]
 pub fn check(seeds: u64, scenario: impl Fn(Sim) + Sync) {
-    // A worker for a later run of the same test has no use for this one.
-    if worker::run_to_serve().is_some_and(|run| run > RUNS.get()) {
-        return RUNS.set(RUNS.get() + 1);
+    // Neither a worker for a later run of the same test, nor its repetition, needs this one.
+    let number = RUNS.get() + 1;
+    let is_other = env::var("ZK_SIM_CHECK")
+        .is_ok_and(|only| only.parse().is_ok_and(|only: u32| only > number));
+    if is_other || worker::run_to_serve().is_some_and(|run| run >= number) {
+        return RUNS.set(number);
     }
     let test = worker::test_name().unwrap_or_default();
     let report = Runner::from_environment(0..seeds).and_then(|it| it.run(&[(&test, &scenario)]));
@@ -59,11 +63,15 @@ pub fn check(seeds: u64, scenario: impl Fn(Sim) + Sync) {
         let package = env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}"));
         let command = match test.as_str() {
             "" => "and the same command".to_owned(),
-            test => format!("cargo test{} -- --exact {test}", package.unwrap_or_default()),
+            test => format!(
+                "cargo test{} -- --include-ignored --exact {test}",
+                package.unwrap_or_default()
+            ),
         };
         let faults = failure.faults.as_ref().map(|faults| format!(" ZK_SIM_FAULTS={faults}"));
-        let faults = faults.unwrap_or_default();
-        panic!("{failure}to repeat it: ZK_SIM_SEED={}{faults} {command}", failure.seed);
+        let which = (number > 1).then(|| format!(" ZK_SIM_CHECK={number}"));
+        let variables: String = faults.into_iter().chain(which).collect();
+        panic!("{failure}to repeat it: ZK_SIM_SEED={}{variables} {command}", failure.seed);
     }
     let is_partial = env::var_os("ZK_SIM_SEED").is_some() || env::var_os("ZK_SIM_FAULTS").is_some();
     let never: Vec<_> = report.never_reached().map(|(_, check)| check).collect();
@@ -149,12 +157,14 @@ impl Runner {
         Self { time, ..self }
     }
 
-    /// Drops all faults but those in this list, as [`Failure::faults`] has it.
+    /// Drops all faults but those in this list, as [`Failure::faults`] has it. It is an error if a
+    /// seed passes without one of them.
     pub fn faults(self, list: &str) -> Self {
         Self { faults: Some(split_faults(list)), ..self }
     }
 
-    /// Sets how many events a failure reports. Defaults to 30.
+    /// Sets how many events a failure reports. Defaults to 30. Records at the level `debug`, such as
+    /// the server's, count separately: it reports a third as many.
     pub fn events(self, events: usize) -> Self {
         Self { events, ..self }
     }
@@ -206,6 +216,9 @@ impl Runner {
         })?;
 
         let mut report = std::mem::take(&mut locked(&shared).1);
+        if report.seeds == 0 {
+            return Err(invalid_input("the time was over before the first seed".into()));
+        }
         report.failures.sort_by_key(|failure| failure.seed);
         if let Some(first) = report.failures.first_mut().filter(|first| first.check != REPLAY) {
             *first = self.explain(&mut worker, job(first.seed), first)?;
@@ -234,6 +247,14 @@ impl Runner {
     /// Returns the outcome, and how often the seed has run.
     fn run_seed(&self, worker: &mut Worker, job: &Job) -> io::Result<(Outcome, u64)> {
         let mut outcome = worker.run(job)?;
+        let has_happened = |name: &&String| outcome.faults.iter().any(|(other, _)| other == *name);
+        let missing = job.faults.iter().flatten().find(|name| !has_happened(name));
+        if let Some(name) = missing.filter(|_| outcome.failure.is_none()) {
+            return Err(invalid_input(format!(
+                "seed {} has no fault {name} in this build",
+                job.seed
+            )));
+        }
         // By a hash, so that all scenarios get replays, however many there are.
         let is_replayed = crate::kernel::mix(job.seed).checked_rem(self.replay_one_in) == Some(0);
         if outcome.failure.is_some() || !is_replayed {

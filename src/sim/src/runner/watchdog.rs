@@ -66,7 +66,7 @@ fn blocking_call() -> Option<String> {
     stat(&task)?.first().filter(|state| *state == "S")?;
     let text = fs::read_to_string(format!("{task}/syscall")).unwrap_or_default();
     let mut fields = text.split(' ');
-    let Some(number) = fields.next().and_then(|number| number.parse().ok()) else {
+    let Some(number) = fields.next().and_then(|number| number.parse::<libc::c_long>().ok()) else {
         return Some("a system call".to_owned());
     };
     let name = CALLS.iter().find(|(known, _)| *known == number).map(|(_, name)| *name);

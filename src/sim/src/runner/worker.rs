@@ -60,7 +60,7 @@ impl Launch {
         let mut command = Command::new("/proc/self/exe");
         command.args(&self.args).env(WORKER, self.run.to_string());
         command.stdin(OwnedFd::from(far)).stdout(Stdio::null());
-        sys::without_random_addresses(&mut command);
+        sys::prepare_worker(&mut command);
         let mut worker = Worker { child: command.spawn()?, socket: BufReader::new(near) };
         drop(command);
         worker.socket.get_ref().set_read_timeout(Some(START_TIMEOUT))?;
@@ -91,7 +91,6 @@ impl Worker {
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        // The forked process that waits for a job ends when the socket closes.
         let _ = (self.child.kill(), self.child.wait());
     }
 }
@@ -166,7 +165,7 @@ impl log::Log for Events {
     fn log(&self, record: &log::Record<'_>) {
         if threads::is_simulated() {
             let text = record.args().to_string();
-            kernel::with(|kernel| kernel.event(text));
+            kernel::with(|kernel| kernel.log(text, record.level() >= log::Level::Debug));
         }
     }
 

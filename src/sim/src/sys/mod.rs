@@ -71,7 +71,10 @@ pub(crate) fn in_child(child: impl FnOnce() -> i32) -> io::Result<ExitStatus> {
     let mut status = 0;
     // SAFETY: in a worker, the only other thread is the test harness, which waits without a lock.
     match unsafe { libc::fork() } {
-        0 => exit(child()),
+        0 => {
+            end_with_parent();
+            exit(child())
+        }
         // SAFETY: `status` is valid.
         pid if pid > 0 && unsafe { libc::waitpid(pid, &mut status, 0) } == pid => {
             Ok(ExitStatus::from_raw(status))
@@ -96,13 +99,21 @@ pub(crate) fn stay_on_one_core() {
     }
 }
 
-/// Gives the program the same addresses in each run, if the system allows that.
-pub(crate) fn without_random_addresses(command: &mut Command) {
-    let switch_off = || {
+/// Kills this process when the thread that has started it ends.
+fn end_with_parent() {
+    // SAFETY: it takes numbers.
+    unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) };
+}
+
+/// Lets a program end with this thread, and gives it the same addresses in each run, if the system
+/// allows that.
+pub(crate) fn prepare_worker(command: &mut Command) {
+    let prepare = || {
+        end_with_parent();
         // SAFETY: it takes a number.
         unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) };
         Ok(())
     };
-    // SAFETY: the closure only makes a system call.
-    unsafe { command.pre_exec(switch_off) };
+    // SAFETY: the closure only makes system calls.
+    unsafe { command.pre_exec(prepare) };
 }

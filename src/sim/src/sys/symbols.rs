@@ -179,25 +179,21 @@ replace! {
     };
     // Only the timeouts have an effect.
     fn setsockopt(fd: c_int, level: c_int, name: c_int, value: *const timeval, len: socklen_t) -> c_int,
-    if fd >= FIRST_FD => kernel::with(|kernel| {
-        let descriptor = kernel.descriptor(fd)?;
-        let timeout = match (level, name) {
-            (libc::SOL_SOCKET, libc::SO_RCVTIMEO) => &mut descriptor.read_timeout,
-            (libc::SOL_SOCKET, libc::SO_SNDTIMEO) => &mut descriptor.write_timeout,
-            _ => return Ok(0),
-        };
+    if fd >= FIRST_FD => with_timeout(fd, level, name, |timeout| {
         let time = nanos(&timespec { tv_sec: (*value).tv_sec, tv_nsec: (*value).tv_usec * 1000 });
         *timeout = if time == 0 { NEVER } else { time };
-        Ok(0)
     });
-    // Apart from the error, all options read as zero.
+    // Apart from those and the error, all options read as zero.
     fn getsockopt(fd: c_int, level: c_int, name: c_int, into: *mut u8, len: *mut socklen_t) -> c_int,
     if fd >= FIRST_FD => {
         into.write_bytes(0, *len as usize);
         if (level, name) == (libc::SOL_SOCKET, libc::SO_ERROR) {
             into.cast::<c_int>().write_unaligned(kernel::with(|kernel| kernel.socket_error(fd)));
         }
-        Ok(0)
+        with_timeout(fd, level, name, |&mut time| if time != NEVER {
+            let time = timeval { tv_sec: (time / SECOND) as _, tv_usec: (time % SECOND / 1000) as _ };
+            into.cast::<timeval>().write_unaligned(time);
+        })
     };
     // It never asks a name server.
     fn getaddrinfo(name: *const c_char, port: usize, hints: *const addrinfo, found: usize) -> c_int, if true => {
@@ -277,6 +273,24 @@ fn control(fd: c_int, command: c_int, arg: usize) -> Result<usize> {
             _ => return Err(EINVAL),
         }
         Ok(if command == libc::F_SETFL { 0 } else { fd as usize })
+    })
+}
+
+/// Calls `act` if a socket's option is one of its timeouts.
+fn with_timeout(
+    fd: c_int,
+    level: c_int,
+    name: c_int,
+    act: impl FnOnce(&mut Nanos),
+) -> Result<usize> {
+    kernel::with(|kernel| {
+        let descriptor = kernel.descriptor(fd)?;
+        match (level, name) {
+            (libc::SOL_SOCKET, libc::SO_RCVTIMEO) => act(&mut descriptor.read_timeout),
+            (libc::SOL_SOCKET, libc::SO_SNDTIMEO) => act(&mut descriptor.write_timeout),
+            _ => {}
+        }
+        Ok(0)
     })
 }
 
