@@ -17,6 +17,7 @@ pub mod performance;
 pub mod security;
 // The crate in src/sim runs the program of this page.
 #[cfg(all(feature = "testing", not(doctest)))]
+#[allow(clippy::test_attr_in_doctest, reason = "it shows the user's test; hidden lines run it")]
 #[doc = include_str!("simulation.md")]
 pub mod simulation {}
 #[cfg(feature = "testing")]

@@ -314,7 +314,7 @@ impl NodeKeeper {
                 let state = self.kept.state.lock();
                 // A create whose reply was lost may have replaced the last one.
                 let is_new = self.kept.kind == Kind::Persistent && state.lost_write.is_some();
-                created.or(state.last_made.filter(|_| !is_new)).unwrap_or(UNKNOWN_CZXID)
+                created.or_else(|| state.last_made.filter(|_| !is_new)).unwrap_or(UNKNOWN_CZXID)
             };
             let czxid = found.stat().map_or_else(last, |stat| stat.czxid);
             Made::Exists { czxid, is_hidden: found == Existence::Hidden, watch }

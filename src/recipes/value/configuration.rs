@@ -151,8 +151,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
         let first = if may_start_unread && !client.state().is_connected() {
             None
         } else {
-            let first = watch.clone();
-            let first = if default.is_none() { first.existing() } else { first };
+            let first = if default.is_none() { watch.existing() } else { watch };
             match first.recv() {
                 Err(error) if may_start_unread && error.is_transient() => None,
                 node => Some(node.map_err(|error| error.moved_to(At::new("open", path)))?),
