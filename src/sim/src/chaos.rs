@@ -150,7 +150,7 @@ impl Chaos {
                 }
             }
             _ => {
-                if let Some(process) = sender.or(pick(&Process::all(), target).copied()) {
+                if let Some(process) = sender.or_else(|| pick(&Process::all(), target).copied()) {
                     self.hit_process(fault, process, time, dice);
                 }
             }

@@ -94,7 +94,9 @@ impl Outcome {
                 ["error", why] => return Err(io::Error::other(why)),
                 ["ended", status] => {
                     let crash = ("crash".into(), format!("the process has ended with {status}"));
-                    outcome.failure = outcome.failure.or(Some(crash).filter(|_| !is_complete));
+                    if !is_complete {
+                        outcome.failure.get_or_insert(crash);
+                    }
                     return Ok(outcome);
                 }
                 _ => {}

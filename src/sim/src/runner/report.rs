@@ -90,7 +90,7 @@ impl Failure {
         let (check, message) = outcome.failure?;
         let mut details = match outcome.faults.len() {
             0 => String::new(),
-            ..=MAX_LISTED => "faults:\n".to_owned(),
+            1..=MAX_LISTED => "faults:\n".to_owned(),
             count => format!("the last of {count} faults:\n"),
         };
         let listed = outcome.faults.iter().skip(outcome.faults.len().saturating_sub(MAX_LISTED));
