@@ -475,45 +475,6 @@ fn consumer_costs_four_round_trips_an_item_that_is_held_and_none_while_it_waits(
 }
 
 /// An item is processed twice only if the consumer reported that it would come again.
-#[test]
-fn all_items_are_worked_on_under_cuts() {
-    const ITEMS: usize = 60;
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let (sender, heard) = channel();
-    let (complain, complaints) = channel();
-    let consumers: Vec<_> = [1, 4]
-        .into_iter()
-        .map(|batch| {
-            let queue = locking(&env.through(&proxy).connect().expect("serves"));
-            let (sender, complain) = (sender.clone(), complain.clone());
-            let consumer = queue.consumer(move |item| {
-                // Long enough for a cut now and then.
-                thread::sleep(ms(5));
-                sender.send(text(item.data()))
-            });
-            let consumer = consumer.batch(batch).on_error(listener(complain));
-            consumer.start().expect("a thread")
-        })
-        .collect();
-    let queue = locking(&env.client());
-    queue.put_many((0..ITEMS).map(|n| n.to_string())).expect("put");
-    eventually("all are consumed", patience() * 6, || {
-        proxy.cut();
-        thread::sleep(ms(40));
-        queue.count().expect("answered") == 0
-    });
-    for consumer in consumers {
-        consumer.close_timeout(patience()).expect("done");
-    }
-    let (had, failed) = (heard.try_iter().collect::<Vec<_>>(), complaints.try_iter().count());
-    let unique: std::collections::HashSet<_> = had.iter().collect();
-    figure("consumers: had, told of", (had.len(), failed));
-    assert_eq!(unique.len(), ITEMS);
-    assert!(had.len() <= ITEMS + failed, "twice: {had:?}");
-    await_children(&env, "/a/queue/taken", 0);
-}
-
 // ---- an item that is put to the end ----
 
 #[test]

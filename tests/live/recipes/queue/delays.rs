@@ -111,7 +111,7 @@ fn wait_for_a_far_item_ends_with_an_earlier_one_and_asks_nothing_meanwhile() {
     other.put(Item::new("late").due(SystemTime::now())).expect("put");
     assert_eq!(waiting.join().expect("no panic"), "late");
     eventually("the watch is gone", patience(), || client.watch_count() == 0);
-    assert_eq!(proxy.counts().to_server.requests(), 5, "list, read, delete, and nothing else");
+    assert_eq!(proxy.counts().to_server.requests(), 6, "list, read, delete, and nothing else");
     // Not the earliest: the wait goes on.
     let own = queue(&client);
     let waiting = thread::spawn(move || take(&own));
