@@ -348,6 +348,8 @@ fn only_sources_that_tell_others_the_time_ask_the_wall_clock() {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let files = ask(&sources, &mut asked);
     assert!(files > 40, "only {files} sources found");
+    // The simulator tests the clocks that it provides.
+    asked.retain(|file| !file.starts_with(sources.join("sim")));
     asked.sort();
     // When a service registered, and when an item of a queue is due.
     let known = ["bin/zkctl/command/service.rs", "recipes/common/clock.rs"];
