@@ -1,7 +1,7 @@
 //! Whether a party has changed since its items were divided.
 //!
-//! A watch alone does not tell: if the party changes while this client may not read it, servers
-//! forget the watch without an event. So whoever asks also starts a comparison in the background,
+//! A watch alone is not enough: if the party changes while this client may not read it, servers
+//! forget the watch without an event. So each question also starts a comparison in the background,
 //! at most once in [`CHECK_AFTER`].
 
 use std::sync::Arc;

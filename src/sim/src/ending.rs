@@ -115,7 +115,7 @@ fn place() -> String {
     const FOREIGN: [&str; 4] = ["/rustc/", "/registry/src/", "/sysdeps/", "nptl/"];
     let (trace, here) = (Backtrace::force_capture().to_string(), current_dir().unwrap_or_default());
     let lines: Vec<_> = trace.lines().map(str::trim).collect();
-    let (mut frames, mut called) = (Vec::new(), "");
+    let (mut frames, mut called) = (Vec::new(), String::new());
     for pair in lines.windows(2) {
         let (Some((_, function)), Some(file)) =
             (pair[0].split_once(": "), pair[1].strip_prefix("at "))
@@ -128,11 +128,22 @@ fn place() -> String {
         {
             frames.push(format!("      {} calls {called}\n", file.trim_start_matches("./")));
         }
-        called = function.split_once('<').map_or(function, |(name, _)| name);
-        called = if called.is_empty() { function } else { called };
+        called = last_name(function);
     }
     if frames.len() > 5 {
         frames.splice(2..frames.len() - 3, ["      ...\n".to_owned()]);
     }
     frames.concat()
+}
+
+/// Returns the name of a function without its path and its generic arguments.
+fn last_name(function: &str) -> String {
+    let mut depth = 0_usize;
+    let is_outside = |c: &char| {
+        let before = depth;
+        depth = (depth + usize::from(*c == '<')).saturating_sub(usize::from(*c == '>'));
+        before == 0 && depth == 0
+    };
+    let path: String = function.chars().filter(is_outside).collect();
+    path.rsplit("::").find(|name| !name.is_empty()).unwrap_or_default().to_owned()
 }

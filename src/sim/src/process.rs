@@ -114,7 +114,7 @@ impl Process {
         threads::yield_now();
     }
 
-    /// Pauses the process in the middle of its work, after so many calls.
+    /// Pauses the process in the middle of its work, after this many calls.
     pub(crate) fn pause_after(self, calls: u32, duration: Duration) {
         self.change(|it| it.planned_pause = Some((calls, nanos(duration))));
     }
@@ -215,7 +215,7 @@ impl Process {
         });
     }
 
-    /// Sets its wall clock forward by so many milliseconds, or back. `Instant` is not affected.
+    /// Sets its wall clock forward by `millis`, or back. `Instant` is not affected.
     pub fn step_wall_clock(self, millis: i64) {
         self.fault(format_args!("has its wall clock moved by {millis} ms"), |kernel| {
             let offset = &mut kernel.processes[self.0].clock.wall_offset;

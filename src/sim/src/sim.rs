@@ -189,7 +189,7 @@ impl Sim {
         kernel::with(|kernel| kernel.offer_fault(kind, &what))
     }
 
-    /// Waits until the processes have sent so many messages, not counting ZooKeeper's heartbeats.
+    /// Waits until the processes have sent `count` messages, not counting ZooKeeper's heartbeats.
     /// Returns the sender of the last one, or `None` after `timeout`.
     ///
     /// That message is usually still on its way, so a fault that follows at once hits it.

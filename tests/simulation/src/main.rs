@@ -36,7 +36,7 @@ Exits with 1 if a seed fails. The last line has the counts, and a digest of all 
   --seeds N        how many seeds (1000)
   --minutes N      begin no seed after this time
   --jobs N         how many seeds run at a time (the number of cores)
-  --failures N     go on until so many seeds have failed (1)
+  --failures N     go on until N seeds have failed (1)
   --replay N       run one seed in N twice, and compare the runs (50; 0 is never)
   --faults LIST    drop all other faults, as the command after a failure does
   --events N       how many events a failure shows (30)

@@ -10,7 +10,7 @@ use super::{Kernel, ProcessId};
 
 /// The time that a call takes.
 const CALL: Nanos = 1_000;
-/// After so many calls without a jump of time, some thread is in a busy loop.
+/// After this many calls without a jump of time, some thread is in a busy loop.
 const MAX_BUSY_CALLS: u32 = 5_000_000;
 
 /// An index into [`Kernel::threads`].
@@ -29,7 +29,7 @@ pub(crate) enum Wait {
     Join(ThreadId),
     /// Until no other thread can run, or time has jumped, and that is new since this turn.
     Idle(u64),
-    /// For so many more messages of the processes under test.
+    /// For this many more messages of the processes under test.
     Messages(u32),
 }
 
@@ -85,7 +85,7 @@ impl Thread {
 /// How a seed schedules its threads.
 pub(super) struct Schedule {
     random: Rng,
-    /// One call in so many preempts its thread.
+    /// One call in this many preempts its thread.
     preempts_one_in: u32,
     /// Whether a preempted thread sometimes loses the CPU for milliseconds.
     has_stalls: bool,

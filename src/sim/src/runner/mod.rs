@@ -38,7 +38,7 @@ thread_local! {
 /// |---|---|
 /// | `ZK_SIM_SEED=241` | runs only this seed; `1000..5000` runs these |
 /// | `ZK_SIM_FAULTS=Pause.2,Cut.1` | drops all other faults of [`Sim::chaos`] and [`Sim::fault`] |
-/// | `ZK_SIM_EVENTS=500` | reports so many events before a failure, instead of 30 |
+/// | `ZK_SIM_EVENTS=500` | reports 500 events before a failure, instead of 30 |
 /// | `ZK_SIM_CHECK=2` | in a test with several calls of `check`, begins with the second |
 ///
 /// # Panics
@@ -142,12 +142,12 @@ impl Runner {
         Self { jobs, ..self }
     }
 
-    /// Runs one seed in so many twice, and fails it if the runs differ. Defaults to 50; 0 is never.
+    /// Runs one in `seeds` twice, and fails it if the runs differ. Defaults to 50; 0 is never.
     pub fn replay_one_in(self, seeds: u64) -> Self {
         Self { replay_one_in: seeds, ..self }
     }
 
-    /// Goes on until so many seeds have failed. Defaults to 1. Only the first failure is explained.
+    /// Goes on until this many seeds have failed. Defaults to 1. Only the first failure is explained.
     pub fn max_failures(self, failures: usize) -> Self {
         Self { max_failures: failures.max(1), ..self }
     }
