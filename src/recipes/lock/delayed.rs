@@ -338,7 +338,7 @@ fn open_in_background(background: &Background, node: String, marker: Arc<str>) {
 }
 
 /// The same if the marker has this `text`. The request that writes it may have been abandoned and
-/// still be in a queue. The `sync` is answered after it, and then the marker tells.
+/// still be in a queue. The `sync` is answered after it, and then the marker is read.
 ///
 /// A marker that this client may not read stays: it may be that of a failed holder. To wait for the
 /// permission instead could block the lock for good.

@@ -132,7 +132,7 @@ impl Sim {
     }
 
     /// Returns a time in which each order of magnitude is equally likely. So a range from 1 ms to
-    /// 1 min gives many short times and some long ones. Times below 1 ms count as one order.
+    /// 1 min yields many short times and some long ones. Times below 1 ms count as one order.
     ///
     /// # Panics
     /// If the range is empty.

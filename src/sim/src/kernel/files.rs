@@ -15,7 +15,7 @@ pub(crate) type Fd = i32;
 pub(crate) type Errno = i32;
 pub(crate) type Result<T> = std::result::Result<T, Errno>;
 
-/// The first simulated descriptor. Linux gives no process such a number.
+/// The first simulated descriptor. No real one has such a number.
 pub(crate) const FIRST_FD: Fd = 1 << 30;
 
 pub(crate) enum File {

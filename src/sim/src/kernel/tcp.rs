@@ -212,7 +212,7 @@ impl Kernel {
         if has_sent_end { Ok(()) } else { self.transmit(fd, Segment::End) }
     }
 
-    /// Tells the other side that a file was closed.
+    /// Notifies the other side that a file was closed.
     pub(super) fn disconnect(&mut self, fd: Fd) {
         match &mut self.entry(fd).file {
             File::Listener(_, backlog) => {

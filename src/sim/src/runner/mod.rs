@@ -21,7 +21,7 @@ use crate::threads;
 /// The name of a scenario, and its function.
 pub type Scenario<'a> = (&'a str, &'a (dyn Fn(Sim) + Sync));
 
-/// The check that fails if a seed gives two different runs.
+/// The check that fails if two runs of a seed differ.
 const REPLAY: &str = "a seed repeats its run";
 const MAX_JOBS: usize = 1024;
 
@@ -132,7 +132,7 @@ impl Runner {
         Ok(runner)
     }
 
-    /// Gives all seeds to the scenario with this name.
+    /// Runs all seeds with the scenario of this name.
     pub fn only(self, scenario: &str) -> Self {
         Self { only: Some(scenario.to_owned()), ..self }
     }

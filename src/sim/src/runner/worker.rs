@@ -29,7 +29,7 @@ pub(super) fn run_to_serve() -> Option<u32> {
     env::var(WORKER).ok()?.parse().ok()
 }
 
-/// Returns the name of the running test, which the harness gives to its thread.
+/// Returns the name of the running test, which is also that of its thread.
 pub(super) fn test_name() -> Option<String> {
     thread::current().name().filter(|name| *name != "main").map(str::to_owned)
 }

@@ -105,7 +105,7 @@ fn end_with_parent() {
     unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) };
 }
 
-/// Lets a program end with this thread, and gives it the same addresses in each run, if the system
+/// Lets a program end with this thread, and have the same addresses in each run, if the system
 /// allows that.
 pub(crate) fn prepare_worker(command: &mut Command) {
     let prepare = || {
