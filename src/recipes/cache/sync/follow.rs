@@ -145,11 +145,7 @@ impl Follower {
             self.watches.compare_all(sync);
         }
         match &mut self.watches {
-            Watches::OneShot(watches) => {
-                // A pass may find nodes that have no watch yet, so that no event announces them.
-                sync.tree.change(|tree| tree.is_fresh = false);
-                watches.read(report.changed);
-            }
+            Watches::OneShot(watches) => watches.read(report.changed),
             Watches::Persistent(watch) => watch.read(report.changed),
         }
         Ok(Some(State::Reading { session, seen, compares_all }))

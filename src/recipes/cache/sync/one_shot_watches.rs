@@ -54,7 +54,8 @@ struct Pass {
     /// Whether the root was missing, and has no watch for its creation yet.
     awaits_root: bool,
     root: Option<Submitted<Option<Stat>>>,
-    /// Kept until the new watches are set, or each would cost a request to remove it.
+    /// Kept until the new watches are set. Otherwise nothing would announce a change in between,
+    /// and each would cost a request to remove it.
     replaced: Vec<ArmedWatch>,
 }
 
@@ -182,7 +183,7 @@ impl OneShotWatches {
             };
             let (data, data_watch) = answer(data, turn)?;
             let (children, children_watch) = answer(children, turn)?;
-            let Pass { waiting, gone, awaits_root, .. } = &mut self.pass;
+            let Pass { waiting, gone, awaits_root, replaced, .. } = &mut self.pass;
             if let (Found::Refused(error), _) | (_, Found::Refused(error)) = (&data, &children) {
                 sync.skip(&path, error.clone())?;
                 if self.armed.remove(&path).is_some() {
@@ -208,7 +209,8 @@ impl OneShotWatches {
                 sync.was_skipped(&path);
             }
             if is_gone && !again && !lost {
-                self.armed.remove(&path);
+                // That of a missing root waits for its creation.
+                replaced.extend(self.armed.remove(&path).and_then(|armed| armed.data));
                 gone.insert(path.clone());
                 *awaits_root = path == sync.root;
                 continue;
@@ -222,7 +224,7 @@ impl OneShotWatches {
                 _ => false,
             };
             if is_outdated {
-                armed.data = None;
+                replaced.extend(armed.data.take());
             }
             if let Found::Answer((data, stat)) = data {
                 gone.remove(&path);

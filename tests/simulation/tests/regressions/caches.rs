@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use zookeeper_blocking::recipes::cache::GlobChange;
 use zookeeper_blocking::recipes::value::{ConfigurationProblem, from_text};
-use zookeeper_blocking::recipes::{ChildrenWatch, Configuration, Glob};
-use zookeeper_blocking::testing::Ensemble;
+use zookeeper_blocking::recipes::{Cache, ChildrenWatch, Configuration, Glob};
+use zookeeper_blocking::testing::{Direction, Ensemble, Release};
 use zookeeper_blocking::{Client, CreateMode, Error, Version};
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -94,4 +94,47 @@ fn callback_leaves_no_watch_if_an_event_follows_a_reconnect() {
 
         sim.eventually("no watch is left", PATIENCE, || zk.watches().is_empty());
     });
+}
+
+#[test]
+fn fresh_cache_shows_a_root_that_is_created_during_a_comparison() {
+    for release in [Release::V3_4, Release::V3_9] {
+        zookeeper_sim::check(3, |sim| {
+            let zk = sim.ensemble(Ensemble::builder().release(release));
+            let (proxy, writer) = (zk.proxy().unwrap(), zk.client().unwrap());
+            let client = proxy.client().unwrap();
+            proxy.delay(Direction::ToServer, Duration::from_secs(1));
+            // The first comparison begins 20 s after the first read, and takes a second or two.
+            for after in (17_000..24_000).step_by(250).map(Duration::from_millis) {
+                let root = format!("/after-{}", after.as_millis());
+                let cache = Cache::open(&client, &root).unwrap();
+                thread::sleep(after);
+                writer.create(&root, "", CreateMode::Persistent).unwrap();
+                client.sync("/").unwrap();
+                cache.wait_fresh(PATIENCE).unwrap();
+                assert!(cache.get(&root).is_some(), "{root}");
+            }
+        });
+    }
+}
+
+#[test]
+fn cache_stays_fresh_during_a_comparison_that_finds_nothing() {
+    for release in [Release::V3_4, Release::V3_9] {
+        zookeeper_sim::check(3, |sim| {
+            let proxy = sim.ensemble(Ensemble::builder().release(release)).proxy().unwrap();
+            let client = proxy.client().unwrap();
+            client.ensure_path("/jobs/first").unwrap();
+            let cache = Cache::open(&client, "/jobs").unwrap();
+            cache.wait_fresh(PATIENCE).unwrap();
+            proxy.delay(Direction::ToServer, Duration::from_secs(1));
+            let reads = || client.stats().operations.values().map(|it| it.ok).sum::<u64>();
+            let before = reads();
+            for _ in 0..300 {
+                thread::sleep(Duration::from_millis(100));
+                assert!(cache.is_fresh());
+            }
+            assert!(reads() > before, "there was no comparison");
+        });
+    }
 }
