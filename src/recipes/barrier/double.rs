@@ -507,6 +507,7 @@ impl Inside {
                     Some((_, watch)) => {
                         if lowest != own && members.contains(&own.as_str()) {
                             self.hold.leave(call)?;
+                            call.note_write(&Ok(()));
                         }
                         call.wait_for(&[&watch])?;
                     }
@@ -526,7 +527,9 @@ impl Inside {
             .check(&*self.target.path, version)
             .delete(self.target.below(READY), Version::Any)
             .delete(self.hold.path(), Version::Any);
-        match call.wait(call.submit_auxiliary(session, both)?) {
+        let left = call.wait(call.submit_auxiliary(session, both)?);
+        call.note_write(&left);
+        match left {
             Ok(_) => {
                 self.hold.disarm();
                 Ok(())

@@ -14,7 +14,8 @@ use crate::io::session_lease::{Loss, SessionLease};
 /// `client` is silent. The caller continues in the background, as after any timeout.
 ///
 /// Otherwise each release of a program that stops during an outage would wait for a whole call
-/// timeout. `work` must not set an interrupt of its own.
+/// timeout. `work` must not set an interrupt of its own. If it ends with the session or the client,
+/// the call's error keeps what it says of a lost reply, although the writes are auxiliary.
 pub(crate) fn unless_silent<T>(
     client: &Client,
     call: &Call<'_>,
@@ -26,7 +27,11 @@ pub(crate) fn unless_silent<T>(
     }
     // Not the lease of a guard: the session may have survived its loss, and a server may reply.
     let silence = Silence { client, lease: client.shared().lease() };
-    work(&call.interrupted_by(&silence)).map_err(|error| {
+    let result = work(&call.interrupted_by(&silence));
+    if result.as_ref().is_err_and(|error| error.is_lost() || error.is_terminal()) {
+        call.note_write(&result);
+    }
+    result.map_err(|error| {
         if error.recipe() != Some(&RecipeError::Cancelled) || silence.lease.loss().is_none() {
             return error;
         }

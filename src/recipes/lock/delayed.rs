@@ -282,7 +282,7 @@ impl DelayedGuard {
             // An attempt whose reply was lost has deleted both, and the marker may be that of the
             // next holder. Or somebody has deleted the marker by hand.
             Err(error) if error.is_no_node() && error.applied() == Applied::Unknown => {
-                self.hold.leave(call)
+                self.hold.leave(call).map_err(Error::unsure)
             }
             Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
                 self.hold.own_node().delete(call)

@@ -297,7 +297,8 @@ impl HeldItem {
                 }
                 // If it was applied, the next hold may have the same versions.
                 Err(error) if error.is_transient() => {
-                    if !self.has_node(call)? {
+                    let is_unsure = error.applied() == Applied::Unknown;
+                    if !self.has_node(call).map_err(|error| error.with_unsure(is_unsure))? {
                         break;
                     }
                 }
