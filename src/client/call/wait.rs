@@ -105,6 +105,13 @@ impl Call<'_> {
         self.sleep(&[list], Deadline::after(time), || self.has_ended().then_some(())).map(drop)
     }
 
+    /// Pauses after other clients were faster, but for at most a quarter of the time that is left.
+    /// So the pause is not the reason for a timeout.
+    pub(crate) fn back_off(&self, pause: Duration) -> Result<()> {
+        let left = self.deadline().0.map(|end| end.saturating_duration_since(Instant::now()));
+        self.pause(left.map_or(pause, |left| pause.min(left / 4)))
+    }
+
     /// Does `work` in the current session, and again in the next one if the session expires
     /// meanwhile. A handle that is bound to a session has no next one.
     pub(crate) fn in_a_session<T>(

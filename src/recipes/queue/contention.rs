@@ -7,9 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::backoff::{Backoff, jittered};
-use crate::client::call::Call;
-use crate::error::Result;
+use crate::backoff::Backoff;
 
 /// What the last races of a consumer imply for its next one.
 #[derive(Clone, Copy, Debug, Default)]
@@ -65,27 +63,22 @@ impl Contention {
         (self.has_lost, self.won_at) = (false, Some(Instant::now()));
     }
 
-    /// Records that an attempt was lost, which `took` this time. Returns true if the next one may
-    /// follow at once. Otherwise it pauses, but no longer than others need for the `left` items.
-    pub(crate) fn lose(&mut self, took: Duration, left: u32, call: &Call<'_>) -> Result<bool> {
+    /// Records that an attempt was lost, which `took` this time. Returns the pause before the next
+    /// one, or `None` if that may follow at once.
+    pub(crate) fn lose(&mut self, took: Duration) -> Option<Duration> {
         self.spare = self.spare.max(SPARE);
         self.has_lost = !self.has_lost;
         if self.has_lost {
-            return Ok(true);
+            return None;
         }
         self.pause = Backoff::new(took.saturating_mul(2), LONGEST_PAUSE).after(self.pause);
-        let pause = jittered(self.pause.min(took.saturating_mul(left)), fastrand::f64());
-        // A pause must not be the reason for a timeout.
-        let time = call.deadline().0.map(|end| end.saturating_duration_since(Instant::now()));
-        call.pause(time.map_or(pause, |time| pause.min(time / 4)))?;
-        Ok(false)
+        Some(self.pause)
     }
 }
 
-/// With more items than this left, a pause is not shortened.
-pub(crate) const MANY_LEFT: usize = 512;
-
-const LONGEST_PAUSE: Duration = Duration::from_millis(100);
+/// Each return from a pause costs a dozen requests or more. So the pauses must grow with the number
+/// of consumers, and only a large crowd should reach this limit.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// A pause shrinks by this part with each item. So it settles where a consumer gets about eleven
 /// items between two pauses.

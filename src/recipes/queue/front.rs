@@ -10,6 +10,7 @@
 
 use std::time::{Duration, Instant};
 
+use crate::backoff::jittered;
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::op;
@@ -20,7 +21,6 @@ use crate::error::{Error, Result};
 use crate::proto::stat::Stat;
 use crate::recipes::common::clock;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::contention::MANY_LEFT;
 use crate::recipes::queue::items::{Items, MOST_AT_ONCE};
 use crate::recipes::queue::kind::{Entry, QueueKind};
 use crate::recipes::queue::view::View;
@@ -143,11 +143,15 @@ impl<'a> Front<'a> {
         Ok(self.wanted(wanted).cloned().collect())
     }
 
-    /// Records that another consumer was faster, in an attempt that `took` this time. Returns
-    /// whether to go on with the spares of the batch.
+    /// Records that another consumer was faster, in an attempt that `took` this time. Returns true
+    /// if the spares of the batch are next. Otherwise it pauses, but no longer than others need for
+    /// the items that are left.
     pub(crate) fn lose(&mut self, took: Duration) -> Result<bool> {
-        let left = self.wanted(Wanted::Ready).skip(1).take(MANY_LEFT).count();
-        self.view.contention.lose(took, u32::try_from(left).unwrap_or(0), self.call)
+        let Some(longest) = self.view.contention.lose(took) else { return Ok(true) };
+        let enough = longest.div_duration_f64(took).ceil() as usize;
+        let left = self.wanted(Wanted::Ready).skip(1).take(enough).count();
+        let needed = took.saturating_mul(u32::try_from(left).unwrap_or(u32::MAX));
+        self.call.back_off(jittered(longest.min(needed), fastrand::f64())).map(|()| false)
     }
 
     /// Returns the names of the wanted items in the view, first to be served first.

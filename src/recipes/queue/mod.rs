@@ -50,9 +50,10 @@
 //!   ends with the handle, or when a call fails. It also ends after a run of events that no call reads or
 //!   needs: 100, plus one for every 16 items.
 //! * **Several consumers.** Only one consumer gets the first item. One that loses twice in a row
-//!   pauses for a few round trips, and for up to 0.1 s if it keeps losing. Each consumer also checks
-//!   each new item, and each that others have taken, in merged reads. So more consumers do not
-//!   empty a queue faster than one that does nothing else; for that, take several items at a time.
+//!   pauses for a few round trips. If it keeps losing, the pauses grow up to 1 s, but not beyond
+//!   the time that the others need for the items that are left. Each consumer also checks each new
+//!   item, and each that others have taken, in merged reads. So more consumers do not empty a queue
+//!   faster than one that does nothing else; for that, take several items at a time.
 //! * **Memory.** A name takes about 80 bytes, so 200,000 items take 16 MB. Threads that use one
 //!   handle at the same time have a copy each, and the handle keeps up to 16 copies. It keeps no
 //!   data of items. `contains` and `remove` search all the names, in memory.

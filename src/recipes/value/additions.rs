@@ -149,7 +149,7 @@ impl Additions {
         let mut last = self.0.lock().last.take();
         let last_zxid = last.as_ref().map(|last| last.stat.mzxid);
         loop {
-            let connection = client.shared().connection();
+            let (began, connection) = (Instant::now(), client.shared().connection());
             let remembered = last.take().filter(|last| last.is_usable(client));
             let was_read = remembered.is_none();
             let (before, stat) = match remembered {
@@ -190,7 +190,7 @@ impl Additions {
                     let all = state.waiting.iter().map(|other| &**other).chain([own]);
                     all.for_each(Addition::count_loss);
                     drop(state);
-                    pause(own.lost(), call)?;
+                    pause(own.lost(), began.elapsed(), call)?;
                 }
                 _ => {}
             }

@@ -10,7 +10,7 @@
 //! whose change that is, and the error says so.
 
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::client::Client;
 use crate::client::call::Call;
@@ -53,8 +53,9 @@ use crate::recipes::watch::snapshot::is_same_data;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// An update costs two round trips, and two more each time another process was faster. Threads of
-/// one client that get in each other's way take turns; after a turn of 50 ms, the others go ahead.
+/// An update costs two round trips, and two more each time another process was faster. After its
+/// second loss it pauses, for a few round trips at first and for less than 1 s later. Threads of one
+/// client that get in each other's way take turns; after a turn of 50 ms, the others go ahead.
 #[doc(alias("DistributedAtomicValue", "SharedValue"))]
 #[derive(Clone)]
 pub struct AtomicValue {
@@ -260,6 +261,7 @@ impl AtomicValue {
             if turn.is_none() && !self.is_promoted() && (lost > 0 || turns.are_taken()) {
                 turn = Some(turns.wait(call));
             }
+            let began = Instant::now();
             if let Some(change) = self.attempt(call, &mut is_synced, &mut change)? {
                 return Ok(Change { lost, ..change });
             }
@@ -269,7 +271,7 @@ impl AtomicValue {
                     // In the same call: a cancel before this wait began ends it too.
                     guard = Some(lock.clone().queue().acquire_by(call)?);
                 }
-                _ => pause(lost, call)?,
+                _ => pause(lost, began.elapsed(), call)?,
             }
         }
     }
@@ -431,11 +433,17 @@ fn infallible(
     move |old| Ok(change(old))
 }
 
-/// Whoever tries again first wins. From the third loss on, a random pause spreads the rivals.
-pub(super) fn pause(lost: u32, call: &Call<'_>) -> Result<()> {
-    let most = Duration::from_micros(500) * lost.min(40);
-    if lost < 3 { Ok(()) } else { call.pause(most.mul_f64(fastrand::f64())) }
+/// From the second loss on, a random pause spreads the rivals. It grows with the time that the lost
+/// attempt `took`, which reflects both the distance to the servers and the number of rivals.
+pub(super) fn pause(lost: u32, took: Duration, call: &Call<'_>) -> Result<()> {
+    let step = took.saturating_mul(4).clamp(SHORTEST_STEP, LONGEST_STEP);
+    let pause = (step * lost.min(MOST_STEPS)).mul_f64(fastrand::f64());
+    if lost < 2 { Ok(()) } else { call.back_off(pause) }
 }
+
+const SHORTEST_STEP: Duration = Duration::from_micros(500);
+const LONGEST_STEP: Duration = Duration::from_millis(25);
+const MOST_STEPS: u32 = 40;
 
 impl fmt::Debug for AtomicValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

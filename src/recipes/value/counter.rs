@@ -50,7 +50,8 @@ use crate::recipes::value::atomic::{AtomicValue, Change};
 /// ```
 ///
 /// # Cost
-/// An addition is a read and a write, and both again each time another process was faster.
+/// An addition is a read and a write, and both again each time another process was faster, with the
+/// pauses of an [`AtomicValue`].
 ///
 /// * Additions that wait in one client go out as one write, even from different handles. Each
 ///   caller gets its own numbers before and after, and keeps its own deadline and cancel. Such
