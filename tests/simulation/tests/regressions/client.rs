@@ -1,5 +1,8 @@
 //! Faults of the client itself, each caused by hand.
 
+use std::io::{Read, Write};
+use std::net::TcpListener;
+use std::thread;
 use std::time::Duration;
 
 use zookeeper_blocking::testing::{Ensemble, Role};
@@ -34,5 +37,28 @@ fn watch_of_a_renewed_read_only_session_reports_what_it_has_missed() {
         client.set_hosts(&follower.connect_string()).unwrap();
         let event = watch.recv_timeout(PATIENCE).map(|event| event.kind);
         assert_eq!(event, Ok(EventKind::DataChanged));
+    });
+}
+
+#[test]
+fn client_returns_less_and_less_often_to_a_first_host_that_takes_no_session() {
+    zookeeper_sim::check(3, |sim| {
+        let zk = sim.ensemble(Ensemble::builder());
+        let first = TcpListener::bind("127.0.0.1:0").unwrap();
+        let hosts = format!("{},{}", first.local_addr().unwrap(), zk.connect_string());
+        thread::spawn(move || {
+            for mut stream in first.incoming().flatten() {
+                let mut word = [0; 4];
+                if stream.read_exact(&mut word).is_ok() && word == *b"srvr" {
+                    _ = stream.write_all(b"Zxid: 0x7fffffffffffffff\nMode: follower\n");
+                }
+            }
+        });
+        let client = Client::builder(&hosts).prefer_first_hosts(Duration::from_secs(1));
+        let client = client.connect().unwrap();
+        thread::sleep(Duration::from_secs(300));
+        // After 1, 2, 4 and up to 64 s, each with up to half of that added.
+        let returns = client.stats().disconnects;
+        assert!((6..=10).contains(&returns), "{returns}");
     });
 }

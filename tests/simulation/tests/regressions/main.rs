@@ -3,6 +3,9 @@
 
 mod caches;
 mod client;
+mod contention;
+mod kept_state;
 mod locks;
 mod members;
 mod queues;
+mod releases;

@@ -1,0 +1,83 @@
+//! Callers that compete for one item, one number or one place, and the requests that they cost.
+
+use std::thread::{self, sleep};
+use std::time::Duration;
+
+use zookeeper_blocking::Client;
+use zookeeper_blocking::recipes::{AtomicValue, Counter, Queue};
+use zookeeper_blocking::testing::{Direction, Ensemble};
+use zookeeper_sim::{Sim, check};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Runs `work` in 32 sessions with a round trip of 10 ms. Returns how often they sent `operation`.
+fn crowd(sim: Sim, operation: &str, prepare: fn(&Client), work: fn(&Client)) -> u64 {
+    let zk = sim.ensemble(Ensemble::builder());
+    let proxy = zk.proxy().unwrap();
+    prepare(&zk.client().unwrap());
+    let clients: Vec<_> = (0..32).map(|_| proxy.client().unwrap()).collect();
+    proxy.delay(Direction::ToClient, SECOND / 100);
+    thread::scope(|scope| clients.iter().for_each(|client| _ = scope.spawn(move || work(client))));
+    let sent = |client: &Client| {
+        let counts = &client.stats().operations[operation];
+        counts.ok + counts.refused
+    };
+    clients.iter().map(sent).sum()
+}
+
+#[test]
+fn crowd_of_consumers_needs_few_deletes_for_each_item() {
+    check(2, |sim| {
+        let fill = |client: &Client| {
+            let queue = Queue::new(client, "/jobs").unwrap();
+            queue.put_many(vec!["job"; 1_000]).unwrap();
+        };
+        let drain = |client: &Client| {
+            let queue = Queue::new(client, "/jobs").unwrap();
+            while queue.try_take().unwrap().is_some() {}
+        };
+        let deletes = crowd(sim, "commit", fill, drain);
+        assert!((1_000..4_500).contains(&deletes), "{deletes}");
+    });
+}
+
+#[test]
+fn crowd_of_writers_needs_few_writes_for_each_change() {
+    let add = |client: &Client| {
+        let counter: Counter = Counter::new(client, "/value").unwrap();
+        (0..10).for_each(|_| _ = counter.add(1).unwrap());
+    };
+    let update = |client: &Client| {
+        let value = AtomicValue::new(client, "/value").unwrap();
+        (0..10).for_each(|_| _ = value.update(|_| Some(vec![1])).unwrap());
+    };
+    for work in [add, update] {
+        check(2, move |sim| {
+            let writes =
+                crowd(sim, "set_data", |client| client.ensure_path("/value").unwrap(), work);
+            assert!((320..2_200).contains(&writes), "{writes}");
+        });
+    }
+}
+
+#[test]
+fn merged_additions_do_not_wait_for_a_place_in_a_full_client() {
+    check(3, |sim| {
+        let zk = sim.ensemble(Ensemble::builder());
+        let proxy = zk.proxy().unwrap();
+        let client = Client::builder(&proxy.connect_string()).max_in_flight(1).connect().unwrap();
+        let counter: Counter = Counter::new(&client, "/value").unwrap();
+        counter.set(0).unwrap();
+        proxy.delay(Direction::ToClient, SECOND);
+        thread::scope(|scope| {
+            scope.spawn(|| counter.add(1).unwrap());
+            sleep(SECOND / 10);
+            // This call gets the only place when the first addition has read the number.
+            scope.spawn(|| client.exists("/").unwrap());
+            scope.spawn(|| counter.add_timeout(2, 10 * SECOND).unwrap());
+            sleep(SECOND + SECOND / 2);
+            // The second addition can no longer be cancelled, so it must have been sent.
+            assert_eq!(zk.node("/value").unwrap().data.unwrap(), b"3");
+        });
+    });
+}
