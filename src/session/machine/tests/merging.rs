@@ -122,6 +122,19 @@ fn server_on_the_same_machine_gets_one_request_at_a_time() {
 }
 
 #[test]
+fn read_does_not_wait_for_the_write_or_the_sync_before_it() {
+    for op in [OpCode::Create2, OpCode::Sync] {
+        let mut bench = Bench::merging();
+        bench.read_first(0);
+        bench.request(op, 0, None);
+        bench.get(1);
+        assert_eq!(bench.wrote_ops(), [op.raw(), 4]);
+        bench.get(2);
+        assert!(bench.wrote().is_empty());
+    }
+}
+
+#[test]
 fn no_result_of_a_broken_reply_is_used() {
     let mut bench = Bench::merging();
     (1..=3).for_each(|token| bench.get(token));
