@@ -16,7 +16,8 @@ use crate::support::wire::op;
 /// Time enough for two round trips, on a busy machine too.
 const SHORT: Duration = Duration::from_millis(500);
 
-/// The answer to the write comes when the call's time is over, and says that it was made.
+/// The answer to the write comes when the call's time is over, and says that it was made. The
+/// times are not scaled, because such an answer may take one second at most.
 #[test]
 fn write_that_is_under_way_at_the_deadline_is_not_lost() {
     let env = TestEnv::new();
@@ -25,18 +26,18 @@ fn write_that_is_under_way_at_the_deadline_is_not_lost() {
     let answer_late = |op| {
         let start = Instant::now();
         proxy.before(Way::ToClient, Pick::Op(op), 1, move || {
-            thread::sleep((scaled(SHORT) + ms(100)).saturating_sub(start.elapsed()));
+            thread::sleep((SHORT + ms(100)).saturating_sub(start.elapsed()));
         });
     };
     let queue = Queue::new(&client, "/queue").expect("legal");
     queue.put("item").expect("put");
     answer_late(op::MULTI);
-    let item = queue.take_timeout(scaled(SHORT)).expect("taken out, so it is the caller's");
+    let item = queue.take_timeout(SHORT).expect("taken out, so it is the caller's");
     assert_eq!(item.data, b"item");
     let counter: Counter = Counter::new(&client, "/counter").expect("legal");
     counter.set(7).expect("written");
     answer_late(op::SET_DATA);
-    assert_eq!(counter.add_timeout(1, scaled(SHORT)).expect("counted").after, 8);
+    assert_eq!(counter.add_timeout(1, SHORT).expect("counted").after, 8);
 }
 
 /// One call of this client may last less than that takes.
