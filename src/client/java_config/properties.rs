@@ -40,6 +40,10 @@ impl<'a> Properties<'a> {
                 // It would be skipped like any setting of another library.
                 return Err(at(number, "write one setting per line, without `-D`"));
             }
+            let bare = name.trim_start_matches(['"', '\'', '“', '‘']);
+            if bare != name && (bare.starts_with("zookeeper.") || bare.starts_with("javax.net.")) {
+                return Err(at(number, "write the name without quotes"));
+            }
             let mut lower = Zeroizing::new([name.as_str(), "=", value.as_str()].concat());
             lower.make_ascii_lowercase();
             // Kafka's authorizer has a connection of its own.
@@ -91,7 +95,7 @@ impl<'a> Properties<'a> {
     pub(super) fn problem(&self, key: &str, why: impl Display) -> String {
         match self.settings.get(&key.to_ascii_lowercase()) {
             Some(Setting { name, line, .. }) => {
-                format!("{}: line {line}: {name}: {why}", self.file)
+                format!("{}: line {line}: {}: {why}", self.file, without_password(name))
             }
             None => format!("{}: {why}", self.file),
         }
@@ -131,6 +135,18 @@ impl<'a> Properties<'a> {
 }
 
 const SECURE_OF_KAFKA: &str = "zookeeper.ssl.client.enable";
+
+/// Returns a name up to the word "password". If its `=` was mistyped, the rest is the password.
+fn without_password(name: &str) -> String {
+    const WORD: &str = "password";
+    let end = name.to_ascii_lowercase().find(WORD).map(|at| at + WORD.len());
+    match end.and_then(|end| name.split_at_checked(end)) {
+        Some((start, rest)) if !rest.is_empty() && !rest.eq_ignore_ascii_case("path") => {
+            format!("{start}...")
+        }
+        _ => name.to_owned(),
+    }
+}
 
 /// Whether a value contains another setting, and not just a name such as `zookeeper.example`.
 fn has_setting(value: &str) -> bool {

@@ -104,6 +104,27 @@ fn login_that_the_files_ask_for_is_never_skipped() {
 }
 
 #[test]
+fn password_that_has_joined_its_name_is_not_shown() {
+    for name in ["zookeeper.ssl.keyStore.password", "javax.net.ssl.trustStorePassword"] {
+        for joint in ["", "-", ".", ";"] {
+            let why = refusal(&format!("{name}{joint}tiger"));
+            assert!(why.contains(&format!("line 1: {name}")) && !why.contains("tiger"), "{why}");
+        }
+    }
+}
+
+#[test]
+fn name_in_quotes_is_not_skipped() {
+    for quote in ['"', '\'', '“'] {
+        for name in ["zookeeper.ssl.trustStore.location", "javax.net.ssl.trustStore"] {
+            let why =
+                refusal(&format!("zookeeper.client.secure=true\n{quote}{name}{quote}=ca.pem"));
+            assert!(why.contains("line 2: write the name without quotes"), "{why}");
+        }
+    }
+}
+
+#[test]
 fn tls_and_logins_are_not_lost_by_a_slip() {
     for before in ["log.dir=C:\\logs\\\n", "export ", "zookeeper.ssl.trustStore.location=a;"] {
         let why = refusal(&format!("{before}zookeeper.ssl.trustStore.password=tiger"));
