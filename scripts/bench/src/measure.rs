@@ -137,19 +137,32 @@ pub fn measure(
         let mut before = meter.begin_if_counted(length)?;
         let workers: Vec<_> =
             (0..threads).map(|i| scope.spawn(move || work(meter.tally(i)))).collect();
-        let mut after = None;
+        let (mut after, mut busy) = (None, String::new());
         if let Length::Time(time) = length {
             thread::sleep(warm_up(threads));
+            let (idle, start) = (idle_times(), Instant::now());
             before = Some(meter.begin()?);
             thread::sleep(time);
             after = Some(meter.end()?);
+            let seconds = start.elapsed().as_secs_f64();
+            let shares = idle_times().into_iter().zip(idle).map(|(a, b)| 1.0 - (a - b) / seconds);
+            busy = format!(" busy_cpus {:.2}", shares.sum::<f64>());
         }
         for worker in workers {
             worker.join().map_err(|_| "a worker panicked")??;
         }
         let after = after.map_or_else(|| meter.end(), Ok)?;
-        Ok(meter.figures(&before.ok_or("no measurement")?, &after))
+        Ok(meter.figures(&before.ok_or("no measurement")?, &after) + &busy)
     })
+}
+
+/// Returns the seconds for which each CPU of the machine has had no work.
+fn idle_times() -> Vec<f64> {
+    let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
+    let cpus = stat.lines().skip(1).take_while(|line| line.starts_with("cpu"));
+    // The idle time and the time in which it waits for a disk, in hundredths.
+    let ticks = |line: &str| line.split(' ').skip(4).take(2).flat_map(str::parse::<f64>).sum();
+    cpus.map(ticks).map(|ticks: f64| ticks / 100.0).collect()
 }
 
 #[derive(Debug)]

@@ -1,6 +1,8 @@
 //! The floor, which no client can beat: requests encoded in advance, one socket, and no threads to
 //! wake.
 
+mod recipes;
+
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::thread;
@@ -24,8 +26,16 @@ pub fn run(job: &Job) -> Result<()> {
             cue::wait_end()
         }
         "rearm" => rearm(job),
+        "take" => finish(&recipes::take(job)?),
+        "lock" => finish(&recipes::lock(job)?),
+        "lock-sessions" => finish(&recipes::lock_sessions(job)?),
         _ => rate(job),
     }
+}
+
+fn finish(figures: &str) -> Result<()> {
+    cue::say(figures)?;
+    cue::wait_end()
 }
 
 /// Keeps `n` requests in flight: after each read, sends as many requests as replies arrived, in one
@@ -67,8 +77,7 @@ fn rate(job: &Job) -> Result<()> {
             next = (next + calls) % cycle;
         }
     })?;
-    cue::say(&figures)?;
-    cue::wait_end()?;
+    finish(&figures)?;
     session.close()
 }
 
@@ -95,7 +104,7 @@ fn request_of(job: &Job) -> Result<(Box<dyn Fn(usize) -> Vec<u8>>, Option<usize>
                 Some(REPLY_HEADER_LEN + STAT_LEN),
             )
         }
-        "pipe-create" => (Box::new(move |_| create(&data)), None),
+        "pipe-create" => (Box::new(move |_| create(CREATED, &data)), None),
         "sync-list" | "sync-names" => {
             let path = text(list_node(size).as_bytes());
             (Box::new(move |_| request(1, GET_CHILDREN, &[&path, &[0]])), None)
@@ -107,12 +116,12 @@ fn request_of(job: &Job) -> Result<(Box<dyn Fn(usize) -> Vec<u8>>, Option<usize>
     })
 }
 
-fn create(data: &[u8]) -> Vec<u8> {
+fn create(prefix: &str, data: &[u8]) -> Vec<u8> {
     const EPHEMERAL_SEQUENTIAL: i32 = 3;
     const ALL: i32 = 31;
     let acl = [&1_i32.to_be_bytes()[..], &ALL.to_be_bytes(), &text(b"world"), &text(b"anyone")];
     let flags = EPHEMERAL_SEQUENTIAL.to_be_bytes();
-    request(1, CREATE, &[&text(CREATED.as_bytes()), data, &acl.concat(), &flags])
+    request(1, CREATE, &[&text(prefix.as_bytes()), data, &acl.concat(), &flags])
 }
 
 /// Counts replies without storing them.

@@ -129,20 +129,25 @@ impl Run {
     /// Returns a measured figure, or one derived from them: `rate` (calls per second), `cpu`
     /// (microseconds per call), `per_call_switches`.
     pub fn spread(&self, cell: &Cell, peer: &str, figure: &str) -> Option<Spread> {
-        let quotient = |over: &str, under: &str, scale: f64| {
-            let under = self.values(cell, peer, under);
-            let of = |&(round, over): &(usize, f64)| {
-                let &(_, under) = under.iter().find(|(other, _)| *other == round)?;
-                (under > 0.0).then_some(over / under * scale)
-            };
-            self.values(cell, peer, over).iter().filter_map(of).collect()
+        let of = |figure| self.values(cell, peer, figure);
+        let values = match figure {
+            "rate" => self.rates(cell, peer),
+            "cpu" => quotients(&of("cpu_us"), &of("calls")),
+            "per_call_switches" => quotients(&of("switches"), &of("calls")),
+            _ => of(figure),
         };
-        Spread::of(match figure {
-            "rate" => quotient("calls", "seconds", 1.0),
-            "cpu" => quotient("cpu_us", "calls", 1.0),
-            "per_call_switches" => quotient("switches", "calls", 1.0),
-            _ => self.values(cell, peer, figure).into_iter().map(|(_, value)| value).collect(),
-        })
+        Spread::of(values.into_iter().map(|(_, value)| value).collect())
+    }
+
+    /// Divides two rates, each of a cell and a client, within each round. The speed of a shared
+    /// machine changes from one round to the next.
+    pub fn ratio(&self, over: (&Cell, &str), under: (&Cell, &str)) -> Option<Spread> {
+        let ratios = quotients(&self.rates(over.0, over.1), &self.rates(under.0, under.1));
+        Spread::of(ratios.into_iter().map(|(_, ratio)| ratio).collect())
+    }
+
+    fn rates(&self, cell: &Cell, peer: &str) -> Vec<(usize, f64)> {
+        quotients(&self.values(cell, peer, "calls"), &self.values(cell, peer, "seconds"))
     }
 
     /// The median, which the tables show.
@@ -156,5 +161,34 @@ impl Run {
         let of =
             |record: &&Record| record.cell == key && record.peer == peer && record.figure == figure;
         self.records.iter().filter(of).map(|record| (record.round, record.value)).collect()
+    }
+}
+
+/// Divides the values of the same rounds.
+fn quotients(over: &[(usize, f64)], under: &[(usize, f64)]) -> Vec<(usize, f64)> {
+    let of = |&(round, over): &(usize, f64)| {
+        let &(_, under) = under.iter().find(|(other, _)| *other == round)?;
+        (under > 0.0).then_some((round, over / under))
+    };
+    over.iter().filter_map(of).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ratio_is_the_median_of_those_of_the_rounds() {
+        let cell = Cell { server: "real", work: "lock", n: 1, size: 0 };
+        let calls = [("a", [10, 40, 90]), ("b", [5, 40, 30])];
+        let rounds = calls.iter().flat_map(|(peer, all)| (1..).zip(all).map(move |it| (peer, it)));
+        let lines = rounds.flat_map(|(peer, (round, calls))| {
+            [("calls", *calls), ("seconds", 1)]
+                .map(|(figure, value)| format!("{cell}\t{peer}\t{round}\t{figure}\t{value}"))
+        });
+        let run =
+            Run { facts: vec![], records: lines.filter_map(|it| Record::parse(&it)).collect() };
+        let wanted = Spread { median: 2.0, least: 1.0, most: 3.0 };
+        assert_eq!(run.ratio((&cell, "a"), (&cell, "b")), Some(wanted));
     }
 }

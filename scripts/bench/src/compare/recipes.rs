@@ -22,7 +22,7 @@ use super::{HOME, Options, place};
 use crate::record::{Record, Run, Sink};
 use crate::report;
 use backlog::Backlog;
-use rows::{FAR, FSYNC, GROWTH, REAL, SETTINGS, TASKS};
+use rows::{FAR, FLOOR, FSYNC, GROWTH, REAL, SETTINGS, TASKS};
 
 /// The longest time for one measurement.
 const TIME_CAP: Duration = Duration::from_secs(20);
@@ -30,9 +30,9 @@ const TIME_CAP: Duration = Duration::from_secs(20);
 pub fn run(args: &[&str]) -> Result<()> {
     let start = Instant::now();
     let options = Options::parse(args)?;
-    let mut peers =
-        peers::found(&options.programs, &["ours", TASKS[0], TASKS[1], "curator", "kazoo"])?;
-    let is_full = options.whole() && peers.len() == 5 && peers::is_clean()?;
+    let names = ["ours", FLOOR, TASKS[0], TASKS[1], "curator", "kazoo"];
+    let mut peers = peers::found(&options.programs, &names)?;
+    let is_full = options.whole() && peers.len() == names.len() && peers::is_clean()?;
     peers.retain(|peer| options.names(peer) && !(options.quick && peer.slow));
     let (slow, fast): (Vec<Peer>, Vec<Peer>) = peers.iter().cloned().partition(|peer| peer.slow);
     let Plan { rates, kept, growth } = Plan::of(&options);
@@ -41,9 +41,10 @@ pub fn run(args: &[&str]) -> Result<()> {
     std::fs::create_dir_all(&options.results)?;
     let mut sink = Sink::create(&file)?;
     let Options { rounds, seconds, minutes, .. } = options;
+    let fewer = rounds.div_ceil(3);
     let method = format!(
-        "{rounds} rounds of {seconds} s a cell; Curator and Kazoo: twice that time, after the \
-         others, in as many rounds as {minutes} minutes allow"
+        "{rounds} rounds of {seconds} s a cell, {fewer} with fsync or delay; Curator and Kazoo: \
+         twice that time, after the others, in as many rounds as {minutes} minutes allow"
     );
     sink.facts(&options.facts(&peers, method)?)?;
     let servers = Servers::start(&options.place, |server| {
@@ -51,8 +52,14 @@ pub fn run(args: &[&str]) -> Result<()> {
     })?;
     let mut bench = Recipes::new(options, servers, sink)?;
 
+    // The servers compile the code of each row at its first use, which halves the rate.
+    for cell in rates.iter().filter(|cell| cell.server != FAR) {
+        for peer in fast.iter().filter(|peer| peer.name == "ours") {
+            bench.rate(cell, peer)?;
+        }
+    }
     for round in 1..=rounds {
-        for cell in &rates {
+        for cell in rates.iter().filter(|cell| cell.server == REAL || round <= fewer) {
             bench.row(cell, &fast, round, Recipes::rate)?;
         }
     }
@@ -61,12 +68,12 @@ pub fn run(args: &[&str]) -> Result<()> {
     }
     let growing = Instant::now();
     let has_time = |round: &usize| *round == 1 || growing.elapsed() < Duration::from_secs(45);
-    for round in (1..=rounds).take_while(has_time) {
+    for round in (1..=fewer).take_while(has_time) {
         for cell in &growth {
             bench.row(cell, &fast, round, Recipes::growth)?;
         }
     }
-    let rest = (1..=rounds).flat_map(|round| rates.iter().map(move |cell| (round, cell)));
+    let rest = (1..=fewer).flat_map(|round| rates.iter().map(move |cell| (round, cell)));
     let rest = rest.flat_map(|(round, cell)| slow.chunks(1).map(move |peer| (round, cell, peer)));
     for (round, cell, peer) in rest.take_while(|_| start.elapsed().as_secs_f64() < minutes * 60.0) {
         bench.row(cell, peer, round, Recipes::rate)?;
@@ -249,7 +256,8 @@ impl Recipes {
 
     fn start(&self, cell: &Cell, peer: &Peer) -> Result<Driver> {
         let address = self.servers.address(if cell.server == FAR { FAR } else { server(cell) })?;
-        let mut job = cell.job(address, &peer.length(self.options.seconds));
+        let stretch = if peer.slow { 1.0 } else { rows::stretch(cell) };
+        let mut job = cell.job(address, &peer.length(self.options.seconds * stretch));
         if cell.server == GROWTH {
             job[1] = format!("{GROWTH}-{}", cell.work);
         }

@@ -31,7 +31,7 @@ pub enum Growth {
     Linear,
     /// Linear, but each of N contenders must look at up to N nodes, so the bytes grow with the square.
     Listing,
-    /// Each of N steps returns up to N names, or makes the writes of up to N sessions fail.
+    /// Each of N steps returns up to N names.
     Quadratic,
 }
 
@@ -63,7 +63,7 @@ pub fn all() -> Vec<Family> {
         family("barrier", "`Barrier`: N sessions wait, and pass", 10, Linear, waiting::barrier),
         family("double-barrier", "`DoubleBarrier`: N sessions enter and leave", 10, Listing, waiting::double_barrier),
         family("counter-threads", "`Counter`: N threads of one client add 10 times", 8, Linear, waiting::counter_threads),
-        family("counter-sessions", "`Counter`: N sessions add 10 times", 4, Quadratic, waiting::counter_sessions),
+        family("counter-sessions", "`Counter`: N sessions add 10 times", 4, Linear, waiting::counter_sessions),
         family("atomic-value", "`AtomicValue`: N threads of one client update it 10 times", 8, Linear, waiting::atomic_value),
         family("queue", "`Queue`: take all of N items", 200, Linear, |t, n| queues::drain(t, n, false, 1)),
         family("locking-queue", "`LockingQueue`: get and consume all of N items", 200, Linear, |t, n| queues::drain(t, n, true, 1)),

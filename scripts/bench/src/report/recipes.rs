@@ -6,7 +6,7 @@ use zk_bench::Result;
 use zk_bench::ours::families::{self, Family};
 
 use super::{facts, headed, section, short, write};
-use crate::compare::recipes::rows::{self, Beside, REAL, Row, SETTINGS, TASKS};
+use crate::compare::recipes::rows::{self, Beside, FLOOR, REAL, Row, SETTINGS, TASKS};
 use crate::compare::rows::{Cell, grouped};
 use crate::record::Run;
 
@@ -36,41 +36,47 @@ pub(super) fn chapter(run: &Run) -> String {
 }
 
 const LEGEND: &str = "
-The figures are medians of the rounds. A figure marked \\* has fewer rounds than this crate's. \"Too slow\"
-means that a measurement was stopped after 20 s, and a dash that it was not made. \"Tasks\" is the crate
-`zookeeper-client`. `scripts/bench/README.md` describes the method.
+The figures are medians of the rounds, and each ratio is taken within a round. A figure marked \\* has
+fewer rounds than this crate's. \"Too slow\" means that a measurement was stopped after 20 s, and a dash
+that it was not made. \"Tasks\" is the crate `zookeeper-client`. \"Busy CPUs\" counts the server too.
+`scripts/bench/README.md` describes the method, and what limits the rates.
 ";
 
 fn rates(run: &Run, server: &'static str, rows: &[Row]) -> String {
     let line = |Row { cell, wanted }: &Row| {
-        let rate = |cell: &Cell, peer| run.median(cell, peer, "rate");
-        let tasks = TASKS.into_iter().max_by_key(|peer| rate(cell, peer).map(|rate| rate as u64));
-        let tasks = tasks.unwrap_or(TASKS[0]);
+        let rate = |peer: &&str| run.median(cell, peer, "rate").map(|rate| rate as u64);
+        let tasks = TASKS.into_iter().max_by_key(rate).unwrap_or(TASKS[0]);
         let rates =
             ["ours", tasks, "curator", "kazoo"].map(|peer| shown(run, cell, peer, "rate", short));
         let range = run.spread(cell, "ours", "rate");
         let range =
             range.map_or("-".to_owned(), |s| format!("{}-{}", short(s.least), short(s.most)));
+        let busy = shown(run, cell, "ours", "busy_cpus", |cpus| format!("{cpus:.2}"));
         let ratio = wanted.and_then(|(beside, least)| {
-            let (other, name) = match beside {
-                Beside::Row(key, name) => (rate(&rows::cell(server, key), "ours")?, name),
-                Beside::Tasks => (rate(cell, tasks)?, "tasks"),
+            let (other, peer, name) = match beside {
+                Beside::Row(key, name) => (rows::cell(server, key), "ours", name),
+                Beside::Tasks => (cell.clone(), tasks, "tasks"),
             };
-            let ratio = rate(cell, "ours")? / other;
-            let wanted = match (server == REAL, (ratio * 100.0).round() >= (least * 100.0).round())
-            {
-                (true, true) => format!(" | {least}"),
-                (true, false) => format!(" | {least}, **missed**"),
-                (false, _) => String::new(),
-            };
-            Some(format!("{name} | {ratio:.2}{wanted}"))
+            let ratio = run.ratio((cell, "ours"), (&other, peer))?;
+            let shown =
+                format!("{name} | {:.2} ({:.2}-{:.2})", ratio.median, ratio.least, ratio.most);
+            let floor = run.ratio((cell, FLOOR), (&other, peer));
+            let floor = floor.map_or("-".to_owned(), |floor| format!("{:.2}", floor.median));
+            let is_missed = (ratio.median * 100.0).round() < (least * 100.0).round();
+            let missed = if is_missed { ", **missed**" } else { "" };
+            Some(if server == REAL {
+                format!("{shown} | {floor} | {least}{missed}")
+            } else {
+                shown
+            })
         });
-        let ratio = ratio.unwrap_or_else(|| if server == REAL { "| |" } else { "|" }.to_owned());
+        let ratio = ratio.unwrap_or_else(|| if server == REAL { "| | |" } else { "|" }.to_owned());
         let (name, others) = (rows::name(cell), rates[1..].join(" | "));
-        format!("| {name} | {} | {range} | {others} | {ratio} |\n", rates[0])
+        format!("| {name} | {} | {range} | {busy} | {others} | {ratio} |\n", rates[0])
     };
-    let wanted = if server == REAL { " wanted |" } else { "" };
-    let head = "| work | ours | min-max | tasks | Curator | Kazoo | ours beside | ratio |";
+    let wanted = if server == REAL { " that of bare sockets | wanted |" } else { "" };
+    let head = "| work | ours | min-max | busy CPUs | tasks | Curator | Kazoo | ours beside | \
+                ratio (min-max) |";
     headed(&format!("{head}{wanted}"), rows.iter().map(line).collect())
 }
 

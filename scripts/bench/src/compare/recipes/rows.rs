@@ -20,6 +20,10 @@ type Key = (&'static str, usize, usize);
 
 const WRITE: Key = ("sync-set", 1, 100);
 
+/// The client that sends the fewest requests of a recipe on bare sockets, and its rows.
+pub const FLOOR: &str = "raw";
+const WITH_FLOOR: [Key; 3] = [("take", 1, 2_000), ("lock-sessions", 8, 0), ("lock", 64, 0)];
+
 /// What a rate of this crate is divided by.
 #[derive(Clone, Copy, Debug)]
 pub enum Beside {
@@ -70,6 +74,12 @@ pub fn is_limit(row: &Cell) -> bool {
     *row == cell(row.server, WRITE)
 }
 
+/// By how much a row is measured longer than the others. Consumers that compete pause for up to a
+/// second, and what they have missed costs requests only after that.
+pub fn stretch(cell: &Cell) -> f64 {
+    if matches!(cell.work, "take" | "hold") && cell.n > 1 { 4.0 } else { 1.0 }
+}
+
 /// The work that warms up a server.
 pub fn warm_up() -> Vec<Cell> {
     [("pipe-set", 100, 100), ("sync-get", 8, 100), ("lock-sessions", 8, 0), ("add", 1, 0)]
@@ -95,6 +105,7 @@ pub fn is_for(cell: &Cell, peer: &Peer) -> bool {
     let is_queue = matches!(cell.work, "take" | "hold");
     match peer.name.as_str() {
         "ours" => true,
+        FLOOR => cell.server == REAL && WITH_FLOOR.contains(&(cell.work, cell.n, cell.size)),
         _ if cell.server == GROWTH || is_limit(cell) => false,
         // They need seconds for the first takes from these queues.
         "curator" | "kazoo" if is_queue && cell.n * cell.size > 200_000 => false,
