@@ -41,7 +41,8 @@ impl<'a> Properties<'a> {
                 return Err(at(number, "write one setting per line, without `-D`"));
             }
             let bare = name.trim_start_matches(['"', '\'', '“', '‘']);
-            if bare != name && (bare.starts_with("zookeeper.") || bare.starts_with("javax.net.")) {
+            let groups = ["zookeeper.ssl.", "zookeeper.sasl.", "javax.net.ssl."];
+            if bare != name && groups.iter().any(|group| bare.starts_with(group)) {
                 return Err(at(number, "write the name without quotes"));
             }
             let mut lower = Zeroizing::new([name.as_str(), "=", value.as_str()].concat());
