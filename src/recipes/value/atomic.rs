@@ -436,14 +436,17 @@ fn infallible(
 /// From the second loss on, a random pause spreads the rivals. It grows with the time that the lost
 /// attempt `took`, which reflects both the distance to the servers and the number of rivals.
 pub(super) fn pause(lost: u32, took: Duration, call: &Call<'_>) -> Result<()> {
-    let step = took.saturating_mul(4).clamp(SHORTEST_STEP, LONGEST_STEP);
-    let pause = (step * lost.min(MOST_STEPS)).mul_f64(fastrand::f64());
-    if lost < 2 { Ok(()) } else { call.back_off(pause) }
+    let most = match lost {
+        0 | 1 => return Ok(()),
+        2..=32 => took.saturating_mul(4).clamp(SHORTEST_STEP, LONGEST_STEP) * lost,
+        // The rivals do not seem to pause, so only frequent attempts can find a gap.
+        _ => Duration::from_millis(20),
+    };
+    call.back_off(most.mul_f64(fastrand::f64()))
 }
 
 const SHORTEST_STEP: Duration = Duration::from_micros(500);
 const LONGEST_STEP: Duration = Duration::from_millis(25);
-const MOST_STEPS: u32 = 40;
 
 impl fmt::Debug for AtomicValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -3,9 +3,9 @@
 use std::thread::{self, sleep};
 use std::time::Duration;
 
-use zookeeper_blocking::Client;
 use zookeeper_blocking::recipes::{AtomicValue, Counter, Queue};
 use zookeeper_blocking::testing::{Direction, Ensemble};
+use zookeeper_blocking::{Client, Version};
 use zookeeper_sim::{Sim, check};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -79,5 +79,25 @@ fn merged_additions_do_not_wait_for_a_place_in_a_full_client() {
             // The second addition can no longer be cancelled, so it must have been sent.
             assert_eq!(zk.node("/value").unwrap().data.unwrap(), b"3");
         });
+    });
+}
+
+#[test]
+fn distant_writer_keeps_trying_beside_one_that_never_pauses() {
+    check(1, |sim| {
+        let zk = sim.ensemble(Ensemble::builder().keep_history(false));
+        let (proxy, near) = (zk.proxy().unwrap(), zk.client().unwrap());
+        let value = AtomicValue::new(&proxy.client().unwrap(), "/value").unwrap();
+        value.set("").unwrap();
+        proxy.delay(Direction::ToClient, SECOND / 100);
+        let mut attempts = 0;
+        let update = value.update(|_| {
+            attempts += 1;
+            near.set_data("/value", "", Version::Any).unwrap();
+            Some(vec![1])
+        });
+        assert!(update.is_err());
+        // Without any pause, the call timeout has room for 1,500.
+        assert!(attempts > 600, "{attempts}");
     });
 }
