@@ -34,8 +34,10 @@
 //!   records, or that this client has no permission to read, are ignored.
 //!
 //! # What it does not promise
-//! That a listed instance is running. A process that has died is listed until its session expires.
-//! A process that is disconnected may be listed or not, and cannot know which.
+//! * That a listed instance is running. A process that has died is listed until its session expires.
+//!   A process that is disconnected may be listed or not, and cannot know which.
+//! * That two processes with the same id keep their records apart if an operator deletes the node
+//!   during an update: see [`PersistentNode`](crate::recipes::PersistentNode#what-it-does-not-promise).
 //!
 //! # Layout
 //!

@@ -16,6 +16,7 @@ use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::error::{Applied, Error, Result};
+use crate::io::logging::client_log;
 use crate::path;
 use crate::proto::code::Code;
 use crate::proto::event::EventKind;
@@ -272,12 +273,23 @@ impl Round {
         // The version keeps a request that is late from replacing newer data.
         let version = self.found.stat().map_or(Version::Any, |stat| stat.version.into());
         let set = || op::SetData::new(&*self.kept.path, &*self.plan.data).version(version);
-        match self.write(turn, set)? {
+        let written = match self.write(turn, set)? {
             Err(error) if error.is_no_node() || error.code() == Some(Code::BadVersion) => {
                 return Ok(Step::Done);
             }
             set => set?,
         };
+        // No condition of a write can check whose node it is.
+        if written.is_ephemeral() && written.ephemeral_owner != self.session.id() {
+            client_log!(
+                Warn,
+                self.session.label(),
+                "{} was deleted during a write, which has replaced the data of session 0x{:x}; \
+                 delete the node again",
+                self.kept.path,
+                written.ephemeral_owner
+            );
+        }
         self.written_to = Some(self.found.stat().map_or(UNKNOWN_CZXID, |stat| stat.czxid));
         Ok(Step::Watch)
     }

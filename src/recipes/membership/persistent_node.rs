@@ -33,6 +33,10 @@ use crate::recipes::membership::node_keeper::{self, Kept, Kind, State, is_refusa
 ///   [`set_data`](KeptNode::set_data).
 /// * To replace a node of another session. If there is one with this name, `keep` waits until it is
 ///   gone. So a process that was killed and restarted waits until its previous session has expired.
+/// * That a write reaches only its own node. If an operator deletes the node while a `set_data` is
+///   under way, and another session creates it again, that node may get the data: servers compare
+///   only versions. The writer logs a warning if it gets the reply. Delete the node again, so that
+///   its owner creates it with the right data.
 /// * To distinguish two handles of one client with the same path. They share the node. When one of
 ///   them is dropped, it deletes the node, and the other creates it again.
 ///

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::thread;
 use std::time::Duration;
 
-use zookeeper_blocking::testing::{Builder, Ensemble, Release};
+use zookeeper_blocking::testing::{Builder, Change, Ensemble, Release};
 use zookeeper_blocking::{Client, ClientBuilder, WhenDisconnected, WhenFull, digest_id};
 use zookeeper_sim::{Fault, Process, Sim};
 
@@ -183,5 +183,21 @@ impl World {
             Action::DeleteTree => operator::is_within(path, &act.path),
             _ => false,
         })
+    }
+
+    /// `PersistentNode`: whether a late write has replaced the data of this ephemeral node. Its
+    /// sender had the node before, which the operator has deleted.
+    pub fn has_late_write(self, path: &str) -> bool {
+        let writes = |change: &Change| {
+            matches!(change, Change::Create { path: it, .. } | Change::SetData { path: it, .. }
+                if it == path)
+        };
+        let mut history = self.zk.history();
+        history.retain(|entry| entry.changes.iter().any(writes));
+        let (Some(last), Some(node)) = (history.pop(), self.zk.node(path)) else { return false };
+        let had_node =
+            history.iter().any(|it| it.session == last.session && it.zxid < node.stat.czxid);
+        let is_foreign = node.stat.is_ephemeral() && node.stat.ephemeral_owner != last.session;
+        had_node && is_foreign && self.may_be_deleted(path)
     }
 }

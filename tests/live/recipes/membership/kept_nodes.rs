@@ -20,6 +20,7 @@ use zookeeper_blocking::{Acl, Client, Code, CreateMode, Error, Permissions, Reci
 use crate::fixtures::clients::{doomed, expire, is_late, patience, soon};
 use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, cancelled, ms};
 use crate::fixtures::nodes::{assert_ours, await_children, children, in_callback, we, whole};
+use crate::support::log_lines::log_to;
 use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::proxy::{Act, Pick, Way};
@@ -560,4 +561,31 @@ fn node_with_a_time_to_live_waits_for_the_name_of_another_session() {
     other.close().expect("deleted");
     let _kept = own.keep().expect("made");
     assert_eq!(children(&env, "/a/node"), ["touch"]);
+}
+
+#[test]
+fn write_that_reaches_the_node_of_another_session_is_warned_of() {
+    process::alone(
+        test_name!("write_that_reaches_the_node_of_another_session_is_warned_of"),
+        || {
+            let (logged, lines) = channel();
+            log_to(move |line| drop(logged.send(line.to_owned())));
+            let env = TestEnv::new();
+            let (proxy, other) = (env.proxy(), env.client());
+            let client =
+                env.through(&proxy).call_timeout(scaled(ms(1_000))).connect().expect("serves");
+            let kept = node(&client).keep_timeout(patience()).expect("created");
+            let operator = other.clone();
+            proxy.before(Way::ToServer, Pick::Op(op::SET_DATA), 1, move || {
+                operator.delete("/a/node", Version::Any).expect("there");
+                operator.create("/a/node", "other", CreateMode::Ephemeral).expect("free");
+            });
+            kept.set_data("late").expect_err("another session has the name");
+            let owner = format!("replaced the data of session 0x{:x}", other.session_id());
+            eventually("it warns", patience(), || {
+                lines.try_iter().any(|line| line.contains(&owner))
+            });
+            assert_eq!(other.get_data("/a/node").expect("there").0, b"late");
+        },
+    );
 }

@@ -46,6 +46,7 @@ pub fn scenario(sim: Sim) {
             let wanted: Vec<_> = wanted.map(|it| it.address.clone()).collect();
             let listed = now.state(path, Aspect::Address);
             let is_right = listed.as_ref().map_or(wanted.is_empty(), |it| wanted.contains(it));
+            let is_right = is_right || world.has_late_write(path);
             is_right.then_some(()).ok_or_else(|| format!("{path} is {listed:?}, not {wanted:?}"))
         })
     });

@@ -263,7 +263,8 @@ impl Kept {
             true => self.values.contains(&data),
             false => self.values.last() == Some(&data),
         };
-        require(is_last || is_foreign, || format!("{path} has {data}, not {:?}", self.values))
+        let is_right = is_last || is_foreign || world.has_late_write(path);
+        require(is_right, || format!("{path} has {data}, not {:?}", self.values))
     }
 }
 
