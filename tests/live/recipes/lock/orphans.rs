@@ -205,20 +205,24 @@ fn cancel_while_disconnected_leaves_no_orphan_at_any_step() {
 
 /// Ends the holding of a lock by `exit` with the delete lost on its way there or back.
 fn gives_up_the_lock(exit: impl Fn(Lock, &Proxy)) {
+    gives_up_the_lock_with(patience(), exit);
+}
+
+/// Only the handle that `exit` gets has this `call_timeout`.
+fn gives_up_the_lock_with(call_timeout: Duration, exit: impl Fn(Lock, &Proxy)) {
     for way in [Way::ToServer, Way::ToClient] {
         let env = TestEnv::new();
         let proxy = env.proxy();
-        let client = env.through(&proxy).call_timeout(scaled(ms(1_000))).connect();
-        let client = client.expect("serves");
-        let (lock, session) = (lock(&client), client.session_id());
+        let client = env.through(&proxy).connect().expect("serves");
+        let session = client.session_id();
         proxy.once(way, Pick::Op(op::DELETE), 1, Act::LoseAndCut);
-        exit(lock.clone(), &proxy);
+        exit(lock(&client.with_timeout(call_timeout)), &proxy);
         proxy.wait_caught(1);
         proxy.accept();
         env.await_nodes(0);
         // The session went on: nothing but the delete took the node away.
         assert_eq!(client.session_id(), session);
-        lock.acquire().expect("free").release().expect("held");
+        lock(&client).acquire().expect("free").release().expect("held");
     }
 }
 
@@ -242,8 +246,8 @@ fn dropped_guard_gives_the_lock_up_after_the_reconnect() {
 
 #[test]
 fn release_that_runs_out_of_time_goes_on_behind() {
-    gives_up_the_lock(|lock, proxy| {
-        let guard = lock.acquire().expect("free");
+    gives_up_the_lock_with(scaled(ms(1_000)), |lock, proxy| {
+        let guard = lock.acquire_timeout(patience()).expect("free");
         proxy.refuse();
         let result = guard.release();
         assert!(matches!(result, Err(Error::Timeout { .. })), "{result:?}");
