@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Instant;
 
 use crate::client::Client;
 use crate::client::call::Call;
@@ -17,6 +18,7 @@ use crate::proto::stat::Stat;
 use crate::recipes::common::children;
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
+use crate::recipes::value::atomic::pause;
 use crate::recipes::value::codec::Codec;
 use crate::recipes::value::configuration::Configuration;
 use crate::recipes::watch::snapshot::is_same_data;
@@ -198,8 +200,9 @@ impl<T> Modeled<T> {
     }
 
     /// Reads the value, passes it to `change` and writes the result, provided that nobody else has
-    /// written in the meantime. Otherwise it starts over, up to the client's call timeout. If
-    /// `change` returns `None`, the value is left as it is. Returns the node's [`Stat`].
+    /// written in the meantime. Otherwise it starts over, with the pauses of an
+    /// [`AtomicValue`](super::AtomicValue), up to the client's call timeout. If `change` returns
+    /// `None`, the value is left as it is. Returns the node's [`Stat`].
     ///
     /// # Errors
     /// * [`Code::NoNode`] if there is no node.
@@ -210,8 +213,9 @@ impl<T> Modeled<T> {
     pub fn update(&self, mut change: impl FnMut(T) -> Option<T>) -> Result<Stat> {
         let task = ("update", "a moment without other writers");
         self.target.run(self.target.deadline(), task, |call| {
-            let (read, mut is_synced) = (|| self.read(call), false);
+            let (read, mut is_synced, mut lost) = (|| self.read(call), false, 0_u32);
             loop {
+                let began = Instant::now();
                 let found =
                     if is_synced { call.up_to_date(&self.target.client, read) } else { read() };
                 let (value, stat) = match found {
@@ -234,7 +238,11 @@ impl<T> Modeled<T> {
                     continue;
                 };
                 match self.set_by(&self.encode("update", &value)?, stat.version.into(), call) {
-                    Err(error) if error.code() == Some(Code::BadVersion) => call.check()?,
+                    Err(error) if error.code() == Some(Code::BadVersion) => {
+                        lost = lost.saturating_add(1);
+                        call.check()?;
+                        pause(lost, began.elapsed(), call)?;
+                    }
                     set => return set,
                 }
             }

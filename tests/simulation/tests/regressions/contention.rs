@@ -3,7 +3,8 @@
 use std::thread::{self, sleep};
 use std::time::Duration;
 
-use zookeeper_blocking::recipes::{AtomicValue, Counter, Queue};
+use zookeeper_blocking::recipes::value::Codec;
+use zookeeper_blocking::recipes::{AtomicValue, Counter, Modeled, Queue};
 use zookeeper_blocking::testing::{Direction, Ensemble};
 use zookeeper_blocking::{Client, Version};
 use zookeeper_sim::{Sim, check};
@@ -51,7 +52,11 @@ fn crowd_of_writers_needs_few_writes_for_each_change() {
         let value = AtomicValue::new(client, "/value").unwrap();
         (0..10).for_each(|_| _ = value.update(|_| Some(vec![1])).unwrap());
     };
-    for work in [add, update] {
+    let update_modeled = |client: &Client| {
+        let value = Modeled::<String>::new(client, "/value", Codec::text()).unwrap();
+        (0..10).for_each(|_| _ = value.update(Some).unwrap());
+    };
+    for work in [add, update, update_modeled] {
         check(2, move |sim| {
             let writes =
                 crowd(sim, "set_data", |client| client.ensure_path("/value").unwrap(), work);
