@@ -7,7 +7,7 @@ use zookeeper_blocking::testing::Ensemble;
 use zookeeper_blocking::{Client, Version};
 use zookeeper_sim::check;
 
-/// Puts so many numbers that a handle keeps their names.
+/// Puts 150 numbers. A handle keeps the names from 100 items on.
 fn fill(client: &Client) -> Queue {
     let queue = Queue::new(client, "/jobs").unwrap();
     queue.put_many((0..150).map(|number| number.to_string())).unwrap();
