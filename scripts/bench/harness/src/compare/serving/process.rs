@@ -76,7 +76,7 @@ impl Process {
                 owned(&["java", "-cp", &class_path()?, main, &config])
             }
             Kind::TunedJvm => {
-                let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../zk-server");
+                let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../zk-server");
                 if !Command::new(script).arg("prepare").arg(&home.0).arg(&port).status()?.success()
                 {
                     return Err("zk-server prepare has failed".into());

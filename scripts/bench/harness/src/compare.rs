@@ -114,7 +114,7 @@ impl Options {
 const IN_ALL_ROWS: [&str; 3] = ["ours", "before", "cipher"];
 
 /// The directory of RESULTS.md.
-const HOME: &str = env!("CARGO_MANIFEST_DIR");
+const HOME: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 pub fn run(args: &[&str]) -> Result<()> {
     let options = Options::parse(args)?;

@@ -31,7 +31,7 @@ impl Server {
     pub fn real() -> Result<Self> {
         let home = std::env::temp_dir().join(format!("zk-gates-{}", std::process::id()));
         let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-        let mut prepare = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../zk-server"));
+        let mut prepare = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../zk-server"));
         if !prepare.arg("prepare").arg(&home).arg(address.port().to_string()).status()?.success() {
             return Err("scripts/zk-server cannot prepare a server".into());
         }

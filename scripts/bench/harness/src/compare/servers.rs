@@ -171,7 +171,7 @@ const CERTIFICATES: &str = "certificates";
 /// Creates certificates. Returns the lines of the configuration with which a server also accepts TLS at
 /// its port, from clients with a certificate.
 fn secure(certificates: &Path) -> Result<String> {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../zk-certificates");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../zk-certificates");
     if !Command::new(script).arg(certificates).status()?.success() {
         return Err("no certificates".into());
     }
