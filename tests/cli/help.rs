@@ -83,7 +83,7 @@ fn manual_pages_are_written() {
         zkctl-acl-get.1
         zkctl-acl-rm.1
         $ zkctl man | head -3 | tail -1
-        .TH zkctl 1  "zkctl 0.1.0" 
+        .TH zkctl 1  "zkctl 0.1.[..]" 
         $ zkctl man /dev/null/man
         zkctl: /dev/null/man: Not a directory (os error 20)
         [125]
