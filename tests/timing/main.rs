@@ -1,0 +1,29 @@
+//! Tests of time limits and backoffs. They run in the simulator's virtual time, so the speed of the
+//! machine cannot change what they measure. `tests/README.md` says where a new test belongs.
+
+#![cfg(all(target_os = "linux", target_env = "gnu"))]
+
+// The client, with scripted servers.
+mod scripted;
+
+// The client, with the embedded server.
+mod client;
+
+// The recipes, with the embedded server.
+mod recipes;
+
+#[path = "../offline/fixtures.rs"]
+#[allow(dead_code, reason = "these tests use only a part of it")]
+mod fixtures;
+#[path = "../support/mod.rs"]
+mod support;
+
+/// Runs `test` in virtual time, with several seeds.
+///
+/// The seed chooses the delays: up to 20 ms for each message, and up to 5 ms at each system call.
+/// A limit must hold for all of them, since every change of the code gives a seed another run. So
+/// use long timeouts, which cost nothing here, and try a new test with `ZK_SIM_SEED=0..300`.
+#[track_caller]
+fn in_virtual_time(test: impl Fn(zookeeper_sim::Sim) + Sync) {
+    zookeeper_sim::check(4, test);
+}

@@ -1,0 +1,1 @@
+//! The time limits of the recipes, on the embedded server.

@@ -1,0 +1,3 @@
+//! The time limits of the client, on scripted servers.
+
+mod deadlines;
