@@ -1,82 +1,59 @@
-//! The manual. If you are new to ZooKeeper, read the first table in its order.
-//!
-//! | to learn | page |
-//! |---|---|
-//! | what ZooKeeper is for, and when not to use it | [`why`] |
-//! | the tree, versions, ephemeral nodes | [`basics`] |
-//! | sessions, their states, and how to choose the timeout | [`sessions`] |
-//! | how to find out that a node has changed | [`watches`] |
-//! | what is ordered, and what may be stale | [`ordering`] |
-//! | a service and its test, from an empty folder | [`first_service`] |
-//! | a lock, a leader, a fail-over flag, barriers | [`tasks`] |
-//! | what happens when a process, the network or a server fails | [`failure`] |
-//!
-//! | to look up | page |
-//! |---|---|
-//! | start and stop, the layout of paths, Kubernetes | [`operating`] |
-//! | health, metrics, alarms, the log | [`monitoring`] |
-//! | tests without Java: expired sessions, partitions, lost replies | `testing`, with the feature `testing` |
-//! | finding rare bugs by random faults in virtual time | `simulation`, with the feature `testing` |
-//! | TLS, SASL, Kerberos, ACLs, the threat model | `security`, in `cargo doc --all-features` |
-//! | which call to use for many nodes, and what it costs | [`performance`] |
-//! | threads, callbacks, fork, signals, main loops, tokio | [`embedding`] |
-//! | the names of other clients, and what behaves differently | [`coming_from`] |
-//! | which servers work, and what a release keeps | [`compatibility`] |
-//! | what to change in a program of the first release | [`upgrading`] |
+// The pages are Markdown files, which can be read where they lie: each ends with link definitions
+// that name files. For rustdoc, the definitions of `rustdoc_links.txt` come first, and so win.
+// `scripts/check-links` checks that each link has both.
 
-// The programs of the pages run on the test server. Without the feature `testing`, the pages are
-// documented, and left out of the doc tests.
+#![cfg_attr(all(doc, not(doctest)), doc = include_str!("rustdoc_links.txt"))]
+#![doc = include_str!("README.md")]
+// rustdoc also resolves the definitions that a page does not use, and some need features.
+#![cfg_attr(
+    not(all(feature = "testing", feature = "tls", feature = "sasl", feature = "gssapi")),
+    allow(rustdoc::broken_intra_doc_links)
+)]
 
-#[cfg(any(feature = "testing", not(doctest)))]
-#[doc = include_str!("basics.md")]
-pub mod basics {}
-pub mod coming_from;
-#[doc = include_str!("compatibility.md")]
-pub mod compatibility {}
-#[cfg(any(feature = "testing", not(doctest)))]
-pub mod embedding;
-#[cfg(any(feature = "testing", not(doctest)))]
-#[doc = include_str!("failure.md")]
-pub mod failure {}
-#[cfg(any(feature = "testing", not(doctest)))]
-#[doc = include_str!("first_service.md")]
-pub mod first_service {}
-#[cfg(any(feature = "testing", not(doctest)))]
-#[doc = include_str!("monitoring.md")]
-pub mod monitoring {}
-#[cfg(any(feature = "testing", not(doctest)))]
-#[doc = include_str!("operating.md")]
-pub mod operating {}
-#[cfg(any(feature = "testing", not(doctest)))]
-#[doc = include_str!("ordering.md")]
-pub mod ordering {}
+/// Declares a module whose documentation is a page. If the page's programs need features, `if`
+/// names them; without these, the page is left out of the doc tests.
+macro_rules! page {
+    ($name:ident, $file:literal $(, if $features:meta)? $(, { $($pages:tt)* })?) => {
+        $(#[cfg(any($features, not(doctest)))])?
+        #[cfg_attr(all(doc, not(doctest)), doc = include_str!("rustdoc_links.txt"))]
+        #[doc = include_str!($file)]
+        #[allow(clippy::test_attr_in_doctest, reason = "pages show the user's tests")]
+        pub mod $name { $($($pages)*)? }
+    };
+}
+
+page!(basics, "basics.md", if feature = "testing");
+page!(coming_from, "coming_from.md");
+page!(compatibility, "compatibility.md");
+page!(embedding, "embedding.md", if feature = "testing");
+page!(failure, "failure.md", if feature = "testing");
+page!(first_service, "first_service.md", if feature = "testing");
+page!(monitoring, "monitoring.md", if feature = "testing");
+page!(operating, "operating.md", if feature = "testing");
+page!(ordering, "ordering.md", if feature = "testing");
 pub mod performance;
-#[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
-pub mod security;
-#[cfg(any(feature = "testing", not(doctest)))]
-#[doc = include_str!("sessions.md")]
-pub mod sessions {}
-// The crate in src/sim runs the program of this page.
-#[cfg(all(feature = "testing", not(doctest)))]
-#[allow(clippy::test_attr_in_doctest, reason = "it shows the user's test; hidden lines run it")]
-#[doc = include_str!("simulation.md")]
-pub mod simulation {}
-#[cfg(any(feature = "testing", not(doctest)))]
-pub mod tasks;
-#[cfg(feature = "testing")]
-pub mod testing;
-pub mod upgrading;
-#[cfg(any(feature = "testing", not(doctest)))]
-#[doc = include_str!("watches.md")]
-#[doc = include_str!("../recipes/watch/which.md")]
-///
-/// Next: [`ordering`].
-pub mod watches {}
-#[doc = include_str!("why.md")]
-pub mod why {}
+page!(sessions, "sessions.md", if feature = "testing");
+// The crate in src/sim runs the programs of this page.
+#[cfg(not(doctest))]
+page!(simulation, "simulation.md");
+page!(tasks, "tasks/README.md", if feature = "testing", {
+    page!(barriers, "tasks/barriers.md");
+    page!(fail_over, "tasks/fail_over.md");
+    page!(leader, "tasks/leader.md");
+    page!(lock, "tasks/lock.md");
+});
+page!(upgrading, "upgrading.md");
+page!(watches, "watches.md", if feature = "testing");
+page!(why, "why.md");
 
-// For the links of the pages.
-#[cfg(doc)]
-use crate::recipes::{Configuration, Election, Latch, Lock, Party};
-#[cfg(doc)]
-use crate::*;
+// These pages link items that exist only with features.
+#[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
+page!(security, "security.md");
+#[cfg(not(all(feature = "tls", feature = "sasl", feature = "gssapi")))]
+/// Security. To read this page, run `cargo doc --all-features`, or open `src/guide/security.md`.
+pub mod security {}
+#[cfg(feature = "testing")]
+page!(testing, "testing.md");
+#[cfg(not(feature = "testing"))]
+/// Testing. To read this page, run `cargo doc --all-features`, or open `src/guide/testing.md`.
+pub mod testing {}
