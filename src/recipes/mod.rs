@@ -4,7 +4,7 @@
 //! Kazoo and Curator use the same nodes. The guide has [whole programs](crate::guide::tasks) for
 //! common tasks.
 //!
-//! | to … | take | family |
+//! | to … | use | family |
 //! |---|---|---|
 //! | let one process at a time do something | [`Lock`], [`ReadLock`] and [`WriteLock`], [`Semaphore`] | [`lock`] |
 //! | have one leader, which all processes can see | [`Election`], [`Latch`] | [`election`] |
@@ -33,7 +33,7 @@
 //! * `X::new(&client, path)` only creates a handle, and sends nothing. Options are methods that
 //!   return the handle: `Lock::new(&zk, path)?.identifier("worker 7")`. A constructor that reads
 //!   from the servers is called `open`.
-//! * Members, registrations, kept nodes, caches and globs also have a form called `start`. It
+//! * Members, registrations, persistent nodes, caches and globs also have a method `start`. It
 //!   returns the handle at once and begins in the background, so that a service can start while no
 //!   server can be reached.
 //! * A call that waits for **other clients** has three forms: `acquire` waits up to the client's
@@ -49,21 +49,22 @@
 //!   `wait_lost` and more. Dropping the guard releases it in the background; `release` also waits
 //!   for the servers to confirm it. There are two exceptions. A [`lease::HeldLease`] outlives its
 //!   session, and dropping it changes nothing. A [`lock::MultiLockGuard`] and a
-//!   [`membership::Partition`] hold several locks: they have the methods that make sense for all
-//!   locks together, and return a `Hold` for each.
+//!   [`membership::Partition`] hold several locks: they have the methods that apply to all locks
+//!   together, and return a `Hold` for each lock.
 //! * An `identifier` is text about this process, such as a host name, that other clients can read.
 //!   A `path` is a complete path; a `node` is only the name of a node.
-//! * `count` asks the servers; `len` is the length of something in memory.
+//! * `count` asks the servers; `len` reads only memory.
 //! * `cancel` ends all waits on a handle and its clones, in every thread, with
 //!   [`RecipeError::Cancelled`](crate::RecipeError::Cancelled). It does not release anything.
-//! * A recipe that holds a state which may be out of date has `is_fresh`: whether the client is
-//!   connected, and every change announced so far has been read.
-//! * Code that runs under a guard asks [`should_stop`](lock::Hold::should_stop), which reports the
-//!   loss of the guard, and also a request to stop.
+//! * A recipe that keeps state in memory has `is_fresh`. It returns whether the client is connected
+//!   and has read every change announced so far.
+//! * Code that runs under a guard checks [`should_stop`](lock::Hold::should_stop), which reports
+//!   the loss of the guard, and also a request to stop.
 //!
 //! **Why waits end after 30 s by default.** Kazoo, Curator and `std::sync::Mutex` wait for ever. So
 //! if the holder of a lock hangs, all others hang too, without any message. Here the call fails
-//! instead, and the error names what it waited for.
+//! instead, and the error names what the call waited for. **In a loop that must survive an outage,
+//! pass `Duration::MAX`**: otherwise a `?` ends the loop after 30 s without a server.
 //!
 //! # When a wait ends without success
 //!
@@ -72,7 +73,7 @@
 //! | the servers are reachable, but another client holds the lock, the queue is empty, or the barrier is closed | [`RecipeError::TimedOut`](crate::RecipeError::TimedOut), which names what the call waited for | no |
 //! | no server replied, or the client was disconnected at the deadline | [`Error::Timeout`](crate::Error::Timeout) | yes |
 //!
-//! If the network fails in the middle of a call, the error may be `TimedOut` all the same.
+//! If the network fails in the middle of a call, the error can also be `TimedOut`.
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -81,7 +82,7 @@
 //! # let zk = Client::connect(connect_string)?;
 //! match Lock::new(&zk, "/app/lock")?.acquire_timeout(Duration::from_secs(5)) {
 //!     Ok(guard) => guard.release()?,
-//!     Err(error) if error.is_connection() => eprintln!("ZooKeeper is away: {error}"),
+//!     Err(error) if error.is_connection() => eprintln!("ZooKeeper is unreachable: {error}"),
 //!     Err(error) => match error.recipe() {
 //!         Some(RecipeError::TimedOut { .. }) => eprintln!("busy: {error}"),
 //!         _ => return Err(error),
@@ -95,44 +96,33 @@
 //! * A guard reports in time that the lock is lost: as soon as a server reports that the session
 //!   has expired, **or** when no server has replied for most of the session timeout. The client
 //!   measures that time itself, so it reports the loss before a server can give the lock to another
-//!   client. That also holds if its server is cut off from the leading server, unless you turn
-//!   off [`sync_heartbeats`](crate::ClientBuilder::sync_heartbeats).
+//!   client. That also holds if the client's server is cut off from the leading server, unless you
+//!   turn off [`sync_heartbeats`](crate::ClientBuilder::sync_heartbeats).
 //! * A guard also [finds out](lock::Hold#if-the-node-is-deleted) that its node was deleted: in
 //!   `wait_lost`, after a reconnect, and from its own refused transaction. If you only poll
 //!   `is_held`, call `wait_lost(Duration::ZERO)` once after you get the guard.
-//! * A guard's [fence](lock::Hold::fence) is larger than that of every earlier holder.
-//!   [`sequencer`](lock::Hold::sequencer) turns it into text that another process can check.
+//! * A guard's [fence](lock::Hold::fence) is larger than every earlier holder's fence.
+//!   [`sequencer`](lock::Hold::sequencer) turns the fence into text that another process can check.
 //! * A failed attempt leaves no node and no watch behind. (A server before 3.5 cannot remove a
 //!   watch, and keeps it until it fires.)
 //! * Missing parents are created, as persistent nodes or, if you prefer, as
 //!   [containers](crate::Client::with_container_parents). Children whose names a recipe does not
 //!   recognise are ignored.
 //! * A recipe changes no ACL that it did not set. A node that the client may not read counts like
-//!   any other; only its data is missing, and on servers since 3.8.4 and 3.9.2 its session and
-//!   fence.
-//! * In locks, semaphores and elections, a release wakes only those whose turn it is.
+//!   any other node, but its data is missing. Servers since 3.8.4 and 3.9.2 also hide its session
+//!   and fence.
+//! * In locks, semaphores and elections, a release wakes only the clients that are next in line.
 //! * If a server refuses a request temporarily, because it is overloaded or has lost its quorum,
 //!   the recipe waits and tries again, as after a lost connection. See
 //!   [`Error::is_transient`](crate::Error::is_transient).
-//! * A waiting recipe reads its nodes again every 20 s, because servers do not report every change.
-//! * A recipe that finds no node confirms that with a `sync`. This takes one round trip more than
-//!   the pages of the recipes say.
-//! * A release that is refused for lack of permission is repeated in the background, with pauses of
-//!   up to 10 s, until it succeeds or the session ends.
+//! * A release that is refused for lack of permission is retried in the background, with a backoff
+//!   of up to 10 s, until it succeeds or the session ends.
 //! * A release waits for a brief reconnect, but not while the session is
 //!   [silent](crate::Loss::Silence). Then it returns [`Error::Timeout`](crate::Error::Timeout) at
-//!   once, and goes on in the background.
-//! * Every wait ends: at its deadline, by `cancel`, or when the client is closed.
+//!   once, and continues in the background.
+//! * A wait ends at its deadline, by `cancel`, or when the client is closed. A wait with
+//!   `Duration::MAX` has no deadline, nor has [`Election::run_again`].
 //! * You can use recipes inside callbacks.
-//!
-//! # The shared thread
-//!
-//! All members, registrations, kept nodes, caches and globs of one client share one more thread,
-//! `zk-recipes`. It begins with the first of them, and ends with the last, or with the client. They
-//! take short turns and send their requests together, so none waits for the replies of another. The
-//! thread runs no code of the program except its logger, and callbacks that block do not delay it.
-//! A [`Latch`] and a [`Consumer`] run the program's code, so each has a thread of
-//! its own.
 //!
 //! # What no recipe can promise
 //!
@@ -147,15 +137,31 @@
 //!
 //! * Somebody deletes the holder's node.
 //! * The machine was suspended, which also stops the clock that the client uses.
-//! * The client's server was the leading server, and is cut off from the others. It goes on
-//!   answering for `syncLimit` ticks. The others usually wait as long, but elect a new leading server
-//!   sooner if they are restarted.
+//! * The client's server was the leading server, and is cut off from the others. That server keeps
+//!   answering for `syncLimit` ticks. The other servers usually wait as long, but they elect a new
+//!   leading server sooner if they are restarted.
 //!
 //! # After a restore of the servers' data
 //!
-//! A restore from an older copy takes back what the servers have confirmed since: locks that were
-//! acquired are free, those that were released are back, and counters and fences may repeat. So stop
-//! all clients before a restore; see [the guide](crate::guide::failure#the-data-is-restored).
+//! A restore from an older copy undoes all later writes: acquired locks are free, released locks
+//! are held again, and counters and fences may repeat. So stop all clients before a restore; see
+//! [the guide](crate::guide::failure#the-data-is-restored).
+//!
+//! # Cost
+//!
+//! The pages of the recipes count their round trips. Two more costs apply to all recipes:
+//!
+//! * A waiting recipe reads its nodes again every 20 s, because servers do not report every change.
+//! * A recipe that finds no node confirms that with a `sync`, which takes one more round trip.
+//!
+//! # The shared thread
+//!
+//! All members, registrations, persistent nodes, caches and globs of one client share one more
+//! thread, `zk-recipes`. The thread starts with the first of these recipes, and ends with the last
+//! one or with the client. The recipes take short turns and pipeline their requests, so no recipe
+//! waits for another recipe's replies. The thread runs none of your code except the logger, and a
+//! callback that blocks does not delay it. A [`Latch`] and a [`Consumer`] run your code, so each
+//! has its own thread.
 
 // To add a recipe, read the head of `common/mod.rs`.
 //

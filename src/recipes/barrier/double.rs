@@ -66,34 +66,35 @@ use crate::recipes::lock::guard::Hold;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// Entering costs three round trips, and one more for the member that completes the barrier: only
-/// members that arrive when enough are there list the others. A waiting member gets one event. It
-/// also looks again, after pauses that grow from 2 s to 20 s. To leave, each member lists those that
-/// are still inside, at 36 bytes for each.
-///
 /// # What it promises
 /// * [`enter`](Self::enter) does not return before N members have arrived, even if an earlier round
 ///   has left its `ready` node.
 /// * [`leave`](Inside::leave) returns when all members that were inside at its call have left,
-///   also those beyond N. It may also wait for one that enters meanwhile. Members that have died
-///   count as having left.
-/// * Every wait ends at its deadline, and then leaves no node behind.
+///   including members beyond N. It may also wait for a member that enters meanwhile. Members that
+///   have died count as having left.
+/// * A wait that reaches its deadline leaves no node behind.
 ///
 /// # What it does not promise
 /// * That all members are still alive when the barrier opens. If a member dies before that, it no
-///   longer counts, and the others wait for another one or until their deadline.
-/// * That a member does not count after its [`enter`](Self::enter) has failed. Its node is deleted
-///   in the background, and until a server has done that, others may enter with it. (With
+///   longer counts, and the others wait for another member or until their deadline.
+/// * That a member stops counting as soon as its [`enter`](Self::enter) fails. Its node is deleted
+///   in the background. Until then, other members may count it and enter. (With
 ///   [`try_enter`](Self::try_enter), a member is either inside with the others or does not count,
 ///   except that members of Kazoo and Curator may count it.)
 /// * To keep out further members: N is a threshold, not a limit. A member that is still inside
-///   counts for those that arrive, so call [`leave`](Inside::leave) before you enter again.
+///   counts for the members that arrive, so call [`leave`](Inside::leave) before you enter again.
 /// * To wait for a member of Kazoo or Curator that enters when the barrier is already open.
-/// * To tell members from other children whose names are UUIDs. Use the path for nothing else.
+/// * To distinguish members from other children whose names are UUIDs. Use the path for nothing
+///   else.
 /// * To know who is inside if somebody deletes the node `ready`. Then `leave` may return early, and
 ///   `try_enter` may return `None` although others have counted this member.
 /// * That a waiting member notices the open barrier if its connection is lost while the last member
 ///   arrives *and* all leave again. Then its wait ends at its deadline.
+///
+/// # Cost
+/// Entering costs three round trips. The member that completes the barrier needs one more, to list
+/// the others. A waiting member gets one event, and also polls at intervals that grow from 2 s to
+/// 20 s. To leave, each member lists the members that are still inside, at 36 bytes for each.
 #[derive(Clone)]
 #[doc(alias = "DistributedDoubleBarrier")]
 pub struct DoubleBarrier {

@@ -1,6 +1,6 @@
 //! Barriers: processes wait for each other.
 //!
-//! | to | take |
+//! | to … | use |
 //! |---|---|
 //! | block all processes that arrive, until somebody opens the barrier | [`Barrier`] |
 //! | start together once N processes have arrived, and finish together | [`DoubleBarrier`] |
@@ -20,7 +20,7 @@
 //!
 //! # What they promise
 //! A wait ends when the barrier opens, or at its deadline. Neither a lost connection nor an expired
-//! session ends it. It leaves no node and no watch behind.
+//! session ends the wait. A wait leaves no node and no watch behind.
 //!
 //! # What they do not promise
 //! That the barrier is still open when the wait returns, or that all members of a double barrier

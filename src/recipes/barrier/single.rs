@@ -35,8 +35,6 @@ use crate::recipes::common::target::Target;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// A wait costs one round trip, one more every 20 s, and one when the barrier is removed.
-///
 /// # What it promises
 /// A wait returns successfully only if the barrier was open at some time after the wait began.
 /// Neither a lost connection nor an expired session ends it.
@@ -44,6 +42,9 @@ use crate::recipes::common::target::Target;
 /// # What it does not promise
 /// That the barrier is still open when the wait returns. And if somebody closes it again at once,
 /// some processes may continue to wait.
+///
+/// # Cost
+/// A wait costs one round trip, one more every 20 s, and one when the barrier is removed.
 #[derive(Clone, Debug)]
 #[doc(alias = "DistributedBarrier")]
 pub struct Barrier {

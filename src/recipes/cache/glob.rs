@@ -24,15 +24,16 @@ use crate::recipes::common::target::Target;
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+/// use std::time::Duration;
 /// use zookeeper_blocking::{Client, recipes::{Glob, cache::GlobChange}};
 ///
 /// let zk = Client::connect(connect_string)?;
 /// # use zookeeper_blocking::op;
 /// # zk.create_with_parents(op::Create::new("/svc/mail/addr").data("10.0.0.7:25"))?;
 /// let addresses = Glob::open(&zk, "/svc/*/addr")?;
-/// let mut zxid = 0; // or the one that the last run of this program saved in a file
+/// let mut zxid = 0; // or the zxid that the last run of this program saved in a file
 /// loop {
-///     let news = addresses.wait(zxid)?;
+///     let news = addresses.wait_timeout(zxid, Duration::MAX)?;
 ///     for change in &news.changes {
 ///         match change {
 ///             GlobChange::Created { path, node } | GlobChange::Changed { path, node } => {
@@ -56,7 +57,7 @@ use crate::recipes::common::target::Target;
 ///   the node is created again first.
 /// * If children of a node were created or deleted after `zxid` while no `Glob` was open, that node
 ///   is reported as [`Unclear`](super::GlobChange::Unclear). Every node that was deleted in that
-///   time is below one of these.
+///   time is below such a node.
 /// * If the servers lose data while a `Glob` is open, it reports the state that they have then. If
 ///   they have not reached the `zxid` that you pass, it reports `Unclear` with the zxid 0, and then
 ///   every node again. This also holds for a `zxid` that was saved in a file.
@@ -72,22 +73,24 @@ use crate::recipes::common::target::Target;
 ///   no server knows. If the node before the first wildcard does not exist at the start, not even
 ///   `Unclear` is reported.
 /// * To notice that data was lost while no `Glob` was open, once the servers have passed your
-///   `zxid` again. A restored ensemble does that at once. So after a restore, begin with 0.
-/// * To report changes of ACLs, or to tell a deleted node from one that this client may no longer
-///   read. Such a node is reported as deleted, and as created once it may be read. These changes,
-///   and writes in between, are found late, as in a [`Cache`](super::Cache). They are reported
-///   once, to one caller, and not in the order of transactions. A `Glob` that is opened later
-///   cannot report them, so after a change of ACLs, begin that one with 0.
+///   `zxid` again. A restored ensemble does that at once. So after a restore, start from the zxid
+///   0.
+/// * To report changes of ACLs, or to distinguish a deleted node from a node that this client may
+///   no longer read. Such a node is reported as deleted, and as created once it may be read. These
+///   changes, and writes in between, are found late, as in a [`Cache`](super::Cache). They are
+///   reported once, to one caller, and not in the order of transactions. A `Glob` that is opened
+///   later cannot report them, so after a change of ACLs, start the new `Glob` from the zxid 0.
 /// * To continue after a reply that exceeds [`max_reply`](crate::ClientBuilder::max_reply), like a
 ///   `Cache`. Waits then return that error. A new `Glob` can continue from your `zxid`.
 /// * To report deletions correctly if the client accepts
 ///   [read-only](crate::ClientBuilder::read_only) servers. Such a server may lack a node that
-///   another one had, which is reported as a deletion.
+///   another server had, which is reported as a deletion.
 ///
-/// # What it costs
-/// As much as a [`Cache`](super::Cache) of the matching nodes and the nodes above them, up to the
-/// first wildcard: one watch, and memory for the data. Each `open` reads all of them, so
-/// keep the handle. It works with the same servers as a cache. Dropping the last clone ends it.
+/// # Cost
+/// A `Glob` costs as much as a [`Cache`](super::Cache) of the matching nodes and the nodes above
+/// them, up to the first wildcard: one watch, and memory for the data. Each `open` reads all these
+/// nodes, so keep the handle. A `Glob` works with the same servers as a cache. Dropping the last
+/// clone ends it.
 #[derive(Clone)]
 pub struct Glob {
     target: Target,

@@ -15,15 +15,16 @@
 //! ```
 //!
 //! # What they promise
-//! The last state of each node always arrives, across lost connections and expired sessions. If
-//! the servers are restored from a copy, or lose their data, that is the state which they have
-//! then. Reading a cache does not ask a server.
+//! The last state of each node always arrives, across lost connections and expired sessions. If the
+//! servers are restored from a copy, or lose their data, the cache shows their new state. Reading a
+//! cache does not ask a server.
 //!
 //! # What they do not promise
 //! To be up to date at every moment, nor to show every intermediate state: two writes in quick
 //! succession may appear as one.
 //!
-//! They create no nodes, and work with the nodes of any program.
+//! # Layout
+//! Caches create no nodes, and work with the nodes of any program.
 
 pub(crate) mod glob;
 pub(crate) mod history;

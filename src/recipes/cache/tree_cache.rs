@@ -18,40 +18,8 @@ use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::target::Target;
 use crate::recipes::watch::snapshot::NodeData;
 
-/// A node and everything below it, kept in memory and up to date.
-///
-/// # What it promises
-/// * Reading it does not ask a server.
-/// * It uses only one watch, regardless of the number of nodes. After a reconnect or an expired
-///   session, it compares every node with the server, because no event reports what it has missed.
-///   Data of more than 1 KiB is read only if it has changed.
-/// * [Events](CacheEvents) come in the order of each node's changes. The last state of a node is
-///   always reported.
-/// * If this client has no permission to read a node below the root, the cache leaves out that node
-///   and everything below it, and names it in a warning in the log. It tries again, after 1 s at
-///   first and every 30 s later.
-///
-/// # What it does not promise
-/// * To be up to date: changes need time to arrive, and none arrive during an outage.
-///   [`is_fresh`](Self::is_fresh) returns whether every change announced so far has been read.
-/// * To be a snapshot: nodes that were changed together may appear one after the other.
-/// * To report every change: two writes in quick succession may be reported as one. Servers since
-///   3.8.4 and 3.9.2 send no event for a change that this client has no permission to read. The
-///   cache finds it when it next compares every node with the server: after 20 s, or after 10 ms
-///   per node if that is longer. Until then it still counts as fresh.
-/// * That the numbers of children in a node's [`Stat`](crate::Stat) are right: they are as old as
-///   the last read of its data.
-/// * To continue after a reply that exceeds [`max_reply`](crate::ClientBuilder::max_reply). The
-///   cache logs a warning and keeps its old nodes; [`wait_fresh`](Self::wait_fresh) returns the
-///   error. Open a new cache when the list of children has shrunk, or raise the limit.
-///
-/// Servers before 3.6 have no such watch, nor have those with `WatchManagerOptimized`. There, the
-/// cache uses two one-shot watches per node, and promises the same. A child that is created or
-/// deleted costs two more reads. The cache finds out once per session, by trying. An old server
-/// then closes the connection, and calls that other threads make at that moment fail with
-/// [`Error::ConnectionLoss`].
-///
-/// This is Curator's `CuratorCache` and Kazoo's `TreeCache`.
+/// A node and everything below it, kept in memory and up to date. This is Curator's `CuratorCache`
+/// and Kazoo's `TreeCache`.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -70,13 +38,45 @@ use crate::recipes::watch::snapshot::NodeData;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// # What it costs
-/// Filling it costs one read for each node and one for each list of children; up to 31 of them
-/// share a request. Then each change costs one read. Even if nothing changes, the cache reads every
-/// node again every 20 s, or at 100 nodes per second on average if it has more than 2,000. That
-/// cannot be turned off. In memory, each node takes about 150 bytes besides its data and its path.
-/// The [shared thread](crate::recipes#the-shared-thread) of the client keeps the cache up to date,
-/// until the last clone is dropped.
+/// # What it promises
+/// * Reading the cache does not ask a server.
+/// * The cache uses only one watch, regardless of the number of nodes. After a reconnect or an
+///   expired session, it compares every node with the server, because no event reports what it has
+///   missed. Data of more than 1 KiB is read only if it has changed.
+/// * [Events](CacheEvents) come in the order of each node's changes. The last state of a node is
+///   always reported.
+/// * If this client has no permission to read a node below the root, the cache leaves out that node
+///   and everything below it, and names it in a warning in the log. It retries with a backoff from
+///   1 s to 30 s.
+///
+/// # What it does not promise
+/// * To be up to date: changes need time to arrive, and none arrive during an outage.
+///   [`is_fresh`](Self::is_fresh) returns whether every change announced so far has been read.
+/// * To be a snapshot: nodes that were changed together may appear one after the other.
+/// * To report every change: two writes in quick succession may be reported as one. Servers since
+///   3.8.4 and 3.9.2 send no event for a change that this client has no permission to read. The
+///   cache finds it when it next compares every node with the server: after 20 s, or after 10 ms
+///   per node if that is longer. Until then the cache still counts as fresh.
+/// * That the child count and child version in a node's [`Stat`](crate::Stat) are current: they are
+///   as old as the last read of the node's data.
+/// * To continue after a reply that exceeds [`max_reply`](crate::ClientBuilder::max_reply). The
+///   cache logs a warning and keeps its old nodes; [`wait_fresh`](Self::wait_fresh) returns the
+///   error. Open a new cache when the list of children has shrunk, or raise the limit.
+///
+/// # Cost
+/// Filling the cache costs one read for each node and one for each list of children, in batches of
+/// up to 31. Then each change costs one read. Even if nothing changes, the cache reads every node
+/// again every 20 s, or reads 100 nodes per second on average if it has more than 2,000. You cannot
+/// turn that off. In memory, each node takes about 150 bytes besides its data and its path. The
+/// client's [shared thread](crate::recipes#the-shared-thread) keeps the cache up to date until the
+/// last clone is dropped.
+///
+/// # Servers without persistent watches
+/// Servers before 3.6, and servers with `WatchManagerOptimized`, have no persistent watches. On
+/// them, the cache uses two one-shot watches per node, and keeps the same promises. A child that is
+/// created or deleted costs two more reads. The cache tries a persistent watch once per session. An
+/// old server then closes the connection, and concurrent calls of other threads fail with
+/// [`Error::ConnectionLoss`].
 #[doc(alias("TreeCache", "CuratorCache", "PathChildrenCache"))]
 #[derive(Clone)]
 pub struct Cache {
@@ -193,15 +193,15 @@ impl Cache {
         })
     }
 
-    /// Returns a queue of all changes from now on. It has no limit. Keep the cache while you use
-    /// the queue, because dropping the last handle of the cache ends both.
+    /// Returns a queue of all changes from now on. The queue is unbounded. Keep the cache while you
+    /// use the queue, because dropping the last handle of the cache ends both.
     #[must_use = "dropping it drops the events"]
     pub fn subscribe(&self) -> CacheEvents {
         self.subscribe_with_snapshot().1
     }
 
-    /// Returns every node, parents first, and the events that follow that very state: a live view
-    /// that misses no change and sees none twice. Keep the cache while you use the events; see
+    /// Returns every node, parents first, and the events that follow exactly that state: a live
+    /// view that misses no change and sees none twice. Keep the cache while you use the events; see
     /// [`subscribe`](Self::subscribe).
     ///
     /// ```

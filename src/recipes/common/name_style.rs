@@ -6,7 +6,7 @@ use crate::client::protected::{curator_name, unique_bits};
 ///
 /// Choose the style of the other clients that use the path. In either style, this crate's locks and
 /// elections recognise the nodes of Kazoo, Curator and Go. The other clients do not: Curator
-/// ignores nodes with other names than its own, and Kazoo recognises Curator's only with
+/// recognises only its own names, and Kazoo recognises Curator's names only with
 /// `extra_lock_patterns=["-lock-"]`.
 ///
 /// | recipe | Kazoo | Curator | what else changes |

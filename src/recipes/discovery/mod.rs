@@ -1,12 +1,12 @@
 //! Service discovery: services register themselves, and other programs find them. Compatible with
 //! Curator.
 //!
-//! | to … | take |
+//! | to … | use |
 //! |---|---|
 //! | register an instance of a service, or list them | [`Discovery`] |
 //! | keep the instances of a service in memory | [`Discovery::open_cache`] |
-//! | choose one of them for each request, and skip those that fail | [`Picker`] |
-//! | do the same without waiting for a server | [`Discovery::start_registration`], [`Discovery::start_cache`] |
+//! | choose an instance for each request, and skip instances that fail | [`Picker`] |
+//! | register or start a cache without waiting for a server | [`Discovery::start_registration`], [`Discovery::start_cache`] |
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -29,9 +29,9 @@
 //! # What it promises
 //! * An instance is registered again automatically if its session expires, or if somebody deletes
 //!   its node. Dropping its [`Registration`] removes it.
-//! * Records have Curator's format, and are the same byte by byte if names and addresses are ASCII
-//!   (other characters are written as `\u` escapes, which mean the same). Nodes that are not
-//!   records, or that this client has no permission to read, are ignored.
+//! * Records have Curator's format, and are byte-identical to Curator's if names and addresses are
+//!   ASCII. Other characters are written as equivalent `\u` escapes. Nodes that are not records, or
+//!   that this client has no permission to read, are ignored.
 //!
 //! # What it does not promise
 //! * That a listed instance is running. A process that has died is listed until its session expires.
@@ -76,6 +76,7 @@ pub use registration::Registration;
 ///
 /// For what it promises, see the [module's page](crate::recipes::discovery).
 ///
+/// # Cost
 /// Registering costs two round trips, and so does listing. Registrations and caches use the
 /// [shared thread](crate::recipes#the-shared-thread) of their client.
 #[doc(alias("ServiceDiscovery"))]

@@ -38,15 +38,15 @@ use crate::recipes::lock::queue::LockQueue;
 ///     },
 ///     None => println!("does not lead"),
 /// })?;
-/// latch.wait_elected(Duration::from_secs(60))?;
+/// latch.wait_elected(Duration::MAX)?;
 /// latch.close(CloseMode::NotifyLeader)?;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
 /// # What it promises
-/// * The listener is called on the latch's thread: with the [`Leadership`] after the election, and
-///   with `None` after the loss. While it runs, it is not called again, and the latch does not
-///   resign. So a listener that works for a long time has to check the `Leadership`.
+/// * The latch's thread calls the listener with the [`Leadership`] after the election, and calls it
+///   with `None` after the loss. While the listener runs, it is not called again, and the latch
+///   does not resign. So a listener that works for a long time has to check the `Leadership`.
 /// * Closing or dropping the latch ends the term for a running listener:
 ///   [`should_stop`](Hold::should_stop) turns true, and the `Leadership` reports
 ///   [`Loss::LatchClosed`]. The latch resigns when the listener has returned.
@@ -54,9 +54,9 @@ use crate::recipes::lock::queue::LockQueue;
 ///   The only exception: if somebody deletes the leader's node by hand, it turns false a moment
 ///   later, and so does `is_held` in a running listener. The latch starts over at the end of the
 ///   queue.
-/// * It continues after lost connections, expired sessions and refusals, until it or the client is
-///   closed. If it cannot run, [`failure`](Self::failure) returns the reason.
-/// * Dropping it closes it in the background, without calling the listener.
+/// * The latch continues after lost connections, expired sessions and refusals, until it or the
+///   client is closed. If it cannot run, [`failure`](Self::failure) returns the reason.
+/// * Dropping the latch closes it in the background, without calling the listener.
 #[must_use = "dropping the latch ends its candidacy"]
 #[doc(alias = "LeaderLatch")]
 pub struct Latch {

@@ -12,17 +12,21 @@
 //!
 //! let zk = Client::connect(connect_string)?;
 //! let election = Election::new(&zk, "/app/leader")?.identifier("worker 7");
-//! // `campaign` would wait for 30 s only.
-//! let leadership = election.campaign_timeout(Duration::MAX)?;
-//! while leadership.is_held() {
-//!     // One step of the leader's work.
+//! // Rejoins the election whenever it loses the leadership. `campaign` would fail after 30 s.
+//! loop {
+//!     let leadership = election.campaign_timeout(Duration::MAX)?;
+//!     while !leadership.should_stop() {
+//!         // One step of the leader's work.
+//!         # break;
+//!     }
 //!     # break;
 //! }
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```
 //!
 //! # What it promises
-//! * The servers never have more than one leader. It is the candidate that has waited longest.
+//! * The servers never have more than one leader. The leader is the candidate that has waited
+//!   longest.
 //! * A [`Leadership`] reports the loss of its session before another candidate can be elected, even
 //!   if no server can be reached.
 //!
@@ -31,7 +35,7 @@
 //!   what such a check can miss.
 //! * That a leader knows in time if somebody deletes its node. The next candidate is elected at
 //!   once, and the old leader [finds out afterwards](Hold#if-the-node-is-deleted).
-//! * That there is a leader at all times. Between two leaders there is none.
+//! * That there is a leader at all times. During a handover, nobody leads.
 //!
 //! # Layout
 //!
@@ -80,35 +84,42 @@ pub use observer::Observer;
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+/// use std::time::Duration;
 /// use zookeeper_blocking::{Client, recipes::Election};
 ///
 /// let zk = Client::connect(connect_string)?;
 /// let election = Election::new(&zk, "/app/leader")?.identifier("worker 7");
-/// let leadership = election.campaign()?;
-/// leadership.proclaim("worker 7 at host:8000")?;
-/// while leadership.is_held() {
-///     // One step of the leader's work.
+/// loop {
+///     let leadership = election.campaign_timeout(Duration::MAX)?;
+///     while !leadership.should_stop() {
+///         // One step of the leader's work.
+///         # break;
+///     }
 ///     # break;
 /// }
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// Without other candidates, it costs one round trip to be elected, and one to resign.
+/// The leader can publish a value, such as its address, with [`proclaim`](Leadership::proclaim).
 ///
 /// # What it does not promise
-/// * That a leader stops when it has to. It must check its [`Leadership`], which reports the loss
-///   of its session before another candidate can be elected, but the
-///   [deletion of its node](Hold#if-the-node-is-deleted) only afterwards. A process that was paused
-///   for longer than its session timeout may act once more. Protect what it writes with the
-///   [fence](Hold::fence) or the [transaction](Hold::transaction).
-/// * That there is a leader at all times. Between two leaders there is none.
+/// * That a leader stops when it has to. The leader must check its [`Leadership`]. That reports a
+///   lost session before another candidate can be elected, but it reports a [deleted
+///   node](Hold#if-the-node-is-deleted) only afterwards. A process that was paused for longer than
+///   its session timeout may act once more. Protect what it writes with the [fence](Hold::fence) or
+///   the [transaction](Hold::transaction).
+/// * That there is a leader at all times. During a handover, nobody leads.
 ///
 /// # Other clients
 ///
-/// Programs with Kazoo's `Election` can take part; with [`NameStyle::Curator`], those with
-/// Curator's `LeaderLatch`. (Curator's `LeaderSelector` uses the nodes of a mutex. To share a path
-/// with it, use a [`Lock`](crate::recipes::Lock) in Curator's style.) Kazoo does not report to its
-/// leaders that their session has expired, so they continue to lead.
+/// Programs with Kazoo's `Election` can take part. With [`NameStyle::Curator`], programs with
+/// Curator's `LeaderLatch` can take part. (Curator's `LeaderSelector` uses the nodes of a mutex. To
+/// share a path with it, use a [`Lock`](crate::recipes::Lock) in Curator's style.) Kazoo does not
+/// report to its leaders that their session has expired, so they continue to lead.
+///
+/// # Cost
+///
+/// Without other candidates, being elected costs one round trip, and so does resigning.
 #[derive(Clone)]
 #[doc(alias = "LeaderSelector")]
 pub struct Election {
@@ -188,6 +199,7 @@ impl Election {
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
     /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
     /// # use zookeeper_blocking::recipes::Election;
+    /// // Without a call timeout, `run` waits as long as it takes.
     /// let election = Election::new(&zk.with_timeout(None), "/app/leader")?;
     /// loop {
     ///     election.run(|leadership| while !leadership.should_stop() {

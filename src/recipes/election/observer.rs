@@ -23,16 +23,17 @@ use crate::recipes::watch::try_recv::TryRecv;
 /// A change is a new leader, no leader, or a new value that the leader has
 /// [proclaimed](crate::recipes::election::Leadership::proclaim). The last change is always
 /// reported; if several follow each other quickly, earlier ones may be skipped. An observer has
-/// only one watch, on the leader's node, and continues in the next session if one expires.
+/// only one watch, on the leader's node, and survives an expired session.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-/// # let zk = zookeeper_blocking::Client::connect(connect_string)?.with_timeout(None);
+/// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
+/// use std::time::Duration;
 /// use zookeeper_blocking::recipes::Election;
 ///
 /// let observer = Election::new(&zk, "/app/leader")?.observe();
 /// loop {
-///     match observer.recv()? {
+///     match observer.recv_timeout(Duration::MAX)? {
 ///         Some(leader) => println!("{} leads", leader.identifier_text()),
 ///         None => println!("nobody leads"),
 ///     }

@@ -52,9 +52,8 @@ impl HeldLease {
         self.end
     }
 
-    /// Returns the fencing token: a number larger than that of every earlier holder, and smaller
-    /// than that of every later one, clients of Kazoo included. It is the id of the transaction
-    /// that created the record.
+    /// Returns the fencing token: a number that is larger for each later holder, Kazoo's clients
+    /// included. It is the id of the transaction that created the record.
     pub fn fence(&self) -> i64 {
         self.fence
     }
@@ -62,7 +61,7 @@ impl HeldLease {
     /// Renews the lease, with a new end and a new fence. Returns `None` if another process has
     /// acquired it in the meantime, even with the same identifier.
     ///
-    /// Go on with the returned guard: this one can no longer renew or release the lease.
+    /// Use the returned guard from now on: this one can no longer renew or release the lease.
     ///
     /// # Errors
     /// See [`Lease::try_acquire`]. If [`Error::applied`] returns
@@ -78,8 +77,8 @@ impl HeldLease {
     ///
     /// # Errors
     /// * [`RecipeError::NotHeld`] if another process has acquired it in the meantime.
-    /// * [`Error::Timeout`]: no server confirmed it in time. A thread goes on with the release,
-    ///   until the lease ends or the client is closed.
+    /// * [`Error::Timeout`]: no server confirmed it in time. A background thread retries the
+    ///   release until the lease ends or the client is closed.
     /// * Those of [`Lease::try_acquire`].
     ///
     /// # Blocking

@@ -2,7 +2,7 @@
 //!
 #![doc = include_str!("../lock/which.md")]
 //!
-//! A [`Lease`] has one holder at a time, a [`MultiLease`] up to N.
+//! A [`Lease`] has one holder at a time. A [`MultiLease`] has up to N holders.
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -26,8 +26,8 @@
 //! * Each holder has a larger [fence](HeldLease::fence) than every earlier one.
 //!
 //! # What they do not promise
-//! That clients are served in order, nor protection against Kazoo clients with wrong clocks; see
-//! [`Lease`].
+//! They are not first come, first served, and they do not protect against Kazoo clients with wrong
+//! clocks; see [`Lease`].
 //!
 //! # Layout
 //!
@@ -36,8 +36,9 @@
 //! | `<path>/lease_holder` | persistent: `{"version": 1, "holder": "…", "end": "…"}` |
 //! | `<path>/<32 hex>__lock__<10 digits>` | ephemeral: a lock, held while a client writes the lease |
 //!
-//! A [`MultiLease`] has one such path for each slot: `<path>/0`, `<path>/1` and so on. The layout
-//! is that of Kazoo's leases, so Kazoo's clients can take part. They use their own clocks.
+//! A [`MultiLease`] has one such path for each slot: `<path>/0`, `<path>/1` and so on. Kazoo's
+//! leases have the same layout, so Kazoo's clients can take part. Those clients use their own
+//! clocks.
 
 mod held;
 mod multi;
@@ -74,7 +75,7 @@ pub use multi::MultiLease;
 /// the same [`identifier`](Self::identifier).
 ///
 /// For a job that runs every hour, a lease of 70 minutes keeps the job on one host: that host
-/// renews the lease each time, and if it dies, one run is left out. With a lease of 50 minutes, the
+/// renews the lease each time, and if it dies, one run is skipped. With a lease of 50 minutes, the
 /// first host to ask runs the job each time.
 ///
 /// ```
@@ -91,26 +92,27 @@ pub use multi::MultiLease;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// Acquiring a lease costs four round trips, or five if another client's lease has run out.
-/// Renewing it costs three. An attempt on a lease that another client holds costs two, and cannot
-/// delay that client.
-///
 /// # What it does not promise
 /// * That there is only one holder at a time if Kazoo clients with wrong clocks take part, or if
-///   two processes have the same identifier: then the later one takes over. Their
+///   two processes have the same identifier: then the later process takes over. Their
 ///   [fences](HeldLease::fence) differ.
 /// * That the holder notices if somebody deletes the lease's node. The lease is free at once.
-/// * That the clock of the ensemble's leader is right, or agrees with that of the next leader.
+/// * That the clock of the ensemble's leader is right, or agrees with the next leader's clock.
 /// * That [`HeldLease::is_held`] is right after the machine was suspended: on some systems its
 ///   clock stands still meanwhile. Likewise, a clock that runs 1 % slower than the leader's makes
 ///   the lease seem 1 % longer.
-/// * That any time is left when the lease is returned. It runs from the request, and an outage can
-///   delay the reply. So check [`HeldLease::is_held`] before you start.
-/// * That a renewal never waits for another client. Clients that find the lease free, and those of
-///   Kazoo at every attempt, hold a lock for a moment. If one fails in that moment, the lock is
-///   blocked until its session expires. If you must rule that out, renew more than a session
-///   timeout before the end.
+/// * That any time is left when the lease is returned. The lease's time starts with the request,
+///   and an outage can delay the reply. So check [`HeldLease::is_held`] before you start.
+/// * That a renewal never waits for another client. A client that finds the lease free holds a lock
+///   for a moment, and Kazoo's clients do so at every attempt. If such a client fails in that
+///   moment, the lock is blocked until its session expires. If you must rule that out, renew more
+///   than a session timeout before the end.
 /// * First come, first served. For that, use a [`Lock`](crate::recipes::Lock).
+///
+/// # Cost
+/// Acquiring a lease costs four round trips, or five if another client's lease has run out.
+/// Renewing it costs three. An attempt on a lease that another client holds costs two, and cannot
+/// delay that client.
 #[derive(Clone)]
 #[doc(alias = "NonBlockingLease")]
 pub struct Lease {

@@ -35,10 +35,10 @@ use crate::recipes::lock::queue::LockQueue;
 
 /// A [`Lock`] that stays locked for a while after its holder has failed.
 ///
-/// Use it for resources that only the lock protects. When the holder's session has expired, its
-/// process or another machine may still be carrying out work that it began. The delay gives that
-/// work time to end. (If the resource can compare [fences](Hold::fence), use those instead: they do
-/// not depend on time.)
+/// Use it for resources that only the lock protects. When the holder's session has expired, work
+/// that the holder began may still be running, in its process or on another machine. The delay
+/// gives that work time to end. (If the resource can compare [fences](Hold::fence), use those
+/// instead: they do not depend on time.)
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -53,8 +53,8 @@ use crate::recipes::lock::queue::LockQueue;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// Acquiring the lock costs two round trips if nobody else wants it; releasing it costs one. The
-/// delay counts towards the timeout of `acquire`, so choose a delay that is clearly shorter.
+/// The delay counts towards the timeout of `acquire`, so choose a delay that is clearly shorter
+/// than that timeout.
 ///
 /// # What it promises
 /// * After [`release`](DelayedGuard::release), or if the guard is dropped and its client keeps
@@ -68,14 +68,17 @@ use crate::recipes::lock::queue::LockQueue;
 ///
 /// # What it does not promise
 /// * To open as soon as the delay is over. If nobody was waiting when the holder failed, or the
-///   first waiter gives up, the next one waits for the whole delay again. Only a handle that has
-///   found the lock closed, and its clones, remember when that was. So keep the handle and try
-///   again.
-/// * To keep out clients that do not look for the marker: a plain [`Lock`], Kazoo's and Curator's
-///   locks.
+///   first waiter gives up, the next client waits for the whole delay again. Only the handle that
+///   found the lock closed, and its clones, remember when the delay began. So keep the handle and
+///   try again.
+/// * To keep out clients that do not look for the marker node, `lock-delay`: a plain [`Lock`],
+///   Kazoo's and Curator's locks.
 /// * To open at once after a failed `acquire` whose client may not read the marker. The marker may
-///   be that of a failed holder, so it stays, and the next client waits for its delay.
+///   belong to a failed holder, so it stays, and the next client waits for its delay.
 /// * To stay closed if somebody deletes the marker by hand. That opens the lock at once.
+///
+/// # Cost
+/// Acquiring an uncontended lock costs two round trips, and releasing it costs one.
 ///
 /// # Layout
 ///
@@ -101,8 +104,8 @@ struct Found {
 }
 
 impl DelayedLock {
-    /// Wraps `lock`, so that it stays closed for `delay` if a holder fails that acquired it through
-    /// this handle. The delay is rounded down to whole milliseconds.
+    /// Wraps `lock`, so that it stays closed for `delay` if this handle's holder fails. The delay
+    /// is rounded down to whole milliseconds.
     ///
     /// [`cancel`](Self::cancel) on this handle does not affect clones of `lock`.
     pub fn new(lock: impl Borrow<Lock>, delay: Duration) -> Self {

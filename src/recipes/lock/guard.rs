@@ -32,7 +32,7 @@ use crate::recipes::lock::sequencer::Sequencer;
 ///   before each step, and let the protected resource reject fences smaller than the largest it has
 ///   seen. Write to ZooKeeper itself through [`transaction`](Self::transaction).
 /// * That the guard reports in time if somebody deletes its node: the next client gets the lock at
-///   once. The fence and the transaction protect you even then, but the fence does not after a
+///   once. The fence and the transaction protect you even then. But fences can repeat after a
 ///   [restore](crate::recipes#after-a-restore-of-the-servers-data).
 ///
 /// # If the node is deleted
@@ -97,9 +97,8 @@ impl Hold {
         self.lost().is_none()
     }
 
-    /// Returns the fencing token: a number larger than that of every earlier holder, and smaller
-    /// than that of every later one. It is the id of the transaction that created the node (czxid),
-    /// and never negative.
+    /// Returns the fencing token: a number that is larger for each later holder. It is the id of
+    /// the transaction that created the node (czxid), and never negative.
     ///
     /// Fences keep growing even if the lock's node is deleted and created again. They start again
     /// only if the ensemble's data is deleted or restored from a backup.
@@ -109,9 +108,9 @@ impl Hold {
 
     /// Returns the time until which the lock's session certainly lasts, even if no server replies
     /// any more: three quarters of the session timeout after the last write or
-    /// [heartbeat](crate::ClientBuilder::sync_heartbeats) that the leading server confirmed. So it
-    /// also holds if the client's server is cut off from that one. It does not cover a deleted
-    /// node. Returns `None` if the lock is lost.
+    /// [heartbeat](crate::ClientBuilder::sync_heartbeats) that the leading server confirmed. So the
+    /// deadline also holds if the client's server is cut off from the leading server. It does not
+    /// cover a deleted node. Returns `None` if the lock is lost.
     pub fn deadline(&self) -> Option<Instant> {
         self.held.deadline()
     }
@@ -124,7 +123,7 @@ impl Hold {
     /// Waits up to `timeout` for the loss of the lock. Returns `None` if it is still held.
     ///
     /// The first call sets a watch on the node, which stays as long as the guard. That costs one
-    /// request, and one more every 20 s while the program waits or asks.
+    /// request, and one more every 20 s while the caller waits or polls.
     pub fn wait_lost(&self, timeout: Duration) -> Option<Loss> {
         self.held.wait_lost(timeout)
     }
@@ -137,6 +136,7 @@ impl Hold {
     /// | the leadership of a [`Latch`](crate::recipes::Latch) | its `close` or drop | false |
     /// | the leadership in [`Election::run`](crate::recipes::Election::run) and `run_again` | the election's `cancel` | true |
     /// | a lock whose holder has called [`revocation`](LockGuard::revocation) | another client's [`revoke`](crate::recipes::Lock::revoke) | true |
+    /// | an item of a [`Partition`](crate::recipes::membership::Partition) | a change of the members, which sets the state [`Release`](crate::recipes::membership::PartitionState::Release) | true |
     ///
     /// The request releases nothing, so the holder can finish its step, and its
     /// [transactions](Self::transaction) still succeed.
@@ -145,7 +145,7 @@ impl Hold {
     }
 
     /// Waits up to `timeout` until the holder [should stop](Self::should_stop), and returns whether
-    /// it should. Use it as the pause between two steps. It watches the node as
+    /// it should. Use it to sleep between two steps. It watches the node as
     /// [`wait_lost`](Self::wait_lost) does.
     pub fn wait_stop(&self, timeout: Duration) -> bool {
         self.held.wait_stop(timeout)
@@ -274,7 +274,7 @@ impl LockGuard {
     /// * [`Error::SessionExpired`](crate::Error::SessionExpired) or
     ///   [`RecipeError::NotHeld`](crate::RecipeError::NotHeld): the lock had already been lost.
     /// * [`Error::Timeout`](crate::Error::Timeout): no server confirmed it in time. The release
-    ///   goes on in the background.
+    ///   continues in the background.
     ///
     /// # Blocking
     /// Up to the client's call timeout (30 s by default), and only while the session is not

@@ -12,28 +12,14 @@
 //!
 //! let zk = Client::connect(connect_string)?;
 //! let guard = Lock::new(&zk, "/app/lock")?.identifier("worker 7").acquire()?;
-//! // The critical section. `guard.is_held()` says whether this process may go on.
+//! // The critical section. `guard.is_held()` says whether this process may continue.
 //! guard.release()?;
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```
 //!
-//! # What they promise
-//! * The servers never grant a lock to more clients at a time than allowed, and grant it in the
-//!   order in which the clients asked for it. A release wakes only those whose turn it is.
-//! * If a lock is lost with its session, its guard reports the loss before another client can get
-//!   the lock, even if no server can be reached: see [`Hold`].
-//! * Each holder gets a [fence](Hold::fence) (a fencing token): a number larger than that of every
-//!   earlier holder. [`Hold::sequencer`] turns it into text that another process can check.
-//! * `acquire` waits up to the client's call timeout, 30 s by default, and then fails with
-//!   [`TimedOut`](crate::RecipeError::TimedOut). To wait for ever, as other libraries do, use
-//!   `acquire_timeout(Duration::MAX)`.
-//!
-//! # What they do not promise
-//! A process that was paused for longer than its session timeout may take one more step before it
-//! notices that it has lost the lock. No lock over a network can prevent that, but the protected
-//! resource can, by checking the fence. The same holds if somebody deletes the holder's node: the
-//! next client gets the lock at once, and the guard
-//! [finds out afterwards](Hold#if-the-node-is-deleted), but not by `is_held` alone.
+//! `acquire` waits up to the client's call timeout, 30 s by default, and then fails with
+//! [`TimedOut`](crate::RecipeError::TimedOut). To wait for ever, as other libraries do, use
+//! `acquire_timeout(Duration::MAX)`.
 //!
 //! # Fencing
 //! Pass the fence to the resource that the lock protects, and let the resource reject fences
@@ -56,6 +42,21 @@
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```
 //!
+//! # What they promise
+//! * The servers never grant a lock to more clients at a time than allowed. They grant it first
+//!   come, first served. A release wakes only the clients that are next in line.
+//! * If a lock is lost with its session, its guard reports the loss before another client can get
+//!   the lock, even if no server can be reached: see [`Hold`].
+//! * Each holder gets a [fence](Hold::fence) (a fencing token): a number larger than every earlier
+//!   holder's fence. [`Hold::sequencer`] turns the fence into text that another process can check.
+//!
+//! # What they do not promise
+//! A process that was paused for longer than its session timeout may take one more step before it
+//! notices that it has lost the lock. No lock over a network can prevent that, but the protected
+//! resource can [check the fence](#fencing). The same holds if somebody deletes the holder's node:
+//! the next client gets the lock at once, and the guard [finds out
+//! afterwards](Hold#if-the-node-is-deleted). Polling `is_held` alone does not detect the deletion.
+//!
 //! # Layout
 //!
 //! | recipe | nodes below its path, in Kazoo's style | in [Curator's](crate::recipes::NameStyle::Curator) |
@@ -63,7 +64,7 @@
 //! | [`Lock`], [`WriteLock`] | `<32 hex>__lock__<10 digits>` | `_c_<uuid>-lock-<10 digits>`, `_c_<uuid>-__WRIT__<10 digits>` |
 //! | [`ReadLock`] | `<32 hex>__rlock__<10 digits>` | `_c_<uuid>-__READ__<10 digits>` |
 //! | [`Semaphore`] | `<32 hex>` | `leases/_c_<uuid>-lease-<10 digits>` |
-//! | [`DelayedLock`] | those of a [`Lock`], and `lock-delay` | the same |
+//! | [`DelayedLock`] | a [`Lock`]'s nodes, and `lock-delay` | the same |
 //!
 //! In either style, the nodes of Kazoo, Curator and Go's `zk.Lock` are contenders too.
 

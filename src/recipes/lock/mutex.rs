@@ -29,20 +29,20 @@ use crate::recipes::lock::role::Role;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// # Cost
-/// Acquiring the lock costs one round trip if nobody else wants it; releasing it costs one too. A
-/// contender that has to wait sends two more requests: a watch, and a listing of all contenders.
-/// Between threads of one client that follow each other, the lock passes with only the create and
-/// the release, however many wait. That needs holders that release it within 10 ms.
-///
 /// # What it does not promise
 /// * To be re-entrant. A thread that acquires it twice blocks itself until the deadline; see
 ///   [`ReentrantLock`](crate::recipes::ReentrantLock). Threads of one process compete for the lock
 ///   just as processes do.
-/// * To wait for readers: it ignores them, as Kazoo's `Lock` does. On a path with
+/// * To wait for readers. The lock ignores them, as Kazoo's `Lock` does. On a path with
 ///   [`ReadLock`](crate::recipes::ReadLock)s, use a [`WriteLock`](crate::recipes::WriteLock).
 /// * To stop a process that was paused and has lost the lock meanwhile: see
 ///   [`Hold`](crate::recipes::lock::Hold).
+///
+/// # Cost
+/// Acquiring an uncontended lock costs one round trip, and so does releasing it. A contender that
+/// has to wait sends two more requests: a watch, and a listing of all contenders. Threads of one
+/// client skip these two requests when they pass the lock to each other, however many threads wait,
+/// provided that each holder releases the lock within 10 ms.
 ///
 /// # Layout
 ///

@@ -25,12 +25,12 @@ use crate::recipes::common::target::Target;
 /// server rejects requests from former holders:
 ///
 /// * with [`check`](Self::check), if it has a ZooKeeper client;
-/// * without one, if it remembers the largest [`fence`](Self::fence) that it has seen for the
+/// * without a client, if it remembers the largest [`fence`](Self::fence) that it has seen for the
 ///   [`lock_path`](Self::lock_path), and rejects smaller ones;
-/// * with [`transaction`](Self::transaction), if the work is a write to ZooKeeper. Only this leaves
-///   no time between the check and the write.
+/// * with [`transaction`](Self::transaction), if the work is a write to ZooKeeper. Only a
+///   transaction leaves no time between the check and the write.
 ///
-/// Every guard returns one: see [`Hold::sequencer`](crate::recipes::lock::Hold::sequencer).
+/// Every guard returns a sequencer: see [`Hold::sequencer`](crate::recipes::lock::Hold::sequencer).
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -52,9 +52,9 @@ use crate::recipes::common::target::Target;
 /// # What it does not promise
 /// * That the lock is still held after `check` has returned true: it may be lost while the reply is
 ///   on its way.
-/// * That `check` is up to date if its server is a
-///   [former leader](crate::recipes#what-no-recipe-can-promise). `transaction` is.
-/// * To be a secret. Any client that can list the lock's nodes can create one. A sequencer
+/// * That `check` is up to date if its server is a [former
+///   leader](crate::recipes#what-no-recipe-can-promise). `transaction` is safe even then.
+/// * To be a secret. Any client that can list the lock's nodes can create a sequencer. A sequencer
 ///   distinguishes current holders from former ones, not honest clients from dishonest ones.
 ///   Without permission to read the holder's node, `check` may compare only its unique name, and
 ///   not the fence.

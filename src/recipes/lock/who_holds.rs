@@ -33,9 +33,9 @@
 //! given out before the first exhausted one, and no valid one follows while the parent exists. As
 //! `u32` the exhausted ones are greater, so a valid contender never waits for one. Among the valid
 //! ones the order is that of the numbers. So there is at most one holder: the first valid contender
-//! if there is one, and otherwise nobody. Clients that do not know this rule (all others that we
-//! know of) claim with an exhausted number once the valid contenders are gone, several at a time.
-//! We cannot stop them, but this crate never does so.
+//! if there is one, and otherwise nobody. Clients that do not know this rule claim with an
+//! exhausted number once the valid contenders are gone, several at a time. This crate cannot stop
+//! them, but never does so itself.
 
 use crate::path;
 

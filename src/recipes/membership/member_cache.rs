@@ -19,10 +19,6 @@ use crate::recipes::watch::snapshot::NodeData;
 /// [group](super::GroupMember) in memory, kept up to date by a [`Cache`]. Reading them does not ask
 /// a server.
 ///
-/// It promises and costs what a `Cache` does: a member that joins or leaves costs one read. Unlike
-/// [`Party::members`](super::Party::members), it leaves out members whose nodes this client has no
-/// permission to read.
-///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::{Party, membership::MemberEvent}};
@@ -41,6 +37,10 @@ use crate::recipes::watch::snapshot::NodeData;
 /// }
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
+///
+/// It has the promises and costs of a `Cache`: a member that joins or leaves costs one read. Unlike
+/// [`Party::members`](super::Party::members), it leaves out members whose nodes this client has no
+/// permission to read.
 #[derive(Clone)]
 pub struct MemberCache {
     cache: Cache,
@@ -88,7 +88,7 @@ impl MemberCache {
     }
 
     /// Returns a queue of events: first [`Joined`](MemberEvent::Joined) for each current member,
-    /// then all changes. It has no limit, and keeps the cache up to date while it exists.
+    /// then all changes. The queue is unbounded, and keeps the cache up to date while it exists.
     ///
     /// A member that leaves right after it has joined may not be reported at all.
     #[must_use = "dropping it drops the events"]

@@ -1,6 +1,6 @@
 //! Membership: find out which processes are alive, and divide work among them.
 //!
-//! | you need | take |
+//! | you need | use |
 //! |---|---|
 //! | a list of the processes that have joined | [`Party`] |
 //! | the same, in one round trip, with short identifiers | [`ShallowParty`] |
@@ -28,8 +28,8 @@
 //!
 //! # What they promise
 //! A member joins again automatically if its session expires, or if somebody deletes its node.
-//! [`presence`](KeptNode::presence) returns how many times that has happened. Dropping the handle
-//! of a membership ends it.
+//! [`presence`](KeptNode::presence) returns how many times that has happened. Dropping a
+//! [`Membership`] leaves the party or group.
 //!
 //! # What they do not promise
 //! That the list is exact at every moment. A process that has died is listed until its session

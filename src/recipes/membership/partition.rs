@@ -50,7 +50,7 @@ impl<T> Partition<T> {
     /// [`Acquired`](PartitionState::Acquired) to [`Release`](PartitionState::Release), and from
     /// either to [`Failure`](PartitionState::Failure), but never back.
     ///
-    /// Servers do not report every change. So while the program asks or waits, the partition lists
+    /// Servers do not report every change. So while the caller polls or waits, the partition lists
     /// the members in the background every 20 s.
     pub fn state(&self) -> PartitionState {
         if !self.is_held() {

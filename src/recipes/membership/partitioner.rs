@@ -34,30 +34,6 @@ use crate::recipes::membership::persistent_node::KeptNode;
 /// Divides a set of items among the members of a party, so that each item has one owner at a time.
 /// This is Kazoo's `SetPartitioner`.
 ///
-/// # What it promises
-/// * The items are dealt out like cards: the identifiers and the items are sorted, and of m
-///   members, the n-th gets every m-th item, starting with the n-th. Text is sorted by its UTF-8
-///   bytes. Kazoo does the same, so processes in both languages agree on the shares.
-/// * Each item has one owner at a time. A lock protects it, and a [`Partition`] knows the
-///   [fence](crate::recipes::lock::Hold::fence) of each of its items, which is larger than that of
-///   every earlier owner.
-/// * When a member joins, leaves or dies, the state of every partition becomes
-///   [`Release`](crate::recipes::membership::PartitionState::Release): release it, and acquire a
-///   new one. If a session expires, its member joins again automatically.
-///
-/// # What it does not promise
-/// * That every item has an owner at every moment. While the shares change, some have none, and a
-///   member that does not release its old share keeps others waiting.
-/// * That anybody gets a share if the members disagree on the items, or if two of them have the
-///   same identifier. Then they wait for each other.
-/// * What no [lock](crate::recipes) over a network can promise: a process that was paused may act
-///   once more as the owner before it notices the loss. Its fence is smaller than the new owner's.
-///
-/// | Kazoo's state | here |
-/// |---|---|
-/// | `ALLOCATING` | [`acquire`](PartitionMember::acquire) waits |
-/// | `ACQUIRED`, `RELEASE`, `FAILURE` | [`PartitionState`](crate::recipes::membership::PartitionState) of the [`Partition`] |
-///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::time::Duration;
@@ -67,7 +43,8 @@ use crate::recipes::membership::persistent_node::KeptNode;
 /// let queues = ["orders", "returns", "letters"];
 /// let member = Partitioner::new(&zk, "/app/queues", "worker 7", queues)?.join()?;
 /// loop {
-///     let partition = member.acquire()?;
+///     // `acquire` would fail after 30 s, for example during an outage.
+///     let partition = member.acquire_timeout(Duration::MAX)?;
 ///     while partition.state() == PartitionState::Acquired {
 ///         for (queue, hold) in partition.iter() {
 ///             println!("working on {queue} as {}", hold.fence());
@@ -75,15 +52,39 @@ use crate::recipes::membership::persistent_node::KeptNode;
 ///         partition.wait_change(&PartitionState::Acquired, Duration::from_secs(1));
 ///         # break;
 ///     }
-///     if partition.state() == PartitionState::Release {
-///         partition.release()?;
-///     }
-///     # if true { break }
+///     // Dropping the partition releases its items in the background.
+///     # break;
 /// }
-/// member.leave()?;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
+/// # What it promises
+/// * The items are assigned round-robin: the identifiers and the items are sorted, and of m
+///   members, the n-th gets every m-th item, starting with the n-th. Text is sorted by its UTF-8
+///   bytes. Kazoo does the same, so processes in both languages agree on the shares.
+/// * Each item has one owner at a time. A lock protects the item, and a [`Partition`] has each
+///   item's [fence](crate::recipes::lock::Hold::fence), which is larger than every earlier owner's
+///   fence.
+/// * When a member joins, leaves or dies, the state of every partition becomes
+///   [`Release`](crate::recipes::membership::PartitionState::Release): release the partition, and
+///   acquire a new share. If a session expires, its member joins again automatically.
+///
+/// # What it does not promise
+/// * That every item has an owner at every moment. While the shares change, some items have no
+///   owner, and a member that does not release its old share keeps others waiting.
+/// * That anybody gets a share if the members disagree on the items, or if two of them have the
+///   same identifier. Then they wait for each other.
+/// * To stop a [paused process](crate::recipes#what-no-recipe-can-promise). It may act once more as
+///   the owner before it notices the loss. Its fence is smaller than the new owner's.
+///
+/// # Coming from Kazoo
+///
+/// | Kazoo's state | here |
+/// |---|---|
+/// | `ALLOCATING` | [`acquire`](PartitionMember::acquire) waits |
+/// | `ACQUIRED`, `RELEASE`, `FAILURE` | [`PartitionState`](crate::recipes::membership::PartitionState) of the [`Partition`] |
+///
+/// # Cost
 /// Joining costs two round trips. Acquiring a share costs one, and one more for each item.
 #[doc(alias("SetPartitioner"))]
 #[derive(Clone)]

@@ -31,7 +31,6 @@ macro_rules! party_methods {
             }
 
             $(#[$join])*
-            ///
             /// # Errors
             /// See [`PersistentNode::keep`](crate::recipes::PersistentNode::keep).
             pub fn join(&self) -> Result<Membership> {
@@ -110,6 +109,7 @@ pub(crate) use party_methods;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
+/// # Cost
 /// Joining costs two round trips, and so does listing the members.
 #[derive(Clone)]
 pub struct Party {

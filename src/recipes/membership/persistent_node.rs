@@ -18,28 +18,6 @@ use crate::recipes::membership::node_keeper::{self, Kept, Kind, State, is_refusa
 /// A node that exists until its handle is dropped: whenever it is missing, it is created again.
 /// This is Curator's `PersistentNode`.
 ///
-/// # What it promises
-/// * [`keep`](Self::keep) returns a [`KeptNode`] once the node exists. If the session expires, the
-///   node is created again in the next one. If somebody deletes it, it is created again at once,
-///   with its parents, or within 20 s if its ACL does not let this client read it.
-///   [`presence`](KeptNode::presence) returns how many times that has happened.
-/// * Dropping the handle deletes the node in the background; [`close`](KeptNode::close) waits for
-///   the server to confirm it. No node is left behind while its session lives.
-///
-/// # What it does not promise
-/// * That the node exists at every moment. It is missing between one session and the next, and
-///   while the client is disconnected, it cannot know whether the node exists.
-/// * To restore the node's *data*. What others write to it stays until you call
-///   [`set_data`](KeptNode::set_data).
-/// * To replace a node of another session. If there is one with this name, `keep` waits until it is
-///   gone. So a process that was killed and restarted waits until its previous session has expired.
-/// * That a write reaches only its own node. If an operator deletes the node while a `set_data` is
-///   under way, and another session creates it again, that node may get the data: servers compare
-///   only versions. The writer logs a warning if it gets the reply. Delete the node again, so that
-///   its owner creates it with the right data.
-/// * To distinguish two handles of one client with the same path. They share the node. When one of
-///   them is dropped, it deletes the node, and the other creates it again.
-///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::PersistentNode};
@@ -51,8 +29,31 @@ use crate::recipes::membership::node_keeper::{self, Kept, Kind, State, is_refusa
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// Creating the node costs two round trips (three if it is [persistent](Self::persistent)). It
-/// is kept by the [shared thread](crate::recipes#the-shared-thread) of its client.
+/// # What it promises
+/// * [`keep`](Self::keep) returns a [`KeptNode`] once the node exists. If the session expires, the
+///   node is created again in the next session. If somebody deletes it, it is created again at
+///   once, with its parents, or within 20 s if its ACL does not let this client read it.
+///   [`presence`](KeptNode::presence) returns how many times that has happened.
+/// * Dropping the handle deletes the node in the background; [`close`](KeptNode::close) waits for
+///   the server to confirm it. No node is left behind while its session lives.
+///
+/// # What it does not promise
+/// * That the node exists at every moment. The node is missing between two sessions. A disconnected
+///   client cannot know whether the node exists.
+/// * To restore the node's *data*. What others write to it stays until you call
+///   [`set_data`](KeptNode::set_data).
+/// * To replace a node of another session. `keep` waits until such a node is gone. So a process
+///   that was killed and restarted waits until its previous session has expired.
+/// * That a write reaches only its own node. If an operator deletes the node while a `set_data` is
+///   under way, and another session creates it again, that node may get the data: servers compare
+///   only versions. The writer logs a warning if it gets the reply. Delete the node again, so that
+///   its owner creates it with the right data.
+/// * To distinguish two handles of one client with the same path. They share the node. When one of
+///   them is dropped, it deletes the node, and the other creates it again.
+///
+/// # Cost
+/// Creating the node costs two round trips, or three if it is [persistent](Self::persistent). The
+/// client's [shared thread](crate::recipes#the-shared-thread) maintains the node.
 #[doc(alias("PersistentEphemeralNode"))]
 #[derive(Clone)]
 pub struct PersistentNode {
@@ -245,7 +246,7 @@ impl KeptNode {
     }
 
     /// Whether [`presence`](Self::presence) is up to date: the client is connected, and has found
-    /// the node, or that of another session in its place. During an outage that the client has not
+    /// this node or another session's node with its name. During an outage that the client has not
     /// noticed yet, this still returns true.
     pub fn is_fresh(&self) -> bool {
         let is_taken = {
@@ -277,8 +278,9 @@ impl KeptNode {
     /// again, it gets the same data.
     ///
     /// # Errors
-    /// * [`Error::Timeout`] if it was not written within the client's call timeout. The write goes
-    ///   on in the background, until a later call replaces it, even one whose data is refused.
+    /// * [`Error::Timeout`] if it was not written within the client's call timeout. The write
+    ///   continues in the background, until a later call replaces it, even one whose data is
+    ///   refused.
     /// * The error of a server that refused the write, or [`Error::Invalid`] for too much data. The
     ///   node keeps its old data, unless [`Error::applied`] returns
     ///   [`Unknown`](crate::Applied::Unknown).
@@ -318,7 +320,7 @@ impl KeptNode {
     /// * [`RecipeError::NotHeld`] if the node did not exist.
     /// * [`Error::SessionExpired`], [`Error::Closed`]: the node was deleted with its session.
     /// * [`Error::Timeout`] if it was not deleted within the client's call timeout, or
-    ///   [`Code::NoAuth`](crate::Code::NoAuth). The deletion goes on in the background.
+    ///   [`Code::NoAuth`](crate::Code::NoAuth). The deletion continues in the background.
     ///
     /// # Blocking
     /// Up to the client's call timeout, and only while the session is not

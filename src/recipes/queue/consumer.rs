@@ -31,36 +31,6 @@ use crate::recipes::queue::items::Items;
 /// Create one with [`LockingQueue::consumer`](super::LockingQueue::consumer) or
 /// [`Queue::consumer`](super::Queue::consumer).
 ///
-/// # What it promises
-/// * With a [`LockingQueue`](super::LockingQueue), an item is removed after the handler has
-///   returned. If this process dies before that, another consumer gets the item. If the handler
-///   fails or panics, [`ErrorMode`] decides what happens to the item.
-/// * With a [`Queue`](super::Queue), an item is removed before the handler is called. It is
-///   processed at most once, and is lost if the handler fails.
-/// * The consumer survives lost connections and expired sessions, and runs until it or the client
-///   is closed. It reports errors to [`on_error`](ConsumerBuilder::on_error), and tries again after
-///   a pause of 0.1 s, which grows up to 30 s. Two such errors concern an item: it was processed
-///   but cannot be removed, or it cannot be read. An unreadable item blocks those behind it until
-///   somebody removes it.
-/// * Dropping the consumer stops it after the current item; [`close`](Self::close) also waits for
-///   that. A handler can notice both by [`HeldItem::should_stop`]. If the program exits in the
-///   middle of an item, the item remains held until the session times out.
-///
-/// # What it does not promise
-/// That a held item is processed only once: if the session expires, another consumer can get the
-/// item while the handler is still running. The handler can check [`HeldItem::is_held`].
-///
-/// Nor is there a pause after an item fails for the first time: with [`ErrorMode::Requeue`], the
-/// consumer gets it again as soon as it reaches the front of the queue. When all items of the first
-/// priority have failed, the consumer pauses before the next one, for 0.1 s at first and up to 30 s
-/// later.
-///
-/// # Coming from Curator
-/// This is Curator's `QueueConsumer`. To process several items at a time, start several consumers
-/// instead of passing an executor. `minItemsBeforeRefresh` is [`batch`](ConsumerBuilder::batch).
-/// `flushPuts` and `finalFlushTime` are not needed, because every put waits for its reply. For
-/// `stateChanged`, see [`Client::subscribe`](crate::Client::subscribe).
-///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::{queue::ErrorMode, LockingQueue}};
@@ -81,10 +51,38 @@ use crate::recipes::queue::items::Items;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
+/// # What it promises
+/// * With a [`LockingQueue`](super::LockingQueue), an item is removed after the handler has
+///   returned. If this process dies before that, another consumer gets the item. If the handler
+///   fails or panics, [`ErrorMode`] decides what happens to the item.
+/// * With a [`Queue`](super::Queue), an item is removed before the handler is called. It is
+///   processed at most once, and is lost if the handler fails.
+/// * The consumer survives lost connections and expired sessions, and runs until it or the client
+///   is closed. It reports errors to [`on_error`](ConsumerBuilder::on_error), and retries with a
+///   backoff from 0.1 s to 30 s. Two such errors concern an item: the item was processed but cannot
+///   be removed, or it cannot be read. An unreadable item blocks the items behind it until somebody
+///   removes it.
+/// * Dropping the consumer stops it after the current item; [`close`](Self::close) also waits for
+///   that. A handler can notice both by [`HeldItem::should_stop`]. If the program exits in the
+///   middle of an item, the item remains held until the session times out.
+///
+/// # What it does not promise
+/// * That a held item is processed only once. If the session expires, another consumer can get the
+///   item while the handler is still running. The handler can check [`HeldItem::is_held`].
+/// * A backoff after an item's first failure. With [`ErrorMode::Requeue`], the consumer gets the
+///   item again as soon as it reaches the front of the queue. The consumer backs off, from 0.1 s to
+///   30 s, only when all items of the first priority have failed.
+///
+/// # Coming from Curator
+/// This is Curator's `QueueConsumer`. To process several items at a time, start several consumers
+/// instead of passing an executor. `minItemsBeforeRefresh` is [`batch`](ConsumerBuilder::batch).
+/// `flushPuts` and `finalFlushTime` are not needed, because every put waits for its reply. For
+/// `stateChanged`, see [`Client::subscribe`](crate::Client::subscribe).
+///
 /// # Cost
-/// Four round trips for each item of a [`LockingQueue`](super::LockingQueue), and three for each
-/// item of a [`Queue`](super::Queue). It is one fewer in a [long queue](super#long-queues), and
-/// fewer still with a [`batch`](ConsumerBuilder::batch). An empty queue is listed again every 20 s.
+/// An item of a [`LockingQueue`](super::LockingQueue) costs four round trips, and an item of a
+/// [`Queue`](super::Queue) costs three. A [long queue](super#long-queues) saves one of them, and a
+/// [`batch`](ConsumerBuilder::batch) saves more. An empty queue is listed again every 20 s.
 #[doc(alias = "QueueConsumer")]
 #[must_use = "dropping the consumer ends it"]
 pub struct Consumer {

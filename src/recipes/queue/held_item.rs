@@ -30,12 +30,11 @@ use crate::recipes::queue::renewal::renew_if_due;
 /// [`release`](Self::release) does the same and waits.
 ///
 /// # How a lost hold is noticed
-/// An ephemeral node stands for the hold. When a consumer gets an item, it writes both this node
-/// and the item's node a second time, so that each hold has versions of its own. Every transaction
-/// of the hold checks both versions. It fails if somebody has deleted the hold and another consumer
-/// has the item, or if the item was changed. (An item that is larger than 64 KiB, or that this
-/// client may not write, is not written again. Then the check cannot distinguish two holds of this
-/// crate.)
+/// Every transaction of the hold fails if the item was changed, or if somebody has deleted the
+/// hold's ephemeral node and another consumer has the item. For this check, a consumer writes the
+/// hold's node and the item's node once more when it gets the item, so that each hold has its own
+/// versions. The consumer does not write an item that is larger than 64 KiB or that it may not
+/// write. The check then cannot distinguish two holds of this crate.
 #[must_use = "dropping it returns the item to the queue"]
 #[derive(Debug)]
 pub struct HeldItem {
@@ -77,8 +76,8 @@ impl HeldItem {
         &self.hold.session
     }
 
-    /// Returns a number larger than that of every earlier hold of this item: the id of the
-    /// transaction that created the hold's node (czxid).
+    /// Returns a number that is larger for each later hold of this item: the id of the transaction
+    /// that created the hold's node (czxid).
     pub fn fence(&self) -> i64 {
         self.hold.czxid
     }
@@ -119,7 +118,7 @@ impl HeldItem {
     }
 
     /// Waits up to `timeout` until the work [should stop](Self::should_stop), and returns whether
-    /// it should. Use it as the pause between two steps.
+    /// it should. Use it to sleep between two steps.
     pub fn wait_stop(&self, timeout: Duration) -> bool {
         self.held.wait_stop(timeout)
     }
@@ -139,10 +138,11 @@ impl HeldItem {
         transaction.check_hold(&*self.hold.path, self.hold_version, deletion)
     }
 
-    /// Removes the item from the queue for good. Waits up to the client's call timeout.
+    /// Removes the item from the queue. Waits up to the client's call timeout.
     ///
-    /// If the reply is lost, the client looks whether the hold and the item are gone. So it also
-    /// reports success if somebody has deleted the hold's node, and another client the item.
+    /// If the reply is lost, the client checks whether the hold and the item are gone. So it also
+    /// reports success if somebody has deleted the hold's node and another client has consumed the
+    /// item.
     ///
     /// # Errors
     /// * [`RecipeError::NotHeld`]: the hold was lost, or the item was changed. Nothing was removed;
@@ -239,8 +239,8 @@ impl HeldItem {
     /// new name. Any consumer can then get it. (Curator's consumers do the same after a failure,
     /// but the item loses its priority or time.)
     ///
-    /// The new node gets the [ACL](super::LockingQueue::acl) of the consumer's handle, not that of
-    /// the old node. So give consumers of private items the same ACL as their producers.
+    /// The new node gets the [ACL](super::LockingQueue::acl) of the consumer's handle, not the old
+    /// node's ACL. So give consumers of private items the same ACL as their producers.
     ///
     /// # Errors
     /// See [`consume`](Self::consume).
@@ -275,7 +275,8 @@ impl HeldItem {
     /// # Errors
     /// * [`RecipeError::NotHeld`]: the hold had already been lost.
     /// * [`Error::SessionExpired`]: the hold ended with its session.
-    /// * [`Error::Timeout`]: no server confirmed it in time. The release goes on in the background.
+    /// * [`Error::Timeout`]: no server confirmed it in time. The release continues in the
+    ///   background.
     pub fn release(mut self) -> Result<()> {
         let (target, session) = (self.target.clone(), self.hold.session.clone());
         // If this fails, the drop of the hold goes on in the background.

@@ -24,22 +24,7 @@ use crate::recipes::queue::items::Items;
 use crate::recipes::queue::kind::QueueKind;
 
 /// A queue whose items stay in it until a consumer has finished them. If the consumer dies first,
-/// another one gets the item.
-///
-/// # What it promises
-/// * One consumer at a time holds an item, for as long as its session lives. If the consumer dies
-///   or drops the item, another one gets it.
-/// * [`consume`](HeldItem::consume) removes the item only if this consumer still holds it; one
-///   transaction does both. Even if the reply is lost, the client finds out whether it succeeded.
-/// * Each item stays in the queue until it has been consumed, unless the queue's node is
-///   [deleted while in use](super#deleting-a-queue-that-is-in-use).
-///
-/// # What it does not promise
-/// * That an item is processed only once. A consumer whose session has expired may still be working
-///   when another one gets the item. So check [`is_held`](HeldItem::is_held), and write to
-///   ZooKeeper itself within [`consume_with`](HeldItem::consume_with).
-/// * Fairness among consumers, unlimited length, and to notice in every case that the queue's node
-///   is deleted and created again; see [`Queue`](super::Queue).
+/// another consumer gets the item.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -54,15 +39,30 @@ use crate::recipes::queue::kind::QueueKind;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// # Shared with
-/// Kazoo's `LockingQueue`, and Curator's queues with a `lockPath`. Those check only before the
-/// transaction that they still hold the item, or not at all. The promises above are those of this
-/// crate's consumers.
+/// # What it promises
+/// * One consumer at a time holds an item, for as long as its session lives. If the consumer dies
+///   or drops the item, another consumer gets the item.
+/// * [`consume`](HeldItem::consume) removes the item only if this consumer still holds it; one
+///   transaction does both. Even if the reply is lost, the client finds out whether it succeeded.
+/// * Each item stays in the queue until it has been consumed, unless the queue's node is
+///   [deleted while in use](super#deleting-a-queue-that-is-in-use).
+///
+/// # What it does not promise
+/// * That an item is processed only once. A consumer whose session has expired may still be working
+///   when another consumer gets the item. So check [`is_held`](HeldItem::is_held), and write to
+///   ZooKeeper itself within [`consume_with`](HeldItem::consume_with).
+/// * Anything that a [`Queue`](super::Queue) does not promise about fairness, length, or the
+///   deletion of the queue's node.
+///
+/// # Other clients
+/// Kazoo's `LockingQueue` and Curator's queues with a `lockPath` can share the path. Their
+/// consumers check the hold only before the transaction, or do not check it. So the promises above
+/// apply only to this crate's consumers.
 ///
 /// # Cost
-/// A put costs one round trip, `get` three (for up to a hundred items at a time), and `consume`
-/// one. The handle of a [long queue](super#long-queues) keeps the list of the items, and its next
-/// `get` costs two. Each `get` lists the holds. The first one from a new queue costs one more.
+/// A put and a `consume` cost one round trip each. A `get` costs three, for up to 100 items at a
+/// time, and always lists the holds. The handle of a [long queue](super#long-queues) caches the
+/// list of items, so its later gets cost two. The first `get` from a new queue costs one more.
 #[derive(Clone)]
 pub struct LockingQueue {
     pub(crate) holds: FreeItems,
@@ -254,7 +254,7 @@ impl LockingQueue {
     /// count as one.) The connected server may lag a little behind the others.
     ///
     /// # Errors
-    /// Those of every read.
+    /// Only the errors that every call can return; see [`Error`](crate::Error).
     #[doc(alias = "len")]
     pub fn count(&self) -> Result<usize> {
         self.holds.entries.count()
@@ -263,7 +263,7 @@ impl LockingQueue {
     /// Like [`Queue::first_due`](super::Queue::first_due), including held items.
     ///
     /// # Errors
-    /// Those of every read.
+    /// Only the errors that every call can return; see [`Error`](crate::Error).
     pub fn first_due(&self) -> Result<Option<SystemTime>> {
         self.holds.entries.first_due()
     }

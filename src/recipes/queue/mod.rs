@@ -1,8 +1,8 @@
 //! Queues: some processes put items in, and others take them out.
 //!
 //! * [`Queue`]: an item is removed when it is taken. If its consumer dies, the item is lost.
-//! * [`LockingQueue`]: a consumer holds an item while it works on it, and removes it afterwards. If
-//!   the consumer dies, another one gets the item.
+//! * [`LockingQueue`]: a consumer holds an item during the work, and removes the item afterwards.
+//!   If the consumer dies, another consumer gets the item.
 //! * [`Consumer`]: a thread that calls your function with each item of either queue.
 //!
 //! ```
@@ -27,112 +27,11 @@
 //! The queue's [kind](QueueKind) determines what its items can have (a priority, a delay, an id),
 //! how their nodes are named, and which queue of Kazoo or Curator can share the path.
 //!
-//! # Long queues
-//!
-//! ZooKeeper can only list all children of a node. So a handle keeps the names of a queue that has
-//! 100 items or more, and its clones and consumers share them. **Keep the handle**: the first call
-//! of a new one lists the whole queue.
-//!
-//! | call | round trips with kept names | without them |
-//! |---|--:|--:|
-//! | `take`, `take_many`; `get`, `get_many` for up to 100 items | 2 | 3 |
-//! | the same, if other consumers have taken the first items since the handle's last call | 3 | 3 |
-//! | `count`, `first_due`, `contains` | 1 or 2 | 1 |
-//!
-//! The order stays strict. Each call asks the server whether anything was put since the names were
-//! listed, in the round trip in which it reads the first items.
-//!
-//! * **New items.** If they have the same priority as most others, the handle knows their names
-//!   from their numbers, and confirms them in one more round trip. Otherwise it lists the queue
-//!   once more, and then learns the names from a persistent watch. A call that waits for the time
-//!   of an item, or for room, also uses that watch.
-//! * **The watch.** The server sends it two events for each item, or three in a `LockingQueue`. It
-//!   ends with the handle, or when a call fails. It also ends after a run of events that no call reads or
-//!   needs: 100, plus one for every 16 items.
-//! * **Several consumers.** Only one consumer gets the first item. One that loses twice in a row
-//!   pauses for a few round trips. If it keeps losing, the pauses grow up to 1 s, but not beyond
-//!   the time that the others need for the items that are left. Each consumer also checks each new
-//!   item, and each that others have taken, in merged reads. So more consumers do not empty a queue
-//!   faster than one that does nothing else; for that, take several items at a time.
-//! * **Memory.** A name takes about 80 bytes, so 200,000 items take 16 MB. Threads that use one
-//!   handle at the same time have a copy each, and the handle keeps up to 16 copies. It keeps no
-//!   data of items. `contains` and `remove` search all the names, in memory.
-//!
-//! The queue is listed again after a reconnect, and if more than an eighth of the kept names are
-//! gone. In these cases an item with an unusual priority, a time or an id can cost a list, and so
-//! can each wait:
-//! * The servers have no persistent watches (before ZooKeeper 3.6), or do not report the item
-//!   because this client may not read it. If it may read the others, a wait notices that item
-//!   within 2 s.
-//! * Other clients put and take more items between two calls than a sixteenth of the queue.
-//!
-//! Each call lists a queue whose [numbers have run out](#when-the-numbers-run-out). So do `count`
-//! and a put into a full queue if the queue's node has children that are no items.
-//!
-//! # Bounded queues
-//!
-//! With `max_items`, a put waits until there is room: `put` up to the client's call timeout,
-//! `put_timeout` up to the given time, and `try_put` not at all. Several items are put only when
-//! there is room for all of them.
-//!
-//! What it promises: such puts never exceed the limit, however many processes put at the same time.
-//! There are two exceptions. While there are 1,000 or more free places, puts do not check each
-//! other, so the limit can be exceeded if 1,000 items arrive during one put. And it can be exceeded
-//! if the queue's node is deleted and created again during a put.
-//!
-//! What it does not promise:
-//! * That other programs respect the limit. A put without `max_items` does not wait, and one with
-//!   Curator's `maxItems` relies on a list that may be out of date. But puts with a limit count all
-//!   items, including those of other programs.
-//! * Fairness. Each item that is taken wakes all clients that wait for room, and the fastest one
-//!   gets it. A client far from the servers may lose to nearer ones until its deadline.
-//!
-//! Each put with a limit rewrites the queue's node with the same data, so it needs write permission
-//! for that node. It costs two round trips, and one more each time another put was faster.
-//!
-//! # Deleting a queue that is in use
-//!
-//! If the node of a queue is deleted and created again, the names of its items repeat. So a queue
-//! never creates that node as a container, even
-//! [with container parents](crate::Client::with_container_parents). `ensure_path` on such a handle
-//! does, so do not call it for a queue's path. An operator may also purge the queue, and another
-//! program may have created the node as a container.
-//!
-//! A consumer must then not remove a new item in place of the old one that it has read. To notice
-//! the new node, the first consumer writes the node once, with the same data, and all consumers
-//! check its version. That fails in these cases:
-//! * The queue is bounded, another program writes its node, or no consumer may write it.
-//! * A consumer's request is delayed until another consumer has started on the new node.
-//! * A consumer still holds an old item while another one holds the new item of that name. For the
-//!   first 1,000 numbers, the versions of the two holds differ 15 times out of 16.
-//!
-//! Then the new item is lost, and the old one may be delivered twice. To purge a queue safely,
-//! delete its items and keep its node. If the node is a container, stop the consumers, let the
-//! server remove it, and create it as a persistent node.
-//!
-//! # When the numbers run out
-//!
-//! The server has 2^31 numbers for the children of a node. A consumer that removes an item with one
-//! of the last 16 million replaces the queue's node if it is empty, and the numbers start at 0.
-//!
-//! * The new node gets the data and the ACL that the consumer has read. A transaction cannot check
-//!   an ACL, so a change of it at that moment is undone. If the ACL has passwords, only a consumer
-//!   with the ADMIN permission replaces the node: no other one can read that ACL in full.
-//! * If two consumers replace the node one after the other, the second acts like a
-//!   [purge](#deleting-a-queue-that-is-in-use) of an empty queue.
-//!
-//! If the node is not replaced in time, all further items get the last number, or one that has
-//! overflowed. A put fails with [`SequenceExhausted`](crate::RecipeError::SequenceExhausted) while
-//! its name is in use, and these items are served in no certain order among themselves. Their names
-//! repeat, so a consumer writes the queue's node whenever it takes one. If it may not write that
-//! node or the item, or if another program removes such an item, the next item of that name can be
-//! lost as after a purge.
-//!
 //! # Retries and dead letters
 //!
-//! A queue does not count how often an item has failed. To limit the attempts, store their number
-//! in the item, and replace the item in one transaction. The new item goes to the end of the queue,
-//! or to a queue of failed items:
+//! A queue does not count how often an item has failed. To limit the attempts, store a count in the
+//! item, and replace the item in one transaction. The new item goes to the end of the queue, or to
+//! a queue of failed items:
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -157,6 +56,120 @@
 //! # assert_eq!(jobs.get()?.data(), b"1 resize 7.png");
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```
+//!
+//! # Bounded queues
+//!
+//! With `max_items`, a put waits until the queue has room: `put` waits up to the client's call
+//! timeout, `put_timeout` waits up to the given time, and `try_put` does not wait. A batch is put
+//! only when there is room for all its items. A put with a limit needs write permission for the
+//! queue's node, which it rewrites with the same data.
+//!
+//! Such puts never exceed the limit, however many processes put at the same time, with two
+//! exceptions:
+//! * While there is room for 1,000 items or more, puts do not check each other. So the limit can be
+//!   exceeded if 1,000 items arrive during one put.
+//! * The limit can be exceeded if the queue's node is deleted and created again during a put.
+//!
+//! A bounded queue does not promise:
+//! * That other programs respect the limit. A put without `max_items` does not wait, and Curator's
+//!   `maxItems` relies on a list that may be out of date. But a put with a limit counts all items,
+//!   including other programs' items.
+//! * Fairness. Each item that is taken wakes all producers that wait for room, and the fastest
+//!   producer wins. A client far from the servers may lose to nearer clients until its deadline.
+//!
+//! # What they promise
+//!
+//! A queue serves its items in a strict order: by priority or due time, and then first in, first
+//! out. A [`Queue`] delivers each item at most once, and a [`LockingQueue`] delivers it at least
+//! once. Their pages have the details, and the next two sections have the exceptions.
+//!
+//! # Deleting a queue that is in use
+//!
+//! **To purge a queue, delete its items and keep its node.** If the node is deleted and created
+//! again, the names of the items repeat, and a consumer could remove a new item in place of an old
+//! item that it has read.
+//!
+//! So the node must not be a container. A queue never creates it as one, even [with container
+//! parents](crate::Client::with_container_parents). But `ensure_path` on such a handle does, so do
+//! not call it for a queue's path. If the node already is a container, stop the consumers, let the
+//! server remove the node, and create it as a persistent node.
+//!
+//! Consumers usually detect a new node: the first consumer writes the node once, with the same
+//! data, and all consumers check its version. In the following cases the check fails. Then the new
+//! item is lost, and the old item may be delivered twice.
+//! * The queue is bounded, another program writes its node, or no consumer may write the node.
+//! * A consumer's request is delayed until another consumer has started on the new node.
+//! * A consumer still holds an old item while another consumer holds the new item with the same
+//!   name. For the first 1,000 sequence numbers, the versions of the two holds reveal this 15 times
+//!   out of 16.
+//!
+//! # When the numbers run out
+//!
+//! The server has 2^31 sequence numbers for the children of a node. A consumer that removes an item
+//! with one of the last 16 million numbers replaces the queue's node if the queue is empty. The
+//! numbers then start at 0.
+//!
+//! * The new node gets the data and the ACL that the consumer has read. A transaction cannot check
+//!   an ACL, so a concurrent change of the ACL is undone. If the ACL has passwords, only a consumer
+//!   with the ADMIN permission replaces the node, because other consumers cannot read the whole
+//!   ACL.
+//! * If two consumers replace the node one after the other, the second replacement acts like a
+//!   [deletion](#deleting-a-queue-that-is-in-use) of the empty queue.
+//!
+//! If the node is not replaced in time, all further items get the last number, or an overflowed
+//! number. These items are served in no particular order, and a put fails with
+//! [`SequenceExhausted`](crate::RecipeError::SequenceExhausted) while its name is in use. Because
+//! the names repeat, a consumer writes the queue's node whenever it takes such an item. The next
+//! item with the same name can be lost if the consumer may not write that node or the item, or if
+//! another program removes the item.
+//!
+//! # Cost
+//!
+//! A put costs one round trip. A put with a limit costs two, and one more each time another put was
+//! faster. Taking an item costs three round trips, or two in a long queue.
+//!
+//! More consumers do not empty a queue faster than one consumer that does nothing else, because
+//! they all compete for the first item. For more throughput, take items in batches. A consumer that
+//! loses twice in a row backs off: at first for a few round trips, later for up to 1 s, but never
+//! longer than the other consumers need for the remaining items.
+//!
+//! # Long queues
+//!
+//! ZooKeeper can only list all children of a node at once. So a handle caches the item names of a
+//! queue with 100 items or more, and shares them with its clones and consumers. **Keep the
+//! handle**: the first call of a new handle lists the whole queue.
+//!
+//! | call | round trips with cached names | without them |
+//! |---|--:|--:|
+//! | `take`, `take_many`; `get`, `get_many` for up to 100 items | 2 | 3 |
+//! | the same, if other consumers have taken the first items since the handle's last call | 3 | 3 |
+//! | `count`, `first_due`, `contains` | 1 or 2 | 1 |
+//!
+//! * **Order.** It stays strict, because each call also asks the server whether anything was put
+//!   since the listing. Each consumer checks every new item, and every item that others have taken,
+//!   in batched reads.
+//! * **New items.** Items with the queue's usual priority cost one more round trip. Other items
+//!   cost one listing, after which a persistent watch reports the names. A call that waits for a
+//!   due time or for room also uses that watch.
+//! * **The watch.** It gets two events for each item, or three in a `LockingQueue`. It ends with
+//!   the handle, when a call fails, or after too many unused events in a row: 100, plus one for
+//!   every 16 items.
+//! * **Memory.** A name takes about 80 bytes; the items' data is not cached. Each thread that uses
+//!   the handle concurrently has its own copy of the names, and the handle keeps up to 16 copies.
+//!   `contains` and `remove` search all names.
+//!
+//! The handle lists the queue again in these cases:
+//!
+//! | case | what lists the queue |
+//! |---|---|
+//! | the client has reconnected, or more than an eighth of the cached names are gone | the next call |
+//! | the servers have no persistent watches (before ZooKeeper 3.6) | possibly each wait, and each item with an unusual priority, a due time or an id |
+//! | this client may not read an item, so the servers do not report it | the same; if the client may read the other items, a wait notices that item within 2 s |
+//! | between two calls, other clients put and take more items than a sixteenth of the queue | the same |
+//! | the [numbers have run out](#when-the-numbers-run-out) | every call |
+//! | the queue's node has children that are not items | `count`, and a put into a full queue |
+//!
+//!
 
 pub(crate) mod acquire;
 pub(crate) mod consumer;

@@ -18,26 +18,6 @@ use crate::recipes::queue::kind::QueueKind;
 ///
 /// Depending on the queue's [`kind`](Self::kind), its items can have priorities, delays or ids.
 ///
-/// # What it promises
-/// * An item is taken by at most one consumer.
-/// * [`put_many`](Self::put_many) and [`take_many`](Self::take_many) apply to all their items or to
-///   none.
-/// * Nothing is put or taken twice. If the reply is lost, and the client cannot find out whether
-///   the call succeeded, [`Error::applied`](crate::Error::applied) returns
-///   [`Unknown`](crate::Applied::Unknown).
-///
-/// # What it does not promise
-/// * That every item is processed. A taken item is lost if its consumer dies, and may be lost if
-///   `take` fails with an unknown outcome. A [`LockingQueue`](super::LockingQueue) keeps items
-///   until they have been processed.
-/// * Fairness among consumers: each put wakes all waiting consumers, and one that keeps losing
-///   the race for the first item [pauses](super#long-queues).
-/// * To notice in every case that the queue's node is deleted and created again during a call; see
-///   [deleting a queue](super#deleting-a-queue-that-is-in-use).
-/// * Unlimited length: the list of the items must fit into one reply. With millions of
-///   items, `take` fails with [`Error::TooLarge`](crate::Error::TooLarge), unless the client was
-///   built with a larger [`max_reply`](crate::ClientBuilder::max_reply).
-///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::{Queue, queue::Item}};
@@ -51,9 +31,29 @@ use crate::recipes::queue::kind::QueueKind;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
+/// # What it promises
+/// * An item is taken by at most one consumer.
+/// * [`put_many`](Self::put_many) and [`take_many`](Self::take_many) apply to all their items or to
+///   none.
+/// * Nothing is put or taken twice. If the reply is lost, and the client cannot find out whether
+///   the call succeeded, [`Error::applied`](crate::Error::applied) returns
+///   [`Unknown`](crate::Applied::Unknown).
+///
+/// # What it does not promise
+/// * That every item is processed. A taken item is lost if its consumer dies, and may be lost if
+///   `take` fails with an unknown outcome. A [`LockingQueue`](super::LockingQueue) keeps items
+///   until they have been processed.
+/// * Fairness among consumers: each put wakes all waiting consumers, and a consumer that keeps
+///   losing the race for the first item [backs off](super#cost).
+/// * To notice in every case that the queue's node is deleted and created again during a call; see
+///   [deleting a queue](super#deleting-a-queue-that-is-in-use).
+/// * Unlimited length: the list of the items must fit into one reply. With millions of
+///   items, `take` fails with [`Error::TooLarge`](crate::Error::TooLarge), unless the client was
+///   built with a larger [`max_reply`](crate::ClientBuilder::max_reply).
+///
 /// # Cost
-/// A put costs one round trip and a take three, one of which lists the queue. The handle of a
-/// [long queue](super#long-queues) keeps that list, and its next takes cost two. The first take
+/// A put costs one round trip. A take costs three, one of which lists the queue. The handle of a
+/// [long queue](super#long-queues) caches that list, so its later takes cost two. The first take
 /// from a new queue costs one more.
 #[derive(Clone)]
 #[doc(alias = "DistributedQueue")]
@@ -164,7 +164,7 @@ impl Queue {
     /// * If [`applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown), an
     ///   item may have been removed, and is lost.
     /// * [`RecipeError::Unreadable`](crate::RecipeError::Unreadable) if the queue uses Curator's
-    ///   format, and its first node, which the error names, has another one. The node stays, and
+    ///   format, and its first node, which the error names, has another format. The node stays, and
     ///   blocks the items behind it until somebody removes it.
     /// * [`Error::TooLarge`](crate::Error::TooLarge) if the queue is too long to be listed.
     #[doc(alias = "poll")]
@@ -229,7 +229,7 @@ impl Queue {
     /// connected server may lag a little behind the others.
     ///
     /// # Errors
-    /// Those of every read.
+    /// Only the errors that every call can return; see [`Error`](crate::Error).
     #[doc(alias = "len")]
     pub fn count(&self) -> Result<usize> {
         self.items.count()
@@ -240,7 +240,7 @@ impl Queue {
     /// connected server may lag a little behind the others.
     ///
     /// # Errors
-    /// Those of every read.
+    /// Only the errors that every call can return; see [`Error`](crate::Error).
     pub fn first_due(&self) -> Result<Option<SystemTime>> {
         self.items.first_due()
     }

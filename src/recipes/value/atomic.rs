@@ -32,16 +32,6 @@ use crate::recipes::watch::snapshot::is_same_data;
 ///
 /// For numbers use a [`Counter`](super::Counter).
 ///
-/// # What it promises
-/// Each update is computed from the value that it replaces, and is never applied twice. If the
-/// reply is lost, and the client cannot find out whether the update was applied, the error's
-/// [`applied`](crate::Error::applied) returns [`Applied::Unknown`].
-///
-/// # What it does not promise
-/// * Fairness: the first to write wins, and the others read again.
-/// * To notice that the node was deleted and created again: if its version happens to be the same,
-///   the update succeeds.
-///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::AtomicValue};
@@ -53,9 +43,21 @@ use crate::recipes::watch::snapshot::is_same_data;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
+/// # What it promises
+/// Each update is computed from the value that it replaces, and is never applied twice. If the
+/// reply is lost, and the client cannot find out whether the update was applied, the error's
+/// [`applied`](crate::Error::applied) returns [`Applied::Unknown`].
+///
+/// # What it does not promise
+/// * Fairness: the first to write wins, and the others read again.
+/// * To notice that the node was deleted and created again: if its version happens to be the same,
+///   the update succeeds.
+///
+/// # Cost
 /// An update costs two round trips, and two more each time another process was faster. After its
-/// second loss it pauses, for a few round trips at first and for less than 1 s later. Threads of one
-/// client that get in each other's way take turns; after a turn of 50 ms, the others go ahead.
+/// second conflict, an update backs off: at first for a few round trips, later for less than 1 s.
+/// Threads of one client that conflict take turns. If a turn lasts 50 ms, the other threads stop
+/// waiting for it.
 #[doc(alias("DistributedAtomicValue", "SharedValue"))]
 #[derive(Clone)]
 pub struct AtomicValue {
@@ -112,10 +114,10 @@ impl AtomicValue {
         self
     }
 
-    /// Makes an update that has lost `tries` times against others acquire the lock at `lock_path`
-    /// first. This is Curator's promotion to a mutex. It helps if many processes update the value
-    /// and all of them use the lock. The lock's nodes have Curator's names, because Curator ignores
-    /// others. Defaults to no lock.
+    /// Makes an update acquire the lock at `lock_path` after `tries` conflicts. This is Curator's
+    /// promotion to a mutex. It helps if many processes update the value and all of them use the
+    /// lock. The lock's nodes have Curator's names, because Curator ignores others. Defaults to no
+    /// lock.
     ///
     /// # Errors
     /// [`Error::Invalid`] if `lock_path` is not a legal path, or is "/".

@@ -20,6 +20,23 @@ use crate::recipes::watch::subscription::Subscription;
 
 /// A setting in one node, kept up to date in memory, and parsed as a type of your program.
 ///
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+/// use std::net::SocketAddr;
+/// use zookeeper_blocking::{Client, recipes::{Configuration, value::from_text}};
+///
+/// let zk = Client::connect(connect_string)?;
+/// # use zookeeper_blocking::op;
+/// # zk.create_with_parents(op::Create::new("/app/database").data("10.0.0.9:5432"))?;
+/// let database = Configuration::<SocketAddr>::open(&zk, "/app/database", from_text)?;
+/// println!("connecting to {}", database.get());
+/// # Ok::<(), zookeeper_blocking::Error>(())
+/// ```
+///
+/// To write the value, use a [`Modeled`](super::Modeled); a leader calls its
+/// [`put_fenced`](super::Modeled::put_fenced). A configuration keeps the client alive, and stops
+/// following the node when its last clone is dropped.
+///
 /// # What it promises
 /// * [`get`](Self::get) returns the last good value at once, without asking a server.
 /// * A new value arrives after one notification and one read. As with a [`DataWatch`], the last
@@ -35,24 +52,8 @@ use crate::recipes::watch::subscription::Subscription;
 ///   the value. If the node was [unreadable](ConfigurationProblem::Unreadable) for this client, the
 ///   next value can take 30 s to arrive.
 ///
-/// ```
-/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-/// use std::net::SocketAddr;
-/// use zookeeper_blocking::{Client, recipes::{Configuration, value::from_text}};
-///
-/// let zk = Client::connect(connect_string)?;
-/// # use zookeeper_blocking::op;
-/// # zk.create_with_parents(op::Create::new("/app/database").data("10.0.0.9:5432"))?;
-/// let database = Configuration::<SocketAddr>::open(&zk, "/app/database", from_text)?;
-/// println!("connecting to {}", database.get());
-/// # Ok::<(), zookeeper_blocking::Error>(())
-/// ```
-///
-/// To write the value, use a [`Modeled`](super::Modeled); a leader calls its
-/// [`put_fenced`](super::Modeled::put_fenced).
-///
-/// Each new value costs one round trip. A configuration keeps the client alive; dropping the last
-/// clone ends it.
+/// # Cost
+/// Each new value costs one round trip.
 pub struct Configuration<T> {
     shared: Arc<Shared<T>>,
     following: Arc<Following>,
@@ -236,7 +237,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
     }
 
     /// Returns why [`get`](Self::get) does not return the node's current value, or `None` if it
-    /// does. A change that is being read is no problem.
+    /// does. A change that is still being read does not count as a problem.
     pub fn problem(&self) -> Option<ConfigurationProblem> {
         let state = self.shared.state.lock();
         let stale = || (!self.following.0.is_current()).then_some(ConfigurationProblem::Stale);

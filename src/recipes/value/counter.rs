@@ -17,22 +17,8 @@ use crate::recipes::value::atomic::{AtomicValue, Change};
 /// `DistributedAtomicLong`.
 ///
 /// The number is an `i64`, `i32` or `f64`. It is stored as text, or in Curator's format (see
-/// [`name_style`](Self::name_style)); the [module's page](crate::recipes::value#layout) lists the
-/// formats. A missing or empty node counts as 0.
-///
-/// # What it promises
-/// No addition overwrites another one, and none is applied twice. If the reply is lost, and the
-/// client cannot find out whether the addition was applied, the error's [`applied`](Error::applied)
-/// returns [`Unknown`](crate::Applied::Unknown).
-///
-/// # What it does not promise
-/// * To be fast across processes: those that add at the same time slow each other down.
-/// * To count as part of a transaction. To count each item of a
-///   [`LockingQueue`](crate::recipes::LockingQueue) exactly once, read the node, and pass a
-///   `set_data` with its version to [`consume_with`](crate::recipes::queue::HeldItem::consume_with).
-/// * That a watch sees each number, or that the node's version counts the additions.
-/// * To read every number that Python writes, whose integers have no limit. If one does not fit the
-///   type, calls fail with [`RecipeError::Unreadable`], and the number stays as it is.
+/// [`name_style`](Self::name_style)); the [module's page](crate::recipes::value) lists the formats.
+/// A missing or empty node counts as 0.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -49,19 +35,34 @@ use crate::recipes::value::atomic::{AtomicValue, Change};
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// # Cost
-/// An addition is a read and a write, and both again each time another process was faster, with the
-/// pauses of an [`AtomicValue`].
+/// # What it promises
+/// No addition overwrites another one, and none is applied twice. If the reply is lost, and the
+/// client cannot find out whether the addition was applied, the error's [`applied`](Error::applied)
+/// returns [`Unknown`](crate::Applied::Unknown).
 ///
-/// * Additions that wait in one client go out as one write, even from different handles. Each
-///   caller gets its own numbers before and after, and keeps its own deadline and cancel. Such
-///   a write may exceed [`max_in_flight`](crate::ClientBuilder::max_in_flight).
-/// * A client that is the only writer skips the read, and needs one round trip. It trusts its last
-///   write for 10 µs times the node's version, counted from when it was sent: a node that was
-///   created again would need longer to reach the same version. So a new counter needs the read;
-///   at version 1,000, the next addition must follow within 10 ms, and a handle must exist in
-///   between. If something else did write, and the connection is lost just then, the outcome is
-///   `Unknown`.
+/// # What it does not promise
+/// * To be fast across processes: processes that add at the same time slow each other down.
+/// * To count as part of a transaction. To count each item of a
+///   [`LockingQueue`](crate::recipes::LockingQueue) exactly once, read the node, and pass a
+///   `set_data` with its version to [`consume_with`](crate::recipes::queue::HeldItem::consume_with).
+/// * To notice that the node was deleted and created again: if its version happens to be the same,
+///   the addition overwrites it.
+/// * That a watch sees each number, or that the node's version counts the additions.
+/// * To read every number that Python writes, whose integers have no limit. If a number does not
+///   fit the type, calls fail with [`RecipeError::Unreadable`], and the number stays as it is.
+///
+/// # Cost
+/// An addition costs a read and a write. It repeats both each time another process was faster, with
+/// the backoff of an [`AtomicValue`]. There are two optimisations:
+///
+/// * Concurrent additions of one client are batched into one write, even from different handles.
+///   Each caller gets its own numbers before and after, and keeps its own deadline and `cancel`.
+///   Such a write may exceed [`max_in_flight`](crate::ClientBuilder::max_in_flight).
+/// * A client that is the only writer skips the read, as long as a handle exists and its last write
+///   is recent. The limit is 10 µs times the node's version, counted from when the write was sent:
+///   10 ms at version 1,000. This assumes that a node that was created again needs longer to reach
+///   the same version. If another client did write, and the connection is lost just then, the
+///   outcome is `Unknown`.
 ///
 /// Neither applies to [`try_add`](Self::try_add), or after
 /// [`promote_to_lock`](Self::promote_to_lock).

@@ -1,6 +1,6 @@
 //! Values that many processes read and change: numbers, settings, bytes.
 //!
-//! | you need | take |
+//! | you need | use |
 //! |---|---|
 //! | a setting that others write, always up to date in memory | [`Configuration`] |
 //! | a number that many processes count up and down | [`Counter`] |
@@ -23,8 +23,8 @@
 //!
 //! # What they promise
 //! No change is lost. Each update is computed from the value that it replaces, and is applied once
-//! or not at all. If a lost connection leaves that open, [`Error::applied`](crate::Error::applied)
-//! returns [`Unknown`](crate::Applied::Unknown).
+//! or not at all. If a lost connection leaves the outcome unknown,
+//! [`Error::applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown).
 //!
 //! # What they do not promise
 //! That all processes see the same value at the same moment: a server may lag a little behind the
@@ -32,7 +32,7 @@
 //!
 //! # Layout
 //!
-//! One persistent node, created by the first write.
+//! A value is one persistent node, which the first write creates.
 //!
 //! | type | the node holds | who else reads it |
 //! |---|---|---|

@@ -47,6 +47,7 @@ use crate::recipes::watch::snapshot::is_same_data;
 /// With the feature `serde`, `Codec::json()` takes any type that serde can handle. To keep the
 /// value up to date in memory, use [`open_configuration`](Self::open_configuration).
 ///
+/// # Cost
 /// Each call costs one round trip, unless its documentation says otherwise.
 #[doc(alias("ModeledFramework"))]
 pub struct Modeled<T> {
@@ -200,7 +201,7 @@ impl<T> Modeled<T> {
     }
 
     /// Reads the value, passes it to `change` and writes the result, provided that nobody else has
-    /// written in the meantime. Otherwise it starts over, with the pauses of an
+    /// written in the meantime. Otherwise it starts over, with the backoff of an
     /// [`AtomicValue`](super::AtomicValue), up to the client's call timeout. If `change` returns
     /// `None`, the value is left as it is. Returns the node's [`Stat`].
     ///

@@ -18,16 +18,6 @@ use crate::recipes::watch::try_recv::TryRecv;
 /// To count up and down, use a [`Counter`](super::Counter), which reads the same node with
 /// [`NameStyle::Curator`](crate::recipes::NameStyle::Curator).
 ///
-/// # What it promises
-/// * [`try_set`](Self::try_set) sets the number only if nobody else has set it since it was read,
-///   and never sets it twice. If the reply is lost, and the client cannot find out whether the
-///   number was set, the error's [`applied`](Error::applied) returns
-///   [`Applied::Unknown`](crate::Applied).
-/// * [`recv`](Self::recv) always returns the last number in the end; see [`DataWatch`].
-///
-/// # What it does not promise
-/// The same as [`AtomicValue`].
-///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::{Client, recipes::SharedCount};
@@ -40,6 +30,16 @@ use crate::recipes::watch::try_recv::TryRecv;
 /// }
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
+///
+/// # What it promises
+/// * [`try_set`](Self::try_set) sets the number only if nobody else has set it since it was read,
+///   and never sets it twice. If the reply is lost, and the client cannot find out whether the
+///   number was set, the error's [`applied`](Error::applied) returns
+///   [`Applied::Unknown`](crate::Applied).
+/// * [`recv`](Self::recv) always returns the last number eventually; see [`DataWatch`].
+///
+/// # What it does not promise
+/// The same as [`AtomicValue`].
 #[derive(Clone)]
 pub struct SharedCount {
     value: AtomicValue,

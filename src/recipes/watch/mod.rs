@@ -4,17 +4,21 @@
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+//! use std::time::Duration;
 //! use zookeeper_blocking::{Client, recipes::{ChildrenWatch, DataWatch}};
 //!
 //! let zk = Client::connect(connect_string)?;
-//! // A thread that waits:
+//! // A callback:
+//! let subscription = DataWatch::new(&zk, "/app/colour")?.on_change(|node| println!("{node:?}"))?;
+//! // Or a thread that waits:
 //! let workers = ChildrenWatch::new(&zk, "/app/workers")?;
-//! while let Some(children) = workers.recv()? {
-//!     println!("{:?}", children.names);
+//! loop {
+//!     match workers.recv_timeout(Duration::MAX)? {
+//!         Some(children) => println!("{:?}", children.names),
+//!         None => println!("the node does not exist"),
+//!     }
 //!     # break;
 //! }
-//! // Or a callback:
-//! let subscription = DataWatch::new(&zk, "/app/colour")?.on_change(|node| println!("{node:?}"))?;
 //! # drop(subscription);
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```
@@ -24,12 +28,12 @@
 //!   the node is deleted and created again. One request reads the node and sets the next watch, so
 //!   no change is missed in between.
 //! * Each state is delivered once. Every write counts as a new state, even if the bytes are the
-//!   same; a reconnect does not.
-//! * If the servers are restored from a copy, or lose their data, the state that they have then is
-//!   delivered after the reconnect, even if it is older. So each reconnect costs a request.
+//!   same. A reconnect does not count as a new state.
+//! * If the servers are restored from a copy, or lose their data, their new state is delivered
+//!   after the reconnect, even if it is older. So each reconnect costs a request.
 //! * `is_fresh` returns false while the state that was delivered last may be out of date: during an
 //!   outage, and from a change until its delivery.
-//! * They can start while no server can be reached: `new` and `on_change` do not wait.
+//! * A watch can start while no server can be reached: `new` and `on_change` do not wait.
 //!
 //! # What they do not promise
 //! * Every intermediate state: two writes in quick succession may be delivered as one.
@@ -37,7 +41,8 @@
 //!   3.8.4 and 3.9.2 send no events for it. Such changes are delivered up to 30 s later. They
 //!   also use up the watch on the server, so the next change may be as late.
 //!
-//! They create no nodes. They correspond to Kazoo's watchers of the same names.
+//! # Layout
+//! These watches create no nodes. They correspond to Kazoo's watchers of the same names.
 
 pub(crate) mod blocking;
 pub(crate) mod callback;

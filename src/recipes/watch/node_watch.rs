@@ -155,23 +155,22 @@ node_watch! {
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
     /// use std::time::Duration;
-    /// use zookeeper_blocking::{Client, Error, RecipeError, recipes::DataWatch};
+    /// use zookeeper_blocking::{Client, recipes::DataWatch};
     ///
     /// let zk = Client::connect(connect_string)?;
     /// let colour = DataWatch::new(&zk, "/app/colour")?;
     /// loop {
-    ///     match colour.recv_timeout(Duration::from_secs(3600)) {
-    ///         Ok(Some(node)) => println!("now {}", String::from_utf8_lossy(&node.data)),
-    ///         Ok(None) => println!("the node does not exist"),
-    ///         Err(Error::Recipe { why: RecipeError::TimedOut { .. }, .. }) => println!("no change"),
-    ///         Err(error) => return Err(error),
+    ///     match colour.recv_timeout(Duration::MAX)? {
+    ///         Some(node) => println!("now {}", String::from_utf8_lossy(&node.data)),
+    ///         None => println!("the node does not exist"),
     ///     }
     ///     # break;
     /// }
-    /// # Ok::<(), Error>(())
+    /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
     ///
-    /// Each state that is delivered costs one round trip, and a missing node up to three.
+    /// # Cost
+    /// Each delivered state costs one round trip. A missing node costs up to three.
     #[doc(alias("NodeCache", "ExistingDataWatch"))]
     DataWatch, Data, NodeData, "data_watch"
 }
@@ -192,13 +191,14 @@ node_watch! {
     ///
     /// let zk = Client::connect(connect_string)?;
     /// let workers = ChildrenWatch::new(&zk, "/app/workers")?;
-    /// let (quiet, timeout) = (Duration::from_secs(2), Duration::from_secs(60));
-    /// if let Some(children) = workers.wait_settled(quiet, timeout)? {
+    /// let quiet = Duration::from_secs(2);
+    /// if let Some(children) = workers.wait_settled(quiet, Duration::MAX)? {
     ///     println!("{:?}", children.names);
     /// }
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
     ///
-    /// Each state that is delivered costs one round trip, and a missing node up to three.
+    /// # Cost
+    /// Each delivered state costs one round trip. A missing node costs up to three.
     ChildrenWatch, Children, NodeChildren, "children_watch"
 }

@@ -49,13 +49,14 @@ use limit::{Kept, Limit};
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// Acquiring a lease costs three round trips; releasing it costs one.
-///
 /// # What it does not promise
 /// * To take leases back when the maximum is lowered. The holders keep their leases, and nobody
 ///   gets a new one until there are fewer than the new maximum.
 /// * To stop a process that was paused and has lost its lease meanwhile: see [`Hold`]. The servers
 ///   never grant more leases than the maximum, but such a process does not know of the loss yet.
+///
+/// # Cost
+/// Acquiring a lease costs three round trips, and releasing it costs one.
 ///
 /// # Layout
 ///
@@ -83,7 +84,7 @@ impl Semaphore {
     /// As in Kazoo, the client that creates the node stores the maximum in it. Handles with another
     /// maximum fail, unless they [follow](Self::follow_max) the stored one. If you create the node
     /// yourself, for example to set its ACL, store the maximum in it as decimal text. Otherwise
-    /// nothing is compared, and each handle uses its own.
+    /// each handle uses its own maximum.
     ///
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/", or if `max` is 0 or above
@@ -262,7 +263,7 @@ impl Semaphore {
     }
 
     /// Stores a new maximum. If it is larger, waiting clients get leases at once. If it is smaller,
-    /// nobody gets a lease until enough have been released. With 0, nobody gets one any more.
+    /// nobody gets a lease until enough have been released. With 0, nobody gets a lease.
     ///
     /// # Errors
     /// [`Error::Invalid`] unless the handle [follows](Self::follow_max) the stored maximum or uses
@@ -520,7 +521,7 @@ impl fmt::Debug for Semaphore {
 /// A held lease of a [`Semaphore`]. Its state (`is_held`, `fence`, …) is documented at [`Hold`].
 ///
 /// Dropping it releases the lease in the background; [`release`](Self::release) waits for the
-/// server. Its fence is larger than that of every earlier lease.
+/// server. Its fence is larger than every earlier lease's fence.
 #[derive(Debug)]
 #[must_use = "dropping the guard releases the lease"]
 pub struct SemaphoreGuard(Hold);
