@@ -24,7 +24,7 @@
 //!
 //! * Every client operation of ZooKeeper 3.4 to 3.9, as a blocking call or with many in flight.
 //! * Sessions and watches that survive lost connections.
-//! * A deadline on every call, and errors that report whether the call may have taken effect.
+//! * A timeout on every request, and errors that report whether the request may have taken effect.
 //! * [Recipes](recipes) that interoperate with Kazoo's and Curator's: locks, semaphores, elections
 //!   and leases with fencing tokens; counters, parties, barriers, queues, caches and more.
 //! * A server for tests, which needs no Java.
@@ -51,9 +51,9 @@
 //!
 //! # Logging
 //!
-//! The client logs through the [`log`] facade. **The program's logger must not block**, because
-//! the client calls it on the IO thread. [`guide::monitoring`](guide::monitoring#the-log) lists
-//! what is logged.
+//! The client logs through the [`log`](https://docs.rs/log) facade. **The program's logger must not
+//! block**, because the client calls it on the IO thread.
+//! [`guide::monitoring`](guide::monitoring#the-log) lists what is logged.
 //!
 //! # Features
 //!

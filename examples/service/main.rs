@@ -1,5 +1,5 @@
 //! A service as it runs in production: a leader, members, a configuration, pages for health and
-//! metrics, and an orderly stop.
+//! metrics, and a clean shutdown.
 //!
 //! Run it: `cargo run --features testing --example service [-- host:port [name [address]]]`
 //!

@@ -111,7 +111,7 @@ impl Client {
     ///   ignored; `zks://` stands for TLS.
     /// * IPv6 addresses are written in brackets. Without brackets, an address needs a port that
     ///   cannot be its last group: `0:0:0:0:0:0:0:1:2181`.
-    /// * The chroot follows the last host. It is refused if it ends like a slip: in a comma,
+    /// * The chroot follows the last host. It is rejected if its end looks like a typo: a comma,
     ///   further hosts, an unbalanced quote, a comment, `?key=value` or `;key=value`. If the node
     ///   has such a name, append `/.`: the chroot of `zk1/a;b=c/.` is `/a;b=c`.
     ///
@@ -179,8 +179,10 @@ impl ClientBuilder {
     }
 
     /// Sets the stack size, in bytes, of the [threads](crate::guide::embedding#threads) on which
-    /// the client calls callbacks and the logger. The minimum is 1 MiB. Defaults to that of
-    /// [`std::thread`]. The threads of recipes are not affected.
+    /// the client calls callbacks and the logger. The minimum is 1 MiB. Defaults to the stack size
+    /// of [`std::thread`]. The setting also applies to
+    /// [`zk-recipes`](crate::recipes#the-shared-thread), but not to the recipes' other threads,
+    /// such as the thread of a [`Latch`](crate::recipes::Latch).
     pub fn stack_size(mut self, bytes: usize) -> Self {
         self.stack_size = Some(bytes.max(detached::MIN_STACK));
         self
@@ -292,14 +294,14 @@ impl ClientBuilder {
 
     /// Sets whether the client merges reads into one request. Defaults to true.
     ///
-    /// A server needs about as long for 30 merged reads as for two single ones. So a client
-    /// with many threads, or with many [submitted](Client::submit) reads, gets many times more
-    /// done. The client merges [`get_data`](Client::get_data) and
+    /// A merged read costs a server much less than a single read. So merging raises the
+    /// [throughput](crate::guide::performance) of a client with many threads, or with many
+    /// [submitted](Client::submit) reads. The client merges [`get_data`](Client::get_data) and
     /// [`get_children`](Client::get_children) if they have no watch and follow each other. Nothing
     /// else changes: all requests take effect in the order in which they were made, and each has
-    /// its own result. While a request is in flight, further reads may wait a moment for others
-    /// to join them. A single read is not affected, but if the network has become slower since
-    /// the client connected, a call of a recipe may take one more round trip. With false,
+    /// its own result. While a request is in flight, further reads may wait a moment for others to
+    /// join them. A single read is not affected, but if the network has become slower since the
+    /// client connected, a call of a recipe may take one more round trip. With false,
     /// [`get_many`](Client::get_many), walks and caches also send one request per node.
     ///
     /// Any node may have grown to 1 MB, so a request has at most 31 reads, and at most 7 unless

@@ -75,8 +75,9 @@ pub(crate) use scope::Scope;
 /// handle that [`session`](Self::session) returns.
 ///
 /// You can call all methods from any thread, and also inside callbacks. There, a call that waits
-/// delays the callbacks that follow. Every call ends at its deadline; see
-/// [`call_timeout`](crate::ClientBuilder::call_timeout).
+/// delays the callbacks that follow. A call that waits for a reply ends after the
+/// [`call_timeout`](crate::ClientBuilder::call_timeout). That timeout does not apply to a wait for
+/// an event: [`Watch::recv`](crate::Watch::recv) has no time limit.
 #[doc(alias("KazooClient", "CuratorFramework", "ZooKeeper", "zhandle_t"))]
 #[derive(Clone)]
 pub struct Client {

@@ -82,8 +82,8 @@ impl Client {
     }
 
     /// Returns the names of the node's children, in no particular order. For thousands of children,
-    /// [`op::GetChildren`] is several times as fast, because it returns
-    /// [`ChildNames`](crate::ChildNames).
+    /// [`op::GetChildren`] is faster, because it returns [`ChildNames`](crate::ChildNames) instead
+    /// of a `String` for each name.
     ///
     /// # Errors
     /// [`Code::NoNode`](crate::Code::NoNode), [`Code::NoAuth`](crate::Code::NoAuth).

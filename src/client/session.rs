@@ -150,9 +150,9 @@ impl Session {
     /// arrives: the time at which the last answered request was sent, plus the session timeout,
     /// minus a margin of a quarter of the timeout. Returns `None` if the session is considered lost.
     ///
-    /// While a `Session` exists, only replies that come from the leader extend this time: those to
-    /// writes and to the [heartbeats](crate::ClientBuilder::sync_heartbeats). Earlier, any reply
-    /// did. So rely on a new handle once it has created its node.
+    /// While a `Session` exists, only the leader's replies extend this time: the replies to writes
+    /// and to [heartbeats](crate::ClientBuilder::sync_heartbeats). Before the handle is created,
+    /// any reply extends it. So rely on a new handle once it has created its node.
     ///
     /// The margin is for a server that fails after it has replied to this client, but before it has
     /// told the leader that the client is alive. It is sufficient for session timeouts of at least
@@ -264,7 +264,7 @@ impl SessionCredentials {
     }
 
     /// Sets the timeout that the session was created with. A client that
-    /// [continues](crate::ClientBuilder::attach) the session uses no longer one.
+    /// [continues](crate::ClientBuilder::attach) the session never requests a longer timeout.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.0.timeout = Some(timeout);

@@ -1,4 +1,5 @@
-//! The two threads of a client, and the data that they share.
+//! The threads of a client, and the data that they share. Every client has an IO thread and an
+//! event thread; the other threads start on demand.
 //!
 //! ```text
 //!  callers ──requests──▶ io_thread ──events──▶ event_thread ──▶ user code
@@ -14,6 +15,8 @@
 //! |---|---|
 //! | when does a session count as lost, with its locks? | `io_thread/lease.rs` decides; [`session_lease`] reports it |
 //! | where do callbacks run, and what if one panics? | [`event_thread`] |
+//! | where do the recipes' background tasks run? | [`task_thread`] |
+//! | where does work run that may block, such as a name lookup? | [`detached`] |
 //! | what can callers ask of the IO thread? | [`command`] |
 //! | when does a call time out? | `client/call/wait.rs`; with a callback, `sweep` in `io_thread/commands.rs` |
 //! | how does a caller get its reply, and who limits the requests in flight? | [`handoff`] |

@@ -1,4 +1,4 @@
-//! Starts a client's two threads.
+//! Starts a client's IO thread and event thread.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};

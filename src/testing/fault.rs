@@ -27,7 +27,7 @@ pub enum Fault {
     /// Lets the server perform the request, and closes the connection in place of the reply.
     LoseReply,
     /// Answers with this error code, and performs nothing. The connection stays open. With
-    /// `Code::Ok`, the client is told of a success that has not happened.
+    /// `Code::Ok`, the client gets a success for a request that was not applied.
     ///
     /// If the trigger names an operation inside a transaction, the transaction fails at that
     /// operation. Of reads that the client has merged, only the selected one fails.
@@ -133,8 +133,8 @@ impl Trigger {
         Self { operation, path: path.to_owned(), skip: 0 }
     }
 
-    /// Lets so many matching requests pass first. A transaction counts once, and merged reads count
-    /// one by one.
+    /// Lets the given number of matching requests pass first. A transaction counts once, and merged
+    /// reads count one by one.
     #[must_use]
     pub fn skip(self, requests: usize) -> Self {
         Self { skip: requests, ..self }

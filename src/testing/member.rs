@@ -56,7 +56,8 @@ impl Member {
         self.driver.command(|ensemble, now| ensemble.lag(self.id, lag, now))
     }
 
-    /// Lets a lagging member apply up to so many transactions. It goes on lagging.
+    /// Lets a lagging member apply up to the given number of transactions. The member continues to
+    /// lag.
     pub fn advance(&self, transactions: usize) -> io::Result<()> {
         self.driver.command(|ensemble, now| ensemble.advance(self.id, transactions, now))
     }

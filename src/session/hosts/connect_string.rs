@@ -1,6 +1,6 @@
 //! The parser of connect strings.
 //!
-//! It accepts what has one meaning, and refuses what looks like a slip. A slip after the chroot
+//! It accepts what has one meaning, and refuses what looks like a typo. A typo after the chroot
 //! matters most: the client would connect, and work in a tree that nobody meant.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -229,6 +229,6 @@ fn escaped(text: &str) -> String {
 
 const QUOTES: [char; 2] = ['"', '\''];
 
-/// After a chroot, says that it is no slip. No valid path ends with it. C programs and `zkctl` have
+/// After a chroot, says that it is no typo. No valid path ends with it. C programs and `zkctl` have
 /// only the connect string to name their chroot.
 const AS_WRITTEN: &str = "/.";

@@ -1,11 +1,11 @@
 //! When plain reads are merged into one multi_read, and how many.
 //!
-//! A server spends 40 to 50 µs on each request, whatever it asks, and about 1 µs on each further
-//! read of a multi_read. So a client with many reads merges them. A client with few gains nothing,
-//! and its reads must not wait for others. So the first [few frames](AT_ONCE) are sent at once, and
-//! reads are held back only while those are being answered, as in Nagle's algorithm; and only if
-//! the server is [near](NEAR), since another round trip to a distant one costs more than it saves.
-//! If it answers as fast as one on the [same machine](SAME_HOST), only one frame is in flight: the
+//! A server spends far more time on a request, whatever it asks, than on a further read in a
+//! multi_read. So a client with many reads merges them. A client with few gains nothing, and its
+//! reads must not wait for others. So the first [few frames](AT_ONCE) are sent at once, and reads
+//! are held back only while those are being answered, as in Nagle's algorithm; and only if the
+//! server is [near](NEAR), since another round trip to a distant one costs more than it saves. If
+//! it answers as fast as one on the [same machine](SAME_HOST), only one frame is in flight: the
 //! wait is short, and the server may need the CPU of the callers.
 //!
 //! Any node may have 1 MB by the time it is read, however small it was before. So the limits rest

@@ -43,8 +43,7 @@
 //!
 //! # Limits
 //!
-//! * It needs Linux with glibc, and was tested on x86-64 with Rust 1.85 and 1.95.
-//!   On other systems the crate is empty.
+//! * It needs Linux with glibc, and is tested on x86-64 only. On other systems the crate is empty.
 //! * A seed belongs to one binary. After a change of the code, it may give another run. To keep a
 //!   bug in the tests, cause its faults by hand.
 //! * The code of a test before [`check`] runs again in each copy of the test program, and what it

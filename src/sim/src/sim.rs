@@ -201,8 +201,9 @@ impl Sim {
 
     // ---- checks ----
 
-    /// Fails the seed if `condition` is false when all threads wait, when time has jumped, or at the
-    /// end. It runs [atomically](Self::atomically). While it waits for a lock, it sees nothing.
+    /// Fails the seed if `condition` is false when all threads wait, when time has jumped, or at
+    /// the end. It runs [atomically](Self::atomically). The condition is not checked while it is
+    /// blocked on a lock.
     pub fn always<V: Verdict>(
         self,
         check: &str,

@@ -33,8 +33,8 @@ impl Client {
     /// `ops`. Each operation succeeds or fails independently; for all or nothing, use a
     /// [transaction](Self::transaction).
     ///
-    /// This is several times as fast as single calls, because up to 500 operations share a request.
-    /// The results are those of the operations in the given order, so you can create a node and its
+    /// This is faster than single calls, because up to 500 operations share a request. Each result
+    /// is the same as if the operations ran in the given order, so you can create a node and its
     /// children in one call. But after a refusal, other clients may see later operations on
     /// unrelated nodes before earlier ones. If they must not, call this on the handle that
     /// [`pipeline`](Self::pipeline) returns: it sends each request after the reply to the one
@@ -67,8 +67,9 @@ impl Client {
     /// If the connection is lost, the operations in flight fail with [`Error::ConnectionLoss`], and
     /// the client continues with the others on the next connection. No operation is repeated after
     /// a lost reply, whatever the handle's [`RetryPolicy`](crate::RetryPolicy). If the session
-    /// expires, the call continues in the next session. To create ephemeral nodes that all belong
-    /// to one session, call this on the handle that [`session`](Self::session) returns.
+    /// expires, the operations in flight fail too, and the remaining operations are sent in the
+    /// next session. To create ephemeral nodes that all belong to one session, call this on the
+    /// handle that [`session`](Self::session) returns.
     ///
     /// # Limits of the servers
     /// * **Too many ephemeral nodes in one session can stop a server for good.** When the session

@@ -2,8 +2,8 @@
 //!
 //! The session decrypts and encrypts in the buffers of this module. rustls' `ClientConnection`
 //! first copies each record to the start of a buffer of its own. On AMD's Zen 3, the next copy from
-//! there took 6 µs for 16 KiB instead of 0.3, because of the distance between the two addresses.
-//! With replies of 512 KiB, that was half of the client's CPU time.
+//! there is slow, because of the distance between the two addresses. With large replies, that copy
+//! would dominate the client's CPU time.
 
 use std::fmt;
 use std::io::{self, ErrorKind, Read, Write};
