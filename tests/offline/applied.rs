@@ -11,7 +11,9 @@ use zookeeper_blocking::{
 };
 
 use crate::fixtures::{States, hurried, serve_yes, yes};
+#[cfg(unix)]
 use crate::support::fork::check_in_child;
+#[cfg(unix)]
 use crate::support::process;
 use crate::support::scripted::Scripted;
 use crate::support::wait::scaled;
@@ -162,6 +164,7 @@ fn path_of_which_a_part_was_made_was_not_left_alone() {
 }
 
 #[test]
+#[cfg(unix)]
 fn parent_may_do_what_its_child_waits_for() {
     process::alone(process::test_name!("parent_may_do_what_its_child_waits_for"), || {
         let server = Scripted::start(|_, peer| {

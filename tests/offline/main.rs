@@ -15,6 +15,7 @@ mod dialing;
 mod ending;
 mod fixtures;
 mod forbidden_writes;
+#[cfg(unix)]
 mod forks;
 mod handshake;
 mod io_thread;

@@ -25,6 +25,7 @@
 
 pub(crate) mod certificates;
 pub(crate) mod forge;
+#[cfg(unix)]
 pub(crate) mod fork;
 pub(crate) mod kerberos;
 pub(crate) mod log_lines;

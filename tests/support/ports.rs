@@ -74,12 +74,19 @@ fn range() -> (u32, u32) {
     let (bottom, top) = whole_range();
     let middle = bottom + (top - bottom) / 2;
     static IS_CHILD: std::sync::OnceLock<bool> = std::sync::OnceLock::new();
-    let is_child = || {
-        let parents =
-            std::fs::read_link(format!("/proc/{}/exe", std::os::unix::process::parent_id()));
-        parents.is_ok_and(|parents| std::env::current_exe().is_ok_and(|own| own == parents))
-    };
     if *IS_CHILD.get_or_init(is_child) { (middle, top) } else { (bottom, middle) }
+}
+
+#[cfg(unix)]
+fn is_child() -> bool {
+    let parents = std::fs::read_link(format!("/proc/{}/exe", std::os::unix::process::parent_id()));
+    parents.is_ok_and(|parents| std::env::current_exe().is_ok_and(|own| own == parents))
+}
+
+/// std cannot name the parent of a process there.
+#[cfg(not(unix))]
+fn is_child() -> bool {
+    false
 }
 
 /// Where this process starts to look: test processes run side by side.

@@ -7,6 +7,7 @@ mod callbacks;
 mod chroots;
 mod each_step;
 mod errors;
+#[cfg(unix)]
 mod forks;
 mod four_letter_words;
 mod host_lists;

@@ -8,6 +8,7 @@ use zookeeper_blocking::{
 };
 
 use crate::fixtures::clients::{client, doomed, expire, patience, through};
+#[cfg(unix)]
 use crate::support::fork::check_in_child;
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::server::fresh_chroot;
@@ -101,6 +102,7 @@ fn figures_and_health_need_no_server_and_outlast_the_client() {
     assert!(ready.is_ready() && ready.since > searching.since, "{ready}");
     assert!(ready.sure_for <= zk.session_timeout() * 3 / 4, "{ready}");
     assert_eq!((ready.session_id, ready.server), (zk.session_id(), zk.connected_host()));
+    #[cfg(unix)]
     check_in_child(|| [!zk.health().is_alive(), zk.stats().connects == 1]);
 
     zk.close().unwrap();
