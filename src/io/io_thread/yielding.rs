@@ -3,14 +3,14 @@
 //! This has two advantages. A caller that has just received a reply can queue its next request
 //! before the IO thread sleeps and has to be woken. And if client and server share a CPU, the reply
 //! arrives as soon as the server has had the CPU for a moment. Yielding once and checking again
-//! then costs less than sleeping in the poll and being woken. If
-//! the server has its own CPU, the check is useless and costs two short system calls. So
+//! then costs less than sleeping in the poll and being woken. If the server runs elsewhere, the
+//! check finds nothing, and would add two system calls to each request: the yield and the read. So
 //! the checks continue only while they succeed, with an occasional attempt to see whether they
 //! would.
 //!
-//! If other threads keep all CPUs busy, yielding means waiting for a time slice of each of them
-//! (measured with 8 threads on 2 CPUs: 15 ms per call instead of 0.3). So each yield is timed, and
-//! after a long one the thread does not yield for many turns.
+//! If other threads keep all CPUs busy, yielding means waiting for a time slice of each of them,
+//! which takes milliseconds. So each yield is timed, and after a long one the thread does not yield
+//! for many turns.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub(super) struct Yielding {
     /// Increases with successful checks and decreases with the others. At 0 there are no checks.
-    luck: u8,
+    credit: u8,
     /// The number of sleeps since the last check.
     slept: u8,
     /// The number of checks since the last poll, which also reports events other than those of the
@@ -32,7 +32,7 @@ pub(super) struct Yielding {
 
 impl Yielding {
     pub(super) fn new() -> Self {
-        Self { luck: MOST_LUCK, slept: 0, since_poll: 0, kept_for: 0, keep_next: KEEP_FIRST }
+        Self { credit: MAX_CREDIT, slept: 0, since_poll: 0, kept_for: 0, keep_next: KEEP_FIRST }
     }
 
     /// Called after callers were woken. Lets them continue, unless that takes long. `in_flight`
@@ -53,7 +53,7 @@ impl Yielding {
         if self.since_poll >= READS_A_POLL {
             return false;
         }
-        if self.luck == 0 {
+        if self.credit == 0 {
             self.slept += 1;
             if self.slept < SLEEPS_A_TRY {
                 return false;
@@ -67,7 +67,8 @@ impl Yielding {
     pub(super) fn after_read(&mut self, paid: bool) {
         self.since_poll += 1;
         // A successful attempt permits several more.
-        self.luck = if paid { (self.luck + 2).min(MOST_LUCK) } else { self.luck.saturating_sub(1) };
+        self.credit =
+            if paid { (self.credit + 2).min(MAX_CREDIT) } else { self.credit.saturating_sub(1) };
     }
 
     pub(super) fn polled(&mut self) {
@@ -107,7 +108,7 @@ fn timed_yield() -> Duration {
     from.elapsed()
 }
 
-const MOST_LUCK: u8 = 8;
+const MAX_CREDIT: u8 = 8;
 
 /// The number of sleeps between two attempts while checks do not succeed.
 const SLEEPS_A_TRY: u8 = 64;
@@ -163,8 +164,9 @@ mod tests {
     #[test]
     fn reads_that_do_not_pay_become_rare() {
         let mut yielding = Yielding::new();
-        assert!(reads(&mut yielding, 100, false) < 12);
-        assert!(reads(&mut yielding, 6_400, false) <= 100);
+        assert_eq!(reads(&mut yielding, 8, false), 8);
+        // Each of these reads is two wasted system calls.
+        assert_eq!(reads(&mut yielding, 6_400, false), 100);
     }
 
     #[test]
