@@ -1,61 +1,100 @@
-//! Measures all cells, one client after the other, in several rounds, so that a disturbance affects
+//! Measures all rows, one client after the other, in several rounds, so that a disturbance affects
 //! all of them.
 
-mod counts;
+mod backlog;
 mod driver;
-pub mod heartbeats;
+mod load;
 mod once;
 pub mod peers;
 mod place;
-pub mod recipes;
+mod rates;
 pub mod rows;
 mod servers;
-#[cfg(feature = "serve")]
-pub mod serving;
 
-use std::collections::HashSet;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::collections::{HashMap, HashSet};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use zk_bench::Result;
+use zookeeper_blocking::Client;
 
-use crate::record::{Record, Run, Sink};
+use crate::record::{self, Sink};
 use crate::report;
+use backlog::Backlog;
 use driver::{Driver, Ended};
-use peers::{NAMES, Peer};
+use load::Load;
+use peers::Peer;
 use place::Place;
-use rows::{CHILDREN, Cell, SIZES};
+use rows::{CHILDREN, Cell, FAR, SIZES};
 use servers::Servers;
 
+/// The directory of RESULTS.md.
+pub const HOME: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+pub fn run(args: &[&str]) -> Result<()> {
+    let start = Instant::now();
+    let options = Options::parse(args)?;
+    let cells = options.cells()?;
+    let peers = peers::found(&options.programs, &options.peer_names()?)?;
+
+    let directory = options.results.join(place::time()?);
+    std::fs::create_dir_all(&directory)?;
+    let file = directory.join("figures.tsv");
+    eprintln!("the figures go to {}", file.display());
+    let mut sink = Sink::create(&file)?;
+    for (name, value) in options.facts(&peers)? {
+        sink.fact(&name, &value)?;
+    }
+    for reason in options.objections(&peers)? {
+        eprintln!("this run will not be published: {reason}");
+        sink.fact(record::OBJECTION, &reason)?;
+    }
+    let load = Load::start()?;
+    std::thread::sleep(Duration::from_secs(1));
+    if load.cpus()? > report::MAX_OTHER_CPUS {
+        eprintln!("warning: other work keeps the CPUs busy; if it goes on, nothing is published");
+    }
+
+    let mut bench = Bench::start(options, &cells, sink)?;
+    bench.warm_up(&cells, &peers);
+    for round in 1..=bench.options.rounds {
+        for cell in &cells {
+            eprintln!("{:4} s, round {round}: {cell}", start.elapsed().as_secs());
+            bench.row(cell, &peers, round)?;
+        }
+    }
+    let mut sink = bench.end();
+    sink.fact(record::OTHER_CPUS, &format!("{:.2}", load.cpus()?))?;
+    sink.fact("duration", &format!("{} s", start.elapsed().as_secs()))?;
+    report::write(&file)
+}
+
 /// The options of the command line.
-pub struct Options {
+struct Options {
     rounds: usize,
     seconds: f64,
     only: Vec<String>,
     peers: Vec<String>,
-    /// For the recipes: only the first setting, without the slow clients and the growth.
-    quick: bool,
-    /// For the recipes: the time after which no slow client is started.
-    minutes: f64,
     place: Place,
     /// The directory in which scripts/bench/peers/build has put the other clients.
     programs: PathBuf,
-    /// The directory for the figures of each round, and for the tables.
+    /// The directory that gets a directory for each run.
     results: PathBuf,
     /// The command line that started the run.
     command: String,
 }
 
+const MIN_ROUNDS: usize = 5;
+const MIN_SECONDS: f64 = 0.5;
+
 impl Options {
     fn parse(args: &[&str]) -> Result<Self> {
         let mut options = Self {
-            rounds: 3,
-            seconds: 0.4,
+            rounds: MIN_ROUNDS,
+            seconds: MIN_SECONDS,
             only: vec![],
             peers: vec![],
-            quick: false,
-            minutes: 8.5,
-            place: Place::Pinned(0),
+            place: Place::Free,
             programs: "target/peers".into(),
             results: "target/bench".into(),
             command: "zk-bench compare".into(),
@@ -63,194 +102,189 @@ impl Options {
         let list = |text: &str| text.split(',').map(str::to_owned).collect();
         let mut args = args.iter();
         while let Some(&arg) = args.next() {
-            if arg == "--free" {
-                options.place = Place::Free;
-                continue;
-            }
-            if arg == "--quick" {
-                options.quick = true;
-                continue;
-            }
-            let value = *args.next().ok_or_else(|| format!("{arg}: a value is missing"))?;
+            let mut value = || args.next().copied().ok_or(format!("{arg}: a value is missing"));
             match arg {
-                "--rounds" => options.rounds = value.parse()?,
-                "--seconds" => options.seconds = value.parse()?,
-                "--minutes" => options.minutes = value.parse()?,
-                "--only" => options.only = list(value),
-                "--peers" => options.peers = list(value),
-                "--cpu" => options.place = Place::Pinned(value.parse()?),
-                "--programs" => options.programs = value.into(),
-                "--results" => options.results = value.into(),
-                "--command" => options.command = value.trim().into(),
+                "--rounds" => options.rounds = value()?.parse()?,
+                "--seconds" => options.seconds = value()?.parse()?,
+                "--only" => options.only = list(value()?),
+                "--peers" => options.peers = list(value()?),
+                "--cpu" => options.place = Place::Pinned(value()?.parse()?),
+                "--programs" => options.programs = value()?.into(),
+                "--results" => options.results = value()?.into(),
+                "--command" => options.command = value()?.trim().into(),
                 _ => return Err(format!("unknown option {arg}").into()),
             }
         }
         Ok(options)
     }
 
-    fn wants(&self, cell: &Cell) -> bool {
-        let key = cell.to_string();
-        self.only.is_empty() || self.only.iter().any(|part| key.contains(part.as_str()))
-    }
-
-    /// Whether this client is among the selected ones.
-    fn names(&self, peer: &Peer) -> bool {
-        self.peers.is_empty() || self.peers.iter().any(|name| *name == peer.name || name == "all")
-    }
-
-    /// Whether this client is measured in this row.
-    fn measures(&self, cell: &Cell, peer: &Peer) -> bool {
-        let everywhere = !self.peers.is_empty() || IN_ALL_ROWS.contains(&peer.name.as_str());
-        cell.is_for(peer) && (everywhere || cell.is_main())
-    }
-
-    /// Whether no rows or clients were selected.
-    fn whole(&self) -> bool {
-        self.only.is_empty() && self.peers.is_empty() && !self.quick
-    }
-}
-
-/// Without `--peers`, all other clients are measured only in the [main rows](Cell::is_main).
-const IN_ALL_ROWS: [&str; 3] = ["ours", "before", "cipher"];
-
-/// The directory of RESULTS.md.
-const HOME: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
-
-pub fn run(args: &[&str]) -> Result<()> {
-    let options = Options::parse(args)?;
-    let mut peers = peers::found(&options.programs, &NAMES)?;
-    let has_all = NAMES
-        .iter()
-        .all(|name| name.starts_with("before") || peers.iter().any(|peer| peer.name == *name));
-    peers.retain(|peer| options.names(peer));
-    let mut rates = [rows::rates(), rows::tls()].concat();
-    rates.retain(|cell| options.wants(cell));
-    let mut once = [rows::once(), rows::trees()].concat();
-    once.retain(|cell| options.wants(cell));
-    let is_wanted = |server: &str| rates.iter().chain(&once).any(|cell| cell.server == server);
-
-    let is_full = options.whole() && has_all && peers::is_clean()?;
-    let file = options.results.join(format!("{}.tsv", place::time()?));
-    std::fs::create_dir_all(&options.results)?;
-    let mut sink = Sink::create(&file)?;
-    let method = format!(
-        "{} rounds of {} s a cell; whole trees: one round for a client that needs over {} s",
-        options.rounds,
-        options.seconds,
-        once::SLOW.as_secs()
-    );
-    sink.facts(&options.facts(&peers, method)?)?;
-
-    let servers = Servers::start(&options.place, is_wanted)?;
-    let mut bench = Bench { options, peers, servers, sink, cannot: HashSet::new() };
-    bench.prepare()?;
-    for round in 1..=bench.options.rounds {
-        for (i, cell) in rates.iter().enumerate() {
-            eprintln!("round {round} of {}, {}: {cell}", bench.options.rounds, i + 1);
-            bench.rates(cell, round)?;
+    fn cells(&self) -> Result<Vec<Cell>> {
+        if self.only.is_empty() {
+            return Ok(rows::published());
         }
+        let mut cells = rows::all();
+        cells.retain(|cell| self.only.iter().any(|part| cell.to_string().contains(part.as_str())));
+        if cells.is_empty() {
+            let names: Vec<String> = rows::all().iter().map(Cell::to_string).collect();
+            return Err(format!("--only selects none of these rows:\n{}", names.join("\n")).into());
+        }
+        Ok(cells)
     }
-    for cell in &once {
-        eprintln!("{cell}");
-        bench.once(cell)?;
+
+    fn peer_names(&self) -> Result<Vec<&'static str>> {
+        if self.peers.is_empty() {
+            return Ok(peers::published());
+        }
+        let find = |name: &String| {
+            let known = peers::NAMES.into_iter().find(|known| known == name);
+            known.ok_or_else(|| format!("{name} is none of {}", peers::NAMES.join(",")).into())
+        };
+        self.peers.iter().map(find).collect()
     }
-    drop(bench);
-    report::run(&file)?;
-    if !is_full {
-        eprintln!("RESULTS.md is left as it is: it takes a full run from a clean commit");
-        return Ok(());
+
+    /// Returns the notes for readers of the results.
+    fn facts(&self, peers: &[Peer]) -> Result<Vec<(String, String)>> {
+        let mut facts = vec![
+            ("command".into(), format!("`{}`", self.command)),
+            (record::ROUNDS.into(), self.rounds.to_string()),
+            (record::ROUND_LENGTH.into(), format!("{} s", self.seconds)),
+        ];
+        facts.extend(place::facts(&self.place)?);
+        facts.extend(peers::versions(&self.programs, peers)?);
+        Ok(facts)
     }
-    report::page(&Run::read(&file)?, &Path::new(HOME).join("RESULTS.md"))
+
+    /// Returns the reasons against publishing that are known before the run.
+    fn objections(&self, peers: &[Peer]) -> Result<Vec<String>> {
+        let mut reasons = vec![];
+        if !self.only.is_empty() || !self.peers.is_empty() {
+            reasons.push("it has --only or --peers".to_owned());
+        } else if peers.len() < peers::published().len() {
+            reasons.push("a client is not built".to_owned());
+        }
+        if self.rounds < MIN_ROUNDS || self.seconds < MIN_SECONDS {
+            reasons.push(format!("it has less than {MIN_ROUNDS} rounds of {MIN_SECONDS} s"));
+        }
+        if !peers::is_clean()? {
+            reasons.push("the tree differs from its commit".to_owned());
+        }
+        Ok(reasons)
+    }
 }
 
-/// A run.
+/// A run. The clients stand before the servers, so that they are dropped first.
 struct Bench {
     options: Options,
-    peers: Vec<Peer>,
+    /// The JVMs that wait for their next job, by client and by whether they use TLS.
+    jvms: HashMap<(&'static str, bool), Driver>,
+    /// By server, work, size, and whether the format is Curator's.
+    backlogs: HashMap<(&'static str, &'static str, usize, bool), Backlog>,
+    /// A client of each server, which prepares and checks the nodes of the recipes.
+    clients: HashMap<&'static str, Client>,
     servers: Servers,
     sink: Sink,
-    /// The clients that have no such call, or are too slow to repeat it, with the work.
-    cannot: HashSet<(String, String)>,
+    /// The rows in which a client has no such call, or has failed twice in a round.
+    skipped: HashSet<(Cell, &'static str)>,
 }
 
 impl Bench {
-    /// Creates the nodes on the real servers, and warms them up.
-    fn prepare(&mut self) -> Result<()> {
-        let Servers { real, tls, .. } = &self.servers;
-        for (server, works) in [(real, rows::warm_up()), (tls, rows::tls())] {
-            let Some(server) = server else { continue };
-            zk_bench::ours::prepare(&server.address, &SIZES, CHILDREN)?;
-            server.warm(&works, "2.5s")?;
-            server.pin(&self.options.place)?;
+    /// Starts the servers of these cells, creates their nodes, and warms them up.
+    fn start(options: Options, cells: &[Cell], sink: Sink) -> Result<Self> {
+        let servers = Servers::start(&options.place, cells)?;
+        let is_used = |size: &usize| *size == SIZES[0] || cells.iter().any(|c| c.size == *size);
+        let sizes: Vec<usize> = SIZES.into_iter().filter(is_used).collect();
+        let children = if is_used(&CHILDREN) { CHILDREN } else { 0 };
+        let mut clients = HashMap::new();
+        for (&name, server) in &servers.real {
+            zk_bench::ours::prepare(&server.address, &sizes, children)?;
+            server.warm(&rows::warm_up(), 4.0 * options.seconds)?;
+            server.pin(&options.place)?;
+            let builder = Client::builder(&server.address).session_timeout(Duration::from_secs(40));
+            clients.insert(name, builder.call_timeout(Duration::from_secs(120)).connect()?);
         }
-        Ok(())
+        Ok(Self {
+            options,
+            jvms: HashMap::new(),
+            backlogs: HashMap::new(),
+            clients,
+            servers,
+            sink,
+            skipped: HashSet::new(),
+        })
     }
 
-    fn rates(&mut self, cell: &Cell, round: usize) -> Result<()> {
-        let mut peers: Vec<Peer> = self.peers.clone();
-        peers.retain(|peer| self.options.measures(cell, peer));
+    /// Runs each rate once without recording it, so that the JVMs of servers and clients compile
+    /// its code.
+    fn warm_up(&mut self, cells: &[Cell], peers: &[Peer]) {
+        for cell in cells.iter().filter(|cell| cell.is_rate() && cell.server != FAR) {
+            eprintln!("warm-up: {cell}");
+            for peer in peers.iter().filter(|peer| cell.is_for(peer.name)) {
+                let factor = match peer.name {
+                    _ if peer.is_jvm() => 4.0,
+                    "ours" => 1.0,
+                    _ => continue,
+                };
+                if let Err(error) = self.rate(cell, peer, factor * self.options.seconds) {
+                    eprintln!("{}, {cell}: {error}", peer.name);
+                }
+            }
+        }
+    }
+
+    fn row(&mut self, cell: &Cell, peers: &[Peer], round: usize) -> Result<()> {
+        let mut peers: Vec<&Peer> = peers.iter().filter(|peer| cell.is_for(peer.name)).collect();
+        peers.retain(|peer| !self.skipped.contains(&(cell.clone(), peer.name)));
         // The order changes, so that no client always follows the slowest one.
         let first = round % peers.len().max(1);
         peers.rotate_left(first);
-        for peer in &peers {
-            self.rate(cell, cell, peer, round)?;
+        for peer in peers {
+            // A second attempt keeps the number of rounds. The report names each failure.
+            if !self.attempt(cell, peer, round)? && !self.attempt(cell, peer, round)? {
+                self.skipped.insert((cell.clone(), peer.name));
+            }
         }
         Ok(())
     }
 
-    /// Measures the rate of `work`, and records it for `cell`.
-    fn rate(&mut self, cell: &Cell, work: &Cell, peer: &Peer, round: usize) -> Result<()> {
-        // The others are another process, which ends when it is dropped.
-        let crowd = Cell { work: "sync-get", ..work.clone() };
-        let _crowd = match work.work {
-            "beside" => self.start(peer, &crowd, 60.0)?,
-            _ => None,
+    /// Measures one client, and records its figures or its failure. Returns false after a failure.
+    fn attempt(&mut self, cell: &Cell, peer: &Peer, round: usize) -> Result<bool> {
+        let line = match cell.rate_for(peer.name) {
+            Some(work) => self.rate(&work, peer, self.options.seconds),
+            None => self.once(cell, peer),
         };
-        let Some(mut driver) = self.start(peer, work, self.options.seconds)? else { return Ok(()) };
-        match driver.line(Duration::from_secs(60)) {
-            Ok(line) => {
-                let peak = driver.memory()?.peak_kib;
-                self.sink.line(cell, peer, round, &line)?;
-                self.sink.put(&Record::new(cell, peer, round, "peak_kib", peak as f64))?;
+        let error = match line.and_then(|line| record::parse_figures(&line)) {
+            Ok(figures) => {
+                self.sink.figures(cell, peer.name, round, &figures)?;
+                return Ok(true);
             }
-            Err(ended) => self.failed(cell, peer, round, ended)?,
+            Err(error) => error,
+        };
+        if matches!(error.downcast_ref(), Some(Ended::NoSuchCall)) {
+            self.skipped.insert((cell.clone(), peer.name));
+            return Ok(true);
         }
-        driver.end(Duration::from_secs(15));
-        Ok(())
+        let failure = format!("{}, `{cell}`, round {round}: {error}", peer.name);
+        eprintln!("FAILED: {failure}");
+        self.sink.fact(record::FAILURE, &failure)?;
+        if peer.name == "ours" {
+            self.sink.fact(record::OBJECTION, "a measurement of this crate failed")?;
+        }
+        Ok(false)
     }
 
-    /// Starts a driver, unless its client has no such call.
-    fn start(&self, peer: &Peer, cell: &Cell, seconds: f64) -> Result<Option<Driver>> {
-        if self.cannot.contains(&(peer.name.clone(), cell.work.to_owned())) {
-            return Ok(None);
-        }
-        let job = cell.job(self.servers.address(cell.server)?, &peer.length(seconds));
+    /// Starts a process that runs the job of a cell.
+    fn spawn(&self, cell: &Cell, peer: &Peer, seconds: f64) -> Result<Driver> {
+        let job = cell.job(self.servers.address(cell.server)?, seconds);
         let certificates = self.servers.certificates(cell);
-        Driver::start(peer, &self.options.place, &job, certificates.as_deref()).map(Some)
+        Driver::start(peer, &self.options.place, &job, certificates.as_deref())
     }
 
-    /// Records that there is no figure, and continues.
-    fn failed(&mut self, cell: &Cell, peer: &Peer, round: usize, ended: Ended) -> Result<()> {
-        match ended {
-            Ended::NoSuchCall => {
-                self.cannot.insert((peer.name.clone(), cell.work.to_owned()));
-                Ok(())
-            }
-            Ended::Failed(why) | Ended::Late(why) => {
-                eprintln!("{}, {cell}: {why}", peer.name);
-                self.sink.put(&Record::new(cell, peer, round, "failed", 1.0))
-            }
-        }
+    fn client(&self, cell: &Cell) -> Result<Client> {
+        Ok(self.clients.get(servers::host(cell.server)).ok_or("there is no such server")?.clone())
     }
-}
 
-impl Options {
-    /// The notes for readers of the results.
-    fn facts(&self, peers: &[Peer], rounds: String) -> Result<Vec<(String, String)>> {
-        let mut facts = vec![("command".into(), format!("`{}`", self.command))];
-        facts.extend(place::facts(&self.place)?);
-        facts.push(("rounds".into(), rounds));
-        facts.extend(peers::versions(&self.programs, peers)?);
-        Ok(facts)
+    /// Ends all clients and servers.
+    fn end(self) -> Sink {
+        self.sink
     }
 }

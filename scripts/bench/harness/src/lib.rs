@@ -2,10 +2,7 @@
 //! null server, the measured clients, and the figures of one run.
 
 pub mod checks;
-#[cfg(feature = "ours")]
-pub mod cipher;
 pub mod cue;
-pub mod empty;
 pub mod latency;
 pub mod measure;
 pub mod nodes;
@@ -15,6 +12,8 @@ pub mod ours;
 pub mod proxy;
 pub mod raw;
 pub mod wire;
+
+use std::time::Duration;
 
 pub type Result<T, E = Box<dyn std::error::Error + Send + Sync>> = std::result::Result<T, E>;
 
@@ -32,7 +31,8 @@ pub struct Job {
     pub work: String,
     /// The number of threads, requests in flight or watches, depending on the work.
     pub n: usize,
-    pub length: measure::Length,
+    /// The measured time, after the warm-up.
+    pub length: Duration,
     /// Bytes of data, number of children, or the backlog of a queue.
     pub size: usize,
 }
@@ -47,7 +47,7 @@ impl Job {
             address: (*address).to_owned(),
             work: (*work).to_owned(),
             n: n.parse()?,
-            length: length.parse()?,
+            length: Duration::try_from_secs_f64(length.trim_end_matches('s').parse()?)?,
             size: size.parse()?,
         })
     }

@@ -7,34 +7,30 @@ mod report;
 use std::path::Path;
 use std::process::ExitCode;
 
-use zk_bench::{Job, Result, cipher, empty, null_server, ours, proxy, raw};
+use zk_bench::{Job, Result, null_server, ours, proxy, raw};
 
 const USAGE: &str = "\
-zk-bench compare [OPTION VALUE]...      all cells, all clients: see scripts/bench/run
-zk-bench recipes [OPTION VALUE]...      the recipes: see scripts/bench/recipes
-zk-bench report FILE.tsv                the tables and the plot of a run, once more
+zk-bench compare [OPTION VALUE]...      measures and reports: see scripts/bench/run
+zk-bench report FILE.tsv                writes the report of a run again
 zk-bench null-server                    answers at once; prints its address
 zk-bench proxy HOST:PORT                cuts its connections at each line of input
-zk-bench grow HOST:PORT N               makes a tree of so many nodes on a real server, if needed
 zk-bench prepare HOST:PORT              makes the nodes that the clients read on a real server
-zk-bench heartbeats HOST:PORT PID       see scripts/bench/heartbeats
-zk-bench serve ZKCTL NODES ROUNDS       see scripts/bench/serve
 zk-bench client PEER HOST:PORT WORK N LENGTH SIZE
                                         one measurement; prints its figures
 
-PEER    empty | cipher | raw | ours | ours-batch
+PEER    raw | ours | ours-batch
 WORK    sync-get | sync-set | sync-list: N threads, each waits for its answer
         sync-names: as sync-list, but the names stay in one buffer
         pipe-get | pipe-set | pipe-create: one thread, N requests in flight
         watch: N watches, set again when they fire (null server)
         lock | lock-sessions: N threads of one client, or N sessions, want one lock (real server)
         add: N threads add to one counter (real server)
-        take | hold: N sessions empty a Queue, or a LockingQueue, that `zk-bench recipes` fills
+        take | hold: N sessions empty a Queue, or a LockingQueue, that `zk-bench compare` fills
         growth-FAMILY: once, a job of size N, see src/ours/families.rs (real server)
         pipe-mix-N: pipe-get, where every Nth request is a set
         connect | inflight | watched | rearm | make | get-many | walk | delete | cache | members |
         registrations | caches: once; driven by words, see src/cue.rs
-LENGTH  0.5s after a warm-up | 100000: so many calls, for tools that count
+LENGTH  the measured time after the warm-up, such as 0.5s
 SIZE    bytes of data, number of children, or backlog
 
 With ZK_BENCH_TLS=DIR, a client uses TLS, with the certificates that scripts/zk-certificates made";
@@ -44,20 +40,12 @@ fn main() -> ExitCode {
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     zk_bench::exit(match args.as_slice() {
         ["compare", options @ ..] => compare::run(options),
-        ["recipes", options @ ..] => compare::recipes::run(options),
-        ["report", file] => report::run(Path::new(file)),
+        ["report", file] => report::write(Path::new(file)),
         ["null-server"] => null_server::run(),
         ["proxy", target] => proxy::run(target),
-        ["grow", address, n] => n.parse().map_err(Into::into).and_then(|n| ours::grow(address, n)),
         ["prepare", address] => {
             ours::prepare(address, &compare::rows::SIZES, compare::rows::CHILDREN)
         }
-        ["heartbeats", follower, leader] => leader
-            .parse()
-            .map_err(Into::into)
-            .and_then(|pid| compare::heartbeats::run(follower, pid)),
-        #[cfg(feature = "serve")]
-        ["serve", arguments @ ..] => compare::serving::run(arguments),
         ["client", peer, job @ ..] => client(peer, job),
         _ => Err(USAGE.into()),
     })
@@ -66,8 +54,6 @@ fn main() -> ExitCode {
 fn client(peer: &str, job: &[&str]) -> Result<()> {
     let job = Job::parse(job)?;
     match peer {
-        "empty" => empty::run(&job),
-        "cipher" => cipher::run(&job),
         "raw" => raw::run(&job),
         "ours" => ours::run(&job),
         "ours-batch" => ours::run_batches(&job),

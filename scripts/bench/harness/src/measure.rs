@@ -11,29 +11,11 @@ use nix::sys::time::TimeValLike;
 use crate::Result;
 use crate::latency::Latencies;
 
-#[derive(Clone, Copy, Debug)]
-pub enum Length {
-    Time(Duration),
-    Calls(u64),
-}
-
-impl std::str::FromStr for Length {
-    type Err = Box<dyn std::error::Error + Send + Sync>;
-
-    fn from_str(text: &str) -> Result<Self> {
-        Ok(match text.strip_suffix('s') {
-            Some(seconds) => Self::Time(Duration::try_from_secs_f64(seconds.parse()?)?),
-            None => Self::Calls(text.parse()?),
-        })
-    }
-}
-
 /// Shared by the workers and the thread that measures them.
 #[derive(Debug)]
 pub struct Meter {
-    counts: Vec<Count>,
     /// One for each worker.
-    limit: u64,
+    counts: Vec<Count>,
     stage: AtomicU8,
     latencies: Latencies,
 }
@@ -48,29 +30,16 @@ const MEASURING: u8 = 1;
 const OVER: u8 = 2;
 
 impl Meter {
-    pub fn new(workers: usize, length: Length) -> Self {
-        let (limit, stage) = match length {
-            Length::Time(_) => (u64::MAX, WARMING_UP),
-            Length::Calls(calls) => (calls / workers as u64, MEASURING),
-        };
+    pub fn new(workers: usize) -> Self {
         Self {
             counts: (0..workers).map(|_| Count::default()).collect(),
-            limit,
-            stage: AtomicU8::new(stage),
+            stage: AtomicU8::new(WARMING_UP),
             latencies: Latencies::default(),
         }
     }
 
     pub fn tally(&self, worker: usize) -> Tally<'_> {
         Tally { meter: self, count: &self.counts[worker].0 }
-    }
-
-    /// Begins to measure the given number of calls, without a warm-up.
-    pub fn begin_if_counted(&self, length: Length) -> Result<Option<Reading>> {
-        match length {
-            Length::Time(_) => Ok(None),
-            Length::Calls(_) => self.begin().map(Some),
-        }
     }
 
     /// Begins the measurement, after the warm-up.
@@ -113,7 +82,7 @@ impl Tally<'_> {
     pub fn did(&self, n: u64) -> bool {
         let calls = self.count.load(Ordering::Relaxed) + n;
         self.count.store(calls, Ordering::Relaxed);
-        calls < self.meter.limit && self.meter.stage.load(Ordering::Relaxed) != OVER
+        self.meter.stage.load(Ordering::Relaxed) != OVER
     }
 
     /// Counts one call that began at `start`. Returns true until the measurement has ended.
@@ -128,41 +97,23 @@ impl Tally<'_> {
 /// Runs `work` on the given number of threads, with a warm-up, and measures.
 pub fn measure(
     threads: usize,
-    length: Length,
+    length: Duration,
     work: impl Fn(Tally<'_>) -> Result<()> + Sync,
 ) -> Result<String> {
-    let meter = Meter::new(threads, length);
-    let (meter, work) = (&meter, &work);
+    let meter = &Meter::new(threads);
+    let work = &work;
     thread::scope(|scope| {
-        let mut before = meter.begin_if_counted(length)?;
         let workers: Vec<_> =
             (0..threads).map(|i| scope.spawn(move || work(meter.tally(i)))).collect();
-        let (mut after, mut busy) = (None, String::new());
-        if let Length::Time(time) = length {
-            thread::sleep(warm_up(threads));
-            let (idle, start) = (idle_times(), Instant::now());
-            before = Some(meter.begin()?);
-            thread::sleep(time);
-            after = Some(meter.end()?);
-            let seconds = start.elapsed().as_secs_f64();
-            let shares = idle_times().into_iter().zip(idle).map(|(a, b)| 1.0 - (a - b) / seconds);
-            busy = format!(" busy_cpus {:.2}", shares.sum::<f64>());
-        }
+        thread::sleep(warm_up(threads));
+        let before = meter.begin()?;
+        thread::sleep(length);
+        let after = meter.end()?;
         for worker in workers {
             worker.join().map_err(|_| "a worker panicked")??;
         }
-        let after = after.map_or_else(|| meter.end(), Ok)?;
-        Ok(meter.figures(&before.ok_or("no measurement")?, &after) + &busy)
+        Ok(meter.figures(&before, &after))
     })
-}
-
-/// Returns the seconds for which each CPU of the machine has had no work.
-fn idle_times() -> Vec<f64> {
-    let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
-    let cpus = stat.lines().skip(1).take_while(|line| line.starts_with("cpu"));
-    // The idle time and the time in which it waits for a disk, in hundredths.
-    let ticks = |line: &str| line.split(' ').skip(4).take(2).flat_map(str::parse::<f64>).sum();
-    cpus.map(ticks).map(|ticks: f64| ticks / 100.0).collect()
 }
 
 #[derive(Debug)]

@@ -1,8 +1,6 @@
 //! The floor, which no client can beat: requests encoded in advance, one socket, and no threads to
 //! wake.
 
-mod recipes;
-
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::thread;
@@ -26,9 +24,6 @@ pub fn run(job: &Job) -> Result<()> {
             cue::wait_end()
         }
         "rearm" => rearm(job),
-        "take" => finish(&recipes::take(job)?),
-        "lock" => finish(&recipes::lock(job)?),
-        "lock-sessions" => finish(&recipes::lock_sessions(job)?),
         _ => rate(job),
     }
 }

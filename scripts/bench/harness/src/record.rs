@@ -1,5 +1,5 @@
 //! The measured figures, one per line, in a file of tab-separated values. Lines that begin with `#`
-//! describe the run: a name, a colon, and the value.
+//! are facts about the run: a name, a colon, and the value.
 
 use std::fs::File;
 use std::io::Write;
@@ -7,38 +7,18 @@ use std::path::Path;
 
 use zk_bench::Result;
 
-use crate::compare::peers::Peer;
 use crate::compare::rows::Cell;
 
-/// One figure.
-#[derive(Clone, Debug)]
-pub struct Record {
-    /// The cell, as text.
-    pub cell: String,
-    pub peer: String,
-    pub round: usize,
-    pub figure: String,
-    pub value: f64,
-}
-
-impl Record {
-    pub fn new(cell: &Cell, peer: &Peer, round: usize, figure: &str, value: f64) -> Self {
-        let (cell, peer) = (cell.to_string(), peer.name.clone());
-        Self { cell, peer, round, figure: figure.to_owned(), value }
-    }
-
-    fn parse(line: &str) -> Option<Self> {
-        let mut fields = line.split('\t');
-        let mut next = || fields.next().map(str::to_owned);
-        Some(Self {
-            cell: next()?,
-            peer: next()?,
-            round: next()?.parse().ok()?,
-            figure: next()?,
-            value: next()?.parse().ok()?,
-        })
-    }
-}
+/// The names of the facts that the report reads.
+pub const ROUNDS: &str = "rounds";
+pub const ROUND_LENGTH: &str = "length of a round";
+pub const MACHINE: &str = "machine";
+pub const SERVER: &str = "real server";
+pub const COMMIT: &str = "commit";
+pub const OTHER_CPUS: &str = "CPUs that other work kept busy";
+pub const FAILURE: &str = "failed measurement";
+/// A reason against publishing the run.
+pub const OBJECTION: &str = "not published";
 
 /// The file, which is written during the run, so that an interrupted run keeps its figures.
 pub struct Sink {
@@ -50,145 +30,145 @@ impl Sink {
         Ok(Self { file: File::create(path)? })
     }
 
-    pub fn facts(&mut self, facts: &[(String, String)]) -> Result<()> {
-        for (name, value) in facts {
-            writeln!(self.file, "# {name}: {value}")?;
+    pub fn fact(&mut self, name: &str, value: &str) -> Result<()> {
+        Ok(writeln!(self.file, "# {name}: {}", value.replace('\n', " "))?)
+    }
+
+    pub fn figures(
+        &mut self,
+        cell: &Cell,
+        peer: &str,
+        round: usize,
+        figures: &[(String, f64)],
+    ) -> Result<()> {
+        for (figure, value) in figures {
+            writeln!(self.file, "{cell}\t{peer}\t{round}\t{figure}\t{value}")?;
         }
         Ok(())
     }
+}
 
-    pub fn put(&mut self, record: &Record) -> Result<()> {
-        let Record { cell, peer, round, figure, value } = record;
-        writeln!(self.file, "{cell}\t{peer}\t{round}\t{figure}\t{value}")?;
-        Ok(())
+/// Reads the line that a driver printed, in which names and values alternate. Adds the calls per
+/// second, and the CPU time and context switches per call.
+pub fn parse_figures(line: &str) -> Result<Vec<(String, f64)>> {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    let mut figures: Vec<(String, f64)> = vec![];
+    for pair in words.chunks(2) {
+        let [figure, value] = pair else { return Err(format!("no figures: {line}").into()) };
+        figures.push(((*figure).to_owned(), value.parse()?));
     }
-
-    /// Adds the line that a driver printed: names and values alternate.
-    pub fn line(&mut self, cell: &Cell, peer: &Peer, round: usize, line: &str) -> Result<()> {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        for pair in words.chunks(2) {
-            let [figure, value] = pair else { return Err(format!("no figures: {line}").into()) };
-            self.put(&Record::new(cell, peer, round, figure, value.parse()?))?;
+    for (quotient, dividend, divisor) in [
+        ("rate", "calls", "seconds"),
+        ("cpu_us_per_call", "cpu_us", "calls"),
+        ("switches_per_call", "switches", "calls"),
+    ] {
+        let value = |name| figures.iter().find(|(figure, _)| figure == name).map(|found| found.1);
+        if let Some((dividend, divisor)) = value(dividend).zip(value(divisor).filter(|v| *v > 0.0))
+        {
+            figures.push((quotient.to_owned(), dividend / divisor));
         }
-        Ok(())
     }
+    Ok(figures)
 }
 
 /// A whole file.
 pub struct Run {
     pub facts: Vec<(String, String)>,
-    records: Vec<Record>,
+    pub records: Vec<Record>,
 }
 
-/// The median, minimum and maximum of the rounds.
+/// One figure of one round.
+pub struct Record {
+    /// The cell, as text.
+    pub cell: String,
+    pub peer: String,
+    pub figure: String,
+    pub value: f64,
+}
+
+impl Run {
+    pub fn parse(text: &str) -> Self {
+        let fact = |line: &str| {
+            let (name, value) = line.strip_prefix("# ")?.split_once(": ")?;
+            Some((name.to_owned(), value.to_owned()))
+        };
+        let record = |line: &str| {
+            let fields: Vec<&str> = line.split('\t').collect();
+            let [cell, peer, _round, figure, value] = fields[..] else { return None };
+            let value = value.parse().ok()?;
+            Some(Record { cell: cell.into(), peer: peer.into(), figure: figure.into(), value })
+        };
+        Self {
+            facts: text.lines().filter_map(fact).collect(),
+            records: text.lines().filter_map(record).collect(),
+        }
+    }
+
+    pub fn fact(&self, name: &str) -> Option<&str> {
+        self.facts.iter().find(|(fact, _)| fact == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Returns the spread of a figure over the rounds that have it.
+    pub fn spread(&self, cell: &Cell, peer: &str, figure: &str) -> Option<Spread> {
+        let cell = cell.to_string();
+        let is_wanted = |r: &&Record| r.cell == cell && r.peer == peer && r.figure == figure;
+        Spread::of(self.records.iter().filter(is_wanted).map(|record| record.value).collect())
+    }
+
+    /// Returns the spread of a figure only if every round has it.
+    pub fn complete(&self, cell: &Cell, peer: &str, figure: &str) -> Option<Spread> {
+        let rounds: usize = self.fact(ROUNDS)?.parse().ok()?;
+        self.spread(cell, peer, figure).filter(|spread| spread.count >= rounds)
+    }
+}
+
+/// The median, minimum and maximum of several values.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Spread {
     pub median: f64,
-    pub least: f64,
-    pub most: f64,
+    pub min: f64,
+    pub max: f64,
+    pub count: usize,
 }
 
 impl Spread {
     pub fn of(mut values: Vec<f64>) -> Option<Self> {
         values.sort_by(f64::total_cmp);
-        let (&least, &most) = (values.first()?, values.last()?);
-        Some(Self { median: values[values.len() / 2], least, most })
+        let min = *values.first()?;
+        let count = values.len();
+        let median = f64::midpoint(values[(count - 1) / 2], values[count / 2]);
+        Some(Self { median, min, max: values[count - 1], count })
     }
-}
-
-impl Run {
-    pub fn read(path: &Path) -> Result<Self> {
-        let text = std::fs::read_to_string(path)?;
-        let fact = |line: &str| {
-            let (name, value) = line.strip_prefix("# ")?.split_once(": ")?;
-            Some((name.to_owned(), value.to_owned()))
-        };
-        let facts = text.lines().filter_map(fact).collect();
-        let records = text.lines().filter_map(Record::parse).collect();
-        Ok(Self { facts, records })
-    }
-
-    /// Returns the run without the clients whose names begin with `name`.
-    pub fn without(&self, name: &str) -> Self {
-        let facts = self.facts.iter().filter(|(fact, _)| !fact.starts_with(name));
-        let records = self.records.iter().filter(|record| !record.peer.starts_with(name));
-        Self { facts: facts.cloned().collect(), records: records.cloned().collect() }
-    }
-
-    /// Whether a client other than this crate's has a figure for the cell.
-    pub fn has_others(&self, cell: &Cell) -> bool {
-        let key = cell.to_string();
-        self.records.iter().any(|record| record.cell == key && record.peer != "ours")
-    }
-
-    pub fn has(&self, cell: &Cell) -> bool {
-        let key = cell.to_string();
-        self.records.iter().any(|record| record.cell == key)
-    }
-
-    /// Returns a measured figure, or one derived from them: `rate` (calls per second), `cpu`
-    /// (microseconds per call), `per_call_switches`.
-    pub fn spread(&self, cell: &Cell, peer: &str, figure: &str) -> Option<Spread> {
-        let of = |figure| self.values(cell, peer, figure);
-        let values = match figure {
-            "rate" => self.rates(cell, peer),
-            "cpu" => quotients(&of("cpu_us"), &of("calls")),
-            "per_call_switches" => quotients(&of("switches"), &of("calls")),
-            _ => of(figure),
-        };
-        Spread::of(values.into_iter().map(|(_, value)| value).collect())
-    }
-
-    /// Divides two rates, each of a cell and a client, within each round. The speed of a shared
-    /// machine changes from one round to the next.
-    pub fn ratio(&self, over: (&Cell, &str), under: (&Cell, &str)) -> Option<Spread> {
-        let ratios = quotients(&self.rates(over.0, over.1), &self.rates(under.0, under.1));
-        Spread::of(ratios.into_iter().map(|(_, ratio)| ratio).collect())
-    }
-
-    fn rates(&self, cell: &Cell, peer: &str) -> Vec<(usize, f64)> {
-        quotients(&self.values(cell, peer, "calls"), &self.values(cell, peer, "seconds"))
-    }
-
-    /// The median, which the tables show.
-    pub fn median(&self, cell: &Cell, peer: &str, figure: &str) -> Option<f64> {
-        self.spread(cell, peer, figure).map(|spread| spread.median)
-    }
-
-    /// Returns a measured figure of each round.
-    pub fn values(&self, cell: &Cell, peer: &str, figure: &str) -> Vec<(usize, f64)> {
-        let key = cell.to_string();
-        let of =
-            |record: &&Record| record.cell == key && record.peer == peer && record.figure == figure;
-        self.records.iter().filter(of).map(|record| (record.round, record.value)).collect()
-    }
-}
-
-/// Divides the values of the same rounds.
-fn quotients(over: &[(usize, f64)], under: &[(usize, f64)]) -> Vec<(usize, f64)> {
-    let of = |&(round, over): &(usize, f64)| {
-        let &(_, under) = under.iter().find(|(other, _)| *other == round)?;
-        (under > 0.0).then_some((round, over / under))
-    };
-    over.iter().filter_map(of).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::compare::rows::CONNECT;
+
+    fn median(values: &[f64]) -> Option<f64> {
+        Spread::of(values.to_vec()).map(|spread| spread.median)
+    }
 
     #[test]
-    fn a_ratio_is_the_median_of_those_of_the_rounds() {
-        let cell = Cell { server: "real", work: "lock", n: 1, size: 0 };
-        let calls = [("a", [10, 40, 90]), ("b", [5, 40, 30])];
-        let rounds = calls.iter().flat_map(|(peer, all)| (1..).zip(all).map(move |it| (peer, it)));
-        let lines = rounds.flat_map(|(peer, (round, calls))| {
-            [("calls", *calls), ("seconds", 1)]
-                .map(|(figure, value)| format!("{cell}\t{peer}\t{round}\t{figure}\t{value}"))
-        });
-        let run =
-            Run { facts: vec![], records: lines.filter_map(|it| Record::parse(&it)).collect() };
-        let wanted = Spread { median: 2.0, least: 1.0, most: 3.0 };
-        assert_eq!(run.ratio((&cell, "a"), (&cell, "b")), Some(wanted));
+    fn the_median_of_an_odd_count_is_the_middle_value() {
+        assert_eq!(median(&[7.0]), Some(7.0));
+        assert_eq!(median(&[90.0, 1.0, 4.0, 2.0, 3.0]), Some(3.0));
+    }
+
+    #[test]
+    fn the_median_of_an_even_count_is_the_mean_of_the_middle_values() {
+        assert_eq!(median(&[]), None);
+        assert_eq!(median(&[4.0, 2.0]), Some(3.0));
+        assert_eq!(median(&[90.0, 1.0, 5.0, 2.0]), Some(3.5));
+    }
+
+    #[test]
+    fn a_figure_that_a_round_lacks_is_not_complete() {
+        let one = format!("# rounds: 2\n{CONNECT}\tours\t1\trate\t10\n");
+        assert_eq!(Run::parse(&one).complete(&CONNECT, "ours", "rate"), None);
+        let both = Run::parse(&format!("{one}{CONNECT}\tours\t2\trate\t20\n"));
+        let spread = Spread { median: 15.0, min: 10.0, max: 20.0, count: 2 };
+        assert_eq!(both.complete(&CONNECT, "ours", "rate"), Some(spread));
     }
 }

@@ -16,7 +16,6 @@ pub const CHECK: i32 = 13;
 pub const MULTI: i32 = 14;
 pub const CREATE2: i32 = 15;
 pub const REMOVE_WATCHES: i32 = 18;
-pub const MULTI_READ: i32 = 22;
 pub const AUTH: i32 = 100;
 pub const SET_WATCHES: i32 = 101;
 pub const SET_WATCHES2: i32 = 105;

@@ -23,8 +23,7 @@ static zhandle_t *zk;
 static const char *work;
 static int n, size;
 static int mix;              /* each so many requests, one is a set */
-static double seconds;       /* 0: limit counts */
-static long limit;
+static double seconds;
 static char path[64], list[64];
 static char *data;
 static atomic_int stage;
@@ -80,7 +79,7 @@ static void fail(const char *what, int rc) {
 struct reading { double at, cpu_us; long calls, switches; };
 
 /* One worker's calls, in a cache line of its own. */
-struct worker { _Alignas(128) atomic_long calls; long limit; pthread_t thread; };
+struct worker { _Alignas(128) atomic_long calls; pthread_t thread; };
 static struct worker *workers;
 static int worker_count;
 
@@ -120,7 +119,7 @@ static double percentile(int share) {
 static int did(struct worker *w) {
     long calls = atomic_load_explicit(&w->calls, memory_order_relaxed) + 1;
     atomic_store_explicit(&w->calls, calls, memory_order_relaxed);
-    return calls < w->limit && stage != OVER;
+    return stage != OVER;
 }
 
 /* ---- one call after the other ---- */
@@ -189,8 +188,8 @@ static void issue(void) {
 }
 
 static void *pipe_worker(void *arg) {
-    struct worker *w = arg;
-    while (w->calls < w->limit && stage != OVER) {
+    (void)arg;
+    while (stage != OVER) {
         sem_wait(&room);
         issue();
     }
@@ -334,8 +333,7 @@ int main(int argc, char **argv) {
     work = argv[3];
     n = atoi(argv[4]);
     size = atoi(argv[6]);
-    if (argv[5][strlen(argv[5]) - 1] == 's') seconds = atof(argv[5]);
-    else limit = atol(argv[5]);
+    seconds = atof(argv[5]);
     sscanf(work, "pipe-mix-%d", &mix);
     snprintf(path, sizeof path, "/zk-bench-%d", size);
     snprintf(list, sizeof list, "/zk-bench-list-%d", size);
@@ -359,26 +357,16 @@ int main(int argc, char **argv) {
     worker_count = blocking ? n : 1;
     workers = aligned_alloc(128, worker_count * sizeof *workers);
     memset(workers, 0, worker_count * sizeof *workers);
-    struct reading before, after;
-    if (!seconds) {
-        stage = MEASURING;
-        before = read_now();
-    }
-    for (int i = 0; i < worker_count; i++) {
-        workers[i].limit = seconds ? __LONG_MAX__ : limit / worker_count;
+    for (int i = 0; i < worker_count; i++)
         pthread_create(&workers[i].thread, NULL,
                        blocking ? sync_worker : many ? pipe_worker : watch_worker, &workers[i]);
-    }
-    if (seconds) {
-        usleep(200000);
-        stage = MEASURING;
-        before = read_now();
-        usleep(seconds * 1e6);
-        after = read_now();
-        stage = OVER;
-    }
+    usleep(200000);
+    stage = MEASURING;
+    struct reading before = read_now();
+    usleep(seconds * 1e6);
+    struct reading after = read_now();
+    stage = OVER;
     for (int i = 0; i < worker_count; i++) pthread_join(workers[i].thread, NULL);
-    if (!seconds) after = read_now();
 
     printf("calls %ld seconds %.6f cpu_us %.0f switches %ld", after.calls - before.calls,
            after.at - before.at, after.cpu_us - before.cpu_us, after.switches - before.switches);

@@ -2,6 +2,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -29,13 +30,14 @@ import org.apache.curator.x.discovery.ServiceInstance;
 import org.apache.zookeeper.CreateMode;
 
 /**
- * Curator's recipes, measured. Same command line and output as `zk-bench client`.
+ * Curator's recipes, measured. Same command line, input and output as Driver.
  *
  * <p>Curator curator HOST:PORT WORK N LENGTH SIZE
  */
 public class Curator {
     static final String TREE = "/zk-bench-tree", MANY = "/zk-bench-many";
-    static String address, length;
+    /** The clients of the current job. */
+    static final List<CuratorFramework> clients = new CopyOnWriteArrayList<>();
     /** The recipes that must outlive the measurement of the memory. */
     static final List<Object> kept = new ArrayList<>();
 
@@ -76,7 +78,8 @@ public class Curator {
 
     static CuratorFramework connect() throws Exception {
         CuratorFramework curator =
-                CuratorFrameworkFactory.newClient(address, 30000, 15000, new RetryOneTime(100));
+                CuratorFrameworkFactory.newClient(Driver.address, 30000, 15000, new RetryOneTime(100));
+        clients.add(curator);
         curator.start();
         curator.blockUntilConnected();
         return curator;
@@ -100,8 +103,7 @@ public class Curator {
                 lock.release();
             } while (worker.took(start));
         });
-        // Hundreds of contenders would need seconds for their last turns.
-        Driver.say(Driver.figures(workers, threads, length, Driver.n < 64));
+        Driver.say(Driver.figures(workers, threads));
     }
 
     static void add(CuratorFramework curator) throws Exception {
@@ -115,7 +117,7 @@ public class Curator {
                     Driver.fail("an addition went wrong");
                 worker.got.add(change.preValue());
             } while (worker.did());
-        }), length, true));
+        })));
         sayGot(workers);
     }
 
@@ -136,7 +138,7 @@ public class Curator {
         first.await();
         String firstMs = String.format(" first_ms %.2f", (System.nanoTime() - start) / 1e6);
         Thread[] waiting = Driver.threads(workers, worker -> stopped::await);
-        Driver.say(Driver.figures(workers, waiting, length, true) + firstMs);
+        Driver.say(Driver.figures(workers, waiting) + firstMs);
         sayGot(workers);
     }
 
@@ -216,27 +218,28 @@ public class Curator {
             }
         }
         Driver.say("full");
+        Driver.waitEnd();
     }
 
     public static void main(String[] args) throws Exception {
-        Driver.parse(args);
-        address = args[1];
-        length = args[4];
         // The list of a long queue has more than the default of 1 MB.
         System.setProperty("jute.maxbuffer", Integer.toString(64 << 20));
+        Driver.serve(args, Curator::job);
+    }
+
+    static void job() throws Exception {
         switch (Driver.work) {
             case "cache" -> cache(connect());
-            case "lock", "lock-sessions" -> {
-                CuratorFramework curator = connect();
-                lock(curator);
-                while (Driver.go()) {}
-                curator.close();
-            }
+            case "lock", "lock-sessions" -> lock(connect());
             case "add" -> add(connect());
             case "take", "hold" -> take(Driver.work.equals("hold"));
             case "members", "registrations", "caches" -> keep(connect());
             default -> Runtime.getRuntime().halt(Driver.NO_SUCH_CALL);
         }
-        Driver.waitEnd();
+        // Each client needs 100 ms to close.
+        Thread[] closing = clients.stream().map(it -> new Thread(it::close)).toArray(Thread[]::new);
+        for (Thread thread : closing) thread.start();
+        for (Thread thread : closing) thread.join();
+        clients.clear();
     }
 }

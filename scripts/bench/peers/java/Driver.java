@@ -29,22 +29,23 @@ import org.apache.zookeeper.ZooKeeper;
  * The Java client of ZooKeeper, measured. Same command line and output as `zk-bench client`.
  *
  * <p>Driver java HOST:PORT WORK N LENGTH SIZE
+ *
+ * <p>After the figures of a rate it closes its session, prints "idle", and reads the last five
+ * arguments of its next job from a line of input. So later jobs run compiled code.
  */
 public class Driver {
     static final int NO_SUCH_CALL = 64;
     static final int WARMING_UP = 0, MEASURING = 1, OVER = 2;
     static final String NODE = "/zk-bench-100";
-    /** The just-in-time compiler takes its time. */
-    static final long WARM_UP_MS = 1500;
+    static final long WARM_UP_MS = 400;
 
     static ZooKeeper zk;
-    static String work, path;
+    static String address, work, length, path;
     static int n, size;
     static byte[] data;
     static String[] nodes;
     static volatile int stage = WARMING_UP;
     static volatile boolean rearming;
-    static long limit = Long.MAX_VALUE;
     static final BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
     /** 32 buckets for each doubling of a time in nanoseconds. */
     static final AtomicLongArray times = new AtomicLongArray(40 * 32);
@@ -61,9 +62,8 @@ public class Driver {
 
         /** Counts a call; false when the measurement is over. */
         boolean did() {
-            long now = calls.get() + 1;
-            calls.lazySet(now);
-            return now < limit && stage != OVER;
+            calls.lazySet(calls.get() + 1);
+            return stage != OVER;
         }
 
         boolean took(long start) {
@@ -163,7 +163,7 @@ public class Driver {
             room.release();
         };
         int mix = work.startsWith("pipe-mix-") ? Integer.parseInt(work.substring(9)) : 0;
-        for (long i = 1; stage != OVER && worker.calls.get() < limit; i++) {
+        for (long i = 1; stage != OVER; i++) {
             room.acquire();
             switch (mix == 0 ? work : i % mix == 0 ? "pipe-set" : "pipe-get") {
                 case "pipe-get":
@@ -338,34 +338,17 @@ public class Driver {
         return new long[] {System.nanoTime(), calls, os.getProcessCpuTime(), switches};
     }
 
-    /** Measures what the workers do, prints the figures, waits for the end. */
-    static void measure(Worker[] workers, Thread[] threads, String length) throws Exception {
-        say(figures(workers, threads, length, true));
-        while (go()) {}
-    }
-
-    /** Measures what the workers do. With `join`, or a number of calls, waits until they have ended. */
-    static String figures(Worker[] workers, Thread[] threads, String length, boolean join)
-            throws Exception {
-        long[] before = null, after = null;
-        boolean timed = length.endsWith("s");
-        if (!timed) {
-            limit = Long.parseLong(length) / workers.length;
-            stage = MEASURING;
-            before = reading(workers);
-        }
+    /** Measures what the workers do, and waits until they have ended. */
+    static String figures(Worker[] workers, Thread[] threads) throws Exception {
         for (Thread thread : threads) thread.start();
-        if (timed) {
-            Thread.sleep(WARM_UP_MS);
-            before = reading(workers);
-            stage = MEASURING;
-            double seconds = Double.parseDouble(length.substring(0, length.length() - 1));
-            Thread.sleep((long) (seconds * 1000));
-            after = reading(workers);
-            stage = OVER;
-        }
-        if (join || !timed) for (Thread thread : threads) thread.join();
-        if (!timed) after = reading(workers);
+        Thread.sleep(WARM_UP_MS + workers.length);
+        long[] before = reading(workers);
+        stage = MEASURING;
+        double seconds = Double.parseDouble(length.substring(0, length.length() - 1));
+        Thread.sleep((long) (seconds * 1000));
+        long[] after = reading(workers);
+        stage = OVER;
+        for (Thread thread : threads) thread.join();
         String line = String.format("calls %d seconds %.6f cpu_us %d switches %d",
                 after[1] - before[1], (after[0] - before[0]) / 1e9, (after[2] - before[2]) / 1000,
                 after[3] - before[3]);
@@ -389,17 +372,31 @@ public class Driver {
         return Stream.generate(Worker::new).limit(count).toArray(Worker[]::new);
     }
 
-    static void parse(String[] args) {
-        work = args[2];
-        n = Integer.parseInt(args[3]);
-        size = Integer.parseInt(args[5]);
+    /** Runs the job of the command line, and then that of each line of input. */
+    static void serve(String[] args, Call job) throws Exception {
+        String line = String.join(" ", Arrays.copyOfRange(args, 1, args.length));
+        for (; line != null; line = in.readLine()) {
+            parse(line.split(" "));
+            for (int i = 0; i < times.length(); i++) times.set(i, 0);
+            stage = WARMING_UP;
+            job.run();
+            say("idle");
+        }
+        Runtime.getRuntime().halt(0);
+    }
+
+    static void parse(String[] job) {
+        address = job[0];
+        work = job[1];
+        n = Integer.parseInt(job[2]);
+        length = job[3];
+        size = Integer.parseInt(job[4]);
         path = "/zk-bench-" + size;
         data = new byte[size];
         Arrays.fill(data, (byte) 'x');
     }
 
     public static void main(String[] args) throws Exception {
-        parse(args);
         String certificates = System.getenv("ZK_BENCH_TLS");
         if (certificates != null) {
             System.setProperty("zookeeper.client.secure", "true");
@@ -409,8 +406,12 @@ public class Driver {
             System.setProperty("zookeeper.ssl.trustStore.location", certificates + "/ca.crt");
             System.setProperty("zookeeper.ssl.trustStore.type", "PEM");
         }
+        serve(args, Driver::job);
+    }
+
+    static void job() throws Exception {
         CountDownLatch connected = new CountDownLatch(1);
-        zk = new ZooKeeper(args[1], 30000, event -> {
+        zk = new ZooKeeper(address, 30000, event -> {
             if (event.getState() != KeeperState.SyncConnected) return;
             if (event.getType() != EventType.None) return;
             connected.countDown();
@@ -424,24 +425,23 @@ public class Driver {
         Call call = blocking();
         if (call != null) {
             Worker[] workers = workers(n);
-            measure(workers, threads(workers, worker -> () -> {
+            say(figures(workers, threads(workers, worker -> () -> {
                 long start;
                 do {
                     start = System.nanoTime();
                     call.run();
                 } while (worker.took(start));
-            }), args[4]);
+            })));
         } else if (work.startsWith("pipe-") || work.equals("watch")) {
             Worker[] workers = workers(1);
             boolean watching = work.equals("watch");
-            measure(workers, threads(workers, worker -> () -> {
+            say(figures(workers, threads(workers, worker -> () -> {
                 if (watching) watch(worker);
                 else pipe(worker);
-            }), args[4]);
+            })));
         } else {
             once();
         }
-        zk.close();
-        Runtime.getRuntime().halt(0);
+        zk.close(5000);
     }
 }

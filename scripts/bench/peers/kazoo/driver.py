@@ -31,8 +31,7 @@ _, _, address, work, n, length, size = sys.argv
 n, size = int(n), int(size)
 path = f"/zk-bench-{size}"
 data = b"x" * size
-stage = WARMING_UP if length.endswith("s") else MEASURING
-limit = None
+stage = WARMING_UP
 times = []
 first_takes: list[float] = []
 holder = threading.Lock()
@@ -70,7 +69,7 @@ class Worker:
         if start is not None and stage == MEASURING:
             times.append(time.perf_counter() - start)
         self.calls += 1
-        return stage != OVER and (limit is None or self.calls < limit)
+        return stage != OVER
 
 
 def sync(worker):
@@ -358,27 +357,21 @@ def guarded(worker):
 
 
 threads = [threading.Thread(target=guarded, args=(worker,)) for worker in workers]
-if stage == MEASURING:
-    limit = int(length) // len(workers)
-    before = reading()
 for thread in threads:
     thread.start()
-if limit is None:
-    while run is take and not first_takes:
-        time.sleep(0.01)
-    # Each contender lists all others before the lock begins to move steadily.
-    time.sleep(WARM_UP + (0.004 * n if run is lock else 0))
-    stage = MEASURING
-    before = reading()
-    time.sleep(float(length[:-1]))
-    after = reading()
-    stage = OVER
+while run is take and not first_takes:
+    time.sleep(0.01)
+# Each contender lists all others before the lock begins to move steadily.
+time.sleep(WARM_UP + (0.004 * n if run is lock else 0))
+stage = MEASURING
+before = reading()
+time.sleep(float(length[:-1]))
+after = reading()
+stage = OVER
 # Hundreds of contenders would need seconds for their last turns.
-if run is not lock or n < 64 or limit is not None:
+if run is not lock or n < 64:
     for thread in threads:
         thread.join()
-if limit is not None:
-    after = reading()
 seconds, calls, cpu, switches = (b - a for a, b in zip(before, after))
 line = f"calls {calls} seconds {seconds:.6f} cpu_us {cpu:.0f} switches {switches}"
 if times:

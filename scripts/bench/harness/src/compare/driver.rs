@@ -45,7 +45,6 @@ impl std::error::Error for Ended {}
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Memory {
     pub(super) rss_kib: u64,
-    pub(super) peak_kib: u64,
     /// The address space.
     pub(super) size_kib: u64,
     pub(super) threads: u64,
@@ -133,8 +132,11 @@ impl Driver {
             let line = status.lines().find_map(|line: &str| line.strip_prefix(name));
             line.and_then(|rest| rest.split_whitespace().next()?.parse().ok()).unwrap_or(0)
         };
-        let (rss_kib, peak_kib) = (field("VmRSS:"), field("VmHWM:"));
-        Ok(Memory { rss_kib, peak_kib, size_kib: field("VmSize:"), threads: field("Threads:") })
+        Ok(Memory {
+            rss_kib: field("VmRSS:"),
+            size_kib: field("VmSize:"),
+            threads: field("Threads:"),
+        })
     }
 
     /// Returns the CPU time used so far, in seconds.
@@ -156,7 +158,7 @@ impl Driver {
 }
 
 /// Returns the CPU time that a process used so far, in seconds, with a resolution of 10 ms.
-pub(super) fn cpu(pid: u32) -> Result<f64> {
+fn cpu(pid: u32) -> Result<f64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
     let fields: Vec<&str> =
         stat.rsplit_once(')').map_or("", |(_, rest)| rest).split_whitespace().collect();

@@ -4,99 +4,41 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use zk_bench::wire::{MANY, SERVICE};
 use zk_bench::{Result, ours};
+use zookeeper_blocking::op;
 
 use super::Bench;
-use super::driver::{Driver, Ended};
+use super::driver::{Driver, Ended, Memory};
 use super::peers::Peer;
-use super::rows::Cell;
-use crate::record::Record;
+use super::rows::{Cell, GROWTH, KEPT, REAL};
 
-/// The output of one process: names and figures.
-type Told = Vec<(&'static str, f64)>;
-
-/// Why a measurement, or the whole run, ended without figures.
-enum Stop {
-    Peer(Ended),
-    Run(Box<dyn std::error::Error + Send + Sync>),
-}
-
-impl<E: Into<Box<dyn std::error::Error + Send + Sync>>> From<E> for Stop {
-    fn from(error: E) -> Self {
-        error.into().downcast().map_or_else(Self::Run, |ended| Self::Peer(*ended))
-    }
-}
+/// The output of one process: names and values.
+type Figures = Vec<(&'static str, f64)>;
 
 const SHORT: Duration = Duration::from_secs(10);
 /// The time limit for filling memory, setting watches and deleting a tree.
 const LONG: Duration = Duration::from_secs(180);
 const CUTS: usize = 5;
-/// Work on a tree that takes a client longer is not repeated.
-pub(super) const SLOW: Duration = Duration::from_secs(20);
 
 impl Bench {
-    pub(super) fn once(&mut self, cell: &Cell) -> Result<()> {
-        let repeats = match cell.work {
-            "connect" => 20,
-            "inflight" | "watched" => 3,
-            "make" | "get-many" | "walk" | "delete" | "cache" => self.options.rounds,
-            work if work.starts_with("served-") => self.options.rounds,
-            _ => 1,
+    /// Measures one client in one cell, and returns the line of its figures.
+    pub(super) fn once(&self, cell: &Cell, peer: &Peer) -> Result<String> {
+        let spawn = || self.spawn(cell, peer, 1.0);
+        let figures = match cell.work {
+            _ if cell.server == GROWTH => return Ok(spawn()?.line(LONG)?),
+            "connect" => self.connect(&mut spawn()?)?,
+            "inflight" => self.inflight(&mut spawn()?, cell)?,
+            "watched" => watched(&mut spawn()?, cell)?,
+            "rearm" => self.rearm(peer, cell)?,
+            "cache" => self.cache(peer, cell)?,
+            work if KEPT.contains(&work) => self.kept(peer, cell)?,
+            _ => self.tree(&mut spawn()?, cell)?,
         };
-        for round in 1..=repeats {
-            for peer in self.peers.clone() {
-                let long = peer.slow && matches!(cell.work, "inflight" | "watched");
-                if !self.options.measures(cell, &peer) || (round > 1 && long) {
-                    continue;
-                }
-                if let Some(window) = cell.window(&peer) {
-                    self.rate(cell, &window, &peer, round)?;
-                    continue;
-                }
-                if cell.work.starts_with("served-") {
-                    self.served(cell, &peer, round)?;
-                    continue;
-                }
-                if cell.work.starts_with("count-") {
-                    self.count(cell, &peer)?;
-                    continue;
-                }
-                let Some(mut driver) = self.start(&peer, cell, 1.0)? else { continue };
-                let told = match cell.work {
-                    "connect" => self.connect(&mut driver).map(|told| vec![told]),
-                    "inflight" => self.inflight(&mut driver, cell).map(|told| vec![told]),
-                    "watched" => watched(&mut driver, cell).map(|told| vec![told]),
-                    "rearm" => {
-                        drop(driver);
-                        self.rearm(&peer, cell)
-                    }
-                    "cache" => {
-                        drop(driver);
-                        self.cache(&peer, cell).map(|told| vec![told])
-                    }
-                    _ => self.tree(&mut driver, cell).map(|told| vec![told]),
-                };
-                match told {
-                    Ok(rounds) => {
-                        for (i, told) in rounds.iter().enumerate() {
-                            for &(figure, value) in told {
-                                if figure == "seconds" && value > SLOW.as_secs_f64() {
-                                    self.cannot.insert((peer.name.clone(), cell.work.to_owned()));
-                                }
-                                let record = Record::new(cell, &peer, round + i, figure, value);
-                                self.sink.put(&record)?;
-                            }
-                        }
-                    }
-                    Err(Stop::Peer(ended)) => self.failed(cell, &peer, round, ended)?,
-                    Err(Stop::Run(error)) => return Err(error),
-                }
-            }
-        }
-        Ok(())
+        Ok(figures.iter().map(|(name, value)| format!("{name} {value} ")).collect())
     }
 
-    fn connect(&self, driver: &mut Driver) -> Result<Told, Stop> {
+    fn connect(&self, driver: &mut Driver) -> Result<Figures> {
         let answered = driver.stamp("answered", SHORT)?;
         let memory = driver.memory()?;
         Ok(vec![
@@ -107,14 +49,15 @@ impl Bench {
     }
 
     /// Calls while the server is paused, and then the replies to all of them.
-    fn inflight(&self, driver: &mut Driver, cell: &Cell) -> Result<Told, Stop> {
+    fn inflight(&self, driver: &mut Driver, cell: &Cell) -> Result<Figures> {
         driver.cue("ready", SHORT)?;
         let before = driver.memory()?.rss_kib;
         let server = Pid::from_raw(i32::try_from(self.servers.null.pid())?);
         kill(server, Signal::SIGSTOP)?;
         let start = Instant::now();
-        let asked = driver.go("go").map_err(Stop::Run).and_then(|()| Ok(driver.cue("full", LONG)?));
-        let (issued, full) = (start.elapsed(), driver.memory());
+        let asked = driver.go("go").and_then(|()| Ok(driver.cue("full", LONG)?));
+        let issued = start.elapsed();
+        let full = driver.memory();
         kill(server, Signal::SIGCONT)?;
         asked?;
         let start = Instant::now();
@@ -127,11 +70,11 @@ impl Bench {
     }
 
     /// Cuts the connection repeatedly, and measures the time until the session is connected again.
-    fn rearm(&self, peer: &Peer, cell: &Cell) -> Result<Vec<Told>, Stop> {
-        let real = self.servers.real.as_ref().ok_or("no real server")?;
+    fn rearm(&self, peer: &Peer, cell: &Cell) -> Result<Figures> {
+        let real = self.servers.real.get(REAL).ok_or("no real server")?;
         let (mut proxy, mut driver) = self.behind_proxy(peer, cell)?;
         driver.cue("ready", LONG)?;
-        let mut told = vec![];
+        let mut figures = vec![];
         // Few clients handle the second cut like the first.
         for _ in 0..CUTS {
             std::thread::sleep(Duration::from_millis(300));
@@ -146,14 +89,14 @@ impl Bench {
                 Ok(back) => back,
                 Err(Ended::Failed(why) | Ended::Late(why)) => {
                     eprintln!("{}, {cell}: {why}", peer.name);
-                    told.push(vec![("never", 1.0)]);
+                    figures.extend([("never", 1.0)]);
                     break;
                 }
                 Err(ended) => return Err(ended.into()),
             };
             // The server sets the last watches after it has replied to the read.
             std::thread::sleep(Duration::from_millis(500));
-            told.push(vec![
+            figures.extend([
                 ("resumed_ms", since(resumed)),
                 ("answered_ms", since(answered)),
                 ("cpu_ms", (driver.cpu()? - cpu) * 1e3),
@@ -161,26 +104,27 @@ impl Bench {
             ]);
         }
         driver.end(Duration::from_secs(1));
-        Ok(told)
+        Ok(figures)
     }
 
     /// Starts a proxy of the real server, and a client that connects to it.
-    fn behind_proxy(&self, peer: &Peer, cell: &Cell) -> Result<(Driver, Driver), Stop> {
+    fn behind_proxy(&self, peer: &Peer, cell: &Cell) -> Result<(Driver, Driver)> {
         let place = &self.options.place;
         let exe = std::env::current_exe()?.to_string_lossy().into_owned();
         let target = self.servers.address(cell.server)?.to_owned();
         let mut proxy = Driver::spawn(place.command(&[exe, "proxy".to_owned(), target]))?;
         let address = proxy.line(SHORT)?;
-        let driver = Driver::start(peer, place, &cell.job(&address, "1s"), None)?;
+        let driver = Driver::start(peer, place, &cell.job(&address, 1.0), None)?;
         Ok((proxy, driver))
     }
 
     /// Work on a tree, which is there before, unless it is to be made.
-    fn tree(&self, driver: &mut Driver, cell: &Cell) -> Result<Told, Stop> {
+    fn tree(&self, driver: &mut Driver, cell: &Cell) -> Result<Figures> {
         driver.cue("ready", SHORT)?;
         let n = if cell.work == "make" { 0 } else { cell.n };
         ours::grow(self.servers.address(cell.server)?, n)?;
-        let (start, cpu) = (Instant::now(), driver.cpu()?);
+        let cpu = driver.cpu()?;
+        let start = Instant::now();
         driver.go("go")?;
         driver.cue("done", LONG + LONG)?;
         let seconds = start.elapsed().as_secs_f64();
@@ -190,25 +134,56 @@ impl Bench {
 
     /// Fills a cache with the tree. Then cuts the connection, changes nodes, and waits until the cache
     /// has the new data.
-    fn cache(&self, peer: &Peer, cell: &Cell) -> Result<Told, Stop> {
+    fn cache(&self, peer: &Peer, cell: &Cell) -> Result<Figures> {
         let (mut proxy, mut driver) = self.behind_proxy(peer, cell)?;
-        let mut told = self.tree(&mut driver, cell)?;
+        let mut figures = self.tree(&mut driver, cell)?;
         let heap: f64 = driver.cue("heap", SHORT)?.parse()?;
-        told.push(("bytes_each", heap / cell.n as f64 - cell.size as f64));
+        figures.push(("bytes_each", heap / cell.n as f64 - cell.size as f64));
         proxy.go("cut")?;
         let cut = proxy.stamp("cut", SHORT)?;
         let data = cut.to_string();
         ours::change(self.servers.address(cell.server)?, &data)?;
         driver.go(&data)?;
-        told.push(match driver.stamp("right", LONG) {
+        figures.push(match driver.stamp("right", LONG) {
             Ok(right) => ("right_ms", right.saturating_sub(cut) as f64 / 1e6),
             Err(_) => ("never", 1.0),
         });
-        Ok(told)
+        Ok(figures)
+    }
+
+    /// Measures what many recipes add to a process.
+    fn kept(&self, peer: &Peer, cell: &Cell) -> Result<Figures> {
+        let zk = self.client(cell)?;
+        zk.delete_recursive(MANY)?;
+        zk.ensure_path(MANY)?;
+        if cell.work == "caches" {
+            let made = zk.write_many((0..cell.n).map(|i| op::Create::new(format!("{MANY}/{i}"))));
+            made.into_iter().try_for_each(|made| made.map(drop))?;
+        }
+        let mut driver = self.spawn(cell, peer, 1.0)?;
+        driver.cue("ready", SHORT)?;
+        let before = driver.memory()?;
+        driver.go("go")?;
+        driver.cue("full", LONG)?;
+        let after = driver.memory()?;
+        let parent = match cell.work {
+            "registrations" => format!("{MANY}/{SERVICE}"),
+            _ => MANY.to_owned(),
+        };
+        let nodes = zk.get_children(&parent)?.len();
+        if nodes != cell.n {
+            return Err(format!("{nodes} nodes instead of {}", cell.n).into());
+        }
+        let more = |of: fn(&Memory) -> u64| of(&after).saturating_sub(of(&before)) as f64;
+        Ok(vec![
+            ("more_threads", more(|memory| memory.threads)),
+            ("more_size_kib", more(|memory| memory.size_kib)),
+            ("more_rss_kib", more(|memory| memory.rss_kib)),
+        ])
     }
 }
 
-fn watched(driver: &mut Driver, cell: &Cell) -> Result<Told, Stop> {
+fn watched(driver: &mut Driver, cell: &Cell) -> Result<Figures> {
     driver.cue("ready", SHORT)?;
     let before = driver.memory()?.rss_kib;
     driver.go("go")?;

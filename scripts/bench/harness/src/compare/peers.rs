@@ -6,86 +6,72 @@ use zk_bench::Result;
 
 use super::HOME;
 use super::place::say;
+use crate::record;
 
 #[derive(Clone, Debug)]
 pub struct Peer {
-    pub name: String,
-    /// Needs a longer warm-up, because of a just-in-time compiler or an interpreter.
-    pub slow: bool,
+    pub name: &'static str,
     pub program: Vec<String>,
 }
 
 impl Peer {
-    /// Returns the argument LENGTH of its driver.
-    pub(super) fn length(&self, seconds: f64) -> String {
-        format!("{:.2}s", seconds * if self.slow { 2.0 } else { 1.0 })
+    pub(super) fn is_jvm(&self) -> bool {
+        matches!(self.name, "java" | "curator")
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// A bare socket.
-    Floor,
-    Ours,
-    /// Has calls that block an OS thread.
-    Threads,
-    /// Has async calls.
-    Tasks,
-}
-
-impl Kind {
-    pub fn of(name: &str) -> Self {
-        match name {
-            "empty" | "cipher" | "raw" => Self::Floor,
-            "ours" | "ours-batch" | "ours-c" | "before" | "before-batch" => Self::Ours,
-            "kezhuw-mt" | "kezhuw-ct" | "tokiozk-mt" | "tokiozk-ct" => Self::Tasks,
-            _ => Self::Threads,
-        }
-    }
-}
-
-/// All of them, in the order of the tables.
-pub const NAMES: [&str; 19] = [
-    "empty",
-    "cipher",
+/// All clients, in the order of the tables.
+pub const NAMES: [&str; 13] = [
     "raw",
     "ours",
     "ours-batch",
     "ours-c",
-    "before",
-    "before-batch",
+    "kezhuw-mt",
+    "kezhuw-ct",
+    "kezhuw-bo",
+    "zk08",
     "c-nodns",
     "c",
     "java",
     "curator",
     "kazoo",
-    "zk08",
-    "kezhuw-bo",
-    "kezhuw-mt",
-    "kezhuw-ct",
-    "tokiozk-mt",
-    "tokiozk-ct",
 ];
 
-/// Returns the name of a client, with "ours" for "before": both do the same work.
-pub fn today(name: &str) -> String {
-    name.replace("before", "ours")
+/// A column of the published tables.
+#[derive(Clone, Copy, Debug)]
+pub struct Library {
+    pub name: &'static str,
+    /// The ways in which a full run measures it. The fastest counts.
+    pub peers: &'static [&'static str],
+}
+
+pub const LIBRARIES: [Library; 6] = [
+    Library { name: "this crate", peers: &["ours"] },
+    Library { name: "zookeeper-client", peers: &["kezhuw-mt", "kezhuw-ct"] },
+    Library { name: "zookeeper (crate)", peers: &["zk08"] },
+    Library { name: "Apache C", peers: &["c-nodns"] },
+    Library { name: "Java, Curator", peers: &["java", "curator"] },
+    Library { name: "Kazoo", peers: &["kazoo"] },
+];
+pub const OURS: Library = LIBRARIES[0];
+pub const OTHER_RUST: &[Library] = &[LIBRARIES[1], LIBRARIES[2]];
+pub const OTHER_LANGUAGES: &[Library] = &[LIBRARIES[3], LIBRARIES[4], LIBRARIES[5]];
+
+/// Returns the clients of a full run.
+pub(super) fn published() -> Vec<&'static str> {
+    LIBRARIES.iter().flat_map(|library| library.peers).copied().collect()
 }
 
 /// Returns those of these clients that are built, and prints the missing ones.
-pub(super) fn found(programs: &Path, names: &[&str]) -> Result<Vec<Peer>> {
+pub(super) fn found(programs: &Path, names: &[&'static str]) -> Result<Vec<Peer>> {
     let mut found = vec![];
     for &name in names {
         let (needs, program) = program(name, programs)?;
         if needs.as_ref().is_some_and(|path| !path.exists()) {
-            if name.starts_with("before") {
-                continue;
-            }
             eprintln!("left out: {name} (scripts/bench/peers/build tells why)");
             continue;
         }
-        let slow = matches!(name, "java" | "curator" | "kazoo");
-        found.push(Peer { name: name.to_owned(), slow, program });
+        found.push(Peer { name, program });
     }
     Ok(found)
 }
@@ -101,13 +87,9 @@ fn program(name: &str, programs: &Path) -> Result<(Option<std::path::PathBuf>, V
         Ok((Some(classes.join(format!("{class}.class"))), command.to_vec()))
     };
     Ok(match name {
-        "empty" | "cipher" | "raw" | "ours" | "ours-batch" => {
+        "raw" | "ours" | "ours-batch" => {
             let exe = own(&std::env::current_exe()?);
             (None, vec![exe, "client".to_owned(), name.to_owned()])
-        }
-        "before" | "before-batch" => {
-            let file = programs.join("before");
-            (Some(file.clone()), vec![own(&file), "client".to_owned(), today(name)])
         }
         "c" | "c-nodns" => {
             let file = programs.join("c-driver");
@@ -135,9 +117,10 @@ fn program(name: &str, programs: &Path) -> Result<(Option<std::path::PathBuf>, V
     })
 }
 
-/// Whether the tree is that of its commit, except for the results of an earlier run.
+/// Whether the tree is that of its commit, except for the files that a run writes.
 pub(super) fn is_clean() -> Result<bool> {
-    let git = ["git", "-C", HOME, "status", "--porcelain", "--branch", "--", ":/", ":!RESULTS.*"];
+    let mut git = vec!["git", "-C", HOME, "status", "--porcelain", "--branch"];
+    git.extend(["--", ":/", ":!RESULTS.*", ":(top,exclude)README.md"]);
     // The first line names the branch. Without it, git has failed.
     Ok(say(&git)?.lines().count() == 1)
 }
@@ -147,7 +130,7 @@ pub(super) fn versions(programs: &Path, peers: &[Peer]) -> Result<Vec<(String, S
     let commit = say(&["git", "-C", HOME, "rev-parse", "--short=12", "HEAD"])?;
     let changed = if is_clean()? { "" } else { ", with changes" };
     let mut versions = vec![
-        ("ours".to_owned(), format!("zookeeper-blocking at {commit}{changed}")),
+        (record::COMMIT.to_owned(), format!("{commit}{changed}")),
         ("Rust".to_owned(), say(&["rustc", "--version"])?),
     ];
     let lines = std::fs::read_to_string(programs.join("versions")).unwrap_or_default();

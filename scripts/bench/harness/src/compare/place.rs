@@ -5,6 +5,8 @@ use std::process::{Command, Stdio};
 
 use zk_bench::Result;
 
+use crate::record;
+
 #[derive(Clone, Debug)]
 pub(super) enum Place {
     /// Client and server on one CPU: each hand-over is a context switch, and the rate is the
@@ -42,7 +44,7 @@ impl Place {
     }
 }
 
-/// The time, for the name of a file.
+/// The time, for the name of a directory.
 pub(super) fn time() -> Result<String> {
     say(&["date", "-u", "+%F-%H%M%S"])
 }
@@ -51,22 +53,19 @@ pub(super) fn facts(place: &Place) -> Result<Vec<(String, String)>> {
     let cpu = fs::read_to_string("/proc/cpuinfo")?;
     let model = cpu.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
     let cpus = cpu.lines().filter(|line| line.starts_with("processor")).count();
-    let memory = fs::read_to_string("/proc/meminfo")?;
-    let kib = memory.split_whitespace().nth(1).and_then(|kib| kib.parse().ok()).unwrap_or(0.0);
-    let load = fs::read_to_string("/proc/loadavg")?;
     let placement = match place {
         Place::Pinned(cpu) => format!("client and server on CPU {cpu}"),
         Place::Free => "client and server where the kernel puts them".to_owned(),
     };
-    let model = model.map_or("unknown", |(_, model)| model);
+    let model =
+        model.map_or("unknown", |(_, model)| model).replace("(R)", "").replace(" Processor", "");
     let fact = |name: &str, value: String| (name.to_owned(), value);
     Ok(vec![
         fact("date", say(&["date", "-u", "+%F %H:%M UTC"])?),
-        fact("machine", format!("{cpus} x {model}, {:.0} GiB", kib / 1024.0 / 1024.0)),
+        fact(record::MACHINE, format!("{cpus} CPUs ({model})")),
         fact("kernel", say(&["uname", "-sr"])?),
         fact("placement", placement),
         fact("scheduling", scheduling()?),
-        fact("load at the start", load.split_whitespace().next().unwrap_or("?").to_owned()),
     ])
 }
 

@@ -2,16 +2,16 @@
 
 use std::fmt;
 
-use super::peers::{Peer, today};
+use zk_bench::ours::families::{self, Family};
 
 /// One kind of work against one server.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Cell {
     pub server: &'static str,
     pub work: &'static str,
-    /// The number of threads, requests in flight, watches or nodes, depending on the work.
+    /// The number of threads, sessions, requests in flight, watches or nodes, depending on the work.
     pub n: usize,
-    /// Bytes of data, or number of children.
+    /// Bytes of data, number of children, or the backlog of a queue.
     pub size: usize,
 }
 
@@ -21,196 +21,221 @@ impl fmt::Display for Cell {
     }
 }
 
+/// Stores nothing, and replies at once.
+pub const NULL: &str = "null";
+/// Apache's server without fsync.
+pub const REAL: &str = "real";
+/// Syncs its log to the disk before each reply to a write.
+pub const FSYNC: &str = "fsync";
+/// [`REAL`] behind a proxy that delays the replies.
+pub const FAR: &str = "far";
+/// Plain connections and TLS connections to one server.
+pub const PLAIN: &str = "tls-off";
+pub const TLS: &str = "tls-on";
+/// [`REAL`], for the jobs of [`families`].
+pub const GROWTH: &str = "growth";
+
 pub const SIZES: [usize; 3] = [100, 4096, 512 * 1024];
 pub const CHILDREN: usize = 10_000;
 
-/// Work that is repeated.
-pub fn rates() -> Vec<Cell> {
+const READ: Cell = cell(REAL, "sync-get", 1, 100);
+const SHARED_READ: Cell = cell(REAL, "sync-get", 64, 100);
+const PIPELINED_READ: Cell = cell(REAL, "pipe-get", 1000, 100);
+const WRITE: Cell = cell(REAL, "sync-set", 1, 100);
+const SHARED_WRITE: Cell = cell(REAL, "sync-set", 64, 100);
+const LOCK: Cell = cell(REAL, "lock-sessions", 8, 0);
+const SHARED_LOCK: Cell = cell(REAL, "lock", 64, 0);
+const TAKE: Cell = cell(REAL, "take", 1, 20_000);
+
+/// The first table of RESULTS.md.
+pub const MAIN: [Cell; 11] = [
+    READ,
+    SHARED_READ,
+    PIPELINED_READ,
+    WRITE,
+    SHARED_WRITE,
+    LOCK,
+    SHARED_LOCK,
+    cell(REAL, "add", 1, 0),
+    cell(REAL, "add", 64, 0),
+    TAKE,
+    cell(REAL, "hold", 16, 2_000),
+];
+
+/// The table of the slower servers.
+pub const SLOWER: [Cell; 4] = [
+    Cell { server: FSYNC, ..SHARED_WRITE },
+    Cell { server: FSYNC, ..LOCK },
+    Cell { server: FAR, ..SHARED_READ },
+    Cell { server: FAR, ..LOCK },
+];
+
+pub const CONNECT: Cell = cell(REAL, "connect", 1, 100);
+
+/// The table of the project's README.
+pub const README: [Cell; 7] = [READ, SHARED_READ, WRITE, SHARED_WRITE, LOCK, SHARED_LOCK, TAKE];
+
+/// The panels of the plot, line by line.
+pub const PLOT: [Cell; 6] = [READ, WRITE, LOCK, SHARED_READ, SHARED_WRITE, SHARED_LOCK];
+
+/// Returns the rows of a full run.
+pub fn published() -> Vec<Cell> {
+    [&MAIN[..], &SLOWER, &[CONNECT]].concat()
+}
+
+/// Returns the rows from which `--only` selects.
+pub fn all() -> Vec<Cell> {
     let big = SIZES[2];
     let mut cells = vec![];
-    let mut add = |server, work, sizes: &[(usize, usize)]| {
-        cells.extend(sizes.iter().map(|&(n, size)| Cell { server, work, n, size }));
+    let mut add = |servers: &[&'static str], work, sizes: &[(usize, usize)]| {
+        for &(n, size) in sizes {
+            cells.extend(servers.iter().map(|server| cell(server, work, n, size)));
+        }
     };
-    add("null", "sync-get", &[(1, 100), (2, 100), (8, 100), (64, 100), (1, 4096), (1, big)]);
-    add("null", "sync-set", &[(1, 100), (2, 100), (8, 100), (64, 100), (1, 4096)]);
-    add("null", "sync-list", &[(1, CHILDREN)]);
-    add("null", "sync-names", &[(1, CHILDREN)]);
-    add("null", "pipe-get", &[(100, 100), (1000, 100), (100, 4096), (16, big)]);
-    add("null", "pipe-set", &[(100, 100), (1000, 100), (100, 4096)]);
-    add("null", "pipe-create", &[(100, 100), (1000, 100)]);
-    add("null", "watch", &[(1000, 100)]);
-    add("real", "sync-get", &[(1, 100), (8, 100), (64, 100), (500, 100), (1, 4096), (1, big)]);
-    add("real", "sync-set", &[(1, 100), (8, 100), (64, 100), (1, 4096)]);
-    add("real", "sync-list", &[(1, CHILDREN)]);
-    add("real", "sync-names", &[(1, CHILDREN)]);
-    add("real", "pipe-get", &[(100, 100), (1000, 100), (16, big)]);
-    add("real", "pipe-mix-100", &[(1000, 100)]);
-    add("real", "pipe-mix-10", &[(1000, 100)]);
-    add("real", "pipe-set", &[(100, 100), (1000, 100)]);
-    add("real", "pipe-create", &[(100, 100), (1000, 100)]);
-    add("real", "beside", &[(64, 100), (500, 100)]);
-    add("real", "lock", &[(1, 0), (8, 0)]);
+    let all = [NULL, REAL, FSYNC, FAR];
+    add(&all, "sync-get", &[(1, 100), (8, 100), (64, 100), (500, 100), (1, 4096), (1, big)]);
+    add(&all, "sync-set", &[(1, 100), (8, 100), (64, 100), (1, 4096)]);
+    add(&[NULL, REAL], "sync-list", &[(1, CHILDREN)]);
+    add(&[NULL, REAL], "sync-names", &[(1, CHILDREN)]);
+    add(&[NULL, REAL], "pipe-get", &[(100, 100), (1000, 100), (100, 4096), (16, big)]);
+    add(&[NULL, REAL], "pipe-set", &[(100, 100), (1000, 100)]);
+    add(&[NULL, REAL], "pipe-create", &[(100, 100), (1000, 100)]);
+    add(&[REAL], "pipe-mix-100", &[(1000, 100)]);
+    add(&[REAL], "pipe-mix-10", &[(1000, 100)]);
+    add(&[REAL], "beside", &[(64, 100), (500, 100)]);
+    add(&[NULL], "watch", &[(1000, 100)]);
+    add(&[PLAIN, TLS], "sync-get", &[(1, 100)]);
+    add(&[PLAIN, TLS], "pipe-get", &[(256, 100), (4, big)]);
+
+    let real = [REAL, FSYNC, FAR];
+    add(&real, "lock", &[(1, 0), (64, 0), (500, 0)]);
+    add(&real, "lock-sessions", &[(8, 0)]);
+    add(&real, "add", &[(1, 0), (64, 0)]);
+    add(&real, "take", &[(1, 2_000), (1, 20_000), (1, 200_000), (16, 2_000), (16, 20_000)]);
+    add(&real, "hold", &[(1, 2_000), (1, 20_000), (16, 2_000), (16, 20_000)]);
+
+    add(&[NULL, REAL], "connect", &[(1, 100)]);
+    add(&[NULL], "inflight", &[(100_000, 100)]);
+    add(&[NULL], "watched", &[(100_000, 100)]);
+    add(&[REAL], "rearm", &[(0, 100), (10_000, 100), (100_000, 100)]);
+    for work in TREES {
+        add(&[REAL], work, &[(200_000, 100)]);
+    }
+    for work in KEPT {
+        add(&[REAL], work, &[(1000, 0)]);
+    }
+    cells.extend(families::all().iter().flat_map(growth));
     cells
 }
 
-/// The work that warms up a real server.
-pub fn warm_up() -> Vec<Cell> {
-    let works = [
-        ("pipe-get", 100),
-        ("pipe-set", 100),
-        ("sync-get", 8),
-        ("sync-set", 8),
-        ("pipe-create", 100),
-    ];
-    works.map(|(work, n)| Cell { server: "real", work, n, size: 100 }).to_vec()
-}
-
-/// The same work over plain connections and over TLS, against one server.
-pub fn tls() -> Vec<Cell> {
-    let works = [("sync-get", 1, SIZES[0]), ("pipe-get", 256, SIZES[0]), ("pipe-get", 4, SIZES[2])];
-    let cell = |(work, n, size)| [PLAIN, TLS].map(|server| Cell { server, work, n, size });
-    works.into_iter().flat_map(cell).collect()
-}
-
-/// The servers of these rows. Both are the same one.
-pub const PLAIN: &str = "tls-off";
-pub const TLS: &str = "tls-on";
-
-/// Work that each process does once.
-pub fn once() -> Vec<Cell> {
-    let cell = |server, work, n| Cell { server, work, n, size: 100 };
-    vec![
-        cell("null", "connect", 1),
-        cell("real", "connect", 1),
-        cell("null", "inflight", 100_000),
-        cell("null", "watched", 100_000),
-        cell("real", "rearm", 0),
-        cell("real", "rearm", 10_000),
-        cell("real", "rearm", 100_000),
-        cell("null", "count-sync-get", 1),
-        cell("null", "count-sync-get", 64),
-        cell("null", "count-sync-set", 1),
-        cell("null", "count-pipe-get", 1000),
-        cell("real", "served-sync-get", 1),
-        cell("real", "served-sync-get", 64),
-        cell("real", "served-pipe-get", 1000),
-    ]
-}
-
 /// Work on a tree of `n` nodes.
-pub fn trees() -> Vec<Cell> {
-    let works = ["make", "get-many", "walk", "delete", "cache"];
-    works.map(|work| Cell { server: "real", work, n: 200_000, size: 100 }).to_vec()
+const TREES: [&str; 5] = ["make", "get-many", "walk", "delete", "cache"];
+/// Work that keeps `n` recipes.
+pub const KEPT: [&str; 3] = ["members", "registrations", "caches"];
+
+/// Returns the cells of a family, at its usual size and at ten times that.
+pub fn growth(family: &Family) -> [Cell; 2] {
+    [family.usual, family.usual * 10].map(|n| cell(GROWTH, family.name, n, 0))
+}
+
+/// Returns the work that warms up a real server.
+pub fn warm_up() -> [Cell; 5] {
+    [SHARED_READ, cell(REAL, "pipe-set", 100, 100), cell(REAL, "pipe-create", 100, 100), LOCK, READ]
+}
+
+const fn cell(server: &'static str, work: &'static str, n: usize, size: usize) -> Cell {
+    Cell { server, work, n, size }
 }
 
 impl Cell {
-    /// The arguments of a driver.
-    pub(super) fn job(&self, address: &str, length: &str) -> [String; 5] {
-        let (work, n) = match self.work {
-            "beside" => ("sync-get", 1),
-            work => (plain(work), self.n),
-        };
+    /// Returns the arguments of a driver.
+    pub(super) fn job(&self, address: &str, seconds: f64) -> [String; 5] {
+        let prefix = if self.server == GROWTH { "growth-" } else { "" };
         [
             address.to_owned(),
-            work.to_owned(),
-            n.to_string(),
-            length.to_owned(),
+            format!("{prefix}{}", self.work),
+            self.n.to_string(),
+            format!("{seconds:.3}s"),
             self.size.to_string(),
         ]
     }
 
-    /// The work of a client that has no call for many nodes: one call for each, with 1,000 in flight.
-    pub(super) fn window(&self, peer: &Peer) -> Option<Self> {
+    /// Whether the work is repeated for a given time.
+    pub(super) fn is_rate(&self) -> bool {
+        let is_call = self.work.starts_with("sync-") || self.work.starts_with("pipe-");
+        let is_repeated = is_call || self.is_recipe() || matches!(self.work, "beside" | "watch");
+        is_repeated && self.server != GROWTH
+    }
+
+    fn is_recipe(&self) -> bool {
+        matches!(self.work, "lock" | "lock-sessions" | "add" | "take" | "hold")
+    }
+
+    /// Returns the repeated work that a client does in this row. A client without a call for many
+    /// nodes makes one call for each, with 1,000 in flight.
+    pub(super) fn rate_for(&self, peer: &str) -> Option<Self> {
         let work = match self.work {
-            "make" => "pipe-create",
-            "get-many" => "pipe-get",
+            _ if self.is_rate() => return Some(self.clone()),
+            "make" if peer != "ours" => "pipe-create",
+            "get-many" if peer != "ours" => "pipe-get",
             _ => return None,
         };
-        (today(&peer.name) != "ours").then(|| Self { work, n: 1000, ..self.clone() })
+        Some(Self { work, n: 1000, ..self.clone() })
     }
 
-    /// Whether a full run measures all clients in this row.
-    pub fn is_main(&self) -> bool {
-        self.size == 100
-            && matches!(
-                (self.server, self.work, self.n),
-                ("null" | "real", "sync-get", 1)
-                    | ("null" | "real", "pipe-get", 1000)
-                    | ("real", "sync-get", 8 | 64 | 500)
-                    | ("real", "sync-set", 64)
-                    | ("null", "inflight" | "watched", _)
-            )
-    }
-
-    /// Whether this row can be measured for that client. The C client that resolves names is
-    /// measured only where that matters, and async clients need no rows for two threads.
-    pub(super) fn is_for(&self, peer: &Peer) -> bool {
-        match (self.work, today(&peer.name).as_str()) {
+    /// Whether this row is measured for that client.
+    pub fn is_for(&self, peer: &str) -> bool {
+        let is_curator_or_kazoo = matches!(peer, "curator" | "kazoo");
+        match self.work {
+            _ if peer == "ours" => true,
+            _ if self.server == GROWTH => false,
             // Debian's C client is built without TLS, and the other crates are not measured with it.
-            (_, name) if [PLAIN, TLS].contains(&self.server) => {
-                matches!(name, "ours" | "java" | "kazoo") || (self.server, name) == (TLS, "cipher")
+            _ if [PLAIN, TLS].contains(&self.server) => matches!(peer, "java" | "kazoo"),
+            // They need seconds for the first takes of many consumers from a long queue.
+            "take" | "hold" => is_curator_or_kazoo && self.n * self.size <= 200_000,
+            "cache" | "caches" | "members" => is_curator_or_kazoo,
+            "registrations" => peer == "curator",
+            _ if self.is_recipe() => {
+                is_curator_or_kazoo || matches!(peer, "kezhuw-mt" | "kezhuw-ct")
             }
-            (_, "cipher") => false,
-            // Its driver hangs there until the time limit of three minutes.
-            ("inflight", "kazoo") => false,
-            ("connect", "empty") => self.server == "null",
-            (work, "empty") => work == "sync-get" && self.size == 100,
-            ("lock", name) => !matches!(name, "raw" | "ours-batch" | "ours-c" | "c" | "c-nodns"),
-            (work, "curator") => work == "cache",
-            ("sync-names", name) => matches!(name, "raw" | "ours"),
-            (work, "ours-batch") => work.contains("pipe-") && !work.contains("mix"),
-            ("sync-get" | "pipe-get", "c") => self.size == 100 && matches!(self.n, 1 | 1000),
-            (_, "c") => !matches!(self.work, "sync-set" | "sync-list" | "pipe-set" | "pipe-create"),
-            ("sync-get" | "sync-set", name) if name.ends_with("-mt") => {
-                self.n != 2 && self.size == 100 || self.size > 100_000
-            }
-            _ => true,
+            _ if peer == "curator" => false,
+            // Kazoo's driver hangs there.
+            "inflight" => peer != "kazoo",
+            "sync-names" => peer == "raw",
+            work if work.starts_with("pipe-mix") => !matches!(peer, "zk08" | "ours-batch"),
+            work if work.starts_with("pipe-") => peer != "zk08",
+            _ => peer != "ours-batch",
         }
     }
 
-    /// The description in the tables.
+    /// Returns the description of a published rate.
     pub fn name(&self) -> String {
-        let thing = match self.size {
-            0 | 100 | CHILDREN => String::new(),
-            size => format!(" of {} KiB", size / 1024),
-        };
         let n = grouped(self.n);
-        let threads = if self.n == 1 { "1 thread".to_owned() } else { format!("{n} threads") };
-        let watches = if self.n == 0 { "no watches".to_owned() } else { format!("{n} watches") };
-        match plain(self.work) {
-            "sync-get" => format!("blocking get{thing}, {threads}"),
-            "sync-set" => format!("blocking set{thing}, {threads}"),
-            "sync-list" => format!("blocking list of {} children", grouped(self.size)),
-            "sync-names" => format!("the same, {} names in one buffer", grouped(self.size)),
-            "pipe-get" => format!("pipelined get{thing}, window {n}"),
-            "pipe-mix-100" => format!("pipelined get with 1 % sets, window {n}"),
-            "pipe-mix-10" => format!("pipelined get with 10 % sets, window {n}"),
-            "pipe-set" => format!("pipelined set{thing}, window {n}"),
-            "pipe-create" => format!("pipelined create, window {n}"),
-            "watch" => format!("watch notifications, {n} watches"),
-            "lock" if self.n == 1 => "lock and unlock, alone".to_owned(),
-            "lock" => format!("lock and unlock, {n} contenders"),
-            "connect" => "connect".to_owned(),
-            "inflight" => format!("memory with {n} calls in flight"),
-            "watched" => format!("memory with {watches}"),
-            "rearm" => format!("back after a cut, {watches}"),
-            "beside" => format!("blocking get, 1 thread beside {threads} of another process"),
-            "make" => format!("make {n} nodes"),
-            "get-many" => format!("read {n} nodes by their paths"),
-            "walk" => format!("list and read {n} nodes"),
-            "delete" => format!("delete {n} nodes"),
-            "cache" => format!("cache of {n} nodes"),
-            other => other.to_owned(),
+        let callers = match self.n {
+            1 => "one thread".to_owned(),
+            _ => format!("{n} threads of one client"),
+        };
+        let backlog = grouped(self.size);
+        let work = match (self.work, self.n) {
+            ("sync-get", _) => format!("read, {callers}"),
+            ("sync-set", _) => format!("write, {callers}"),
+            ("pipe-get", _) => format!("read, one thread with {n} in flight"),
+            ("lock", _) => format!("lock, {callers}"),
+            ("lock-sessions", _) => format!("lock, {n} separate clients"),
+            ("add", _) => format!("counter, {callers}"),
+            ("take", 1) => format!("queue of {backlog}, one consumer"),
+            ("hold", 2..) => format!("locking queue of {backlog}, {n} separate clients"),
+            _ => return self.to_string(),
+        };
+        match self.server {
+            FSYNC => format!("fsync: {work}"),
+            FAR => format!("2 ms away: {work}"),
+            _ => work,
         }
     }
 }
 
-/// The work of a driver whose calls are counted.
-fn plain(work: &'static str) -> &'static str {
-    ["count-", "served-"].iter().find_map(|way| work.strip_prefix(way)).unwrap_or(work)
-}
-
-/// 10000 as 10,000.
+/// Returns 10000 as 10,000.
 pub fn grouped(n: usize) -> String {
     let digits = n.to_string();
     let mut out = String::new();
@@ -221,4 +246,15 @@ pub fn grouped(n: usize) -> String {
         out.push(digit);
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_shown_row_is_measured_and_can_be_selected() {
+        assert!(README.iter().chain(&PLOT).all(|cell| published().contains(cell)));
+        assert!(published().iter().all(|cell| all().contains(cell)));
+    }
 }

@@ -1,5 +1,6 @@
 //! The servers: the null server, and real ones.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -11,52 +12,56 @@ use std::time::{Duration, Instant};
 use zk_bench::Result;
 use zk_bench::proxy::Proxy;
 
-use super::driver::{Driver, cpu};
+use super::driver::Driver;
 use super::place::Place;
-use super::recipes::rows::{FAR, FSYNC};
-use super::rows::{Cell, PLAIN, TLS};
+use super::rows::{Cell, FAR, FSYNC, GROWTH, NULL, PLAIN, REAL, TLS};
 
 pub(super) struct Servers {
     pub(super) null: Driver,
     null_address: String,
-    pub(super) real: Option<Real>,
-    /// Accepts plain and TLS connections at one port.
-    pub(super) tls: Option<Real>,
-    /// Syncs its log to the disk before each reply to a write.
-    pub(super) fsync: Option<Real>,
-    /// Leads to `real`, with a round trip that is 2 ms longer.
+    /// Leads to [`REAL`], with a round trip that is 2 ms longer.
     far: Option<Proxy>,
+    /// By their [`host`] names.
+    pub(super) real: BTreeMap<&'static str, Real>,
 }
 
 impl Servers {
-    /// Starts those that `wanted` names.
-    pub(super) fn start(place: &Place, wanted: impl Fn(&str) -> bool) -> Result<Self> {
+    /// Starts the servers of these cells.
+    pub(super) fn start(place: &Place, cells: &[Cell]) -> Result<Self> {
         let exe = std::env::current_exe()?.to_string_lossy().into_owned();
         let mut null = Driver::spawn(place.command(&[exe, "null-server".to_owned()]))?;
-        let address = null.line(Duration::from_secs(5)).map_err(|_| "no null server")?;
-        let real = wanted("real").then(|| Real::start("real")).transpose()?;
-        let tls = (wanted(PLAIN) || wanted(TLS)).then(|| Real::start(TLS)).transpose()?;
-        let fsync = wanted(FSYNC).then(|| Real::start(FSYNC)).transpose()?;
-        let far = real.as_ref().filter(|_| wanted(FAR));
-        let far =
-            far.map(|real| Proxy::start(&real.address, Duration::from_millis(2))).transpose()?;
-        Ok(Self { null, null_address: address, real, tls, fsync, far })
+        let null_address = null.line(Duration::from_secs(5)).map_err(|_| "no null server")?;
+        let mut real = BTreeMap::new();
+        for name in [REAL, FSYNC, TLS] {
+            if cells.iter().any(|cell| host(cell.server) == name) {
+                real.insert(name, Real::start(name)?);
+            }
+        }
+        let delay = Duration::from_millis(2);
+        let far = real.get(REAL).map(|real| Proxy::start(&real.address, delay)).transpose()?;
+        Ok(Self { null, null_address, far, real })
     }
 
-    pub(super) fn address(&self, server: &str) -> Result<&str> {
-        let real = match server {
-            "null" => return Ok(&self.null_address),
-            FAR => return Ok(&self.far.as_ref().ok_or("there is no proxy")?.address),
-            "real" => &self.real,
-            FSYNC => &self.fsync,
-            _ => &self.tls,
-        };
-        Ok(&real.as_ref().ok_or("there is no real server")?.address)
+    pub(super) fn address(&self, server: &'static str) -> Result<&str> {
+        Ok(match server {
+            NULL => &self.null_address,
+            FAR => &self.far.as_ref().ok_or("there is no proxy")?.address,
+            _ => &self.real.get(host(server)).ok_or("there is no real server")?.address,
+        })
     }
 
-    /// The certificates for a client, if it is to use TLS.
+    /// Returns the certificates for a client, if it is to use TLS.
     pub(super) fn certificates(&self, cell: &Cell) -> Option<PathBuf> {
-        self.tls.as_ref().and_then(|real| real.certificates(cell))
+        Some(self.real.get(TLS).filter(|_| cell.server == TLS)?.home.join(CERTIFICATES))
+    }
+}
+
+/// Returns the name of the server that has the nodes of a cell with this server.
+pub(super) fn host(server: &'static str) -> &'static str {
+    match server {
+        FAR | GROWTH => REAL,
+        PLAIN => TLS,
+        _ => server,
     }
 }
 
@@ -107,23 +112,14 @@ impl Real {
         Ok(server)
     }
 
-    fn certificates(&self, cell: &Cell) -> Option<PathBuf> {
-        (cell.server == TLS).then(|| self.home.join(CERTIFICATES))
-    }
-
     /// Returns the reply to a four-letter word.
-    pub(super) fn say(&self, word: &str) -> Result<String> {
+    fn say(&self, word: &str) -> Result<String> {
         let mut stream = TcpStream::connect(&self.address)?;
         stream.set_read_timeout(Some(Duration::from_secs(2)))?;
         stream.write_all(word.as_bytes())?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer)?;
         Ok(answer)
-    }
-
-    /// Returns the CPU time that the server used so far, in seconds.
-    pub(super) fn cpu(&self) -> Result<f64> {
-        cpu(self.child.id())
     }
 
     /// Returns the number of watches on the server.
@@ -134,20 +130,17 @@ impl Real {
     }
 
     /// Warms up the server's just-in-time compiler with this work, on all CPUs.
-    pub(super) fn warm(&self, works: &[Cell], length: &str) -> Result<()> {
-        eprintln!("warming the real server");
-        for _ in 0..2 {
-            for cell in works {
-                let warm = Command::new(std::env::current_exe()?)
-                    .args(["client", "ours"])
-                    .args(cell.job(&self.address, length))
-                    .envs(self.certificates(cell).map(|path| (zk_bench::TLS, path)))
-                    .stdin(Stdio::null())
-                    .stdout(Stdio::null())
-                    .status()?;
-                if !warm.success() {
-                    return Err("the real server could not be warmed".into());
-                }
+    pub(super) fn warm(&self, works: &[Cell], seconds: f64) -> Result<()> {
+        eprintln!("warming up a server");
+        for cell in works {
+            let warm = Command::new(std::env::current_exe()?)
+                .args(["client", "ours"])
+                .args(cell.job(&self.address, seconds))
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .status()?;
+            if !warm.success() {
+                return Err("the real server could not be warmed".into());
             }
         }
         Ok(())
@@ -186,7 +179,7 @@ fn secure(certificates: &Path) -> Result<String> {
 }
 
 /// Debian's jars, or those of an unpacked release at ZOOKEEPER_HOME.
-pub(super) fn class_path() -> Result<String> {
+fn class_path() -> Result<String> {
     let Some(home) = std::env::var_os("ZOOKEEPER_HOME") else {
         // The manifest of the first one names all others, except these.
         let jars = ["zookeeper", "slf4j-simple", "netty-codec", "netty-resolver"];

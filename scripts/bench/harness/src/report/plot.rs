@@ -1,9 +1,10 @@
-//! The plot of a run, for the project's README: a panel for each row of the real server, with a bar for
-//! each library.
+//! The plot of a run: a panel for each of some rows, with a bar for each library.
 
 use std::fmt::Write;
 
-use crate::compare::rows::{self, Cell};
+use super::comparison::figure;
+use crate::compare::peers::{LIBRARIES, Library, OURS};
+use crate::compare::rows::{Cell, PLOT};
 use crate::record::Run;
 
 const COLUMNS: usize = 3;
@@ -11,57 +12,41 @@ const MARGIN: f64 = 14.0;
 const TOP: f64 = 40.0;
 const PANEL_WIDTH: f64 = 276.0;
 /// The room for the names, and for the longest bar.
-const NAME: f64 = 108.0;
-const BAR: f64 = 108.0;
+const NAME: f64 = 112.0;
+const BAR: f64 = 100.0;
 const LINE: f64 = 16.0;
 
-/// Each library, and the ways in which it is measured. The plot shows the fastest way of the others.
-const LIBRARIES: [(&str, &[&str]); 7] = [
-    ("this crate", &["ours"]),
-    ("zookeeper", &["zk08"]),
-    ("zookeeper-client", &["kezhuw-bo", "kezhuw-mt", "kezhuw-ct"]),
-    ("tokio-zookeeper", &["tokiozk-mt", "tokiozk-ct"]),
-    ("Apache, C", &["c", "c-nodns"]),
-    ("Apache, Java", &["java", "curator"]),
-    ("Kazoo", &["kazoo"]),
-];
-
-/// Returns `None` if no other client was measured on the real server.
-pub(super) fn draw(run: &Run) -> Option<String> {
-    let mut cells = super::compared(run, rows::rates());
-    cells.retain(|cell| cell.server == "real");
+pub(super) fn draw(run: &Run) -> String {
     let panel_height = LINE * (LIBRARIES.len() + 2) as f64;
     let mut body = String::new();
-    for (i, cell) in cells.iter().enumerate() {
+    for (i, cell) in PLOT.iter().enumerate() {
         let x = MARGIN + PANEL_WIDTH * (i % COLUMNS) as f64;
         let y = TOP + panel_height * (i / COLUMNS) as f64;
         let _ = writeln!(body, "<g transform='translate({x} {y})'>\n{}</g>", panel(run, cell));
     }
     let width = 2.0 * MARGIN + PANEL_WIDTH * COLUMNS as f64;
-    let height = TOP + panel_height * cells.len().div_ceil(COLUMNS) as f64;
-    let title = "Calls per second on a real server. Each panel has its own scale.";
-    (!cells.is_empty()).then(|| {
-        format!(
-            "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 {width} {height}' \
+    let height = TOP + panel_height * PLOT.len().div_ceil(COLUMNS) as f64;
+    let title = "Operations per second on one server without fsync. Each panel has its own scale.";
+    format!(
+        "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 {width} {height}' \
              width='{width}' height='{height}'>\n{STYLE}\
              <rect class='paper' width='{width}' height='{height}' rx='6'/>\n\
              <text class='title' x='{MARGIN}' y='25'>{title}</text>\n{body}</svg>\n"
-        )
-    })
+    )
 }
 
 fn panel(run: &Run, cell: &Cell) -> String {
-    let best = |(name, peers): (&'static str, &[&str])| {
-        let rates = peers.iter().filter_map(|peer| run.median(cell, peer, "rate"));
-        Some((name, rates.reduce(f64::max)?))
-    };
-    let rates: Vec<(&str, f64)> = LIBRARIES.into_iter().filter_map(best).collect();
+    let rate = |library: Library| Some((library.name, figure(run, cell, &library, "rate")?.median));
+    let rates: Vec<(&str, f64)> = LIBRARIES.into_iter().filter_map(rate).collect();
     let most = rates.iter().fold(1.0, |most: f64, (_, rate)| most.max(*rate));
     let mut out = format!("<text class='work' y='12'>{}</text>\n", cell.name());
     for (i, (name, rate)) in rates.into_iter().enumerate() {
-        let class = if name == LIBRARIES[0].0 { "ours" } else { "other" };
-        let (top, width) = (LINE * (i + 1) as f64 + 4.0, (BAR * rate / most).max(1.0));
-        let (y, end, rate) = (top + 10.0, NAME + width + 5.0, super::short(rate));
+        let class = if name == OURS.name { "ours" } else { "other" };
+        let top = LINE * (i + 1) as f64 + 4.0;
+        let width = (BAR * rate / most).max(1.0);
+        let y = top + 10.0;
+        let end = NAME + width + 5.0;
+        let rate = super::rounded(rate);
         let _ = writeln!(
             out,
             "<text y='{y}'>{name}</text>\

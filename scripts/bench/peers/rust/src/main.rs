@@ -2,13 +2,11 @@
 //!
 //!   zk-bench-peers PEER HOST:PORT WORK N LENGTH SIZE
 //!
-//! PEER is zk08 (crate zookeeper), kezhuw-mt, -ct, -bo (crate zookeeper-client: tasks on a runtime
-//! of many threads or of one, or OS threads that wait for each call), or tokiozk-mt, -ct (crate
-//! tokio-zookeeper).
+//! PEER is zk08 (crate zookeeper), or kezhuw-mt, -ct, -bo (crate zookeeper-client: tasks on a runtime
+//! of many threads or of one, or OS threads that wait for each call).
 
 mod kezhuw;
 mod tasks;
-mod tokiozk;
 mod zk08;
 
 use std::process::ExitCode;
@@ -32,8 +30,6 @@ fn run(peer: &str, job: &[&str]) -> Result<()> {
         "kezhuw-mt" => many()?.block_on(kezhuw::run(&job)),
         "kezhuw-ct" => one()?.block_on(kezhuw::run(&job)),
         "kezhuw-bo" => kezhuw::run_threads(&job, &many()?),
-        "tokiozk-mt" => many()?.block_on(tokiozk::run(&job)),
-        "tokiozk-ct" => one()?.block_on(tokiozk::run(&job)),
         _ => Err("unknown client".into()),
     }
 }

@@ -2,36 +2,32 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use zk_bench::measure::{Length, Meter, warm_up};
+use zk_bench::measure::{Meter, warm_up};
 use zk_bench::wire::TREE;
 use zk_bench::{Result, cue};
 
 use crate::same;
 
-/// Runs `work` in so many tasks, warm-up first, and gives the figures.
+/// Runs `work` in the given number of tasks, with a warm-up, and returns the figures.
 pub async fn measure<F: Future<Output = Result<()>> + Send + 'static>(
     tasks: usize,
-    length: Length,
+    length: Duration,
     work: impl Fn(Arc<Meter>, usize) -> F,
 ) -> Result<String> {
-    let meter = Arc::new(Meter::new(tasks, length));
-    let mut before = meter.begin_if_counted(length)?;
+    let meter = Arc::new(Meter::new(tasks));
     let tasks: Vec<_> = (0..tasks).map(|i| tokio::spawn(work(meter.clone(), i))).collect();
-    let mut after = None;
-    if let Length::Time(time) = length {
-        sleep(warm_up(tasks.len())).await;
-        before = Some(meter.begin()?);
-        sleep(time).await;
-        after = Some(meter.end()?);
-    }
+    sleep(warm_up(tasks.len())).await;
+    let before = meter.begin()?;
+    sleep(length).await;
+    let after = meter.end()?;
     for task in tasks {
         task.await??;
     }
-    let after = after.map_or_else(|| meter.end(), Ok)?;
-    Ok(meter.figures(&before.ok_or("no measurement")?, &after))
+    Ok(meter.figures(&before, &after))
 }
 
 /// Reads a tree with this number of nodes, with a thousand requests in flight. `read` reads one node

@@ -29,8 +29,16 @@ impl Backlog {
         let items = if cell.work == "hold" { format!("{path}/entries") } else { path.clone() };
         zk.delete_recursive(&path)?;
         zk.ensure_path(&items)?;
-        let (zk, size) = (zk.clone(), cell.size);
-        Ok(Self { zk, path, items, size, is_curators, waiting: BTreeSet::new(), next: 0 })
+        let zk = zk.clone();
+        Ok(Self {
+            zk,
+            path,
+            items,
+            size: cell.size,
+            is_curators,
+            waiting: BTreeSet::new(),
+            next: 0,
+        })
     }
 
     /// Fills the queue, and deletes the holds of the last client.

@@ -1,0 +1,144 @@
+//! RESULTS.md, and the figures of the project's README.
+
+use super::comparison::{VERDICT_RULE, best, figure, missing, standing};
+use super::{rounded, table};
+use crate::compare::peers::{LIBRARIES, Library, OTHER_LANGUAGES, OTHER_RUST, OURS};
+use crate::compare::rows::{CONNECT, Cell, MAIN, README, SLOWER};
+use crate::record::{self, Run, Spread};
+
+pub(super) fn results(run: &Run) -> String {
+    let main = rates(run, &MAIN);
+    let slower = rates(run, &SLOWER);
+    let setting = setting(run);
+    let commit = run.fact(record::COMMIT).unwrap_or("?");
+    let calls: Vec<Cell> = MAIN.into_iter().filter(|cell| cell.work.starts_with("sync-")).collect();
+    let cpu = by_library(run, &MAIN, "cpu_us_per_call", median);
+    let latency = by_library(run, &calls, "p99_us", |p99| rounded(p99.median / 1e3));
+    let start = start(run);
+    let range = |rate: Spread| format!("{}–{}", rounded(rate.min), rounded(rate.max));
+    let ranges = by_library(run, &[&MAIN[..], &SLOWER].concat(), "rate", range);
+    let facts: String = run.facts.iter().map(|(name, it)| format!("- {name}: {it}\n")).collect();
+    format!(
+        "\
+# Benchmark results
+
+Operations per second, at commit `{commit}`.
+{setting}
+
+{main}
+![Operations per second of this crate and of other clients](RESULTS.svg)
+
+- The last column divides this crate's rate by that of the fastest other client in the row.
+{VERDICT_RULE}
+- Threads of one client share its session. This crate merges their reads and their additions, and
+passes a lock from one to the next. Separate clients have a session each, as separate processes do.
+- An operation on a lock is an acquisition and a release. One on a queue removes an item.
+- `zookeeper-client` is async, so tasks stand for threads; the faster of tokio's two runtimes counts.
+It has no counter, so its driver reads and writes conditionally. Java's recipes are Curator's.
+- A dash means that the library has no such call or recipe.
+
+`scripts/bench/run` writes this page. [README.md](README.md) describes the method and what limits the rates.
+
+## With fsync, and over a distance
+
+Operations per second, if the server syncs its log before it replies, as in production, or if a proxy
+delays each reply by 2 ms.
+
+{slower}
+## CPU time
+
+Microseconds per operation, in all threads of the client's process.
+
+{cpu}
+## Latency
+
+The 99th percentile of a call, in milliseconds.
+
+{latency}
+## A new process
+
+{start}
+## The noise
+
+Operations per second in the slowest and the fastest round.
+
+{ranges}
+## The run
+
+{facts}"
+    )
+}
+
+pub(super) fn readme(run: &Run) -> String {
+    let row = |cell: &Cell| {
+        let rate = |libraries: &[Library]| {
+            best(run, cell, libraries).map_or_else(|| missing(cell, libraries), median)
+        };
+        let name = cell.name();
+        vec![name, rate(&[OURS]), rate(OTHER_RUST), rate(OTHER_LANGUAGES), standing(run, cell)]
+    };
+    let head =
+        ["per second", OURS.name, "best other Rust client", "best of C, Java, Python", STANDING];
+    format!("\n{}\n{}\n\n", table(&head, README.iter().map(row)), setting(run))
+}
+
+const STANDING: &str = "against the best";
+
+/// Returns the sentence with the rounds, the machine and the server.
+fn setting(run: &Run) -> String {
+    let fact = |name| run.fact(name).unwrap_or("?");
+    // Debian's package and its version, such as "libzookeeper-java 3.8.0-11".
+    let package = fact(record::SERVER).split_whitespace().nth(1).unwrap_or("?");
+    let version = package.split(['-', ',']).next().unwrap_or(package);
+    format!(
+        "Medians of {} rounds of {}; clients and one ZooKeeper {version} server without fsync share {}.",
+        fact(record::ROUNDS),
+        fact(record::ROUND_LENGTH),
+        fact(record::MACHINE),
+    )
+}
+
+fn rates(run: &Run, cells: &[Cell]) -> String {
+    let row = |cell: &Cell| {
+        let mut row = row(run, cell, cell.name(), "rate", median);
+        row.push(standing(run, cell));
+        row
+    };
+    table(&[head(), vec![STANDING]].concat(), cells.iter().map(row))
+}
+
+fn start(run: &Run) -> String {
+    let mebibytes = |kib: Spread| rounded(kib.median / 1024.0);
+    let rows = [
+        row(run, &CONNECT, "from the start to the first reply, ms".into(), "connect_ms", median),
+        row(run, &CONNECT, "resident memory then, MiB".into(), "rss_kib", mebibytes),
+        row(run, &CONNECT, "threads then".into(), "threads", |threads| threads.median.to_string()),
+    ];
+    table(&head(), rows)
+}
+
+fn by_library(run: &Run, cells: &[Cell], name: &str, show: fn(Spread) -> String) -> String {
+    table(&head(), cells.iter().map(|cell| row(run, cell, cell.name(), name, show)))
+}
+
+fn head() -> Vec<&'static str> {
+    [""].into_iter().chain(LIBRARIES.map(|library| library.name)).collect()
+}
+
+/// Returns a title, and one figure of each library.
+fn row(
+    run: &Run,
+    cell: &Cell,
+    title: String,
+    name: &str,
+    show: fn(Spread) -> String,
+) -> Vec<String> {
+    let shown = LIBRARIES.map(|library| {
+        figure(run, cell, &library, name).map_or_else(|| missing(cell, &[library]), show)
+    });
+    [title].into_iter().chain(shown).collect()
+}
+
+fn median(spread: Spread) -> String {
+    rounded(spread.median)
+}
