@@ -31,7 +31,7 @@ page!(first_service, "first_service.md", if feature = "testing");
 page!(monitoring, "monitoring.md", if feature = "testing");
 page!(operating, "operating.md", if feature = "testing");
 page!(ordering, "ordering.md", if feature = "testing");
-pub mod performance;
+page!(performance, "performance.md");
 page!(sessions, "sessions.md", if feature = "testing");
 // The crate in src/sim runs the programs of this page.
 #[cfg(not(doctest))]
