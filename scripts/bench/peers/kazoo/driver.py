@@ -368,10 +368,8 @@ before = reading()
 time.sleep(float(length[:-1]))
 after = reading()
 stage = OVER
-# Hundreds of contenders would need seconds for their last turns.
-if run is not lock or n < 64:
-    for thread in threads:
-        thread.join()
+for thread in threads:
+    thread.join()
 seconds, calls, cpu, switches = (b - a for a, b in zip(before, after))
 line = f"calls {calls} seconds {seconds:.6f} cpu_us {cpu:.0f} switches {switches}"
 if times:
