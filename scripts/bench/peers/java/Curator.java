@@ -236,7 +236,6 @@ public class Curator {
             case "members", "registrations", "caches" -> keep(connect());
             default -> Runtime.getRuntime().halt(Driver.NO_SUCH_CALL);
         }
-        // Each client needs 100 ms to close.
         Thread[] closing = clients.stream().map(it -> new Thread(it::close)).toArray(Thread[]::new);
         for (Thread thread : closing) thread.start();
         for (Thread thread : closing) thread.join();

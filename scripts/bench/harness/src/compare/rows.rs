@@ -45,7 +45,6 @@ const WRITE: Cell = cell(REAL, "sync-set", 1, 100);
 const SHARED_WRITE: Cell = cell(REAL, "sync-set", 64, 100);
 const LOCK: Cell = cell(REAL, "lock-sessions", 8, 0);
 const SHARED_LOCK: Cell = cell(REAL, "lock", 64, 0);
-const TAKE: Cell = cell(REAL, "take", 1, 20_000);
 
 /// The first table of RESULTS.md.
 pub const MAIN: [Cell; 11] = [
@@ -58,7 +57,7 @@ pub const MAIN: [Cell; 11] = [
     SHARED_LOCK,
     cell(REAL, "add", 1, 0),
     cell(REAL, "add", 64, 0),
-    TAKE,
+    cell(REAL, "take", 1, 20_000),
     cell(REAL, "hold", 16, 2_000),
 ];
 
@@ -73,7 +72,8 @@ pub const SLOWER: [Cell; 4] = [
 pub const CONNECT: Cell = cell(REAL, "connect", 1, 100);
 
 /// The table of the project's README.
-pub const README: [Cell; 7] = [READ, SHARED_READ, WRITE, SHARED_WRITE, LOCK, SHARED_LOCK, TAKE];
+pub const README: [Cell; 7] =
+    [READ, SHARED_READ, PIPELINED_READ, WRITE, SHARED_WRITE, LOCK, SHARED_LOCK];
 
 /// The panels of the plot, line by line.
 pub const PLOT: [Cell; 6] = [READ, WRITE, LOCK, SHARED_READ, SHARED_WRITE, SHARED_LOCK];
@@ -219,7 +219,7 @@ impl Cell {
         let work = match (self.work, self.n) {
             ("sync-get", _) => format!("read, {callers}"),
             ("sync-set", _) => format!("write, {callers}"),
-            ("pipe-get", _) => format!("read, one thread with {n} in flight"),
+            ("pipe-get", _) => format!("read, {n} in flight"),
             ("lock", _) => format!("lock, {callers}"),
             ("lock-sessions", _) => format!("lock, {n} separate clients"),
             ("add", _) => format!("counter, {callers}"),

@@ -37,8 +37,8 @@ pub(super) fn standing(run: &Run, cell: &Cell) -> String {
 
 /// The rule of [`verdict`], for the page.
 pub(super) const VERDICT_RULE: &str = "\
-\"Behind\" is a ratio below 0.9. \"Ahead\" is a ratio above 1.1, if this crate's median also exceeds the
-other client's best round. Everything else is \"level\".";
+Before rounding, \"behind\" is a ratio below 0.9, and \"ahead\" a ratio above 1.1 if this crate's median
+  also exceeds the other client's best round. Everything else is \"level\".";
 
 fn verdict(ours: Spread, other: Spread) -> &'static str {
     let ratio = ours.median / other.median;

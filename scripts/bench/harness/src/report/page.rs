@@ -29,13 +29,13 @@ Operations per second, at commit `{commit}`.
 ![Operations per second of this crate and of other clients](RESULTS.svg)
 
 - The last column divides this crate's rate by that of the fastest other client in the row.
-{VERDICT_RULE}
+  {VERDICT_RULE}
 - Threads of one client share its session. This crate merges their reads and their additions, and
-passes a lock from one to the next. Separate clients have a session each, as separate processes do.
+  passes a lock from one to the next. Separate clients have a session each, as separate processes do.
 - An operation on a lock is an acquisition and a release. One on a queue removes an item.
 - `zookeeper-client` is async, so tasks stand for threads; the faster of tokio's two runtimes counts.
-It has no counter, so its driver reads and writes conditionally. Java's recipes are Curator's.
-- A dash means that the library has no such call or recipe.
+  It has no counter, so its driver reads and writes conditionally. Java's recipes are Curator's.
+- A dash means that the library was not measured in that row. The crate `zookeeper` has a queue too.
 
 `scripts/bench/run` writes this page. [README.md](README.md) describes the method and what limits the rates.
 
@@ -77,12 +77,11 @@ pub(super) fn readme(run: &Run) -> String {
         let name = cell.name();
         vec![name, rate(&[OURS]), rate(OTHER_RUST), rate(OTHER_LANGUAGES), standing(run, cell)]
     };
-    let head =
-        ["per second", OURS.name, "best other Rust client", "best of C, Java, Python", STANDING];
+    let head = ["per second", OURS.name, "best other Rust client", "best C/Java/Python", STANDING];
     format!("\n{}\n{}\n\n", table(&head, README.iter().map(row)), setting(run))
 }
 
-const STANDING: &str = "against the best";
+const STANDING: &str = "versus best";
 
 /// Returns the sentence with the rounds, the machine and the server.
 fn setting(run: &Run) -> String {
@@ -91,7 +90,7 @@ fn setting(run: &Run) -> String {
     let package = fact(record::SERVER).split_whitespace().nth(1).unwrap_or("?");
     let version = package.split(['-', ',']).next().unwrap_or(package);
     format!(
-        "Medians of {} rounds of {}; clients and one ZooKeeper {version} server without fsync share {}.",
+        "Medians of {} rounds of {} on {}, shared with ZooKeeper {version} without fsync.",
         fact(record::ROUNDS),
         fact(record::ROUND_LENGTH),
         fact(record::MACHINE),
