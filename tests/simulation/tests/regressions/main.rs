@@ -4,6 +4,7 @@
 mod caches;
 mod client;
 mod contention;
+mod endless_loops;
 mod kept_state;
 mod locks;
 mod members;
