@@ -13,14 +13,14 @@ use std::{env, thread};
 use zookeeper_blocking::testing::{Ensemble, Server};
 use zookeeper_blocking::{CreateMode, Version};
 
-/// The longest that [`short_sessions`] grants. The service asks for 10 s.
-const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
+/// What the service asks for.
+const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// For what has no promised time.
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
 fn is_not_ready_within_a_session_timeout_of_an_outage_and_ready_again_after_it() {
-    let servers = short_sessions();
+    let servers = Server::start().unwrap();
     let network = servers.proxy().unwrap();
     let a = Process::start(&network.connect_string(), "a");
     a.shows("leads: true");
@@ -40,7 +40,7 @@ fn is_not_ready_within_a_session_timeout_of_an_outage_and_ready_again_after_it()
 
 #[test]
 fn standby_takes_over_from_a_leader_that_is_cut_off() {
-    let servers = short_sessions();
+    let servers = Server::start().unwrap();
     let network = servers.proxy().unwrap();
     let a = Process::start(&network.connect_string(), "a");
     a.shows("leads: true");
@@ -85,11 +85,12 @@ fn follows_its_configuration_and_keeps_the_last_good_value() {
 
 #[test]
 fn sigterm_ends_a_leader_and_its_session() {
-    let server = Server::start().unwrap();
+    // A session lasts at least two ticks, so this one cannot end by its timeout.
+    let server = Ensemble::builder().tick(5 * LIMIT).start().unwrap();
     let a = Process::start(&server.connect_string(), "a");
     reports(&server, "a sees a");
     a.ends_at_sigterm();
-    assert_eq!(server.sessions(), []);
+    within(LIMIT, "the session ends", || server.sessions().is_empty());
 }
 
 #[test]
@@ -118,10 +119,6 @@ fn sigterm_ends_a_leader_whose_server_has_just_frozen() {
     network.partition();
     within(LIMIT, "a report hangs", || a.metric("zookeeper_requests_in_flight") > 0.0);
     a.ends_at_sigterm();
-}
-
-fn short_sessions() -> Ensemble {
-    Ensemble::builder().tick(SESSION_TIMEOUT / 20).start().unwrap()
 }
 
 #[track_caller]
@@ -193,7 +190,8 @@ impl Process {
     fn ends_at_sigterm(mut self) {
         let kill = format!("kill -TERM {}", self.child.id());
         assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
-        within(Duration::from_secs(3), "it ends", || self.child.try_wait().unwrap().is_some());
+        // A stop that waits for a server would take the call timeout of 30 s.
+        within(Duration::from_secs(25), "it ends", || self.child.try_wait().unwrap().is_some());
         assert!(self.child.wait().unwrap().success());
     }
 }

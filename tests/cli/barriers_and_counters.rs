@@ -9,7 +9,7 @@ fn barrier_holds_up_all_until_it_is_removed() {
         $ zkctl barrier wait /b
         $ zkctl barrier create /b; zkctl barrier wait --nonblock /b
         [1]
-        $ zkctl barrier wait --within 500ms -E 7 /b
+        $ zkctl barrier wait --within 5s -E 7 /b
         [7]
         $ (sleep .3; echo now; zkctl barrier remove /b) & zkctl barrier wait /b; echo through; wait
         now

@@ -31,7 +31,7 @@ fn command_runs_as_the_only_leader() {
 fn repeated_leader_stands_again_until_a_signal() {
     Terminal::new().shows(
         "
-        $ zkctl elect --repeat /e -- sh -c 'echo $ZKCTL_LOCK_NODE >> $TMP/terms; case $(wc -l < $TMP/terms) in 1) ;; 2) exit 3 ;; 3) zkctl rm $ZKCTL_LOCK_NODE; sleep 9 ;; 4) kill -TERM $PPID; sleep 9 ;; esac'
+        $ zkctl elect --repeat /e -- sh -c 'echo $ZKCTL_LOCK_NODE >> $TMP/terms; case $(wc -l < $TMP/terms) in 1) ;; 2) exit 3 ;; 3) zkctl rm $ZKCTL_LOCK_NODE; sleep 99 ;; 4) kill -TERM $PPID; sleep 99 ;; esac'
         zkctl: /e: lost, and the command was stopped: somebody has deleted its node
         [143]
         $ sed 's/.*__lock__//' $TMP/terms

@@ -101,7 +101,7 @@ fn progress_does_not_hide_a_question() {
         /b/old
         ",
     );
-    let screen = Screen::open(&terminal, 10, "zkctl mirror /a /b; zkctl ls /b; sleep 60");
+    let screen = Screen::open(&terminal, 10, "zkctl mirror /a /b; zkctl ls /b; sleep 600");
     let question = "zkctl: overwrite 0 nodes and delete 1 node of /b? [y/N]";
     screen.shows_part(question);
     // Long enough for the line to be drawn again.

@@ -29,7 +29,7 @@ fn reader_that_stops_reading_is_no_error() {
 fn import_that_was_killed_continues() {
     Terminal::new().shows(&format!(
         "
-        $ {MANY} > $TMP/n; zkctl import $TMP/n 2> /dev/null & zkctl wait /n --children 1; kill -9 $!
+        $ {MANY} > $TMP/n; zkctl import $TMP/n 2> /dev/null & zkctl wait /n --children 1; kill -9 $! 2> /dev/null; true
         $ zkctl import $TMP/n && zkctl export /n | cmp $TMP/n
         zkctl: /n: [..] created, 0 changed, 0 deleted
         $ zkctl getAllChildrenNumber /n
@@ -44,7 +44,7 @@ fn signal_ends_a_command_with_its_session() {
         "
         $ timeout --preserve-status -s INT 1 zkctl wait /never
         [130]
-        $ zkctl create -e /a < /dev/null & zkctl wait /a; kill -TERM $!; wait $!; echo $?; zkctl exists /a
+        $ zkctl create -e /a < /dev/null > $TMP/node & until [ -s $TMP/node ]; do sleep .1; done; cat $TMP/node; kill -TERM $!; wait $!; echo $?; zkctl exists /a
         /a
         143
         [1]
@@ -56,7 +56,7 @@ fn signal_ends_a_command_with_its_session() {
 fn command_that_holds_a_node_ends_when_its_session_has_expired() {
     Terminal::new().shows(
         "
-        $ zkctl --session-timeout 1s create -e /a < /dev/null & zkctl wait /a; kill -STOP $!; zkctl wait /a --gone; kill -CONT $!; wait $!
+        $ zkctl create -e /a < /dev/null > $TMP/node & until [ -s $TMP/node ]; do sleep .1; done; cat $TMP/node; kill -STOP $!; zkctl wait /a --gone; kill -CONT $!; wait $!
         /a
         zkctl: the session has expired, and with it the ephemeral nodes
         [9]
@@ -69,7 +69,7 @@ fn long_commands_survive_the_restart_of_a_server() {
     let server = Server::start();
     let terminal = Terminal::on(server.connect_string());
     terminal.shows(&format!("$ {MANY} > $TMP/n"));
-    let mut wait = terminal.command("zkctl wait /n/15000 --within 60s").spawn().expect("a shell");
+    let mut wait = terminal.command("zkctl wait /n/15000 --within 10m").spawn().expect("a shell");
     let mut import = terminal.command("zkctl import $TMP/n 2> /dev/null").spawn().expect("a shell");
     terminal.shows("$ zkctl wait /n --children 1");
     server.kill();

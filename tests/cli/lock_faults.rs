@@ -172,7 +172,7 @@ impl Lock {
 
     fn zkctl(&self, servers: &str) -> Command {
         let mut zkctl = Command::new(env!("CARGO_BIN_EXE_zkctl"));
-        zkctl.args(["-z", servers, "--session-timeout", "5s"]).stderr(Stdio::null());
+        zkctl.args(["-z", servers]).stderr(Stdio::null());
         zkctl
     }
 

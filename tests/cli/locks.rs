@@ -48,15 +48,15 @@ fn lock_that_somebody_holds_is_awaited_or_not() {
         "
         $ zkctl lock /l -- zkctl lock -n /l -- echo two at once
         [1]
-        $ zkctl lock /l -- zkctl lock -w 500ms -E 75 /l -- echo two at once
+        $ zkctl lock /l -- zkctl lock -w 5s -E 75 /l -- echo two at once
         [75]
         $ zkctl lock -w 0 /l -- zkctl lock -w 0 /l -- echo two at once
         [1]
-        $ zkctl lock --data me /l -- zkctl lock --verbose -w 500ms /l -- true
+        $ zkctl lock --data me /l -- zkctl lock --verbose -w 5s /l -- true
         zkctl: waiting for me
         [1]
         $ zkctl lock --verbose /l -- true
-        $ (zkctl lock --data me /l -- sh -c 'zkctl wait /l --children 2; sleep 1') & until zkctl lock --list /l | grep -q me; do :; done; zkctl lock -v /l -- true
+        $ (zkctl lock --data me /l -- sh -c 'until grep -qs waiting $TMP/notes; do sleep .1; done') & until zkctl lock --list /l | grep -q me; do :; done; zkctl lock -v /l -- true 2> $TMP/notes; cat $TMP/notes
         zkctl: waiting for me
         zkctl: waited [..] s
         $ (zkctl lock /l -- sh -c 'zkctl create /held; sleep 1; echo first') & until zkctl exists /held; do :; done; zkctl lock /l -- echo second; wait
@@ -115,12 +115,12 @@ fn nodes_are_those_of_kazoo_or_curator() {
 fn signals_reach_the_command_and_its_exit_code_comes_back() {
     Terminal::new().shows(
         r#"
-        $ zkctl lock /l -- sh -c 'trap "echo cleaned up; exit 3" TERM; kill -TERM $PPID; sleep 9 & wait'
+        $ zkctl lock /l -- sh -c 'trap "echo cleaned up; exit 3" TERM; kill -TERM $PPID; sleep 99 & wait'
         cleaned up
         [3]
         $ zkctl lock /l -- sh -c 'trap "echo read again; got=1" USR1; kill -USR1 $PPID; until [ "$got" ]; do sleep .1; done'
         read again
-        $ zkctl lock /l -- sh -c 'kill -INT $PPID; sleep 9'
+        $ zkctl lock /l -- sh -c 'kill -INT $PPID; sleep 99'
         [130]
         $ zkctl ls /l
         "#,
@@ -132,10 +132,10 @@ fn signals_reach_the_command_and_its_exit_code_comes_back() {
 fn all_processes_of_the_command_end_before_the_lock_is_released() {
     Terminal::new().shows(
         r#"
-        $ zkctl lock /l -- sh -c '(trap "sleep .3; echo last; exit" TERM; kill -TERM $PPID; sleep 9 & wait); true'; zkctl lock /l -- echo next
+        $ zkctl lock --kill-after 60s /l -- sh -c '(trap "sleep .3; echo last; exit" TERM; kill -TERM $PPID; sleep 99 & wait); true'; zkctl lock /l -- echo next
         last
         next
-        $ zkctl lock --kill-after 300ms /l -- sh -c '(trap "" TERM; kill -TERM $PPID; sleep 5; echo too late); true'; zkctl lock /l -- echo next
+        $ zkctl lock --kill-after 300ms /l -- sh -c '(trap "" TERM; kill -TERM $PPID; sleep 99; echo too late); true'; zkctl lock /l -- echo next
         next
         "#,
     );
@@ -167,17 +167,19 @@ fn zkctl_ends_soon_after_its_command_even_if_no_server_answers() {
 
 #[test]
 fn silence_of_all_servers_ends_the_command_or_is_ignored() {
-    for (mode, ending) in [
+    // The session timeout is 10 s. A command that is to be stopped does not end by itself.
+    for (mode, seconds, ending) in [
         (
             "stop",
+            99,
             "zkctl: /l: lost, and the command was stopped: no server replied within the session timeout\n[124]",
         ),
-        ("ignore", "done"),
+        ("ignore", 11, "done"),
     ] {
         let server = Server::start();
         let pid = server.pid().expect("it runs");
         Terminal::on(server.connect_string()).shows(&format!(
-            "$ zkctl --session-timeout 2s lock --on-suspend {mode} /l -c 'kill -KILL {pid}; sleep 4; echo done'\n{ending}",
+            "$ zkctl lock --on-suspend {mode} /l -c 'kill -KILL {pid}; sleep {seconds}; echo done'\n{ending}",
         ));
     }
 }
@@ -186,7 +188,7 @@ fn silence_of_all_servers_ends_the_command_or_is_ignored() {
 fn paused_command_goes_on_if_the_lock_has_survived() {
     let server = Server::start();
     let terminal = Terminal::on(server.connect_string());
-    let command = "exec zkctl --session-timeout 6s lock --on-suspend pause /l -c \
+    let command = "exec zkctl lock --on-suspend pause /l -c \
                    'echo $$ > $TMP/pid; until [ -e $TMP/end ]; do sleep .1; done; exit 3'";
     let mut zkctl = Ward::start(terminal.command(command).stdin(Stdio::null()));
     let file = terminal.directory.join("pid");
@@ -213,7 +215,7 @@ work='exec 9>held >/dev/null; flock 9; rm -f orphan ready
     (trap "" TERM; env -i sleep 60 & touch ready; wait) &
     until [ -e orphan ] && [ -e ready ]; do sleep .01; done
     eval "$0"; wait'
-sleep 60 >/dev/null & bystander=$!
+sleep 600 >/dev/null & bystander=$!
 for ending in 'zkctl rm $ZKCTL_LOCK_NODE' 'kill -TERM $PPID' 'kill -KILL $PPID'; do
     zkctl lock --kill-after 100ms /$$-$((++number)) -- bash -c "$work" "$ending"
     echo -n "$? $(flock -w 20 held echo ended), "

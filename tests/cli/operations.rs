@@ -38,7 +38,7 @@ fn status_says_what_is_wrong() {
     ensemble.follower().pause();
     Terminal::on(ensemble.connect_string()).shows(
         r#"
-        $ zkctl --timeout 1s status --format 'mode:{mode}' 2> $TMP/problems | sort; echo ${PIPESTATUS[0]}; cat $TMP/problems
+        $ zkctl --timeout 10s status --format 'mode:{mode}' 2> $TMP/problems | sort; echo ${PIPESTATUS[0]}; cat $TMP/problems
         mode:
         mode:follower
         mode:leader

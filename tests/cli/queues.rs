@@ -18,7 +18,7 @@ fn items_come_out_in_order_and_as_they_were_put() {
         urgent
         first
         {"path":"/q/entries/entry-100-0000000001","data":"second"}
-        $ zkctl queue take --within 500ms -E 75 /q
+        $ zkctl queue take --within 5s -E 75 /q
         [75]
         $ head -c 300000 /dev/urandom > $TMP/item; zkctl queue put /q @$TMP/item - < $TMP/item
         $ zkctl queue take /q | cmp - $TMP/item; zkctl queue take /q -- cmp - $TMP/item
@@ -47,7 +47,7 @@ fn item_stays_until_it_was_worked_on() {
         $ zkctl queue take /q -- no-such-command
         zkctl: no-such-command: No such file or directory (os error 2)
         [127]
-        $ zkctl queue take /q -c 'cat; echo; kill -TERM $PPID; sleep 9'
+        $ zkctl queue take /q -c 'cat; echo; kill -TERM $PPID; sleep 99'
         item
         [143]
         $ zkctl queue put /q behind; zkctl queue take /q -c 'cat; echo; exit 3'
@@ -65,7 +65,7 @@ fn item_stays_until_it_was_worked_on() {
 fn item_whose_consumer_was_killed_goes_to_another() {
     let terminal = Terminal::new();
     terminal.shows("$ zkctl queue put /q item");
-    let work = "exec zkctl --session-timeout 1s queue take /q -c 'touch $TMP/begun; sleep 99'";
+    let work = "exec zkctl queue take /q -c 'touch $TMP/begun; sleep 99'";
     let consumer = Ward::start(&mut terminal.command(work));
     let begun = terminal.directory.join("begun");
     eventually("the work has begun", Duration::ZERO, || begun.exists());
@@ -77,7 +77,7 @@ fn item_whose_consumer_was_killed_goes_to_another() {
 fn item_that_was_lost_meanwhile_is_reported() {
     Terminal::new().shows(
         "
-        $ zkctl queue put /q item; zkctl queue take /q -c 'zkctl rm $ZKCTL_LOCK_NODE; sleep 9'
+        $ zkctl queue put /q item; zkctl queue take /q -c 'zkctl rm $ZKCTL_LOCK_NODE; sleep 99'
         zkctl: /q: lost, and the command was stopped: somebody has deleted its node
         [124]
         $ zkctl queue put /q item; zkctl queue take /q -c 'zkctl rm -r /q/taken --yes'

@@ -11,6 +11,9 @@ use crate::support::server::Ward;
 use crate::support::wait::{eventually, scaled};
 use crate::terminal::{Terminal, indented_once};
 
+/// How long a test waits for the screen. Only a failing test waits for all of it.
+const PATIENCE: Duration = Duration::from_secs(60);
+
 /// A window of tmux with one program in it.
 pub(crate) struct Screen<'a> {
     terminal: &'a Terminal,
@@ -28,7 +31,7 @@ impl<'a> Screen<'a> {
         server.arg(&socket).env("LC_ALL", "C.UTF-8").stdout(Stdio::null());
         let screen = Self { terminal, socket, _server: Ward::start(&mut server) };
         let size = format!("new-session -d -x 100 -y {lines}");
-        eventually("tmux has started", Duration::from_secs(10), || {
+        eventually("tmux has started", PATIENCE, || {
             let started = screen.tmux(&size).arg(command).output().expect("tmux");
             started.status.success()
         });
@@ -46,7 +49,7 @@ impl<'a> Screen<'a> {
     #[track_caller]
     pub(crate) fn run(&self, line: &str) {
         self.type_line(line);
-        eventually(&format!("{line} has ended"), Duration::from_secs(10), || {
+        eventually(&format!("{line} has ended"), PATIENCE, || {
             let text = self.text();
             let mut lines = text.trim_end().lines().rev();
             lines.next().is_some_and(|prompt| prompt.ends_with('>'))
@@ -66,7 +69,7 @@ impl<'a> Screen<'a> {
     #[track_caller]
     pub(crate) fn shows(&self, expected: &str) {
         let expected = indented_once(expected);
-        let deadline = Instant::now() + scaled(Duration::from_secs(10));
+        let deadline = Instant::now() + scaled(PATIENCE);
         let assert = Assert::new().normalize_paths(false);
         loop {
             let actual = self.text();
@@ -84,7 +87,7 @@ impl<'a> Screen<'a> {
     /// Waits until this is somewhere on the screen.
     #[track_caller]
     pub(crate) fn shows_part(&self, part: &str) {
-        let deadline = Instant::now() + scaled(Duration::from_secs(10));
+        let deadline = Instant::now() + scaled(PATIENCE);
         while !self.text().contains(part) {
             assert!(Instant::now() < deadline, "{part:?} is not on the screen:\n{}", self.text());
             thread::sleep(Duration::from_millis(20));

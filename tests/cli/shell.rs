@@ -97,7 +97,7 @@ fn tab_completes_commands_and_live_nodes() {
 #[test]
 fn ctrl_c_ends_a_command_and_ctrl_d_the_shell() {
     let terminal = Terminal::new();
-    let screen = Screen::open(&terminal, 20, "zkctl shell; echo code $?; sleep 60");
+    let screen = Screen::open(&terminal, 20, "zkctl shell; echo code $?; sleep 600");
     screen.shows("127.0.0.1:[..]/>");
     screen.type_line("wait /never");
     let never = format!("{}/never", terminal.chroot.path());
@@ -140,7 +140,7 @@ fn lines_come_from_a_pipe_too() {
         zkctl: line 4: /b: no such node
         zkctl [..]
         [3]
-        $ printf 'addauth digest me:secret\nwhoami\nconnect {closed}\nwhoami\n' | zkctl --timeout 3s shell
+        $ printf 'addauth digest me:secret\nwhoami\nconnect {closed}\nwhoami\n' | zkctl --timeout 10s shell
         digest:me
         ip:127.0.0.1
         zkctl: line 3: [..]

@@ -27,7 +27,7 @@ fn terminal() -> Terminal {
 #[test]
 fn nodes_are_walked_and_read() {
     let terminal = terminal();
-    let screen = Screen::open(&terminal, 24, "zkctl ui; echo code $?; sleep 60");
+    let screen = Screen::open(&terminal, 24, "zkctl ui; echo code $?; sleep 600");
     screen.shows_part("▸ app 2");
     screen.press("Down Right");
     screen.shows(
@@ -75,21 +75,20 @@ fn changes_are_shown_when_they_happen() {
     let terminal = terminal();
     let screen = Screen::open(&terminal, 24, "zkctl ui /app");
     screen.shows_part("▸ db 1");
-    let lit = |name: &str| {
+    let is_lit_by = |name: &str, change: &str| {
         let shown = format!("{YELLOW}{name}");
-        eventually(&format!("{name} is lit"), Duration::from_secs(10), || {
-            screen.colors().contains(&shown)
+        // A change is lit for only 2 s, so the changes go on until the test has seen one.
+        eventually(&format!("{name} is lit"), Duration::from_secs(60), || {
+            terminal.shows(change);
+            (0..20).any(|_| screen.colors().contains(&shown))
         });
         eventually(&format!("{name} is not lit"), Duration::from_secs(10), || {
             !screen.colors().contains(YELLOW)
         });
     };
-    terminal.shows("$ zkctl set /app/motd hello");
-    lit("motd");
-    terminal.shows("$ zkctl set /app/db/host zk2");
-    lit("db");
-    terminal.shows("$ zkctl create /app/new x\n/app/new");
-    lit("new");
+    is_lit_by("motd", "$ zkctl set /app/motd hello");
+    is_lit_by("db", "$ zkctl set /app/db/host zk2");
+    is_lit_by("new", "$ zkctl rm /app/new 2> /dev/null; zkctl create /app/new x\n/app/new");
     screen.press("Down");
     screen.shows_part("┌ /app/db ─");
     terminal.shows("$ zkctl rm -r /app/db && zkctl set /app now");
@@ -218,7 +217,7 @@ fn writes_nothing(option: &str) {
 fn owner_and_servers_are_shown() {
     let ensemble = Ensemble::start(3);
     let terminal = Terminal::on(ensemble.leader().connect_string());
-    let screen = Screen::open(&terminal, 24, "zkctl lock /l -- zkctl --timeout 1s ui /l");
+    let screen = Screen::open(&terminal, 24, "zkctl lock /l -- zkctl --timeout 10s ui /l");
     screen.shows_part("▾ /l");
     screen.press("Down");
     screen.shows_part("││owner    0x");

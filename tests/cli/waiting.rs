@@ -9,7 +9,7 @@ use crate::terminal::Terminal;
 fn wait_ends_when_its_condition_is_true() {
     Terminal::new().shows(
         "
-        $ (sleep 0.3; zkctl create -p /a/b x) & zkctl wait /a/b --within 20s && wait && echo there
+        $ (sleep 0.3; zkctl create -p /a/b x) & zkctl wait /a/b --within 60s && wait && echo there
         /a/b
         there
         $ (sleep 0.3; zkctl set /a/b xyz) & zkctl wait /a/b --value 'y.$' && echo written; wait
@@ -24,9 +24,9 @@ fn wait_ends_when_its_condition_is_true() {
         $ (sleep 0.3; zkctl create /a no; zkctl set /a yes) & zkctl wait /a --value yes; wait
         /a
         $ zkctl wait /a --no-children && zkctl wait /a
-        $ zkctl wait /a --gone --within 500ms
+        $ zkctl wait /a --gone --within 5s
         [1]
-        $ zkctl wait /a --value no -w 0.5
+        $ zkctl wait /a --value no -w 4.5
         [1]
         $ zkctl wait /b --changed
         zkctl: /b: no such node
@@ -40,7 +40,7 @@ fn ephemeral_node_exists_as_long_as_the_command_that_created_it() {
     let terminal = Terminal::new();
     terminal.shows(
         "
-        $ zkctl create -e /a x < /dev/null & zkctl wait /a --within 20s; zkctl find -e; kill $!; wait $!
+        $ zkctl create -e /a x < /dev/null > $TMP/node & until [ -s $TMP/node ]; do sleep .1; done; cat $TMP/node; zkctl find -e; kill $!; wait $!
         /a
         /a
         [143]
@@ -51,7 +51,7 @@ fn ephemeral_node_exists_as_long_as_the_command_that_created_it() {
     // A program at the other end of a pipe need not send a signal.
     let mut command = terminal.command("zkctl create -e /a x");
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("a shell");
-    terminal.shows("$ zkctl wait /a --within 20s");
+    terminal.shows("$ zkctl wait /a --within 60s");
     let mut stdin = child.stdin.take().expect("it is a pipe");
     stdin.write_all(b"ignored").expect("it reads");
     terminal.shows("$ zkctl get -n /a\nx");

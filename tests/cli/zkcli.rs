@@ -6,7 +6,7 @@ use crate::terminal::Terminal;
 fn commands_of_zkcli_work_with_their_options() {
     Terminal::new().shows(
         r#"
-        $ zkctl -server $ZKCTL_CONNECT -timeout 5000 create /a x world:anyone:cdrwa
+        $ zkctl -server $ZKCTL_CONNECT -timeout 30000 create /a x world:anyone:cdrwa
         /a
         $ zkctl create /a/b && zkctl getAllChildrenNumber /a
         /a/b

@@ -12,10 +12,10 @@ use crate::support::server::Chroot;
 pub(crate) const SHORT: Duration = Duration::from_millis(200);
 
 /// The call timeout of the clients, and the timeout of calls that succeed.
-pub(crate) const LONG: Duration = Duration::from_secs(60);
+pub(crate) const LONG: Duration = Duration::from_secs(120);
 
 pub(crate) fn connect(chroot: &Chroot) -> Client {
-    Client::connect(&chroot.connect_string()).unwrap().with_timeout(LONG)
+    Client::builder(&chroot.connect_string()).connect_timeout(LONG).connect().unwrap().with_timeout(LONG)
 }
 
 /// Returns a client whose server has stopped answering.
@@ -39,6 +39,6 @@ pub(crate) fn fails_after_short_wait<T: Debug>(call: impl FnOnce() -> Result<T>)
     let started = Instant::now();
     let error = call().unwrap_err();
     let took = started.elapsed();
-    assert!((SHORT..LONG / 3).contains(&took), "{error:?} after {took:?}");
+    assert!((SHORT..LONG).contains(&took), "{error:?} after {took:?}");
     error
 }

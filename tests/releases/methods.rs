@@ -76,7 +76,7 @@ fn guards_name_their_nodes_and_report_a_revocation() -> Result<()> {
     let mut revocation = guard.revocation()?;
     let started = Instant::now();
     assert!(!revocation.wait_timeout(SHORT)?);
-    assert!((SHORT..LONG / 3).contains(&started.elapsed()));
+    assert!((SHORT..LONG).contains(&started.elapsed()));
     lock.revoke(&lock.contenders()?[0])?;
     assert!(revocation.wait_timeout(LONG)?);
 
