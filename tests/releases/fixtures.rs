@@ -15,7 +15,11 @@ pub(crate) const SHORT: Duration = Duration::from_millis(200);
 pub(crate) const LONG: Duration = Duration::from_secs(120);
 
 pub(crate) fn connect(chroot: &Chroot) -> Client {
-    Client::builder(&chroot.connect_string()).connect_timeout(LONG).connect().unwrap().with_timeout(LONG)
+    Client::builder(&chroot.connect_string())
+        .connect_timeout(LONG)
+        .connect()
+        .unwrap()
+        .with_timeout(LONG)
 }
 
 /// Returns a client whose server has stopped answering.

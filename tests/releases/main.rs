@@ -1,4 +1,4 @@
-//! Tests that programs of the first release (commit ea59663) keep working. They need a real
+//! Tests that the programs and the stored data of the releases keep working. They need a real
 //! ZooKeeper server. `tests/releases/run` adds the checks that need the git history.
 
 #![allow(deprecated)]
@@ -13,6 +13,12 @@ mod sharder;
 mod stored_data;
 #[path = "../support/mod.rs"]
 mod support;
+#[cfg(feature = "cli")]
+#[path = "../cli/terminal.rs"]
+#[allow(dead_code, reason = "these tests use only a part of it")]
+mod terminal;
 // A program for the first release, which `run` builds. It is named here for `cargo fmt`.
 #[cfg(any())]
 mod writer;
+#[cfg(feature = "cli")]
+mod zkctl_files;

@@ -58,20 +58,6 @@ fn what_a_file_does_not_say_is_left_as_it_is() {
 }
 
 #[test]
-fn export_of_the_last_release_is_read_whole() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases/export-31d90d2.jsonl");
-    Terminal::new().shows(&format!(
-        r#"
-        $ zkctl create -p /app/old && zkctl mirror -y - /app < '{file}'
-        /app/old
-        zkctl: stdin: it cannot be checked whether this file is complete: it was written by hand or by an older zkctl
-        zkctl: /app: 7 created, 1 changed, 1 deleted
-        $ zkctl export /app | sed -E 's/,"(counter|format|has_acls|count)":\w+|,"data":null//g' | diff '{file}' -
-        "#
-    ));
-}
-
-#[test]
 fn saved_forms_give_the_same_nodes() {
     terminal_with_twins().shows(
         r#"

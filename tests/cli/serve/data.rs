@@ -48,38 +48,13 @@ fn acknowledged_writes_and_sessions_survive_kills_during_writes() {
     assert_eq!(served.client().exists("/own").unwrap(), None);
 }
 
-/// A terminal with a copy of the directory `version-1` in `$TMP/data`.
-///
-/// That directory must never be written again. It has a snapshot and transactions.
+/// A terminal with stored data of version 1 in `$TMP/data`: a snapshot and transactions.
 fn with_version_1() -> Terminal {
     let terminal = Terminal::new();
     fs::create_dir(terminal.directory.join("data")).unwrap();
     let file = terminal.directory.join("data/zkctl.data");
-    fs::write(file, include_bytes!("version-1/zkctl.data")).unwrap();
+    fs::write(file, include_bytes!("../../releases/data/e2ce83c5/serve/zkctl.data")).unwrap();
     terminal
-}
-
-#[test]
-fn version_1_opens() {
-    with_version_1().shows(
-        r#"
-        $ ZKCTL_AUTH=digest:a:b zkctl serve --data $TMP/data -c 'for node in $(zkctl find /old; zkctl find /new); do echo $node $(zkctl get $node) $(zkctl stat $node --format {version}) $(zkctl acl get $node); done; zkctl create -s /old/item-'
-        zkctl: serving on [..]
-        /old third 2 world:anyone:cdrwa
-        /old/container 0 world:anyone:cdrwa
-        /old/ephemeral held 0 world:anyone:cdrwa
-        /old/private secret 0 digest:a:3OptnM09ILoVSfbZtd3mB0IViII=:cdrwa
-        /old/readable text 0 world:anyone:r
-        /old/ttl days 0 world:anyone:cdrwa
-        /new third 2 world:anyone:cdrwa
-        /new/container 0 world:anyone:cdrwa
-        /new/ephemeral held 0 world:anyone:cdrwa
-        /new/private secret 0 digest:a:3OptnM09ILoVSfbZtd3mB0IViII=:cdrwa
-        /new/readable text 0 world:anyone:r
-        /new/ttl days 0 world:anyone:cdrwa
-        /old/item-0000000006
-        "#,
-    );
 }
 
 #[test]
