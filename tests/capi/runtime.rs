@@ -45,8 +45,8 @@ cases! {
         each_outage_is_logged_as_an_error
         healthy_session_logs_no_warning
         calls_in_an_outage_end_at_once_without_a_storm
-        close_without_a_connection_does_not_wait
-        close_waits_briefly_for_a_silent_server;
+        close_ends_without_a_connection
+        close_waits_for_a_silent_server_and_ends;
     "names":
         calls_without_threads_are_unimplemented
         version_has_three_numbers;

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use zookeeper_blocking::{
-    Client, ClientBuilder, ExpiryPolicy, SessionCredentials, Tls, Verify, WhenDisconnected,
+    Client, ClientBuilder, ExpiryPolicy, SessionCredentials, SessionState, Tls, Verify,
+    WhenDisconnected,
 };
 
 use crate::arguments::{Context, In, Text, set_errno};
@@ -229,7 +230,8 @@ extern "C" fn zookeeper_close(zh: Zh) -> c_int {
         let session = client.session_id();
         let line = format!("Closing zookeeper sessionId=0x{session:x} to {}", handle.server());
         log_lines::write(*handle.log.lock(), INFO, "zookeeper_close", &line);
-        if client.close_timeout(close_timeout(client)).is_err() {
+        let timeout = close_timeout(client.state(), client.in_flight());
+        if client.close_timeout(timeout).is_err() {
             // The program may free what its callbacks use as soon as this function returns.
             let _ = client.close_timeout(Duration::MAX);
         }
@@ -241,11 +243,11 @@ extern "C" fn zookeeper_close(zh: Zh) -> c_int {
 /// Returns how long the close waits for a server. Like Apache's library, it gives the server 1.5 s
 /// to confirm the end of the session, and earlier requests up to 3 s more. Without a connection,
 /// the session ends by its timeout.
-fn close_timeout(client: &Client) -> Duration {
-    if !client.state().is_connected() {
+fn close_timeout(state: SessionState, in_flight: usize) -> Duration {
+    if !state.is_connected() {
         return Duration::ZERO;
     }
-    Duration::from_millis(1_500 + 10 * client.in_flight().min(300) as u64)
+    Duration::from_millis(1_500 + 10 * in_flight.min(300) as u64)
 }
 
 /// Whether new handles try the servers in the order of the list.
@@ -254,4 +256,18 @@ static IN_ORDER: AtomicBool = AtomicBool::new(false);
 #[unsafe(no_mangle)]
 extern "C" fn zoo_deterministic_conn_order(yes: c_int) {
     IN_ORDER.store(yes != 0, Relaxed);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn close_waits_briefly_and_only_with_a_connection() {
+        let ms = Duration::from_millis;
+        assert_eq!(close_timeout(SessionState::Disconnected, 100), Duration::ZERO);
+        assert_eq!(close_timeout(SessionState::Connected, 0), ms(1_500));
+        assert_eq!(close_timeout(SessionState::Connected, 100), ms(2_500));
+        assert_eq!(close_timeout(SessionState::Connected, 100_000), ms(4_500));
+    }
 }

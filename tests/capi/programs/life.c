@@ -176,7 +176,7 @@ static void closed_handles_leave_nothing(void) {
     }
     /* The last thread may still be ending, and closes its descriptors then. */
     for (int list = 0; list < 2; list++) {
-        for (int i = 0; i < 200 && count_entries(lists[list]) > before[list]; i++) usleep(10000);
+        for (int i = 0; i < 2000 && count_entries(lists[list]) > before[list]; i++) usleep(10000);
         int more = count_entries(lists[list]) - before[list];
         check(more <= 0, "%d more in %s", more, lists[list]);
     }

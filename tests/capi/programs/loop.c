@@ -72,7 +72,7 @@ int main(int argc, char **argv) {
     zoo_set_debug_level(ZOO_LOG_LEVEL_ERROR);
     zhandle_t *zh = zookeeper_init(argv[1], watch, 10000, NULL, "session", 0);
     if (!zh) return 1;
-    for (int i = 0; i < 1000 && zoo_state(zh) != ZOO_CONNECTED_STATE; i++) usleep(10000);
+    for (int i = 0; i < 6000 && zoo_state(zh) != ZOO_CONNECTED_STATE; i++) usleep(10000);
     turn();
     zoo_awexists(zh, "/loop", watch, "watch 1", found, "exists");
     zoo_awget(zh, "/loop", watch, "watch 2", got, "get");

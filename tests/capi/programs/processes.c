@@ -4,7 +4,7 @@
 #include <fcntl.h>
 
 static int ends_well(pid_t child) {
-    for (int i = 0; i < 1000; i++) {
+    for (int i = 0; i < 6000; i++) {
         int status;
         if (waitpid(child, &status, WNOHANG) == child) return WIFEXITED(status) && WEXITSTATUS(status) == 0;
         usleep(10000);

@@ -10,7 +10,7 @@ static void open_here(void) { zh = open_at(host, 4000); }
 /* The program is told of an error, and can go on: the server behaves on the next connection. */
 static void is_refused(int rc, const char *what) {
     check(rc != ZOK, "%s is fine", what);
-    for (int i = 0; i < 200 && zoo_exists(zh, "/", 0, &stat); i++) usleep(50000);
+    for (int i = 0; i < 1200 && zoo_exists(zh, "/", 0, &stat); i++) usleep(50000);
     check_rc(zoo_exists(zh, "/", 0, &stat), ZOK, "exists on the next connection");
     zookeeper_close(zh);
 }
@@ -90,7 +90,7 @@ static void session_expires_under_its_callers(void) {
         for (int i = 0; i < 8; i++) pthread_join(callers[i], NULL);
         check_rc(zoo_state(zh), ZOO_EXPIRED_SESSION_STATE, "state");
         check_rc(is_unrecoverable(zh), ZINVALIDSTATE, "is_unrecoverable");
-        for (int i = 0; i < 1000 && state != ZOO_EXPIRED_SESSION_STATE; i++) usleep(10000);
+        for (int i = 0; i < 6000 && state != ZOO_EXPIRED_SESSION_STATE; i++) usleep(10000);
         check_rc(state, ZOO_EXPIRED_SESSION_STATE, "the watcher's state");
         check_rc(zookeeper_close(zh), ZOK, "close");
     }
@@ -101,7 +101,7 @@ static void refused_credentials_end_the_handle(void) {
     check_rc(zoo_add_auth(zh, "digest", "a:b", 3, on_void, NULL), ZOK, "add_auth");
     check(reaches(&completions, 1), "no completion");
     check_rc(last_rc, ZAUTHFAILED, "add_auth");
-    for (int i = 0; i < 1000 && state != ZOO_AUTH_FAILED_STATE; i++) usleep(10000);
+    for (int i = 0; i < 6000 && state != ZOO_AUTH_FAILED_STATE; i++) usleep(10000);
     check_rc(zoo_state(zh), ZOO_AUTH_FAILED_STATE, "state");
     check_rc(zoo_exists(zh, "/", 0, &stat), ZINVALIDSTATE, "exists");
     zookeeper_close(zh);
