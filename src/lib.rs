@@ -191,7 +191,7 @@ pub use session::counters::RequestOutcome;
 pub use session::event::WatchedEvent;
 pub use session::state::SessionState;
 
-/// Compiles the code in the README.
-#[cfg(all(doctest, feature = "tls", feature = "sasl"))]
+/// Runs the program in the README.
+#[cfg(all(doctest, feature = "testing"))]
 #[doc = include_str!("../README.md")]
 struct Readme;
