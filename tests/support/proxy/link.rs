@@ -307,12 +307,13 @@ fn enqueue(
     burst: impl Iterator<Item = (Vec<u8>, bool)>,
 ) -> Result<(), mpsc::SendError<Chunk>> {
     let mut state = hub.lock();
+    let now = Instant::now();
     for (bytes, whole) in burst {
-        pass(&mut state, link, way, queue, bytes, whole)?;
+        pass(&mut state, link, way, queue, bytes, whole, now)?;
         // A request that was refused just now, or those behind the one that was answered just now.
         while let Some((reply, to_client)) = link.refusal() {
             // A writer that is gone has no client either.
-            let _ = pass(&mut state, link, Way::ToClient, &to_client, reply, true);
+            let _ = pass(&mut state, link, Way::ToClient, &to_client, reply, true, now);
         }
     }
     Ok(())
@@ -325,8 +326,9 @@ fn pass(
     queue: &Sender<Chunk>,
     bytes: Vec<u8>,
     whole: bool,
+    now: Instant,
 ) -> Result<(), mpsc::SendError<Chunk>> {
-    let due = Instant::now() + state.faults_mut(way).delay;
+    let due = now + state.faults_mut(way).delay;
     let mut chunk = Chunk { bytes, whole, due, deed: None, answers: false };
     let (seen, round_trip) = link.look(way, &chunk);
     chunk.answers = way == Way::ToClient && Pick::AnyOp.count(seen.kind) > 0;
@@ -382,6 +384,8 @@ fn write(hub: &Hub, link: &Link, way: Way, queue: &Receiver<Chunk>) {
         if let Some(early) = chunk.due.checked_duration_since(Instant::now()) {
             thread::sleep(early);
         }
+        // The reader holds the lock until a burst is queued. What came together goes on together.
+        drop(hub.lock());
         behind = gather(&mut chunk, queue);
         let faults = hub.gate(link, way);
         let mut cut = false;
