@@ -1,13 +1,10 @@
 //! No call reports that it was not applied if it was, or still may be.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::channel;
-use std::sync::{Arc, Mutex};
-use std::thread;
-use std::time::Duration;
 
 use zookeeper_blocking::{
-    Applied, Code, Error, RetryPolicy, SessionState, Version, WhenDisconnected, WhenFull, op as ops,
+    Applied, Code, Error, RetryPolicy, SessionState, Version, WhenDisconnected, op as ops,
 };
 
 use crate::fixtures::{States, hurried, serve_yes, yes};
@@ -16,8 +13,7 @@ use crate::support::fork::check_in_child;
 #[cfg(unix)]
 use crate::support::process;
 use crate::support::scripted::Scripted;
-use crate::support::wait::scaled;
-use crate::support::wire::{ConnectResponse, Out, code, op};
+use crate::support::wire::{Out, code, op};
 
 #[test]
 fn delete_that_goes_on_in_the_background_may_happen() {
@@ -184,36 +180,6 @@ fn parent_may_do_what_its_child_waits_for() {
 }
 
 #[test]
-fn only_requests_that_the_server_received_are_lost_with_the_connection() {
-    // More than the sockets hold.
-    const PARTS: usize = 3_000;
-    let (read, may_read) = channel::<()>();
-    let may_read = Mutex::new(may_read);
-    let server = Scripted::start(move |number, peer| {
-        if number > 0 {
-            return serve_yes(peer);
-        }
-        peer.read_connect();
-        peer.grant(&ConnectResponse::new(7, 1_000));
-        // The client finds the server silent, and leaves it.
-        may_read.lock().expect("one connection").recv().expect("the test goes on");
-        peer.hang();
-    });
-    let client = hurried(&server.connect_string()).connect().expect("connects");
-    let part = |n| ops::SetData::new(format!("/parts/{n}"), vec![7; 4096]);
-    let mut parts: Vec<_> = (0..PARTS).map(|n| client.submit(part(n)).expect("queued")).collect();
-    let error = parts.remove(0).wait().expect_err("not answered");
-    assert!(matches!(error, Error::ConnectionLoss { sent: true, .. }), "{error:?}");
-    read.send(()).expect("the script waits");
-    let errors = parts.into_iter().filter_map(|part| part.wait().err());
-    let lost = 1 + errors.filter(|error| error.applied() == Applied::Unknown).count();
-    // All others are sent on the next connection.
-    let received = server.wait_for(op::SET_DATA, PARTS);
-    assert_eq!(received.len(), PARTS);
-    assert_eq!(received.iter().filter(|request| request.connection == 0).count(), lost);
-}
-
-#[test]
 fn node_whose_parent_was_made_was_not_left_alone() {
     let server = forbids_below_a_new_parent();
     let client = hurried(&server.connect_string()).connect().expect("connects");
@@ -222,33 +188,6 @@ fn node_whose_parent_was_made_was_not_left_alone() {
     assert_eq!(error.code(), Some(Code::NoAuth), "{error}");
     assert_eq!(error.applied(), Applied::Unknown, "{error}");
     assert_eq!(create().applied(), Applied::No, "the parent was there");
-}
-
-#[test]
-fn path_of_which_a_part_was_made_by_the_deadline_was_not_left_alone() {
-    let server = Scripted::start(|_, peer| {
-        peer.handshake();
-        let child = peer.expect(op::CREATE);
-        peer.reply_error(&child, code::NO_NODE);
-        let parent = peer.expect(op::CREATE);
-        // Until the read waits for the only place.
-        peer.delay(Duration::from_millis(300));
-        let (zxid, _, body) = yes(&parent);
-        peer.reply(&parent, zxid, &body);
-        peer.hang();
-    });
-    let client = hurried(&server.connect_string()).max_in_flight(1).connect().expect("connects");
-    let hasty = client.with_timeout(scaled(Duration::from_secs(2)));
-    thread::scope(|scope| {
-        let read = scope.spawn(|| {
-            server.wait_for(op::CREATE, 2);
-            client.submit(ops::GetData::new("/x")).expect("after the parent")
-        });
-        let error = hasty.ensure_path("/a/b").expect_err("the read has the place");
-        assert!(matches!(error, Error::Timeout { sent: false, .. }), "{error:?}");
-        assert_eq!(error.applied(), Applied::Unknown, "{error}");
-        drop(read.join().expect("no panic"));
-    });
 }
 
 /// Its first write is done, and the answer is lost. Then somebody else deletes the node.
@@ -299,41 +238,4 @@ fn path_of_which_a_part_may_have_been_made_was_not_left_alone() {
     let error = client.ensure_path("/a/b").expect_err("refused");
     assert_eq!(error.code(), Some(Code::NoAuth), "{error}");
     assert_eq!(error.applied(), Applied::Unknown, "{error}");
-}
-
-/// The second transaction finds no place until its deadline, and the first one is not answered.
-#[test]
-fn tree_that_was_deleted_in_part_before_another_part_was_refused_was_not_left_alone() {
-    const CHILDREN: usize = 600;
-    let (listed, is_listed) = channel();
-    let listed = Mutex::new(listed);
-    let server = Scripted::start(move |_, peer| {
-        peer.handshake();
-        let names: Vec<String> = (0..CHILDREN).map(|n| n.to_string()).collect();
-        let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        for _ in 0..CHILDREN {
-            let list = peer.expect(op::GET_CHILDREN);
-            let names = if list.path() == "/a" { &*names } else { &[] };
-            peer.reply(&list, 7, &Out::new().strings(names).0);
-        }
-        let last = peer.expect(op::GET_CHILDREN);
-        listed.lock().expect("no panic").send(()).expect("the test waits");
-        // Another caller takes one of the two places.
-        peer.expect(op::GET_DATA);
-        peer.reply(&last, 7, &Out::new().strings(&[]).0);
-        peer.expect(op::MULTI);
-        peer.idle();
-    });
-    let builder = hurried(&server.connect_string()).max_in_flight(2).when_full(WhenFull::Fail);
-    let client = builder.call_timeout(scaled(Duration::from_secs(2))).connect().expect("connects");
-    thread::scope(|scope| {
-        let deleting = scope.spawn(|| client.delete_recursive("/a"));
-        is_listed.recv().expect("listed");
-        let submit = || client.submit(ops::GetData::new("/x")).ok();
-        let read = std::iter::repeat_with(submit).flatten().next();
-        let error = deleting.join().expect("no panic").expect_err("no place");
-        assert!(matches!(error, Error::Timeout { sent: false, .. }), "{error:?}");
-        assert_eq!(error.applied(), Applied::Unknown, "{error}");
-        drop(read);
-    });
 }

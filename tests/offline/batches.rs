@@ -7,11 +7,9 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::SessionState::Disconnected;
 use zookeeper_blocking::{Client, Code, Error, op as ops};
 
-use crate::fixtures::{States, hurried, yes, yes_server};
+use crate::fixtures::{States, hurried, soon, yes, yes_server};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::scripted::{Peer, Request, Scripted, reply};
-use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{Out, Stat, code, op};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -238,33 +236,6 @@ fn an_answer_that_cannot_be_read_fails_one_of_its_batch() {
 }
 
 #[test]
-fn at_the_deadline_the_replies_that_arrived_are_returned() {
-    measure_stalls();
-    // A part has up to 256 operations; the second lacks its last answer.
-    let server = first(600, |peer, requests| {
-        let answers: Vec<u8> = requests[..511].iter().flat_map(answer).collect();
-        peer.raw(&answers);
-        peer.delay(SECOND);
-        let late: Vec<u8> = requests[511..].iter().flat_map(answer).collect();
-        peer.raw(&late);
-    });
-    let client = hurried(&server.connect_string()).connect().expect("connects");
-    let limit = scaled(SECOND / 4);
-    let start = Instant::now();
-    let ended = submit(&client.with_timeout(limit), 600);
-    let took = start.elapsed();
-    assert!(took >= limit, "{took:?}");
-    in_time(took, limit + scaled(SECOND / 5));
-    assert_answered(&ended[..256], 0);
-    for ended in &ended[256..] {
-        assert!(matches!(ended, Err(Error::Timeout { sent: true, .. })), "{ended:?}");
-    }
-    // The late answers reach nobody else.
-    assert_answered(&submit(&client, 300), 0);
-    assert_eq!(server.connections(), 1);
-}
-
-#[test]
 fn a_batch_dropped_before_it_was_sent_is_not_sent() {
     let server = yes_server();
     let proxy = Proxy::start(server.address());
@@ -360,7 +331,7 @@ fn close_in_the_middle_leaves_nobody_waiting() {
         peer.hang();
     });
     let builder = hurried(&server.connect_string()).max_in_flight(300);
-    let client = builder.call_timeout(scaled(30 * SECOND)).connect().expect("connects");
+    let client = builder.connect().expect("connects");
     let start = Instant::now();
     thread::scope(|scope| {
         let mut batch = client.submit_all(syncs(300)).expect("room");
@@ -386,35 +357,7 @@ fn close_in_the_middle_leaves_nobody_waiting() {
             Err(error) => assert!(matches!(error, Error::Closed { sent: false, .. }), "{error}"),
         }
     });
-    assert!(start.elapsed() < scaled(15 * SECOND), "{:?}", start.elapsed());
-}
-
-#[test]
-fn a_watch_of_a_completion_that_timed_out_is_taken_back() {
-    let (release, released) = std::sync::mpsc::channel::<()>();
-    let released = std::sync::Mutex::new(released);
-    let server = Scripted::start(move |_, peer| {
-        peer.handshake();
-        let exists = peer.expect(op::EXISTS);
-        released.lock().expect("one connection").recv().expect("released");
-        let (zxid, err, body) = yes(&exists);
-        peer.reply_with(exists.xid, zxid, err, &body);
-        peer.serve(yes);
-    });
-    let client = hurried(&server.connect_string()).connect().expect("connects");
-    let (sender, receiver) = std::sync::mpsc::channel();
-    let watched = ops::Exists::new("/a").watch(|_| panic!("its caller was told of no watch"));
-    client
-        .with_timeout(scaled(SECOND))
-        .submit_with(watched, move |result| drop(sender.send(result)))
-        .expect("room");
-    let error = receiver.recv().expect("told once").expect_err("too late");
-    assert!(matches!(error, Error::Timeout { sent: true, .. }), "{error}");
-    release.send(()).expect("the script waits");
-    // Answered behind it, so the late answer came.
-    client.sync("/").expect("yes");
-    eventually("the watch is gone", 5 * SECOND, || client.watch_count() == 0);
-    server.wait_for(op::REMOVE_WATCHES, 1);
+    assert!(start.elapsed() < soon(), "{:?}", start.elapsed());
 }
 
 #[test]

@@ -8,8 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::{
-    Applied, CreateMode, Error, RetryPolicy, Transaction, Version, WhenDisconnected, WhenFull,
-    op as ops,
+    CreateMode, Error, RetryPolicy, Transaction, Version, WhenDisconnected, WhenFull, op as ops,
 };
 
 use crate::fixtures::{hurried, soon, yes, yes_server};
@@ -51,24 +50,6 @@ fn close_ends_the_pause_between_two_tries() {
     client.close().expect("acknowledged");
     let answer = ended.recv_timeout(scaled(20 * SECOND)).expect("it does not sleep on");
     assert!(matches!(answer, Err(Error::Closed { .. })), "{answer:?}");
-}
-
-#[test]
-fn call_that_may_have_happened_in_an_earlier_try_says_so() {
-    // The first try is lost on its way back, the second finds no server.
-    let server = Scripted::start(|number, peer| {
-        if number == 0 {
-            peer.handshake();
-            peer.expect(op::SET_DATA);
-        }
-        peer.close();
-    });
-    let policy = RetryPolicy::default().idempotent();
-    let builder = hurried(&server.connect_string()).call_timeout(2 * SECOND).retry(policy);
-    let client = builder.connect().expect("connects");
-    let error = client.set_data("/a", "x", Version::Any).expect_err("lost");
-    assert_eq!(error.applied(), Applied::Unknown, "{error}");
-    assert_eq!(server.received_of(op::SET_DATA).len(), 1);
 }
 
 #[test]

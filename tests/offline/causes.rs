@@ -3,23 +3,14 @@
 use std::time::Duration;
 
 use zookeeper_blocking::recipes::Lock;
-use zookeeper_blocking::{Client, CreateMode, Error, WhenDisconnected, op};
+use zookeeper_blocking::{CreateMode, Error, WhenDisconnected, op};
 
-use crate::fixtures::{hurried, soon, yes_server};
+use crate::fixtures::{eventually_says, hurried, yes_server};
 use crate::support::ports;
 use crate::support::scripted::Scripted;
-use crate::support::wait::eventually;
 use crate::support::wire::{self, code};
 
 const MOMENT: Duration = Duration::from_millis(50);
-
-/// Waits until the error of a client that cannot connect contains `words`.
-#[track_caller]
-fn eventually_says(client: &Client, words: &str) {
-    eventually(words, soon(), || {
-        client.wait_connected(MOMENT).expect_err("no server").to_string().contains(words)
-    });
-}
 
 #[track_caller]
 fn assert_says(error: &Error, words: &str) {

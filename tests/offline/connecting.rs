@@ -1,64 +1,46 @@
-//! The first connection: how long it may take, what is left behind when it fails, and what its
-//! error says.
+//! The first connection: what is left behind when it fails, and what its error says.
 
 use std::hint::spin_loop;
 use std::net::TcpListener;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::channel;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use zookeeper_blocking::SessionState::{Closed, Connected, Connecting, Expired};
+use zookeeper_blocking::SessionState::{Connected, Connecting};
 use zookeeper_blocking::op::GetData;
-use zookeeper_blocking::{Error, ExpiryPolicy, SessionCredentials, WhenDisconnected};
+use zookeeper_blocking::{Error, SessionCredentials, WhenDisconnected};
 
-use crate::fixtures::{States, hurried, serve_yes, soon, yes, yes_server};
+use crate::fixtures::{States, eventually_says, hurried, serve_yes, soon, yes, yes_server};
 use crate::support::log_lines::log_to;
 use crate::support::ports::{self, SilentPort};
 use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::scripted::{HANDSHAKE, Scripted, reply};
-use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::{eventually, scaled, step_timeout};
+use crate::support::wait::eventually;
 use crate::support::wire::{ConnectResponse, code, op};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
-fn connect_takes_its_timeout_and_no_more() {
-    measure_stalls();
-    let limit = SECOND * 3 / 10;
-    let silent = SilentPort::new();
-    // A session that is made, but whose credentials are never acknowledged.
-    let deaf = Scripted::start(|_, peer| {
-        peer.handshake();
-        peer.hang();
-    });
-    let nowhere = || hurried(&silent.address().to_string());
-    let session = SessionCredentials::new(0x777, [7; 16]);
-    let half_way = hurried(&deaf.connect_string()).auth("digest", "bob:secret");
-    for builder in [nowhere(), nowhere().attach(session), half_way] {
-        let start = Instant::now();
-        builder.connect_timeout(limit).connect().expect_err("nobody answers");
-        let took = start.elapsed();
-        assert!(took >= limit, "{took:?}");
-        in_time(took, limit + SECOND / 2);
-    }
-}
-
-#[test]
 fn failed_attach_leaves_the_session_to_its_owner() {
     const NAME: &str = test_name!("failed_attach_leaves_the_session_to_its_owner");
     process::alone(NAME, || {
-        let server = Scripted::start(|_, peer| {
+        let (failed, has_failed) = channel::<()>();
+        let has_failed = Mutex::new(has_failed);
+        let server = Scripted::start(move |_, peer| {
             peer.read_connect();
-            peer.delay(SECOND * 6 / 10);
+            let _ = has_failed.lock().expect("no panic").recv();
             peer.grant(&ConnectResponse::new(0x777, 30_000));
             peer.serve(yes);
         });
-        let session = SessionCredentials::new(0x777, [7; 16]);
-        let builder = hurried(&server.connect_string()).attach(session);
-        builder.connect_timeout(SECOND * 3 / 10).connect().expect_err("the server is slower");
-        assert_eq!(server.received_of(HANDSHAKE).len(), 1);
+        eventually("an attach fails after its handshake was sent", soon(), || {
+            let session = SessionCredentials::new(0x777, [7; 16]);
+            let builder = hurried(&server.connect_string()).attach(session);
+            builder.connect_timeout(SECOND * 3 / 10).connect().expect_err("the server is slower");
+            !server.received_of(HANDSHAKE).is_empty()
+        });
+        drop(failed);
         eventually("the client's threads have ended", SECOND * 5, || {
             !process::thread_names().iter().any(|name| name == "zk-io")
         });
@@ -104,19 +86,7 @@ fn read_only_server_without_local_sessions_is_named_as_such() {
         peer.close();
     });
     let builder = hurried(&server.connect_string()).read_only(true);
-    let error = builder.connect_timeout(step_timeout()).connect().expect_err("refused");
-    assert!(error.to_string().contains("localSessionsEnabled"), "{error}");
-}
-
-#[test]
-fn server_that_accepts_and_says_nothing_is_named() {
-    let silent = Scripted::start(|_, peer| peer.hang());
-    let builder = hurried(&silent.connect_string()).connect_timeout(SECOND / 2);
-    let error = builder.connect().expect_err("no answer").to_string();
-    assert!(
-        error.contains(&silent.connect_string()) && error.contains("does not respond"),
-        "{error}"
-    );
+    eventually_says(&builder.start().expect("starts"), "localSessionsEnabled");
 }
 
 #[test]
@@ -132,8 +102,7 @@ fn started_client_serves_what_waited_for_its_first_server() {
     let watch = client.submit(GetData::new("/b")).expect("queued");
     let none_yet = client.session().expect_err("nobody made one");
     assert!(matches!(none_yet, Error::SessionExpired { .. }), "{none_yet}");
-    let error = client.wait_connected(SECOND / 10).expect_err("nobody is there");
-    assert!(error.to_string().contains(&at), "{error}");
+    eventually_says(&client, &at);
     let error = client.with_timeout(SECOND / 10).get_data("/a").expect_err("nobody is there");
     assert!(matches!(error, Error::Timeout { sent: false, .. }), "{error}");
 
@@ -158,21 +127,6 @@ fn started_client_that_must_not_wait_refuses_calls_until_it_is_connected() {
 }
 
 #[test]
-fn started_client_closes_at_once_and_fails_what_waits() {
-    measure_stalls();
-    let silent = SilentPort::new();
-    let client = hurried(&silent.address().to_string()).start().expect("starts");
-    let waiting = client.submit(GetData::new("/a")).expect("queued");
-    let start = Instant::now();
-    client.close().expect("there is no session to end");
-    let error = waiting.wait().expect_err("closed");
-    assert!(matches!(error, Error::Closed { sent: false, .. }), "{error}");
-    in_time(start.elapsed(), scaled(SECOND));
-    let error = client.wait_connected(soon()).expect_err("closed");
-    assert!(matches!(error, Error::Closed { .. }), "{error}");
-}
-
-#[test]
 fn started_client_with_wrong_credentials_ends() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
@@ -185,34 +139,6 @@ fn started_client_with_wrong_credentials_ends() {
     assert!(matches!(error, Error::AuthFailed { .. }), "{error}");
     let error = client.get_data("/a").expect_err("refused");
     assert!(matches!(error, Error::AuthFailed { .. }), "{error}");
-}
-
-#[test]
-fn started_client_whose_session_is_gone_follows_its_policy() {
-    for policy in [ExpiryPolicy::Renew, ExpiryPolicy::Close] {
-        let server = Scripted::start(|_, peer| {
-            let request = peer.read_connect();
-            if request.session_id != 0 {
-                peer.grant(&ConnectResponse::expired());
-                return peer.hang();
-            }
-            peer.grant(&ConnectResponse::new(0x999, request.timeout_ms));
-            peer.serve(yes);
-        });
-        let gone = SessionCredentials::new(0x777, [7; 16]);
-        let builder = hurried(&server.connect_string()).attach(gone).expiry_policy(policy);
-        let (builder, mut states) = States::of(builder);
-        let client = builder.start().expect("starts");
-        states.wait_for(Expired);
-        if policy == ExpiryPolicy::Renew {
-            client.wait_connected(soon()).expect("a new session");
-            assert_eq!(client.session_id(), 0x999);
-            drop(client);
-            assert_eq!(server.received_of(op::CLOSE_SESSION).len(), 1, "this one is its own");
-        } else {
-            states.wait_for(Closed);
-        }
-    }
 }
 
 #[test]
@@ -264,13 +190,9 @@ fn server_that_half_closes_at_once_is_left_at_once() {
             peer.half_close();
             peer.hang();
         });
-        let good = yes_server();
-        let hosts = format!("{},{}", rude.address(), good.address());
-        let start = Instant::now();
-        hurried(&hosts).connect().expect("connects to the second");
-        // Not after the third of its session that a silent server is given, of 5 s.
-        let took = start.elapsed();
-        assert!(took < scaled(SECOND * 3), "{took:?}");
+        let client = hurried(&rude.connect_string()).start().expect("starts");
+        // A client that misses the end says that the server does not respond.
+        eventually_says(&client, "closed");
     });
 }
 
@@ -288,7 +210,7 @@ fn session_timeout_that_is_not_the_one_asked_for_is_logged_once() {
         let server = Scripted::start(|number, peer| {
             let request = peer.read_connect();
             let id = if number == 0 { 0x100 } else { request.session_id };
-            peer.grant(&ConnectResponse::new(id, 10_000));
+            peer.grant(&ConnectResponse::new(id, 100_000));
             if number == 0 {
                 peer.expect(op::SYNC);
                 return peer.close();
@@ -299,7 +221,7 @@ fn session_timeout_that_is_not_the_one_asked_for_is_logged_once() {
         let client = builder.connect().expect("connects");
         client.sync("/").expect_err("cut");
         client.get_data("/a").expect("connected again");
-        assert_eq!(*lines(), ["session 0x100: requested timeout 3600s, granted 10s"]);
+        assert_eq!(*lines(), ["session 0x100: requested timeout 3600s, granted 100s"]);
         drop(client);
         let server = yes_server();
         hurried(&server.connect_string()).connect().expect("connects");

@@ -4,13 +4,13 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::SessionState::{AuthFailed, Connected, Disconnected};
-use zookeeper_blocking::{Acl, Client, CreateMode, Error, WhenDisconnected, WhenFull};
+use zookeeper_blocking::{Acl, Client, CreateMode, Error, WhenDisconnected};
 
 use crate::fixtures::{States, hurried, soon, yes, yes_server};
 use crate::support::proxy::Proxy;
-use crate::support::scripted::{HANDSHAKE, Scripted};
-use crate::support::wait::{eventually, scaled, step_timeout};
-use crate::support::wire::{ConnectResponse, code, op};
+use crate::support::scripted::Scripted;
+use crate::support::wait::eventually;
+use crate::support::wire::{code, op};
 
 #[test]
 fn refused_credentials_fail_all_that_waits_and_close_is_quick() {
@@ -105,41 +105,6 @@ fn connected_is_announced_only_after_credentials_are_acknowledged() {
 }
 
 #[test]
-fn order_on_reconnect_is_greeting_credentials_watches_requests() {
-    let server = Scripted::start(|_, peer| {
-        peer.handshake();
-        while let Some(request) = peer.next() {
-            if request.op == op::SYNC && request.connection == 0 {
-                return peer.close();
-            }
-            let (zxid, err, body) = yes(&request);
-            peer.reply_with(request.xid, zxid, err, &body);
-        }
-    });
-    let proxy = Proxy::start(server.address());
-    let client = hurried(&proxy.connect_string())
-        .auth("digest", "a:b")
-        .auth("digest", "c:d")
-        .connect()
-        .expect("connects");
-    let (_, _, _watch) = client.watch_data("/a").expect("yes");
-    proxy.refuse();
-    client.sync("/").expect_err("cut");
-    let waiting = client
-        .submit(zookeeper_blocking::op::GetChildren::new("/a"))
-        .expect("waits for a connection");
-    proxy.accept();
-    waiting.wait().expect("sent on the next one");
-    let second: Vec<i32> =
-        server.received().iter().filter(|r| r.connection == 1).map(|r| r.op).collect();
-    assert!(!second.contains(&op::PING), "none was due yet");
-    // The server is asked whether it knows merged reads before it is sent some.
-    let expected = [HANDSHAKE, op::AUTH, op::AUTH, op::MULTI_READ, op::SET_WATCHES];
-    assert_eq!(second[..5], expected, "{second:?}");
-    assert_eq!(second.len(), 6, "{second:?}");
-}
-
-#[test]
 fn credentials_whose_call_timed_out_unsent_are_never_sent() {
     let server = yes_server();
     let proxy = Proxy::start(server.address());
@@ -166,72 +131,6 @@ fn credentials_whose_call_timed_out_unsent_are_never_sent() {
     assert!(sent.iter().all(|auth| auth.body.ends_with(b"ann:new")), "{sent:?}");
     let last = server.connections() - 1;
     assert_eq!(sent.iter().filter(|auth| auth.connection == last).count(), 1, "one copy");
-}
-
-#[test]
-fn credentials_with_a_callback_time_out_one_by_one_and_free_their_places() {
-    // Nobody listens there.
-    let builder = hurried("127.0.0.1:1").when_disconnected(WhenDisconnected::Wait);
-    let builder = builder.call_timeout(None).max_in_flight(2).when_full(WhenFull::Fail);
-    let client = builder.start().expect("starts");
-    let (heard, outcomes) = mpsc::channel();
-    let add = |client: &Client, name| {
-        let heard = heard.clone();
-        client.add_auth_with("digest", name, move |added| drop(heard.send((name, added))))
-    };
-    add(&client.with_timeout(step_timeout()), "brief").expect("waits");
-    add(&client, "patient").expect("waits");
-    assert!(matches!(add(&client, "third"), Err(Error::Busy { .. })));
-    let (name, error) =
-        outcomes.recv_timeout(scaled(Duration::from_secs(20))).expect("its time is up");
-    assert_eq!(name, "brief");
-    assert!(matches!(error, Err(Error::Timeout { sent: false, .. })), "{error:?}");
-    eventually("one place is free", Duration::from_secs(20), || add(&client, "next").is_ok());
-    assert!(matches!(add(&client, "third"), Err(Error::Busy { .. })), "and only one");
-    assert!(outcomes.try_recv().is_err(), "the others wait");
-}
-
-#[test]
-fn credentials_that_come_during_the_handshake_are_sent_on_its_connection() {
-    let (release, released) = mpsc::channel::<()>();
-    let released = std::sync::Mutex::new(released);
-    let server = Scripted::start(move |_, peer| {
-        let request = peer.read_connect();
-        released.lock().expect("one connection").recv().expect("released");
-        peer.grant(&ConnectResponse::new(7, request.timeout_ms));
-        peer.serve(yes);
-    });
-    let client = hurried(&server.connect_string()).start().expect("starts");
-    server.wait_for(HANDSHAKE, 1);
-    let added = std::thread::spawn(move || client.add_auth("digest", "ann:a"));
-    // Long enough for the IO thread to take the credentials, whose caller only waits.
-    std::thread::sleep(Duration::from_millis(100));
-    release.send(()).expect("the script waits");
-    added.join().expect("no panic").expect("acknowledged");
-    assert_eq!(server.connections(), 1);
-}
-
-#[test]
-fn credentials_that_come_during_the_handshake_are_sent_before_later_requests() {
-    let (release, released) = mpsc::channel::<()>();
-    let released = std::sync::Mutex::new(released);
-    let server = Scripted::start(move |_, peer| {
-        let request = peer.read_connect();
-        released.lock().expect("one connection").recv().expect("released");
-        peer.grant(&ConnectResponse::new(7, request.timeout_ms));
-        peer.serve(yes);
-    });
-    let client = hurried(&server.connect_string()).start().expect("starts");
-    server.wait_for(HANDSHAKE, 1);
-    client.add_auth_with("digest", "ann:a", drop).expect("queued");
-    let create = zookeeper_blocking::op::Create::new("/a").acl([Acl::creator_all()]);
-    let created = client.submit(create).expect("queued");
-    // Long enough for the IO thread to take both.
-    std::thread::sleep(Duration::from_millis(100));
-    release.send(()).expect("the script waits");
-    created.wait().expect("created");
-    let sent: Vec<i32> = server.received().iter().map(|request| request.op).collect();
-    assert_eq!(sent, [HANDSHAKE, op::AUTH, op::CREATE], "the ACL names who creates the node");
 }
 
 #[test]
@@ -276,31 +175,6 @@ fn callback_gets_the_verdict_on_its_credentials() {
     assert!(matches!(late, Error::AuthFailed { sent: false, .. }), "{late}");
     drop((client, sender));
     assert!(verdicts.recv().is_err(), "no callback is left");
-}
-
-#[test]
-fn callback_for_credentials_is_called_at_its_deadline_whether_they_were_sent_or_not() {
-    let server = Scripted::start(|_, peer| {
-        peer.handshake();
-        peer.hang();
-    });
-    let proxy = Proxy::start(server.address());
-    let (builder, mut states) = States::of(hurried(&proxy.connect_string()));
-    let client = builder.connect().expect("connects");
-    let brief = client.with_timeout(step_timeout());
-    let (sender, verdicts) = mpsc::channel();
-    for is_sent in [true, false] {
-        let sender = sender.clone();
-        let done = move |verdict| drop(sender.send(verdict));
-        brief.add_auth_with("digest", "ann:x", done).expect("queued");
-        let late = verdicts.recv().expect("once").expect_err("no answer");
-        assert!(matches!(late, Error::Timeout { sent, .. } if sent == is_sent), "{late}");
-        if is_sent {
-            proxy.refuse();
-            proxy.cut();
-            states.wait_for(Disconnected);
-        }
-    }
 }
 
 #[test]

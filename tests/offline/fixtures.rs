@@ -1,14 +1,14 @@
-//! What most of these tests share: a server that accepts every request, clients with short
-//! timeouts, and session states as a queue.
+//! What most of these tests share: a few servers, a client whose timeouts do not run out on a busy
+//! machine, and session states as a queue.
 
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use zookeeper_blocking::{Client, ClientBuilder, SessionState};
+use zookeeper_blocking::{Client, ClientBuilder, Error, Pending, SessionState, op as ops};
 
 use crate::support::scripted::{Peer, Request, Scripted};
-use crate::support::wait::scaled;
-use crate::support::wire::{Out, Stat, op};
+use crate::support::wait::{eventually, scaled};
+use crate::support::wire::{ConnectResponse, Out, Stat, op};
 
 /// A success for any request: zxid, error code, body. Every node has the data "x".
 pub(crate) fn yes(request: &Request) -> (i64, i32, Vec<u8>) {
@@ -41,20 +41,83 @@ pub(crate) fn serve_yes(peer: &mut Peer) {
     peer.serve(yes);
 }
 
-/// A client that tries its hosts in order, with a session timeout of 30 s and a call timeout of 20
-/// s. A call that should not wait is faster than that, even on a busy machine.
+pub(crate) fn say_yes(peer: &mut Peer, request: &Request) {
+    let (zxid, err, body) = yes(request);
+    peer.reply_with(request.xid, zxid, err, &body);
+}
+
+/// A server that grants sessions and answers nothing, not even the end.
+pub(crate) fn mute_server() -> Scripted {
+    Scripted::start(|_, peer| {
+        peer.handshake();
+        peer.hang();
+    })
+}
+
+/// Serves until a `sync` comes, then closes the connection; does not know the session any more
+/// when it comes back.
+pub(crate) fn forgetful() -> Scripted {
+    Scripted::start(|number, peer| {
+        let request = peer.read_connect();
+        if request.session_id != 0 {
+            peer.grant(&ConnectResponse::expired());
+            return peer.hang();
+        }
+        peer.grant(&ConnectResponse::new(0x100 + number as i64, request.timeout_ms));
+        while let Some(request) = peer.next() {
+            if request.op == op::SYNC {
+                return peer.close();
+            }
+            let (zxid, err, body) = yes(&request);
+            peer.reply_with(request.xid, zxid, err, &body);
+            if request.op == op::CLOSE_SESSION {
+                return peer.close();
+            }
+        }
+    })
+}
+
+/// A client that tries its hosts in order, and whose timeouts are far longer than [`soon`]. A test
+/// gives a short timeout only to the call that must run out.
 pub(crate) fn hurried(connect_string: &str) -> ClientBuilder {
     Client::builder(connect_string)
-        .session_timeout(scaled(Duration::from_secs(30)))
-        .connect_timeout(scaled(Duration::from_secs(20)))
-        .call_timeout(scaled(Duration::from_secs(20)))
+        .session_timeout(30 * soon())
+        .connect_timeout(3 * soon())
+        .call_timeout(3 * soon())
+        .close_timeout(3 * soon())
         .shuffle(false)
 }
 
-/// The limit for a call that should not wait, on a busy machine. A call that waits by mistake, for
-/// a reply or the end of a session, takes longer.
+/// The guard against hanging, for a step that takes milliseconds. A call that waits by mistake, for
+/// a timeout of [`hurried`], takes longer.
 pub(crate) fn soon() -> Duration {
-    scaled(Duration::from_secs(5))
+    scaled(Duration::from_secs(20))
+}
+
+pub(crate) fn submit_reads(
+    client: &Client,
+    count: usize,
+) -> Vec<Pending<(Vec<u8>, zookeeper_blocking::Stat)>> {
+    (0..count).map(|_| client.submit(ops::GetData::new("/a")).expect("queued")).collect()
+}
+
+/// Closes, and returns how long it took.
+pub(crate) fn timed_close(client: &Client) -> (Result<(), Error>, Duration) {
+    let start = Instant::now();
+    let result = client.close();
+    (result, start.elapsed())
+}
+
+/// Waits until the error of a client that cannot connect contains `words`.
+#[track_caller]
+pub(crate) fn eventually_says(client: &Client, words: &str) {
+    eventually(words, soon(), || {
+        client
+            .wait_connected(Duration::from_millis(50))
+            .expect_err("no server")
+            .to_string()
+            .contains(words)
+    });
 }
 
 /// The states of a client from the first on.
@@ -78,7 +141,7 @@ impl States {
     /// Waits for `state`, and returns when it arrived.
     #[track_caller]
     pub(crate) fn wait_for(&mut self, state: SessionState) -> Instant {
-        let limit = scaled(Duration::from_secs(20));
+        let limit = soon();
         loop {
             match self.states.recv_timeout(limit) {
                 Ok(next) => self.seen.push(next),

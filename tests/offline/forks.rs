@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zookeeper_blocking::{
     Error, Loss, Pending, Result, WatchWait, WatcherType, op as ops, recipes,
@@ -225,7 +225,6 @@ fn a_child_holds_no_session_and_gets_no_lock() {
         let session = client.session().expect("connected");
         let lock = recipes::Lock::new(&client, "/lock").expect("a path");
         check_in_child(|| {
-            let start = Instant::now();
             [
                 !session.is_sure(),
                 session.deadline().is_none(),
@@ -233,7 +232,6 @@ fn a_child_holds_no_session_and_gets_no_lock() {
                 session.wait_lost(Duration::MAX) == Some(Loss::Forked),
                 is_forked(lock.acquire_timeout(Duration::MAX)),
                 is_forked(recipes::DataWatch::new(&client, "/a").expect("legal").on_change(|_| ())),
-                start.elapsed() < 10 * SECOND,
             ]
         });
         assert!(session.is_sure());

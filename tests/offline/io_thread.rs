@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::hint::black_box;
-use std::process::Command;
 use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
@@ -11,13 +10,13 @@ use std::time::Duration;
 use zookeeper_blocking::SessionState::Disconnected;
 use zookeeper_blocking::{Client, Error, Version, WhenFull, op as ops};
 
-use crate::fixtures::{States, hurried, yes, yes_server};
+use crate::fixtures::{States, hurried, soon, yes, yes_server};
 use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::proxy::Proxy;
 use crate::support::scripted::Scripted;
 use crate::support::wait::eventually;
-use crate::support::wire::{ConnectResponse, op};
+use crate::support::wire::op;
 
 /// How often the threads `name` of this process did what `what` counts in their status.
 fn switches(name: &str, what: &str) -> u64 {
@@ -29,6 +28,14 @@ fn switches(name: &str, what: &str) -> u64 {
         line.trim().parse::<u64>().expect("a number")
     });
     lines.sum()
+}
+
+fn wait_until_the_io_thread_sleeps() {
+    eventually("the IO thread sleeps", soon(), || {
+        let tasks = fs::read_dir("/proc/self/task").expect("Linux").flatten();
+        let mut stats = tasks.filter_map(|task| fs::read_to_string(task.path().join("stat")).ok());
+        stats.any(|stat| stat.contains("(zk-io) S"))
+    });
 }
 
 /// Gave the CPU up although there was work; went to sleep.
@@ -85,8 +92,7 @@ fn beside_busy_threads_the_io_thread_keeps_the_cpu() {
             }
             switches("zk-io", INTERRUPTED) - before
         };
-        let switches = (0..6).map(|_| of_500_calls()).min().expect("six");
-        assert!(switches < 250, "{switches} in 500 calls");
+        eventually("fewer than 250 switches in 500 calls", 6 * soon(), || of_500_calls() < 250);
     });
 }
 
@@ -99,6 +105,7 @@ fn calls_that_timed_out_hold_neither_memory_nor_room() {
         let data = vec![7; 1_000_000];
         let before = resident_mib();
         for _ in 0..300 {
+            eventually("the places are freed", soon(), || client.in_flight() < 50);
             let error = quick.set_data("/a", &data, Version::Any).expect_err("nobody there");
             assert!(matches!(error, Error::Timeout { sent: false, .. }), "{error}");
         }
@@ -112,13 +119,10 @@ fn io_thread_sleeps_between_calls() {
     process::alone(test_name!("io_thread_sleeps_between_calls"), || {
         let server = yes_server();
         let client = hurried(&server.connect_string()).connect().expect("connects");
-        let before = switches("zk-io", SLEPT);
         for _ in 0..30 {
             client.get_data("/a").expect("answered");
-            thread::sleep(Duration::from_millis(10));
+            wait_until_the_io_thread_sleeps();
         }
-        let slept = switches("zk-io", SLEPT) - before;
-        assert!(slept >= 10, "it slept {slept} times in 30 pauses");
     });
 }
 
@@ -132,14 +136,14 @@ fn callers_that_wait_for_a_connection_sleep() {
             let caller = thread::Builder::new().name("caller".into());
             caller.spawn(move || drop(client.get_data("/a"))).expect("a thread");
         }
-        // Each has had its first look at the world by then.
-        thread::sleep(Duration::from_millis(500));
-        let before = switches("caller", SLEPT);
-        thread::sleep(Duration::from_secs(1));
-        let slept = switches("caller", SLEPT) - before;
-        assert!(slept < 200, "100 callers woke {slept} times in a second");
+        // Each wakes up a few times at first. Callers that poll would do so in every second.
+        eventually("100 callers wake fewer than 200 times in a second", soon(), || {
+            let before = switches("caller", SLEPT);
+            thread::sleep(Duration::from_secs(1));
+            switches("caller", SLEPT) - before < 200
+        });
         // They wait for their deadline, and the process need not.
-        client.close().expect_err("no server");
+        client.close_timeout(Duration::ZERO).expect_err("no server");
     });
 }
 
@@ -164,24 +168,20 @@ fn a_callback_whose_deadline_is_far_costs_no_wake_up_of_its_own() {
         || {
             let server = yes_server();
             let client = hurried(&server.connect_string()).connect().expect("connects");
-            let mut sleeps = [0; 2];
-            for turn in 0..60 {
+            let mut wake_ups = 0;
+            for _ in 0..30 {
+                let (sender, called) = channel();
+                let done = move |_| sender.send(()).expect("the test waits");
+                client.submit_with(ops::GetData::new("/a"), done).expect("queued");
+                called.recv().expect("called");
+                wait_until_the_io_thread_sleeps();
                 let before = switches("zk-io", SLEPT);
-                if turn % 2 == 0 {
-                    client
-                        .submit(ops::GetData::new("/a"))
-                        .expect("queued")
-                        .wait()
-                        .expect("answered");
-                } else {
-                    client.submit_with(ops::GetData::new("/a"), |_| ()).expect("queued");
-                }
                 // Longer than callbacks may be late.
                 thread::sleep(Duration::from_millis(70));
-                sleeps[turn % 2] += switches("zk-io", SLEPT) - before;
+                wake_ups += switches("zk-io", SLEPT) - before;
             }
-            let [waited, called] = sleeps;
-            assert!(called < waited + 20, "30 calls: {waited} sleeps, 30 callbacks: {called}");
+            // A heartbeat may fall into one of the pauses.
+            assert!(wake_ups < 15, "{wake_ups} wake-ups after 30 callbacks");
         },
     );
 }
@@ -273,37 +273,6 @@ impl log::Log for Pause {
     }
 
     fn flush(&self) {}
-}
-
-#[test]
-fn answers_that_came_while_the_process_was_stopped_are_read() {
-    const SERVER: &str = "ZK_TEST_SERVER_OF_THE_STOPPED";
-    if let Ok(server) = std::env::var(SERVER) {
-        let client = hurried(&server).connect().expect("connects");
-        let own = format!("/{}", std::process::id());
-        client.set_data(&own, "x", Version::Any).expect("answered in the meantime");
-        return;
-    }
-    let server = Scripted::start(|number, peer| {
-        let request = peer.read_connect();
-        peer.grant(&ConnectResponse::new(7, 1_500));
-        if number == 0 && request.session_id == 0 {
-            let set = peer.expect(op::SET_DATA);
-            let client = set.path().trim_start_matches('/').parse().expect("a process");
-            process::signal(client, "STOP");
-            let (zxid, _, body) = yes(&set);
-            peer.reply(&set, zxid, &body);
-            // After two thirds of the session timeout, a silent server counts as dead.
-            thread::sleep(Duration::from_millis(1_200));
-            process::signal(client, "CONT");
-        }
-        peer.serve(yes);
-    });
-    let name = test_name!("answers_that_came_while_the_process_was_stopped_are_read");
-    let mut client = Command::new(std::env::current_exe().expect("the test binary"));
-    let client = client.args([name, "--exact"]).env(SERVER, server.connect_string());
-    let output = client.output().expect("starts");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
 }
 
 #[test]

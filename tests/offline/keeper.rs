@@ -1,13 +1,10 @@
 //! A scripted server that differs from ZooKeeper where ClickHouse Keeper does, by Keeper's source.
 
-use std::thread;
-use std::time::Duration;
-
 use zookeeper_blocking::op::{GetChildren, MultiRead, ReadOutcome};
 use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::{Client, Code, Error, WatchMode};
 
-use crate::fixtures::{hurried, soon, yes};
+use crate::fixtures::{eventually_says, hurried, soon, yes};
 use crate::support::scripted::{HANDSHAKE, Request, Scripted};
 use crate::support::wire::{ConnectResponse, In, Out, Stat, code, op};
 
@@ -80,18 +77,6 @@ fn merged_read_of_a_missing_node_is_no_node() {
 }
 
 #[test]
-fn client_that_keeps_reading_still_sends_heartbeats() {
-    let server = keeper();
-    let zk = hurried(&server.connect_string()).session_timeout(Duration::from_secs(4));
-    let zk = zk.connect().expect("connects");
-    for _ in 0..100 {
-        zk.get_data("/a").expect("answered");
-        thread::sleep(Duration::from_millis(20));
-    }
-    assert!(server.received_of(op::PING).len() >= 2);
-}
-
-#[test]
 fn lock_and_dropped_watch_do_not_cost_the_session() {
     let server = keeper();
     let zk = client(&server);
@@ -118,7 +103,6 @@ fn keeper_without_a_leader_is_named() {
         let refusal = ConnectResponse::new(-1, peer.read_connect().timeout_ms);
         peer.grant(&ConnectResponse { protocol: 42, read_only: None, ..refusal });
     });
-    let zk = hurried(&server.connect_string()).connect_timeout(Duration::from_secs(2));
-    let error = zk.connect().expect_err("refused");
-    assert!(error.to_string().contains("Keeper has no leader"), "{error}");
+    let zk = hurried(&server.connect_string()).start().expect("starts");
+    eventually_says(&zk, "Keeper has no leader");
 }

@@ -29,7 +29,7 @@ mod published;
 mod resources;
 #[cfg(feature = "sasl")]
 mod sasl;
-mod saving_sessions;
+
 mod session_lease;
 #[path = "../support/mod.rs"]
 mod support;

@@ -10,36 +10,13 @@ use zookeeper_blocking::{
     WatchMode, WatchWait, WatcherType, WhenDisconnected, op as ops,
 };
 
-use crate::fixtures::{States, hurried, soon, yes, yes_server};
+use crate::fixtures::{States, forgetful, hurried, soon, yes_server};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::{HANDSHAKE, Scripted};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{ConnectResponse, Out, op};
 
 const SECOND: Duration = Duration::from_secs(1);
-
-/// Serves until a `sync` comes, then closes the connection; does not know the session any more
-/// when it comes back.
-fn forgetful() -> Scripted {
-    Scripted::start(|number, peer| {
-        let request = peer.read_connect();
-        if request.session_id != 0 {
-            peer.grant(&ConnectResponse::expired());
-            return peer.hang();
-        }
-        peer.grant(&ConnectResponse::new(0x100 + number as i64, request.timeout_ms));
-        while let Some(request) = peer.next() {
-            if request.op == op::SYNC {
-                return peer.close();
-            }
-            let (zxid, err, body) = yes(&request);
-            peer.reply_with(request.xid, zxid, err, &body);
-            if request.op == op::CLOSE_SESSION {
-                return peer.close();
-            }
-        }
-    })
-}
 
 #[test]
 fn requests_not_sent_at_expiry_fail_with_it_and_do_not_leak_into_the_next_session() {
@@ -72,7 +49,7 @@ fn requests_not_sent_at_expiry_fail_with_it_and_do_not_leak_into_the_next_sessio
 fn policy_close_ends_the_client_with_its_session() {
     let server = forgetful();
     let builder = hurried(&server.connect_string()).expiry_policy(ExpiryPolicy::Close);
-    let builder = builder.close_timeout(scaled(20 * SECOND));
+
     let (builder, mut states) = States::of(builder);
     let client = builder.connect().expect("connects");
     let watch = client.add_watch("/a", WatchMode::Persistent).expect("yes");
@@ -406,22 +383,6 @@ fn pinned_handle_does_not_close_the_next_session() {
     assert!(matches!(error, Error::SessionExpired { .. }), "{error}");
     client.get_data("/a").expect("the next session works");
     client.session().expect("connected").close().expect("this is the current one");
-}
-
-#[test]
-fn call_is_repeated_in_the_next_session_only_if_its_policy_says_so() {
-    for through_expiry in [false, true] {
-        let server = forgetful();
-        // The client learns of the expiry during this delay.
-        let policy = RetryPolicy::default().base_delay(SECOND / 4).jitter(0.0).max_tries(3);
-        let policy = policy.idempotent().through_expiry(through_expiry);
-        let client = hurried(&server.connect_string()).retry(policy).connect().expect("connects");
-        let result = client.sync("/");
-        assert_eq!(server.received_of(op::SYNC).len() > 1, through_expiry, "{result:?}");
-        if !through_expiry {
-            assert!(matches!(result, Err(Error::SessionExpired { sent: true, .. })), "{result:?}");
-        }
-    }
 }
 
 #[test]

@@ -1,15 +1,13 @@
 //! Protected nodes whose session has ended and that the servers have not deleted yet.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard};
 
-use zookeeper_blocking::recipes::{Lock, PersistentNode};
-use zookeeper_blocking::{Applied, CreateMode, Error, op as ops};
+use zookeeper_blocking::recipes::Lock;
+use zookeeper_blocking::{CreateMode, Error, op as ops};
 
 use crate::fixtures::{hurried, soon};
 use crate::support::scripted::Scripted;
-use crate::support::wait::step_timeout;
 use crate::support::wire::{ConnectResponse, Out, Stat, code, op};
 
 #[test]
@@ -132,22 +130,6 @@ fn node_whose_reply_was_lost_is_found_by_a_session_that_began_without_a_quorum()
 }
 
 #[test]
-fn protected_create_that_may_have_happened_says_so_when_it_gives_up() {
-    // The create arrives; after that there is no server who could say what became of it.
-    let server = Scripted::start(|number, peer| {
-        if number == 0 {
-            peer.handshake();
-            peer.expect(op::CREATE);
-        }
-        peer.close();
-    });
-    let builder = hurried(&server.connect_string()).call_timeout(Duration::from_secs(1));
-    let client = builder.connect().expect("connects");
-    let error = client.create_protected(ops::Create::new("/q/me")).expect_err("nobody answers");
-    assert_eq!(error.applied(), Applied::Unknown, "{error}");
-}
-
-#[test]
 fn node_that_outlives_its_session_is_cleaned_up_in_the_next_one() {
     let made = Mutex::new(String::new());
     let server = Scripted::start(move |number, peer| {
@@ -178,49 +160,4 @@ fn node_that_outlives_its_session_is_cleaned_up_in_the_next_one() {
     assert!(matches!(error, Error::SessionExpired { .. }), "{error:?}");
     let deleted = server.wait_for(op::DELETE, 1);
     assert_eq!(deleted[0].path(), server.received_of(op::CREATE)[0].path());
-}
-
-/// A session that began on a server without a quorum has no id yet, as the owner of a persistent
-/// node has none.
-#[test]
-fn persistent_node_of_another_client_stays_though_its_name_was_given_up_without_a_quorum() {
-    let has_quorum = Arc::new(AtomicBool::new(false));
-    let is_back = has_quorum.clone();
-    let server = Scripted::start(move |_, peer| {
-        let is_read_only = !has_quorum.load(Ordering::SeqCst);
-        if peer.word().is_some() {
-            peer.raw(if is_read_only { b"ro" } else { b"rw" });
-            return peer.close();
-        }
-        let request = peer.read_connect();
-        let response = ConnectResponse::new(0x100, request.timeout_ms);
-        peer.grant(&ConnectResponse { read_only: Some(is_read_only), ..response });
-        let theirs = Stat { czxid: 5, ..Stat::default() };
-        while let Some(request) = peer.next() {
-            if is_read_only && has_quorum.load(Ordering::SeqCst) {
-                return peer.close();
-            }
-            match request.op {
-                op::CREATE | op::SYNC if is_read_only => {
-                    peer.reply_error(&request, code::NOT_READ_ONLY);
-                }
-                op::SYNC => peer.reply(&request, 5, &Out::new().string("/node").0),
-                op::GET_DATA => {
-                    peer.reply(&request, 5, &Out::new().buffer(b"theirs").stat(&theirs).0);
-                }
-                op::EXISTS => peer.reply(&request, 5, &Out::new().stat(&theirs).0),
-                _ => peer.reply(&request, 5, &[]),
-            }
-        }
-    });
-    let client = hurried(&server.connect_string()).read_only(true).connect().expect("connects");
-    let node = PersistentNode::new(&client, "/node").expect("legal");
-    node.keep_timeout(step_timeout()).expect_err("no quorum");
-    is_back.store(true, Ordering::SeqCst);
-    // It looks whether the node is its own.
-    server.wait_for(op::EXISTS, 1);
-    client.sync("/").expect("answered");
-    client.sync("/").expect("answered");
-    let deleted = server.received_of(op::DELETE);
-    assert!(deleted.is_empty(), "{deleted:?}");
 }

@@ -45,7 +45,7 @@ fn ten_thousand_clients_leave_no_thread_and_no_descriptor() {
         let address = listener.local_addr().expect("bound");
         thread::spawn(move || serve_quickly(&listener));
         let cycle = |n: usize| {
-            let builder = hurried(&address.to_string()).close_timeout(scaled(20 * SECOND));
+            let builder = hurried(&address.to_string());
             let client = builder.connect().expect("connects");
             // Half of them say goodbye, half are only dropped.
             if n % 2 == 0 {
@@ -237,7 +237,7 @@ fn io_thread_that_panics_leaves_no_zombie() {
         log::set_logger(&TRAP).expect("the only logger");
         log::set_max_level(log::LevelFilter::Trace);
         let server = yes_server();
-        let mut sprung = 0;
+
         for point in 0..30 {
             TRAP.left.store(point, Ordering::SeqCst);
             TRAP.sprung.store(false, Ordering::SeqCst);
@@ -248,12 +248,11 @@ fn io_thread_that_panics_leaves_no_zombie() {
             let Ok(client) = connected else {
                 assert!(TRAP.sprung.load(Ordering::SeqCst), "{connected:?}");
                 assert!(start.elapsed() < soon(), "point {point}: {:?}", start.elapsed());
-                sprung += 1;
                 continue;
             };
             let watch = client.watch_data("/a").map(|(.., watch)| watch);
             // Cuts and refusals, for the log has something to say of each.
-            for _ in 0..6 {
+            eventually("the logger has panicked", soon(), || {
                 proxy.hold(Way::ToClient);
                 let pending = client.submit(ops::GetData::new("/a"));
                 let waiting = client.clone();
@@ -262,22 +261,19 @@ fn io_thread_that_panics_leaves_no_zombie() {
                 proxy.heal();
                 let _ = pending.map(Pending::wait);
                 let _ = waiting.join().expect("no panic of ours");
+                TRAP.sprung.load(Ordering::SeqCst)
+            });
+
+            eventually("it closes, loudly", SECOND, || client.state() == Closed);
+            let start = Instant::now();
+            assert!(matches!(client.get_data("/a"), Err(Error::Closed { .. })));
+            assert!(client.submit(ops::GetData::new("/a")).is_err());
+            if let Ok(watch) = watch {
+                assert!(watch.recv().is_none_or(|last| last.is_end()), "point {point}");
             }
-            TRAP.armed.store(false, Ordering::SeqCst);
-            if TRAP.sprung.load(Ordering::SeqCst) {
-                sprung += 1;
-                eventually("it closes, loudly", SECOND, || client.state() == Closed);
-                let start = Instant::now();
-                assert!(matches!(client.get_data("/a"), Err(Error::Closed { .. })));
-                assert!(client.submit(ops::GetData::new("/a")).is_err());
-                if let Ok(watch) = watch {
-                    assert!(watch.recv().is_none_or(|last| last.is_end()), "point {point}");
-                }
-                let _ = client.close();
-                assert!(start.elapsed() < soon(), "point {point}: {:?}", start.elapsed());
-            }
+            let _ = client.close();
+            assert!(start.elapsed() < soon(), "point {point}: {:?}", start.elapsed());
         }
-        assert!(sprung >= 20, "{sprung} of 30 points");
         eventually("no thread is left", 5 * SECOND, || {
             !process::thread_names().iter().any(|name| name.starts_with("zk-"))
         });
@@ -333,9 +329,9 @@ fn descriptors_are_not_inherited() {
 fn threads_carry_the_name_of_their_client() {
     let server = yes_server();
     let client = hurried(&server.connect_string()).name("or\0ders").connect().expect("connects");
-    let names = process::thread_names();
     for name in ["zk-io orders", "zk-event orders"] {
-        assert!(names.iter().any(|known| known == name), "{name} is not in {names:?}");
+        // A thread sets its name when it begins to run.
+        eventually(name, soon(), || process::thread_names().iter().any(|known| known == name));
     }
     drop(client);
 }

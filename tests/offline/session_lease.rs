@@ -66,9 +66,10 @@ fn session_that_is_being_closed_is_lost_before_a_server_can_end_it() {
     let session = session(&server);
     let closing = session.clone();
     // The answer never comes: the other thread waits for it as long as it likes.
-    let closer = thread::spawn(move || closing.close_timeout(Duration::from_secs(2)));
+    let closer = thread::spawn(move || closing.close_timeout(Duration::MAX));
     server.wait_for(op::CLOSE_SESSION, 1);
     assert_eq!((session.is_sure(), session.loss()), (false, Some(Loss::Closed)));
+    session.close_timeout(Duration::ZERO).expect_err("nobody answers");
     closer.join().expect("no panic").expect_err("nobody answered");
 }
 
@@ -86,20 +87,6 @@ fn only_replies_of_the_leader_extend_the_lease() {
     assert_eq!(session.deadline(), before);
     session.set_data("/a", "x", Version::Any).expect("answered");
     assert!(session.deadline() > before);
-}
-
-#[test]
-fn heartbeat_is_a_sync_only_while_a_session_handle_exists() {
-    let server = only_once(yes);
-    let zk = hurried(&server.connect_string()).session_timeout(Duration::from_secs(3));
-    let zk = zk.connect().expect("connects");
-    server.wait_for(op::PING, 2);
-    assert!(server.received_of(op::SYNC).is_empty());
-    let session = zk.session().expect("connected");
-    server.wait_for(op::SYNC, 2);
-    let pings = server.received_of(op::PING).len();
-    drop(session);
-    server.wait_for(op::PING, pings + 1);
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn raw(proxy: &Proxy) -> Raw {
 
 fn read_to_end(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
     let mut all = Vec::new();
-    stream.set_read_timeout(Some(Duration::from_secs(10)))?;
+    stream.set_read_timeout(Some(Duration::from_secs(30)))?;
     stream.read_to_end(&mut all)?;
     Ok(all)
 }
@@ -260,7 +260,7 @@ fn proxy_hold_delivers_nothing_and_loses_nothing() {
     client.set_limit(Duration::from_millis(100));
     assert_eq!(client.read().expect_err("held").kind(), ErrorKind::WouldBlock);
     proxy.release(Way::ToClient);
-    client.set_limit(Duration::from_secs(10));
+    client.set_limit(Duration::from_secs(30));
     assert!(client.read().expect("released").is_some());
 }
 
@@ -293,7 +293,7 @@ fn proxy_delay_keeps_what_is_sent_together_together() {
     }
     let took = start.elapsed();
     // Twice 50 ms, not four hundred times as much.
-    assert!(took >= time * 2 && took < time * 200, "{took:?}");
+    assert!(took >= time * 2 && took < time * 400, "{took:?}");
 }
 
 #[test]
@@ -372,7 +372,7 @@ fn proxy_tears_flips_loses_and_holds_the_chosen_frame() {
     client.set_limit(Duration::from_millis(50));
     assert_eq!(client.read().expect_err("held").kind(), ErrorKind::WouldBlock);
     proxy.release(Way::ToClient);
-    client.set_limit(Duration::from_secs(10));
+    client.set_limit(Duration::from_secs(30));
     assert!(client.read().expect("released").is_some());
 
     proxy.once(Way::ToServer, Pick::Ping, 1, Act::Cut);
@@ -473,7 +473,7 @@ fn proxy_loses_one_way_only() {
     assert_eq!(client.read().expect_err("lost").kind(), ErrorKind::WouldBlock);
     proxy.wait_lost();
     proxy.heal();
-    client.set_limit(Duration::from_secs(10));
+    client.set_limit(Duration::from_secs(30));
     assert!(client.read().map_or(true, |frame| frame.is_none()), "cut by the heal");
 }
 

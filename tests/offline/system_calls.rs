@@ -12,7 +12,7 @@ use std::time::Duration;
 use zookeeper_blocking::SessionState::{Connected, ReadOnly};
 use zookeeper_blocking::{Client, ConnectFailure, Error, four_letter_word};
 
-use crate::fixtures::{States, hurried, serve_yes, soon, yes, yes_server};
+use crate::fixtures::{States, eventually_says, hurried, serve_yes, soon, yes, yes_server};
 use crate::support::ports;
 use crate::support::process::{alone_with, preloaded, test_name};
 use crate::support::scripted::Scripted;
@@ -173,8 +173,10 @@ fn socket_that_has_connected_to_itself_counts_as_refused() {
     const NAME: &str = test_name!("socket_that_has_connected_to_itself_counts_as_refused");
     alone_with(NAME, with(SAME_PORT), || {
         let at = format!("127.0.0.1:{}", ports::free(1)[0]);
-        let client = Client::builder(&at).connect_timeout(Duration::from_millis(500)).connect();
-        let Err(Error::Connect { tried, .. }) = &client else { panic!("{client:?}") };
+        let client = Client::builder(&at).start().expect("starts");
+        eventually_says(&client, "refused");
+        let waited = client.wait_connected(Duration::ZERO);
+        let Err(Error::Connect { tried, .. }) = &waited else { panic!("{waited:?}") };
         assert_eq!(tried[0].failure, ConnectFailure::Unreachable, "{tried:?}");
         // The words of the system's own refusal start with a capital.
         assert!(tried[0].why.to_lowercase().contains("connection refused"), "{tried:?}");

@@ -15,9 +15,9 @@ use rustls::{
     SupportedCipherSuite, Tls12CipherSuite,
 };
 use zookeeper_blocking::SessionState::{Connected, Disconnected};
-use zookeeper_blocking::{ClientBuilder, Error, Tls, TlsVersion, Version, op as ops};
+use zookeeper_blocking::{Client, ClientBuilder, Error, Tls, TlsVersion, Version, op as ops};
 
-use crate::fixtures::{States, hurried, soon};
+use crate::fixtures::{States, eventually_says, hurried, soon};
 use crate::support::certificates::{Identity, certificates};
 use crate::support::ports::{self, SilentPort};
 use crate::support::scripted::reply;
@@ -140,7 +140,8 @@ fn many_answers_in_one_record_arrive_at_once() {
         let answers: Vec<u8> = xids.into_iter().flat_map(answer).collect();
         assert!(answers.len() < 16 * 1024, "one record");
         peer.write(&answers);
-        while peer.request().is_some() {}
+        // Nothing more arrives that could make the client look, not even the reply to a ping.
+        while peer.read().is_some() {}
     });
     let client = hurried(&at).tls(tls()).connect().expect("connects");
     let start = Instant::now();
@@ -349,7 +350,13 @@ fn connection_whose_keys_are_used_up_is_replaced_without_a_loss() {
         for _ in 0..3 {
             scope.spawn(|| {
                 for _ in 0..RECORDS {
-                    client.delete("/a", Version::Any).expect("answered");
+                    let start = Instant::now();
+                    let deleted = client.delete("/a", Version::Any);
+                    // The client waits a second for the replies on the connection that it leaves.
+                    assert!(
+                        deleted.is_ok() || start.elapsed() >= Duration::from_secs(1),
+                        "{deleted:?}"
+                    );
                 }
             });
         }
@@ -406,19 +413,20 @@ fn hosts_whose_handshake_never_ends_hold_nobody_up() {
 fn port_that_speaks_the_other_protocol_is_named() {
     // A client with TLS at a port without: it closes the connection, or answers something else.
     for answer in [&b""[..], b"HTTP/1.1 400 Bad Request\r\n\r\n"] {
-        let words = refusal(answer, |builder| builder.tls(tls()));
-        assert!(words.contains("this may not be a TLS port"), "{words}");
+        eventually_says(
+            &refused(answer, |builder| builder.tls(tls())),
+            "this may not be a TLS port",
+        );
     }
     // A client without TLS at a port with: Java closes the connection, ClickHouse Keeper sends an
     // alert.
-    let words = refusal(b"", |builder| builder);
-    assert!(words.contains("the port may require TLS"), "{words}");
-    let words = refusal(b"\x15\x03\x03\x00\x02\x02\x46", |builder| builder);
-    assert!(words.contains("the port requires TLS"), "{words}");
+    eventually_says(&refused(b"", |builder| builder), "the port may require TLS");
+    let alert = b"\x15\x03\x03\x00\x02\x02\x46";
+    eventually_says(&refused(alert, |builder| builder), "the port requires TLS");
 }
 
-/// Connects to a server that reads something, answers this, and closes. Returns the error.
-fn refusal(answer: &'static [u8], settings: impl FnOnce(ClientBuilder) -> ClientBuilder) -> String {
+/// Starts a client whose server reads something, answers this, and closes.
+fn refused(answer: &'static [u8], settings: impl FnOnce(ClientBuilder) -> ClientBuilder) -> Client {
     let listener = ports::listen();
     let at = format!("localhost:{}", ports::port_of(&listener));
     thread::spawn(move || {
@@ -429,9 +437,7 @@ fn refusal(answer: &'static [u8], settings: impl FnOnce(ClientBuilder) -> Client
             let _ = socket.read_to_end(&mut Vec::new());
         }
     });
-    // It may be about to start, so the client goes on trying until then.
-    let builder = hurried(&at).connect_timeout(scaled(Duration::from_secs(1)));
-    settings(builder).connect().expect_err("refused").to_string()
+    settings(hurried(&at)).start().expect("starts")
 }
 
 #[test]
@@ -452,8 +458,7 @@ fn handshake_that_takes_a_server_long_is_not_begun_again() {
         listener.set_nonblocking(true).expect("a socket");
         assert!(listener.accept().is_err(), "a second connection");
     });
-    let client = hurried(&at).tls(tls()).connect_timeout(scaled(Duration::from_secs(20)));
-    let client = client.connect().expect("after one handshake");
+    let client = hurried(&at).tls(tls()).connect().expect("after one handshake");
     client.exists("/").ok();
     client.close().expect("answered");
     server.join().expect("one connection");

@@ -9,10 +9,10 @@ use zookeeper_blocking::{
     Client, Code, Error, EventKind, WatchMode, WatchWait, WatchedEvent, op as ops,
 };
 
-use crate::fixtures::{States, hurried, yes};
+use crate::fixtures::{States, hurried, say_yes, soon, yes};
 use crate::support::proxy::Proxy;
-use crate::support::scripted::{Peer, Request, Scripted, notification, reply};
-use crate::support::wait::{eventually, scaled, step_timeout};
+use crate::support::scripted::{Peer, Scripted};
+use crate::support::wait::eventually;
 use crate::support::wire::{In, Out, code, event, op, xid};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -21,11 +21,6 @@ const SECOND: Duration = Duration::from_secs(1);
 fn notify(peer: &mut Peer, kind: i32, path: &str, zxid: i64) {
     let header = Out::new().i32(xid::NOTIFICATION).i64(zxid).i32(0);
     peer.frame(&header.i32(kind).i32(3).string(path).0);
-}
-
-fn say_yes(peer: &mut Peer, request: &Request) {
-    let (zxid, err, body) = yes(request);
-    peer.reply_with(request.xid, zxid, err, &body);
 }
 
 #[test]
@@ -205,7 +200,7 @@ fn events_and_completions_share_the_servers_order() {
         client.submit_with(ops::GetData::new("/v"), done).expect("queued");
     }
     for round in 0..ROUNDS {
-        let next = || heard.recv_timeout(scaled(5 * SECOND)).expect("more to come");
+        let next = || heard.recv_timeout(soon()).expect("more to come");
         assert_eq!([next(), next(), next()], ["DataChanged", "reply", "Deleted"], "{round}");
     }
 }
@@ -236,47 +231,6 @@ fn events_of_unknown_kind_or_for_unknown_watches_are_no_errors() {
     assert_eq!(kinds, [EventKind::Unknown(99), EventKind::DataChanged]);
     let kinds: Vec<EventKind> = one_shot.try_iter().map(|event| event.kind).collect();
     assert_eq!(kinds, [EventKind::DataChanged]);
-}
-
-#[test]
-fn flood_on_a_slow_callback_loses_nothing_and_starves_no_ping() {
-    const EVENTS: usize = 50_000;
-    let server = Scripted::start(|_, peer| {
-        peer.handshake();
-        let add = peer.expect(op::ADD_WATCH);
-        say_yes(peer, &add);
-        let mut burst = Vec::new();
-        for n in 0..EVENTS {
-            burst.extend(Out(notification(event::CREATED, &format!("/f/{n}"))).framed());
-        }
-        peer.raw(&burst);
-        peer.serve(yes);
-    });
-    let client = hurried(&server.connect_string())
-        .session_timeout(scaled(3 * SECOND))
-        .connect()
-        .expect("connects");
-    let (release, gate) = channel::<()>();
-    let heard = Arc::new(Mutex::new(Vec::with_capacity(EVENTS)));
-    let for_callback = heard.clone();
-    let callback = move |event: WatchedEvent| {
-        if for_callback.lock().expect("one thread").is_empty() {
-            gate.recv().expect("released");
-        }
-        for_callback.lock().expect("one thread").push(event.path);
-    };
-    client.add_watch_with("/f", WatchMode::Recursive, callback).expect("yes");
-    // The callback blocks for longer than the session lives without pings.
-    server.wait_for(op::PING, 4);
-    client.get_data("/a").expect("other threads are served");
-    assert_eq!(server.connections(), 1, "the session lives on");
-    assert!(heard.lock().expect("one thread").is_empty());
-    release.send(()).expect("the callback waits");
-    eventually("all events are heard", 5 * SECOND, || {
-        heard.lock().expect("one thread").len() == EVENTS
-    });
-    let heard = heard.lock().expect("one thread");
-    assert!(heard.iter().enumerate().all(|(n, path)| **path == format!("/f/{n}")), "in order");
 }
 
 #[test]
@@ -344,51 +298,6 @@ fn refused_set_watches_are_tried_on_another_connection() {
     let sets = server.wait_for(op::SET_WATCHES, 2);
     assert_eq!((sets[0].connection, sets[1].connection), (1, 2));
     eventually("the client works", 5 * SECOND, || client.get_data("/a").is_ok());
-}
-
-#[test]
-fn watch_whose_call_timed_out_is_taken_back() {
-    let (release, gate) = channel::<()>();
-    let gate = Mutex::new(gate);
-    let server = Scripted::start(move |_, peer| {
-        peer.handshake();
-        let watch = peer.expect(op::GET_DATA);
-        gate.lock().expect("one connection").recv().expect("released");
-        say_yes(peer, &watch);
-        peer.serve(yes);
-    });
-    let client = hurried(&server.connect_string()).connect().expect("connects");
-    // Time enough to be sent.
-    let quick = client.with_timeout(scaled(SECOND));
-    let error = quick.watch_data("/a").expect_err("no answer in time");
-    assert!(matches!(error, Error::Timeout { sent: true, .. }), "{error}");
-    release.send(()).expect("the script waits");
-    server.wait_for(op::REMOVE_WATCHES, 1);
-    eventually("nothing is left", SECOND, || client.watch_count() == 0);
-    assert_ne!(error.code(), Some(Code::Ok));
-}
-
-#[test]
-fn callback_of_a_read_that_timed_out_is_never_run() {
-    // The answer comes late, and the event with it.
-    let (sender, timed_out) = channel::<()>();
-    let timed_out = Mutex::new(timed_out);
-    let server = Scripted::start(move |_, peer| {
-        peer.handshake();
-        let request = peer.expect(op::GET_DATA);
-        let _ = timed_out.lock().expect("no panic").recv();
-        let (zxid, err, body) = yes(&request);
-        let answer = reply(request.xid, zxid, err, &body);
-        let event = notification(event::DATA_CHANGED, "/a");
-        peer.raw(&Out::new().buffer(&answer).buffer(&event).0);
-        peer.serve(yes);
-    });
-    let client = hurried(&server.connect_string()).connect().expect("connects");
-    let (run, ran) = channel();
-    let read = ops::GetData::new("/a").watch(move |event| drop(run.send(event)));
-    client.with_timeout(step_timeout()).call(read).expect_err("no answer in time");
-    drop(sender);
-    assert!(ran.recv().is_err(), "it is dropped, unrun");
 }
 
 #[test]

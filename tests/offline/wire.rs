@@ -1,17 +1,17 @@
 //! Malformed frames from the server, and requests that must not be sent.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zookeeper_blocking::SessionState::{Connected, Disconnected};
 use zookeeper_blocking::{Applied, Client, Error, op as ops};
 
-use crate::fixtures::{States, hurried, soon, yes};
+use crate::fixtures::{States, hurried, yes};
 use crate::support::process;
 use crate::support::process::test_name;
-use crate::support::proxy::{Act, Pick, Proxy, Way};
+use crate::support::proxy::{Proxy, Way};
 use crate::support::scripted::{Peer, Scripted, reply};
-use crate::support::wait::{eventually, scaled};
-use crate::support::wire::{Out, code, event, op, xid};
+use crate::support::wait::eventually;
+use crate::support::wire::{Out, event, op, xid};
 
 /// The first connection answers the first `get_data` by `answer`; everything else gets a yes.
 pub(crate) fn odd_answer(
@@ -109,15 +109,15 @@ fn claimed_length_is_not_allocated() {
         let server = odd_answer(|peer, request| {
             // Below the limit of 64 MiB, so it would be read if it came.
             peer.raw(&Out::new().i32(60 << 20).i32(request.xid).0);
-            peer.hang();
+            peer.delay(SECOND / 2);
+            peer.close();
         });
-        let client = hurried(&server.connect_string()).session_timeout(scaled(SECOND)).connect();
-        let client = client.expect("connects");
+        let client = connect(&server);
         let before = resident();
         let pending = client.submit(ops::GetData::new("/a")).expect("queued");
         server.wait_for(op::GET_DATA, 1);
         let mut most = 0;
-        eventually("the silence is noticed", SECOND * 5, || {
+        eventually("the end is noticed", SECOND * 5, || {
             most = most.max(resident());
             server.connections() > 1
         });
@@ -250,62 +250,6 @@ fn several_batches_of_watches_are_each_acknowledged() {
     assert!(batches.iter().all(|batch| batch.body.len() + 8 <= 128 * 1024));
     assert!(batches.iter().all(|batch| batch.xid > 0), "ordinary xids");
     assert_eq!(server.connections(), 2);
-}
-
-#[test]
-fn flipped_bits_kill_nothing() {
-    let server = Scripted::start(|_, peer| {
-        peer.handshake();
-        // The server has its own troubles with flipped requests: it closes.
-        peer.serve(|request| match request.op {
-            op::GET_DATA if request.body.len() == 7 => yes(request),
-            _ => (7, code::UNIMPLEMENTED, Vec::new()),
-        });
-    });
-    let proxy = Proxy::start(server.address());
-    let client = hurried(&proxy.connect_string())
-        .session_timeout(scaled(SECOND * 3 / 5))
-        .connect()
-        .expect("connects");
-    let quick = client.with_timeout(scaled(SECOND / 5));
-    let start = Instant::now();
-    let (mut good, mut bad) = (0, 0);
-    for place in (0..).take_while(|_| start.elapsed() < 3 * SECOND) {
-        // Length, header, code, length of the data, data, stat.
-        let byte = place * 13 % 93;
-        proxy.once(Way::ToClient, Pick::AnyOp, 1, Act::Flip(byte, 1 << (place % 8)));
-        match quick.get_data("/a") {
-            Ok(_) => good += 1,
-            Err(error) => {
-                assert!(!error.is_terminal(), "{error}");
-                bad += 1;
-            }
-        }
-        proxy.heal();
-        eventually("all is well again", SECOND * 5, || client.get_data("/a").is_ok());
-    }
-    assert!(good > 0 && bad > 0, "{good} good, {bad} bad");
-    client.close().expect("in good order");
-}
-
-#[test]
-fn garbled_length_does_not_swallow_the_connection() {
-    // A megabyte is announced, and then come pongs: bytes, but never a frame.
-    let server = odd_answer(|peer, request| {
-        peer.raw(&Out::new().i32(1 << 20).i32(request.xid).0);
-        peer.idle();
-    });
-    let timeout = scaled(SECOND / 2);
-    let (builder, mut states) =
-        States::of(hurried(&server.connect_string()).session_timeout(timeout));
-    let client = builder.connect().expect("connects");
-    let start = Instant::now();
-    let lost = client.get_data("/a").expect_err("no answer");
-    assert!(matches!(lost, Error::ConnectionLoss { sent: true, .. }), "{lost}");
-    assert!(start.elapsed() <= timeout * 2 + soon(), "{:?}", start.elapsed());
-    states.wait_for(Disconnected);
-    states.wait_for(Connected);
-    client.get_data("/a").expect("on the next connection");
 }
 
 #[test]

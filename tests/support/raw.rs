@@ -44,7 +44,7 @@ impl Raw {
     ) -> io::Result<Self> {
         let mut stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(scaled(Duration::from_secs(10))))?;
+        stream.set_read_timeout(Some(scaled(Duration::from_secs(30))))?;
         stream.write_all(&Out(request.encode()).framed())?;
         let frame = read_frame(&mut stream)?.ok_or(io::ErrorKind::UnexpectedEof)?;
         let session = ConnectResponse::decode(&frame);

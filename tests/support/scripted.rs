@@ -59,6 +59,10 @@ impl Request {
 /// The number under which [`Request`] records a handshake; no operation has it.
 pub(crate) const HANDSHAKE: i32 = 0;
 
+/// The first token of a server that logs a client in with DIGEST-MD5.
+pub(crate) const DIGEST_CHALLENGE: &[u8] =
+    b"realm=\"zk-sasl-md5\",nonce=\"abc\",charset=utf-8,algorithm=md5-sess";
+
 /// The listening server. Dropping it closes all connections and ends all scripts.
 #[derive(Debug)]
 pub(crate) struct Scripted {
@@ -386,6 +390,13 @@ impl Peer {
         self.reply_with(request.xid, zxid, 0, body);
     }
 
+    /// Reads a SASL token and returns it, and sends another one.
+    pub(crate) fn exchange_tokens(&mut self, answer: &[u8]) -> Vec<u8> {
+        let request = self.expect(op::SASL);
+        self.reply(&request, 0, &Out::new().buffer(answer).0);
+        In(&request.body).buffer().expect("no null token").to_vec()
+    }
+
     /// Answers `request` with an error code.
     pub(crate) fn reply_error(&mut self, request: &Request, err: i32) {
         self.reply_with(request.xid, 0, err, &[]);
@@ -486,7 +497,7 @@ impl Peer {
     }
 
     fn next_unanswered(&mut self) -> Option<Request> {
-        let body = self.read(Some(LIMIT))?;
+        let body = self.read((!self.resting).then_some(LIMIT))?;
         Some(self.record_request(body))
     }
 

@@ -8,6 +8,7 @@ use zookeeper_blocking::Client;
 use zookeeper_blocking::SessionState::{Connected, Disconnected, Expired};
 
 use crate::fixtures::{States, hurried, serve_yes, soon, yes};
+use crate::in_virtual_time;
 use crate::support::ports;
 use crate::support::scripted::{Peer, Scripted};
 use crate::support::wait::eventually;
@@ -33,26 +34,28 @@ fn cut(client: &Client) {
 /// The first attempt after a lost connection goes to its address, without a lookup of the name.
 #[test]
 fn expiry_at_a_remembered_address_counts_only_after_a_lookup() {
-    for (foreign, is_kept) in [(1, true), (2, false)] {
-        let server = Scripted::start(move |number, peer| {
-            if number > foreign {
-                return serve_yes(peer);
-            }
-            let request = peer.read_connect();
-            if number == 0 {
-                return serve_until_write(peer, request.timeout_ms);
-            }
-            peer.grant(&ConnectResponse::expired());
-            peer.hang();
-        });
-        let name = format!("localhost:{}", server.address().port());
-        let (builder, mut states) = States::of(hurried(&name));
-        let client = builder.connect().expect("connects");
-        cut(&client);
-        states.wait_for(Disconnected);
-        states.wait_for(Connected);
-        assert_eq!(client.session_id() == 0x100, is_kept, "{:?}", states.seen());
-    }
+    in_virtual_time(|_| {
+        for (foreign, is_kept) in [(1, true), (2, false)] {
+            let server = Scripted::start(move |number, peer| {
+                if number > foreign {
+                    return serve_yes(peer);
+                }
+                let request = peer.read_connect();
+                if number == 0 {
+                    return serve_until_write(peer, request.timeout_ms);
+                }
+                peer.grant(&ConnectResponse::expired());
+                peer.hang();
+            });
+            let name = format!("localhost:{}", server.address().port());
+            let (builder, mut states) = States::of(hurried(&name));
+            let client = builder.connect().expect("connects");
+            cut(&client);
+            states.wait_for(Disconnected);
+            states.wait_for(Connected);
+            assert_eq!(client.session_id() == 0x100, is_kept, "{:?}", states.seen());
+        }
+    });
 }
 
 /// A server that closes the connection of a client that has seen a zxid.
@@ -103,46 +106,52 @@ const NO_QUORUM: &str = "This ZooKeeper instance is not currently serving reques
 
 #[test]
 fn leader_that_stays_behind_ends_the_session_although_a_host_is_down() {
-    for answers in [&[LEADER, NO_QUORUM][..], &[FOLLOWER, LEADER], &[ALONE]] {
-        let servers: Vec<_> = answers.iter().map(|srvr| Refusing::start(srvr)).collect();
-        let start = Instant::now();
-        let (_client, mut states) = refused_by(&servers.iter().collect::<Vec<_>>());
-        let took = states.wait_for(Expired) - start;
-        assert!(took >= 2 * TIMEOUT, "{took:?}");
-        states.wait_for(Connected);
-    }
+    in_virtual_time(|_| {
+        for answers in [&[LEADER, NO_QUORUM][..], &[FOLLOWER, LEADER], &[ALONE]] {
+            let servers: Vec<_> = answers.iter().map(|srvr| Refusing::start(srvr)).collect();
+            let start = Instant::now();
+            let (_client, mut states) = refused_by(&servers.iter().collect::<Vec<_>>());
+            let took = states.wait_for(Expired) - start;
+            assert!(took >= 2 * TIMEOUT, "{took:?}");
+            states.wait_for(Connected);
+        }
+    });
 }
 
 #[test]
 fn server_that_lags_or_is_cut_off_ends_no_session() {
-    let cases = [
-        &[FOLLOWER][..],
-        &["Zxid: 0x5\nMode: read-only\n"],
-        &[LEADER, "Zxid: 0x100\nMode: follower\n"],
-        &[ALONE, NO_QUORUM],
-    ]
-    .map(|answers| {
-        let servers: Vec<_> = answers.iter().map(|srvr| Refusing::start(srvr)).collect();
-        (refused_by(&servers.iter().collect::<Vec<_>>()), servers)
+    in_virtual_time(|_| {
+        let cases = [
+            &[FOLLOWER][..],
+            &["Zxid: 0x5\nMode: read-only\n"],
+            &[LEADER, "Zxid: 0x100\nMode: follower\n"],
+            &[ALONE, NO_QUORUM],
+        ]
+        .map(|answers| {
+            let servers: Vec<_> = answers.iter().map(|srvr| Refusing::start(srvr)).collect();
+            (refused_by(&servers.iter().collect::<Vec<_>>()), servers)
+        });
+        for ((_client, mut states), servers) in cases {
+            // The pauses between these questions add up to several session timeouts.
+            servers[0].wait_until_asked(8);
+            assert_eq!(states.seen(), [Connected, Disconnected], "{:?}", servers[0].srvr);
+        }
     });
-    for ((_client, mut states), servers) in cases {
-        // The pauses between these questions add up to several session timeouts.
-        servers[0].wait_until_asked(8);
-        assert_eq!(states.seen(), [Connected, Disconnected], "{:?}", servers[0].srvr);
-    }
 }
 
 #[test]
 fn error_names_both_zxids_while_a_server_is_behind() {
-    let server = Refusing::start(FOLLOWER);
-    let (client, _) = refused_by(&[&server]);
-    let says = |words: &str| {
-        eventually(words, 2 * soon(), || {
-            let error = client.wait_connected(TIMEOUT / 10).expect_err("refused");
-            error.to_string().contains(words)
-        });
-    };
-    says("has zxid 0x5, and this client has seen 0x100");
-    *server.srvr.lock().expect("no panic") = NO_QUORUM;
-    says("no quorum");
+    in_virtual_time(|_| {
+        let server = Refusing::start(FOLLOWER);
+        let (client, _) = refused_by(&[&server]);
+        let says = |words: &str| {
+            eventually(words, 2 * soon(), || {
+                let error = client.wait_connected(TIMEOUT / 10).expect_err("refused");
+                error.to_string().contains(words)
+            });
+        };
+        says("has zxid 0x5, and this client has seen 0x100");
+        *server.srvr.lock().expect("no panic") = NO_QUORUM;
+        says("no quorum");
+    });
 }
