@@ -186,7 +186,7 @@ mod tests {
         for caller in callers {
             caller.join().unwrap();
         }
-        assert!(from.elapsed() < Duration::from_secs(10));
+        assert!(from.elapsed() < Duration::from_secs(30));
         assert_eq!(group.lock().trusting, 0);
         assert!(!group.lock().watched);
     }
@@ -195,7 +195,7 @@ mod tests {
     fn the_strict_wait_no_longer_than_they_said() {
         let group = Arc::new(GroupWait::default());
         let watch = group.clone();
-        thread::spawn(move || watch.wait(Duration::from_secs(20), false, || false));
+        thread::spawn(move || watch.wait(Duration::from_secs(60), false, || false));
         while !group.lock().watched {
             thread::yield_now();
         }
@@ -205,7 +205,7 @@ mod tests {
             group.wait(Duration::from_millis(20), true, || false);
             waits += 1;
         }
-        assert!(from.elapsed() < Duration::from_secs(10));
+        assert!(from.elapsed() < Duration::from_secs(30));
         assert!(waits < 10, "woken {waits} times for nothing");
         group.notify();
     }

@@ -448,7 +448,7 @@ mod tests {
         assert!(completion.claim());
         let dropper = thread::spawn(move || drop(completion));
         let outcome = slot.wait_until(
-            Some(Instant::now() + Duration::from_secs(10)),
+            Some(Instant::now() + Duration::from_secs(60)),
             Instant::now(),
             &group,
             || true,

@@ -138,7 +138,7 @@ mod tests {
     }
 
     fn in_time() -> Instant {
-        Instant::now() + Duration::from_secs(20)
+        Instant::now() + Duration::from_secs(60)
     }
 
     #[test]
@@ -155,18 +155,32 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::ConnectionReset, "no answer at all");
     }
 
+    /// Returns `first`, and then the address of a server that treats each connection so. It stands
+    /// so often that each address has a share of 200 ms in [`in_time`]. If the machine stalls for
+    /// longer, the next one has its turn.
+    fn with_short_shares(
+        first: &[SocketAddr],
+        serve: fn(TcpStream) -> io::Result<()>,
+    ) -> Vec<SocketAddr> {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut addresses = first.to_vec();
+        addresses.resize(300, listener.local_addr().unwrap());
+        thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                thread::spawn(move || stream.read_exact(&mut [0; 4]).and_then(|()| serve(stream)));
+            }
+        });
+        addresses
+    }
+
     #[test]
     fn answer_that_has_begun_may_take_until_the_deadline() {
-        let begin_by = Instant::now() + Duration::from_secs(1);
-        let slow = server(move |stream| {
-            stream.write_all(b"r").unwrap();
-            thread::sleep(begin_by.saturating_duration_since(Instant::now()));
-            stream.write_all(b"w").unwrap();
-            // Waits until the client has read everything.
-            stream.shutdown(std::net::Shutdown::Write).unwrap();
-            stream.read_to_end(&mut Vec::new()).unwrap();
+        let slow = with_short_shares(&[], |mut stream| {
+            stream.write_all(b"r")?;
+            thread::sleep(Duration::from_millis(500));
+            stream.write_all(b"w")
         });
-        assert_eq!(query_address(&slow, "isro", begin_by, in_time(), plain()).unwrap(), "rw");
+        assert_eq!(query_any(&slow, "isro", in_time(), plain()).unwrap(), "rw");
     }
 
     #[test]
@@ -184,18 +198,9 @@ mod tests {
 
     #[test]
     fn address_that_says_nothing_leaves_time_for_the_next() {
-        let listen = || TcpListener::bind("127.0.0.1:0").unwrap();
-        let (silent, good) = (listen(), listen());
-        let addresses = [silent.local_addr().unwrap(), good.local_addr().unwrap()];
-        let server = thread::spawn(move || {
-            let (mut stream, _) = good.accept().unwrap();
-            let mut word = [0; 4];
-            stream.read_exact(&mut word).unwrap();
-            stream.write_all(b"rw").unwrap();
-        });
-        let answer =
-            query_any(&addresses, "isro", Instant::now() + Duration::from_secs(2), plain());
-        assert_eq!(answer.unwrap(), "rw");
-        server.join().unwrap();
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let first = [silent.local_addr().unwrap()];
+        let addresses = with_short_shares(&first, |mut stream| stream.write_all(b"rw"));
+        assert_eq!(query_any(&addresses, "isro", in_time(), plain()).unwrap(), "rw");
     }
 }

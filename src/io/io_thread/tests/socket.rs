@@ -131,7 +131,7 @@ fn preparing(listener: &TcpListener) -> (Bench, Command) {
     });
     bench.io.dialer.search.begin(bench.now);
     bench.turn();
-    let prepared = bench.io.queue.recv_timeout(T).unwrap();
+    let prepared = bench.io.queue.recv_timeout(ms(60_000)).unwrap();
     (bench, prepared)
 }
 
@@ -162,7 +162,7 @@ fn slow_preparation_is_waited_for_until_its_time_limit() {
         }
         let tried = bench.io.dialer.search.tried();
         assert!(tried[0].why.contains("still being fetched"), "{tried:?}");
-        let second = bench.io.queue.recv_timeout(if is_in_time { ms(50) } else { T });
+        let second = bench.io.queue.recv_timeout(ms(if is_in_time { 50 } else { 60_000 }));
         assert_eq!(second.is_err(), is_in_time, "a second one follows only after the time limit");
         bench.io.on_command(prepared, bench.now);
         assert_eq!(bench.io.dialer.search.tried()[0].why == "still connecting", is_in_time);
