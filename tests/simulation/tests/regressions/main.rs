@@ -10,3 +10,4 @@ mod locks;
 mod members;
 mod queues;
 mod releases;
+mod request_counts;
