@@ -1,133 +1,34 @@
-//! Instructions, counted by valgrind's callgrind: of each thread, and of each function.
-//!
-//! The same work is run twice, with few calls and with many. What the difference cost is what
-//! the calls cost, without the start, the connecting and the end.
+//! The instructions of a step, counted by valgrind's callgrind.
 
-use std::collections::HashMap;
-use std::fs;
-use std::path::Path;
+use std::collections::BTreeMap;
 use std::process::Command;
+use std::{env, fs};
 
-use crate::Result;
+use crate::work::output;
+use crate::{Result, steps};
 
-/// Instructions of each function of one thread, without those that it called.
-pub type Profile = HashMap<String, i64>;
-
-/// The threads that matter. Callers are one here: the main thread.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Role {
-    Caller,
-    Io,
-    Event,
-    Other,
-}
-
-/// Per call and thread.
-#[derive(Debug, Default)]
-pub struct Instructions {
-    pub of: HashMap<Role, HashMap<String, f64>>,
-}
-
-impl Instructions {
-    pub fn total(&self, role: Role) -> f64 {
-        self.of.get(&role).map_or(0.0, |functions| functions.values().sum())
+/// Runs a step in a child process. Returns the instructions of each function, without those of the
+/// functions that it calls.
+pub fn count(step: &str) -> Result<BTreeMap<String, u64>> {
+    let profile = env::temp_dir().join(format!("zk-gates-{}.callgrind", std::process::id()));
+    let mut valgrind = Command::new("valgrind");
+    valgrind.args(["--tool=callgrind", "--compress-strings=no", "--quiet"]);
+    valgrind.arg(format!("--toggle-collect={}", steps::COUNTED));
+    valgrind.arg(format!("--callgrind-out-file={}", profile.display()));
+    let ran = output(valgrind.arg(env::current_exe()?).args(["step", step]));
+    let text = fs::read_to_string(&profile);
+    let _ = fs::remove_file(&profile);
+    ran?;
+    let functions = parse(&text?)?;
+    if functions.values().all(|instructions| *instructions == 0) {
+        return Err(format!("callgrind counted nothing in {}", steps::COUNTED).into());
     }
+    Ok(functions)
 }
 
-/// Counts a step: what it costs to take it once.
-pub fn count_step(step: &str, times: u64) -> Result<f64> {
-    let toggle = format!("--toggle-collect={}", crate::steps::COUNTED);
-    let work = ["step".to_owned(), step.to_owned()];
-    let threads = profile(&[&toggle], &work, times)?;
-    let all: i64 = threads.values().flat_map(HashMap::values).sum();
-    Ok(all as f64 / times as f64)
-}
-
-/// Counts `work`, a command line of this program that ends with the number of calls.
-pub fn count(work: &[String], few: u64, many: u64) -> Result<Instructions> {
-    let less = profile(&[], work, few)?;
-    let more = profile(&[], work, many)?;
-    let mut per_call = Instructions::default();
-    for (role, functions) in more {
-        let before = less.get(&role);
-        let of = per_call.of.entry(role).or_default();
-        for (name, cost) in functions {
-            let extra = cost - before.and_then(|before| before.get(&name)).copied().unwrap_or(0);
-            of.insert(name, extra as f64 / (many - few) as f64);
-        }
-    }
-    // Else a module that got another name would cost nothing, and pass.
-    if !per_call.of.contains_key(&Role::Io) {
-        return Err("no thread runs the code of the IO thread: `role` must name its module".into());
-    }
-    Ok(per_call)
-}
-
-fn profile(options: &[&str], work: &[String], calls: u64) -> Result<HashMap<Role, Profile>> {
-    let dir = std::env::temp_dir().join(format!("zk-gates-{}", std::process::id()));
-    fs::create_dir_all(&dir)?;
-    let run = || {
-        let output = Command::new("valgrind")
-            .args(["--tool=callgrind", "--separate-threads=yes", "--compress-strings=no"])
-            // Threads take turns, instead of one that runs on and another that starves.
-            .args(["--fair-sched=yes", "--quiet"])
-            .args(options)
-            .arg(format!("--callgrind-out-file={}", dir.join("out").display()))
-            .arg(std::env::current_exe()?)
-            .args(work)
-            .arg(calls.to_string())
-            .output()?;
-        if !output.status.success() {
-            let why = String::from_utf8_lossy(&output.stderr).into_owned();
-            return Err(format!("valgrind: {}: {why}", output.status).into());
-        }
-        read_all(&dir)
-    };
-    let profiles = run();
-    fs::remove_dir_all(&dir)?;
-    profiles
-}
-
-/// Reads the file of each thread: `out-01` is the main thread's.
-fn read_all(dir: &Path) -> Result<HashMap<Role, Profile>> {
-    let mut profiles: HashMap<Role, Profile> = HashMap::new();
-    for file in fs::read_dir(dir)? {
-        let path = file?.path();
-        let Some(number) =
-            path.extension().is_none().then(|| path.to_string_lossy()).and_then(|name| {
-                name.rsplit_once("out-").and_then(|(_, number)| number.parse::<u32>().ok())
-            })
-        else {
-            continue;
-        };
-        let functions = parse(&fs::read_to_string(&path)?)?;
-        let role = if number == 1 { Role::Caller } else { role(&functions) };
-        let profile = profiles.entry(role).or_default();
-        for (name, cost) in functions {
-            *profile.entry(name).or_default() += cost;
-        }
-    }
-    if profiles.is_empty() {
-        return Err("valgrind left no profile".into());
-    }
-    Ok(profiles)
-}
-
-/// A thread is known by what it runs.
-fn role(functions: &Profile) -> Role {
-    let runs = |what| functions.keys().any(|name| name.contains(what));
-    if runs("::io::io_thread::") {
-        Role::Io
-    } else if runs("::io::event_thread::") {
-        Role::Event
-    } else {
-        Role::Other
-    }
-}
-
-/// Sums the lines of cost of each function. The line after a `calls=` is the cost of the called.
-fn parse(text: &str) -> Result<Profile> {
-    let mut functions = Profile::new();
+/// Sums the lines of cost of each function. The line after a `calls=` is the cost of the callee.
+fn parse(text: &str) -> Result<BTreeMap<String, u64>> {
+    let mut functions = BTreeMap::new();
     let mut current: Option<&str> = None;
     let mut skip = false;
     for line in text.lines() {
@@ -141,7 +42,7 @@ fn parse(text: &str) -> Result<Profile> {
             }
             let cost = line.split_whitespace().nth(1).unwrap_or("0");
             if let Some(name) = current {
-                *functions.entry(name.to_owned()).or_default() += cost.parse::<i64>()?;
+                *functions.entry(name.to_owned()).or_default() += cost.parse::<u64>()?;
             }
         }
     }

@@ -1,176 +1,89 @@
-//! The gates: counts everything, and prints it beside what is recorded.
+//! Counts every gate once, and compares the counts with the recorded ones or records them.
 
 use std::fs;
 use std::process::Command;
 
-use crate::probes::{self, Probe};
-use crate::recorded::{self, Allowed, Figure, Line, Verdict};
+use crate::recorded::{self, Figure};
 use crate::server::Server;
-use crate::{Result, strace};
+use crate::{Result, callgrind, steps, strace, work};
 
-/// Counts those figures whose names have one of `words` in them, all if there is none. Prints the
-/// table; false if one is worse than recorded. With `record`, writes them down instead.
-pub fn run(words: &[&str], record: bool) -> Result<bool> {
-    let book = Book::open()?;
-    let null = Server::start()?;
-    // Started when it is needed, after the other gates, so that it takes none of their turns.
-    let mut real = None;
-    let wanted = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(word));
-    let no_trace = strace::obstacle();
-    let mut counted: Vec<Figure> = Vec::new();
-    let mut skipped = Vec::new();
+/// The works whose allocations and requests are counted, with the number of calls. A block of the
+/// command queue has 31 entries and a slab has 32, so the numbers are multiples of these.
+const COUNTED: [(&str, u64); 7] = [
+    ("get", 1_984),
+    ("set", 1_984),
+    ("exists", 1_984),
+    ("watch", 1_984),
+    ("callback", 1_984),
+    ("pipeget-1000", 99_200),
+    ("pipeset-1000", 99_200),
+];
 
-    println!("{:36} {:>9} {:>9} {:>6}  verdict", "gate", "recorded", "counted", "ratio");
-    for probe in probes::all() {
-        let names: Vec<_> = probe.names().into_iter().filter(|name| wanted(name)).collect();
-        if names.is_empty() {
-            continue;
-        }
-        if matches!(probe, Probe::Traced(..)) && no_trace.is_some() {
-            skipped.extend(names);
-            continue;
-        }
-        let server = match (probe, &mut real) {
-            (Probe::Recipe(_), Some(real)) => &*real,
-            (Probe::Recipe(_), real) => real.insert(Server::real()?),
-            _ => &null,
+/// The works whose system calls are counted, with the number of calls.
+const TRACED: [(&str, u64); 3] = [("get", 200), ("watch", 200), ("batch-100", 200)];
+
+/// Prints each count beside the recorded one, and fails unless all pass.
+pub fn check() -> Result<()> {
+    let text = fs::read_to_string(RECORDED)?;
+    let recorded = recorded::parse(&text)?;
+    let obstacle = strace::obstacle();
+    let figures = count(obstacle.is_none())?;
+
+    let mut failures = 0;
+    println!("{:28} {:>9} {:>9}", "gate", "recorded", "counted");
+    for figure in &figures {
+        let Figure { name, value } = figure;
+        let Some(before) = recorded.iter().find(|before| before.name == *name) else {
+            return Err(format!("{name} is not recorded: use --record").into());
         };
-        let figures = book.best_of(probe, &server.address, &names, record)?;
-        for name in names {
-            match figures.iter().find(|figure| figure.name == name) {
-                Some(figure) => {
-                    println!("{}", book.row(figure));
-                    counted.push(figure.clone());
-                }
-                None => skipped.push(name),
-            }
-        }
+        let passes = figure.passes(before.value);
+        failures += usize::from(!passes);
+        let verdict = if passes { "ok" } else { "FAILED" };
+        println!("{name:28} {:9.2} {value:9.2}  {verdict}", before.value);
     }
-
-    for name in &skipped {
-        println!("{name:36} {:9.2} {:>9} {:>6}  SKIPPED", was(book.line(name)), "-", "-");
+    if let Some(why) = obstacle {
+        println!("\nSKIPPED: the {} gates of system calls. {why}", TRACED.len());
     }
-    if !skipped.is_empty() {
-        let why = no_trace.unwrap_or_else(|| "this kernel does not count them".to_owned());
-        println!("\nSKIPPED, NOT COUNTED: {} gates. {why}", skipped.len());
+    if failures > 0 {
+        let tools_then = text.lines().find_map(|line| line.strip_prefix(TOOLS)).unwrap_or_default();
+        println!("\n{ADVICE}\nrecorded with  {tools_then}\ncounted with   {}", tools());
+        return Err(format!("{failures} of {} gates failed", figures.len()).into());
     }
-    if record {
-        recorded::write(RECORDED, &head(), &counted, &book.lines)?;
-        println!("\nwritten to {RECORDED}: look at its diff before you commit it");
-        return Ok(true);
-    }
-    Ok(book.sum_up(&counted))
+    println!("\n{} gates passed", figures.len());
+    Ok(())
 }
 
-/// What is recorded, and where that was.
-struct Book {
-    lines: Vec<Line>,
-    /// `rustc` and the like.
-    with: String,
-    kernel: String,
+/// Replaces the recorded counts.
+pub fn record() -> Result<()> {
+    let lines: String = count(true)?.iter().map(|figure| format!("{figure}\n")).collect();
+    fs::write(RECORDED, format!("{HEAD}\n{TOOLS}{}\n{lines}", tools()))?;
+    println!("written to {RECORDED}: look at its diff before you commit it");
+    Ok(())
 }
 
-impl Book {
-    fn open() -> Result<Self> {
-        let head = fs::read_to_string(RECORDED).unwrap_or_default();
-        let find = |start: &str| head.lines().find_map(|line| line.strip_prefix(start));
-        Ok(Self {
-            lines: recorded::read(RECORDED)?,
-            with: find(WITH).unwrap_or_default().to_owned(),
-            kernel: find(KERNEL).unwrap_or_default().to_owned(),
-        })
+fn count(with_system_calls: bool) -> Result<Vec<Figure>> {
+    let mut figures = Vec::new();
+    for step in steps::STEPS {
+        let instructions = callgrind::count(step)?.values().sum();
+        figures.push(Figure::new(recorded::INSTRUCTIONS, step, instructions, steps::TIMES));
     }
-
-    fn line(&self, name: &str) -> Option<&Line> {
-        self.lines.iter().find(|line| line.name == name)
+    let server = Server::start()?;
+    for (name, calls) in COUNTED {
+        let counted = work::count(name, &server.address, calls)?;
+        figures.push(Figure::new("allocations", name, counted.allocations, calls));
+        figures.push(Figure::new("requests", name, counted.requests, calls));
     }
-
-    fn verdict(&self, figure: &Figure) -> Verdict {
-        figure.verdict(self.line(&figure.name), self.slack(&figure.name))
-    }
-
-    /// Who runs next is decided by the kernel, and another one may decide otherwise: it takes more
-    /// to fail there. What a thread does by itself is the same under each.
-    fn slack(&self, name: &str) -> f64 {
-        let kinds = ["instructions/", "allocations/", "recipe-"];
-        let by_itself = kinds.iter().any(|kind| name.starts_with(kind));
-        if by_itself || self.kernel == kernel() { 1.0 } else { OTHER_KERNEL }
-    }
-
-    /// Runs a probe, and again if one of the figures `names` came out worse than recorded; to
-    /// record, as often as that could be.
-    fn best_of(
-        &self,
-        probe: Probe,
-        address: &str,
-        names: &[String],
-        record: bool,
-    ) -> Result<Vec<Figure>> {
-        let mut figures = probe.run(address)?;
-        for _ in 1..TRIES {
-            let is_worse = |figure: &Figure| {
-                names.contains(&figure.name) && self.verdict(figure) == Verdict::Worse
-            };
-            if !record && !figures.iter().any(is_worse) {
-                break;
-            }
-            let again = probe.run(address)?;
-            let both = figures.into_iter().zip(again);
-            figures = both.map(|(one, other)| one.or_better(other)).collect();
+    if with_system_calls {
+        for (name, calls) in TRACED {
+            let all = strace::count(name, &server.address, calls)?;
+            figures.push(Figure::new("system-calls", name, strace::exact(&all), calls));
         }
-        Ok(figures)
     }
-
-    fn row(&self, figure: &Figure) -> String {
-        let Figure { name, value, unit, .. } = figure;
-        let line = self.line(name);
-        let allowed = line.map_or(Allowed::Info, |line| line.allowed);
-        let verdict = match self.verdict(figure) {
-            Verdict::Ok if allowed == Allowed::Info => "info".to_owned(),
-            Verdict::Ok => format!("ok ({allowed})"),
-            Verdict::Better => "better: re-record".to_owned(),
-            Verdict::Worse => format!("WORSE ({allowed})"),
-            Verdict::New => "new: record it".to_owned(),
-        };
-        let ratio = match was(line) {
-            was if was > 0.0 => format!("{:6.2}", value / was),
-            _ => "     -".to_owned(),
-        };
-        format!("{name:36} {:9.2} {value:9.2} {ratio}  {verdict:18} {unit}", was(line))
-    }
-
-    /// Says how it ended; false if a figure is worse.
-    fn sum_up(&self, counted: &[Figure]) -> bool {
-        let worse: Vec<_> =
-            counted.iter().filter(|figure| self.verdict(figure) == Verdict::Worse).collect();
-        if self.kernel != kernel() {
-            println!(
-                "\nRecorded on Linux {}, this is {}: what the scheduler has a hand in may differ \
-                 {OTHER_KERNEL} times as much.",
-                self.kernel,
-                kernel()
-            );
-        }
-        if worse.is_empty() {
-            println!("\n{} gates passed", counted.len());
-            return true;
-        }
-        println!("\nWORSE than recorded, in each of {TRIES} tries:");
-        for figure in worse {
-            let was = was(self.line(&figure.name));
-            println!("    {}: {:.2}, recorded {was:.2} {}", figure.name, figure.value, figure.unit);
-        }
-        println!("\n{ADVICE}\nrecorded with  {}\nthis is        {}", self.with, with());
-        false
-    }
+    Ok(figures)
 }
 
-fn was(line: Option<&Line>) -> f64 {
-    line.map_or(f64::NAN, |line| line.value)
-}
-
-/// What the figures depend on, beside the code and the kernel.
-fn with() -> String {
+/// Returns the versions of the tools that can change a count.
+fn tools() -> String {
     let version = |program: &str| {
         let output = Command::new(program).arg("--version").output();
         let text = output.map(|out| String::from_utf8_lossy(&out.stdout).into_owned());
@@ -179,39 +92,10 @@ fn with() -> String {
     [version("rustc"), version("valgrind"), version("ldd")].join("; ")
 }
 
-/// The kernel's version, without what follows the second dot.
-fn kernel() -> String {
-    let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    release.trim().split('.').take(2).collect::<Vec<_>>().join(".")
-}
-
-fn head() -> String {
-    format!("{HEAD}{WITH}{}\n{KERNEL}{}\n", with(), kernel())
-}
-
-/// Tries of a probe that came out worse. A thread that was preempted at the wrong moment costs a
-/// turn more; work that is really longer is so in every try.
-const TRIES: usize = 3;
-
-/// See [`Book::slack`].
-const OTHER_KERNEL: f64 = 3.0;
-
 const RECORDED: &str = "recorded.txt";
-const WITH: &str = "# Recorded with ";
-const KERNEL: &str = "# Recorded on Linux ";
-const HEAD: &str = "\
-# What calls cost, as counted by scripts/bench/gates/run --record, which rewrites the figures and
-# keeps the third column: how far a new figure may be from the recorded one.
-#
-#     +10%   higher is worse, by up to 10 % it passes      +0.03   so too, by up to so much
-#     -10%   lower is worse, by up to 10 % it passes       info    never fails
-#
-# Whether the IO thread yields depends on how long its last yield took, and that on what else the machine
-# does: so the counts that follow from it (of the IO thread's instructions, sleeps and wake-ups, and of
-# requests that share a write) have more room than the others.
-#
-";
+const HEAD: &str = "# The counts per call. `run --record` writes this file; README.md explains it.";
+const TOOLS: &str = "# Recorded with ";
 const ADVICE: &str = "\
-To see where it goes:       scripts/bench/gates/run top WORK, or: sites WORK
-If it is meant, or another rustc, libc or valgrind alone moved it:
+To find the cause:          scripts/bench/gates/run top STEP, sites WORK, or calls WORK
+If the change is intended, or another rustc, libc or valgrind has caused it:
                             scripts/bench/gates/run --record, and commit recorded.txt";

@@ -1,23 +1,20 @@
-//! What a call costs, counted: instructions, allocations, system calls, wake-ups, and the requests
-//! and bytes of the recipes. A noisy machine does not blur these, so that they can be gates.
+//! The counting gates: the instructions, allocations, requests and system calls of a call.
+//! `scripts/bench/gates/README.md` describes them.
 
 mod allocator;
 mod callgrind;
 mod gates;
-mod probes;
-mod recipes;
 mod recorded;
 mod server;
 mod sites;
 mod steps;
 mod strace;
-mod usage;
 mod work;
 
+use std::collections::BTreeMap;
 use std::env;
 use std::process::ExitCode;
 
-use callgrind::Role;
 use server::Server;
 use work::Work;
 use zk_bench::{Result, null_server};
@@ -28,8 +25,7 @@ static ALLOCATOR: allocator::Counting = allocator::Counting;
 fn main() -> ExitCode {
     let args: Vec<String> = env::args().skip(1).collect();
     match run(&args.iter().map(String::as_str).collect::<Vec<_>>()) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
+        Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("zk-gates: {error}");
             ExitCode::FAILURE
@@ -37,52 +33,39 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(args: &[&str]) -> Result<bool> {
+fn run(args: &[&str]) -> Result<()> {
     match args {
-        // The processes that the others start.
-        ["serve"] => null_server::run()?,
-        ["step", step, times] => steps::run(step, times.parse()?)?,
-        ["work", name, address, warm, calls] => {
-            work::run(Work::named(name)?, address, warm.parse()?, calls.parse()?, false)?;
-        }
-        ["top", name, rest @ ..] => {
-            let rows = rest.first().map_or(Ok(25), |rows| rows.parse())?;
-            top(name, rows)?;
-        }
+        [] => gates::check()?,
+        ["--record"] => gates::record()?,
+        ["top", step] => print_per_call(&callgrind::count(step)?, steps::TIMES),
         ["sites", name] => {
             let server = Server::start()?;
-            work::run(Work::named(name)?, &server.address, 5_000, 500, true)?;
+            work::run(Work::named(name)?, &server.address, 500, true)?;
+            sites::print(500);
         }
-        words => {
-            let (options, words): (Vec<&str>, Vec<&str>) =
-                words.iter().partition(|word| word.starts_with('-'));
-            let record = match options[..] {
-                [] => false,
-                ["--record"] => true,
-                _ => return Err("the one option is --record".into()),
-            };
-            return gates::run(&words, record);
+        ["calls", name] => {
+            let server = Server::start()?;
+            let calls = 32_000;
+            print_per_call(&strace::count(name, &server.address, calls)?, calls);
         }
-    }
-    Ok(true)
-}
-
-/// Prints what each thread does, per call.
-fn top(name: &str, rows: usize) -> Result<()> {
-    Work::named(name)?;
-    let server = Server::start()?;
-    let counted = callgrind::count(&work::arguments(name, &server.address, 1_000), 2_000, 22_000)?;
-    for role in [Role::Caller, Role::Io, Role::Event, Role::Other] {
-        let Some(functions) = counted.of.get(&role) else { continue };
-        if counted.total(role) < 1.0 {
-            continue;
+        // The child processes.
+        ["serve"] => null_server::run()?,
+        ["step", step] => steps::run(step)?,
+        ["work", name, address, calls] => {
+            println!("{}", work::run(Work::named(name)?, address, calls.parse()?, false)?);
         }
-        println!("{role:?}: {:.1} instructions per call", counted.total(role));
-        let mut functions: Vec<_> = functions.iter().filter(|(_, cost)| **cost >= 0.5).collect();
-        functions.sort_by(|a, b| b.1.total_cmp(a.1));
-        for (name, cost) in functions.into_iter().take(rows) {
-            println!("{cost:10.1}  {name}");
-        }
+        _ => return Err("unknown arguments: see scripts/bench/gates/run --help".into()),
     }
     Ok(())
+}
+
+/// Prints the total, and then the counts, largest first.
+fn print_per_call(counts: &BTreeMap<String, u64>, calls: u64) {
+    let print = |name: &str, count: u64| println!("{:10.3}  {name}", count as f64 / calls as f64);
+    print("in all, per call", counts.values().sum());
+    let mut counts: Vec<_> = counts.iter().filter(|(_, count)| **count > 0).collect();
+    counts.sort_by(|a, b| b.1.cmp(a.1));
+    for (name, count) in counts {
+        print(name, *count);
+    }
 }

@@ -13,21 +13,24 @@ use crate::work::{DATA, NODE};
 pub const STEPS: [&str; 7] =
     ["encode-get", "encode-set", "encode-create", "session", "cut", "hand-off", "decode-get"];
 
-/// Takes a step so often.
-pub fn run(step: &str, times: u64) -> Result<()> {
+/// How often a step is counted.
+pub const TIMES: u64 = 10_000;
+
+/// Takes a step [`TIMES`] times, after a warm-up.
+pub fn run(step: &str) -> Result<()> {
     let codec = Codec::default();
     let body = [&*text(&DATA), &[0; STAT_LEN]].concat();
     match step {
-        "encode-get" => repeat(times, &mut || codec.get(black_box(NODE))),
-        "encode-set" => repeat(times, &mut || codec.set(black_box(NODE), &DATA)),
-        "encode-create" => repeat(times, &mut || codec.create(black_box(NODE), &DATA)),
-        "decode-get" => repeat(times, &mut || codec.got(black_box(&body))),
-        "hand-off" => repeat(times, &mut || hand_off().into()),
+        "encode-get" => repeat(TIMES, &mut || codec.get(black_box(NODE))),
+        "encode-set" => repeat(TIMES, &mut || codec.set(black_box(NODE), &DATA)),
+        "encode-create" => repeat(TIMES, &mut || codec.create(black_box(NODE), &DATA)),
+        "decode-get" => repeat(TIMES, &mut || codec.got(black_box(&body))),
+        "hand-off" => repeat(TIMES, &mut || hand_off().into()),
         // As many frames as a full read brings, and a part of one.
         "cut" => {
             let stream = reply(OK, &[&body]).repeat(AT_ONCE);
             let mut cutter = Cutter::default();
-            repeat(times / AT_ONCE as u64, &mut || cutter.cut(black_box(&stream)));
+            repeat(TIMES / AT_ONCE as u64, &mut || cutter.cut(black_box(&stream)));
         }
         // A window of requests goes out in one write, its answers come in one read.
         "session" => {
@@ -35,7 +38,7 @@ pub fn run(step: &str, times: u64) -> Result<()> {
             let mut stream = reply(OK, &[&body]).repeat(AT_ONCE);
             let len = stream.len() / AT_ONCE;
             let mut next = 1_i32;
-            for turn in 0..times / AT_ONCE as u64 + 1 {
+            for turn in 0..TIMES / AT_ONCE as u64 + 1 {
                 for frame in stream.chunks_mut(len) {
                     frame[4..8].copy_from_slice(&next.to_be_bytes());
                     next += 1;

@@ -1,92 +1,114 @@
-//! System calls, counted by strace between the two marks that the work makes.
+//! System calls, counted by strace between the two marks of a work.
 
-use std::collections::HashMap;
-use std::fs;
+use std::collections::BTreeMap;
 use std::process::Command;
+use std::{env, fs};
 
 use crate::Result;
-use crate::work::{BEGIN, END};
+use crate::work::{BEGIN, END, output};
 
-/// The calls of all threads of the client.
-#[derive(Clone, Debug, Default)]
-pub struct SystemCalls {
-    pub all: u64,
-    /// Of them, those that wake a thread which waits for a lock, an answer or an event.
-    pub futex_wakes: u64,
-    pub by_name: HashMap<String, u64>,
-}
+/// The calls whose number depends on which thread runs when.
+const TIMING_DEPENDENT: &[&str] = &[
+    // A thread waits, or wakes another. The sockets use `sendto`, so `write` wakes the IO thread.
+    "futex",
+    "epoll_wait",
+    "epoll_pwait",
+    "sched_yield",
+    "write",
+    // The IO thread looks for a reply that has not arrived.
+    "recvfrom EAGAIN",
+    // Their number depends on how long the work takes.
+    "heartbeat",
+    // A caller checks for a fork before a long wait.
+    "getpid",
+    // Each wait reads the clock, which is a system call on some machines.
+    "clock_gettime",
+    // malloc resizes its arenas.
+    "brk",
+    "madvise",
+    "mprotect",
+];
 
-/// Why system calls cannot be counted here, if so.
+/// Returns why system calls cannot be counted here, if they cannot.
 pub fn obstacle() -> Option<String> {
-    let tried = Command::new("strace").args(["-f", "-o", "/dev/null", "true"]).output();
-    match tried {
-        Err(error) => Some(format!("strace: {error}")),
-        Ok(output) if !output.status.success() => {
-            let why = String::from_utf8_lossy(&output.stderr);
-            Some(why.lines().next().unwrap_or("strace failed").to_owned())
-        }
-        Ok(_) => None,
-    }
+    let tried = output(Command::new("strace").args(["-f", "-o", "/dev/null", "true"]));
+    tried.err().map(|error| error.to_string())
 }
 
-/// Counts those of `work`, a command line of this program.
-pub fn count(work: &[String]) -> Result<SystemCalls> {
-    let trace = std::env::temp_dir().join(format!("zk-gates-{}.strace", std::process::id()));
-    let output = Command::new("strace")
-        .args(["-f", "-o"])
-        .arg(&trace)
-        .arg(std::env::current_exe()?)
-        .args(work)
-        .output()?;
+/// Runs a work in a child process, and returns the calls of all its threads, by name.
+pub fn count(name: &str, address: &str, calls: u64) -> Result<BTreeMap<String, u64>> {
+    let trace = env::temp_dir().join(format!("zk-gates-{}.strace", std::process::id()));
+    let mut strace = Command::new("strace");
+    strace.args(["-f", "-o"]).arg(&trace).arg(env::current_exe()?);
+    let ran = output(strace.args(["work", name, address, &calls.to_string()]));
     let text = fs::read_to_string(&trace);
     let _ = fs::remove_file(&trace);
-    if !output.status.success() {
-        let why = String::from_utf8_lossy(&output.stderr).into_owned();
-        return Err(format!("strace: {}: {why}", output.status).into());
-    }
+    ran?;
     parse(&text?)
 }
 
-/// A line is a thread's id, then a call; a call that another thread's interrupted ends in a line
-/// of its own, which begins with `<...`.
-fn parse(trace: &str) -> Result<SystemCalls> {
-    let mut counted = SystemCalls::default();
-    let mut inside = false;
-    for line in trace.lines() {
-        let Some((_, call)) = line.split_once(' ') else { continue };
-        let Some((name, arguments)) = call.trim_start().split_once('(') else { continue };
-        if arguments.contains(BEGIN) {
-            inside = true;
-        } else if arguments.contains(END) {
-            return Ok(counted);
-        } else if inside && name.starts_with(|c: char| c.is_ascii_lowercase()) {
-            counted.all += 1;
-            *counted.by_name.entry(name.to_owned()).or_default() += 1;
-            if name == "futex" && arguments.contains("FUTEX_WAKE") {
-                counted.futex_wakes += 1;
-            }
-        }
-    }
-    Err("the trace has not both marks".into())
+/// Returns the number of the calls that do not depend on timing.
+pub fn exact(calls: &BTreeMap<String, u64>) -> u64 {
+    let exact = calls.iter().filter(|(name, _)| !TIMING_DEPENDENT.contains(&name.as_str()));
+    exact.map(|(_, count)| count).sum()
 }
+
+/// A line has a thread's id and a call. If another thread interrupts a call, the call has two
+/// lines, and the second one has the result.
+fn parse(trace: &str) -> Result<BTreeMap<String, u64>> {
+    let mut calls = BTreeMap::new();
+    let mut lines = trace.lines().skip_while(|line| !line.contains(BEGIN));
+    let first = lines.next().ok_or("the trace has no first mark")?;
+    // The second line of the first mark, if it has one, is not counted.
+    let mut open_mark = first.split_whitespace().next().filter(|_| first.ends_with(UNFINISHED));
+    for line in lines {
+        if line.contains(END) {
+            return Ok(calls);
+        }
+        let Some((thread, call)) = line.split_once(' ') else { continue };
+        if open_mark.take_if(|marker| *marker == thread).is_some() || line.ends_with(UNFINISHED) {
+            continue;
+        }
+        let call = call.trim_start().trim_start_matches("<... ");
+        let name = call.split(['(', ' ']).next().unwrap_or_default();
+        // A line without a result reports a signal or an exit.
+        let Some((_, result)) = call.rsplit_once(" = ") else { continue };
+        let name = match (name, result) {
+            // The lengths of a ping and of its reply. No work has other messages of these lengths.
+            ("sendto", "12") | ("recvfrom", "20") => "heartbeat",
+            ("recvfrom", _) if result.starts_with("-1 EAGAIN") => "recvfrom EAGAIN",
+            _ => name,
+        };
+        *calls.entry(name.to_owned()).or_default() += 1;
+    }
+    Err("the trace has no second mark".into())
+}
+
+const UNFINISHED: &str = "<unfinished ...>";
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_call_in_two_lines_is_one_and_those_outside_the_marks_are_none() {
-        let trace = "7 write(1, \"\", 1) = 1\n\
-                     7 statx(AT_FDCWD, \"/zk-gates/begin\", 0) = -1 ENOENT\n\
-                     7 futex(0x1, FUTEX_WAIT_PRIVATE, 2, NULL <unfinished ...>\n\
-                     8 futex(0x1, FUTEX_WAKE_PRIVATE, 1) = 1\n\
-                     7 <... futex resumed>) = 0\n\
-                     8 --- SIGURG {si_signo=SIGURG} ---\n\
-                     8 epoll_wait(3, [], 1024, 5) = 0\n\
-                     7 statx(AT_FDCWD, \"/zk-gates/end\", 0) = -1 ENOENT\n\
-                     7 exit_group(0) = ?\n";
-        let counted = parse(trace).unwrap();
-        assert_eq!((counted.all, counted.futex_wakes), (3, 1));
-        assert_eq!(counted.by_name["epoll_wait"], 1);
+    fn each_call_between_the_marks_counts_once() {
+        let trace = r#"7 sendto(3, "", 1) = 1
+7 openat(AT_FDCWD, "/zk-gates/begin",  <unfinished ...>
+8 sendto(3, "", 1) = 1
+7 <... openat resumed>0) = -1 ENOENT
+8 recvfrom(3,  <unfinished ...>
+7 futex(0x1, FUTEX_WAKE_PRIVATE, 1) = 1
+8 <... recvfrom resumed>0x1, 8) = -1 EAGAIN (Resource temporarily unavailable)
+8 --- SIGURG {si_signo=SIGURG} ---
+8 recvfrom(3, "", 8) = 8
+8 sendto(3, "", 12) = 12
+7 openat(AT_FDCWD, "/zk-gates/end", 0) = -1 ENOENT
+7 exit_group(0) = ?
+"#;
+        let calls = parse(trace).unwrap();
+        let names = ["futex", "heartbeat", "recvfrom", "recvfrom EAGAIN", "sendto"];
+        assert!(calls.keys().eq(names), "{calls:?}");
+        assert!(calls.values().all(|count| *count == 1), "{calls:?}");
+        assert_eq!(exact(&calls), 2);
     }
 }
