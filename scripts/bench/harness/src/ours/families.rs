@@ -1,5 +1,4 @@
-//! A job for each family of recipes, at any size. The table of growth runs all of them, and the
-//! counting gates some.
+//! A job for each family of recipes, at any size. The table of growth runs them.
 
 pub mod kept;
 pub mod queues;

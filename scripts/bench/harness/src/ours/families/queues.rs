@@ -26,23 +26,6 @@ pub fn drain(trial: &Trial, n: usize, locking: bool, sessions: usize) -> Result<
     trial.end()
 }
 
-/// The number of takes of [`refilled`].
-pub const TAKES: usize = 300;
-
-/// Another client puts an item before each take, so the backlog stays at `n`. The first take is not
-/// counted.
-pub fn refilled(trial: &Trial, n: usize, locking: bool) -> Result<Cost> {
-    put(trial, locking, 0..n)?;
-    let queue = Numbers::new(&trial.client()?, &trial.path, locking)?;
-    queue.take()?;
-    trial.begin()?;
-    for i in 0..TAKES {
-        put(trial, locking, n + i..n + i + 1)?;
-        same(queue.take()?.try_into()?, i + 1)?;
-    }
-    trial.end()
-}
-
 /// A consumer handles all of `n` items.
 pub fn consumer(trial: &Trial, n: usize, locking: bool) -> Result<Cost> {
     put(trial, locking, 0..n)?;

@@ -21,16 +21,6 @@ fn threads(trial: &Trial, n: usize) -> Result<Vec<Client>> {
     Ok(vec![trial.client()?; n])
 }
 
-/// One thread acquires and releases the lock `n` times.
-pub fn lock_alone(trial: &Trial, n: usize) -> Result<Cost> {
-    let lock = Lock::new(&trial.client()?, &trial.path)?;
-    trial.begin()?;
-    for _ in 0..n {
-        lock.acquire()?.release()?;
-    }
-    trial.end()
-}
-
 pub fn lock_sessions(trial: &Trial, n: usize) -> Result<Cost> {
     lock(trial, &sessions(trial, n)?)
 }
@@ -113,19 +103,6 @@ pub fn double_barrier(trial: &Trial, n: usize) -> Result<Cost> {
 
 /// The number of additions or updates of each thread.
 pub const ADDS: usize = 10;
-
-/// One thread adds `n` times.
-pub fn counter_alone(trial: &Trial, n: usize) -> Result<Cost> {
-    // A client trusts its last write for a time that grows with the node's version.
-    Counter::<i64>::new(&trial.other, &trial.path)?.initialize(0)?;
-    for _ in 0..20 {
-        let all = trial.other.transaction();
-        (0..1_000)
-            .fold(all, |all, _| all.set_data(&*trial.path, "0", zookeeper_blocking::Version::Any))
-            .commit()?;
-    }
-    counter(trial, &threads(trial, 1)?, n)
-}
 
 pub fn counter_threads(trial: &Trial, n: usize) -> Result<Cost> {
     counter(trial, &threads(trial, n)?, ADDS)
