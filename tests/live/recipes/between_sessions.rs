@@ -8,11 +8,11 @@ use zookeeper_blocking::recipes::{
 };
 use zookeeper_blocking::{Client, Error, Result, Version};
 
-use crate::fixtures::clients::{doomed, expire, patience};
+use crate::fixtures::clients::{doomed, expire};
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::support::proxy::{Pick, Way};
 use crate::support::raw;
-use crate::support::wait::{eventually, scaled, step_timeout};
+use crate::support::wait::scaled;
 use crate::support::wire::op;
 
 #[test]
@@ -44,24 +44,6 @@ fn what_recipes_ask_while_the_session_ends_is_answered_in_the_next() {
         closed.join().expect("no panic").expect("a node that outlives its session");
     });
     assert!(env.client().exists("/kept").expect("answered").is_none());
-}
-
-#[test]
-fn item_that_is_due_while_the_session_ends_is_taken_in_the_next() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let (client, session) = doomed(|| env.through(&proxy));
-    let queue = Queue::new(&client, "/queue").expect("legal").kind(QueueKind::Delay);
-    let delay = step_timeout();
-    queue.put(Item::new("item").delay(delay)).expect("put");
-    let taking = thread::spawn(move || queue.take());
-    eventually("it waits", patience(), || client.watch_count() == 1);
-    proxy.refuse();
-    proxy.cut();
-    // It is due then, and cannot be read.
-    thread::sleep(delay + scaled(ms(100)));
-    expire(&proxy, env.chroot.server(), &session);
-    assert_eq!(taking.join().expect("no panic").expect("an item").data, b"item");
 }
 
 /// The session ends when the server has done the request, and before it answers.

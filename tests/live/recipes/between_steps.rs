@@ -19,13 +19,13 @@ use zookeeper_blocking::{
 
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::locks::{
-    TestEnv, assert_code, assert_recipe, await_contenders, cancelled, lock, ms,
+    TestEnv, assert_code, assert_recipe_error, await_contenders, cancelled, lock, ms,
 };
 use crate::fixtures::nodes::{await_children, children, in_callback};
 use crate::support::proxy::{Act, Kind, Pick, Way};
 use crate::support::raw;
 use crate::support::server::Node;
-use crate::support::wait::{eventually, scaled, step_timeout};
+use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{code, op};
 
 const LONG: Duration = Duration::from_secs(600);
@@ -74,7 +74,7 @@ fn late_release_does_not_end_the_next_ones_lease() {
         wipe(server, &path);
         assert!(taking.try_acquire().expect("answered").is_some());
     });
-    assert_recipe(held.release(), RecipeError::NotHeld, Instant::now(), patience());
+    assert_recipe_error(held.release(), RecipeError::NotHeld);
     assert_eq!(next.holder().expect("answered").expect("one").identifier, "next");
 }
 
@@ -86,7 +86,9 @@ fn lease_over_a_slow_line_ends_no_later_than_the_leader_says() {
     let own = lease(&env.through(&proxy).connect().expect("serves"), "far");
     proxy.delay(Way::ToClient, ms(400));
     let held = own.try_acquire().expect("answered").expect("free");
-    let (now, clock) = (Instant::now(), SystemTime::now());
+    // In this order, a delay only makes `end` earlier.
+    let clock = SystemTime::now();
+    let now = Instant::now();
     let end = clock + held.end().saturating_duration_since(now);
     let end = end.duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
     proxy.heal();
@@ -296,7 +298,7 @@ fn member_that_left_meanwhile_does_not_count() {
     });
     assert!(own.try_enter().expect("answered").is_none(), "inside alone");
     let cancelled = waiting.join().expect("no panic");
-    assert_recipe(cancelled, RecipeError::Cancelled, Instant::now(), patience());
+    assert_recipe_error(cancelled, RecipeError::Cancelled);
     assert_eq!(children(&env, "/round"), Vec::<String>::new());
 }
 
@@ -631,7 +633,6 @@ fn cancel_ends_an_update_that_waits_for_its_lock() {
     let counter = Counter::<i64>::new(&client, "/count").expect("legal");
     let counter = counter.promote_to_lock("/lock", 1).expect("legal");
     let other = Counter::<i64>::new(&env.client(), "/count").expect("legal");
-    let start = Instant::now();
     let ended = cancelled(
         || {
             // Only once it waits for the lock.
@@ -646,8 +647,8 @@ fn cancel_ends_an_update_that_waits_for_its_lock() {
             })
         },
     );
-    // Without the cancel it waits for 30 s.
-    assert_recipe(ended, RecipeError::Cancelled, start, ms(10_000));
+    // Without the cancel it times out.
+    assert_recipe_error(ended, RecipeError::Cancelled);
     drop(holder);
 }
 
@@ -666,8 +667,8 @@ fn cancel_ends_an_update_that_is_about_to_wait_for_its_lock() {
         other.set_data("/count", "2", Version::Any).expect("there");
         cancelled.cancel();
     });
-    // Without the cancel it waits for 30 s.
-    assert_recipe(counter.add(1), RecipeError::Cancelled, Instant::now(), ms(10_000));
+    // Without the cancel it times out.
+    assert_recipe_error(counter.add(1), RecipeError::Cancelled);
     drop(holder);
 }
 
@@ -820,7 +821,13 @@ fn looks_that_must_not_be_old_begin_with_a_sync() {
     syncs("a glob", &|| drop(Glob::open(&client, "/lock/*").expect("legal")));
     syncs("the clean-up of a place that was given up", &|| {
         proxy.hold(Way::ToClient);
-        assert!(is_late(&lock(&client).acquire_timeout(step_timeout())));
+        let lock = lock(&client);
+        let cancel = || {
+            if env.nodes().len() == 2 {
+                lock.cancel();
+            }
+        };
+        assert_recipe_error(cancelled(cancel, || lock.acquire()), RecipeError::Cancelled);
         proxy.release(Way::ToClient);
         env.await_nodes(1);
     });
@@ -863,22 +870,8 @@ fn closed_node_that_another_session_has_created_again_stays_and_is_reported() {
         theirs.delete("/node", Version::Any).expect("there");
         theirs.create("/node", "theirs", CreateMode::Ephemeral).expect("gone");
     });
-    assert_recipe(kept.close(), RecipeError::NotHeld, Instant::now(), patience());
+    assert_recipe_error(kept.close(), RecipeError::NotHeld);
     assert_eq!(other.get_data("/node").expect("there").0, b"theirs");
-}
-
-#[test]
-fn node_that_is_given_up_while_it_is_made_is_taken_back() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let (client, other) = (env.through(&proxy).connect().expect("serves"), env.client());
-    let is_there = || other.exists("/node").expect("answered").is_some();
-    proxy.hold(Way::ToClient);
-    let node = PersistentNode::new(&client, "/node").expect("legal");
-    assert!(is_late(&node.keep_timeout(step_timeout())));
-    eventually("it is made", patience(), is_there);
-    proxy.release(Way::ToClient);
-    eventually("it is deleted", patience(), || !is_there());
 }
 
 #[test]
@@ -900,12 +893,11 @@ fn cancel_during_a_term_takes_effect_before_the_next() {
     let env = TestEnv::new();
     let election = Election::new(&env.client(), "/election").expect("legal");
     let mut terms = 0;
-    let start = Instant::now();
     let ended = election.run_again(|_| {
         terms += 1;
         election.cancel();
         if terms < 2 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
-    assert_recipe(ended, RecipeError::Cancelled, start, patience());
+    assert_recipe_error(ended, RecipeError::Cancelled);
     assert_eq!(terms, 1);
 }

@@ -12,7 +12,7 @@ use zookeeper_blocking::recipes::{
 };
 use zookeeper_blocking::{Acl, Client, Loss, Permissions, Version};
 
-use crate::fixtures::clients::{patience, soon};
+use crate::fixtures::clients::patience;
 use crate::fixtures::locks::{TestEnv, lock, ms};
 use crate::fixtures::nodes::{await_watching, children, in_callback};
 use crate::support::wait::eventually;
@@ -48,7 +48,7 @@ fn wait_lost_ends_when_the_node_is_deleted() {
             assert_eq!(hold.wait_lost(ms(10)), None);
             operator.set_data(hold.path(), "no loss", Version::Any).expect("there");
             thread::scope(|scope| {
-                let waiting = scope.spawn(|| hold.wait_lost(soon()));
+                let waiting = scope.spawn(|| hold.wait_lost(patience()));
                 delete(&operator, hold);
                 assert_eq!(waiting.join().expect("no panic"), DELETED, "{hold:?}");
             });
@@ -63,7 +63,7 @@ fn wait_lost_notices_an_earlier_deletion_even_in_a_callback() {
     let client = env.client();
     let guard = lock(&client).acquire().expect("free");
     delete(&client, &guard);
-    assert_eq!(in_callback(&client, move || guard.wait_lost(soon())), DELETED);
+    assert_eq!(in_callback(&client, move || guard.wait_lost(patience())), DELETED);
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn listener_of_a_latch_learns_of_the_deletion_while_it_runs() {
     let _latch = latch.expect("a thread");
     let first = reports.recv_timeout(patience()).expect("elected");
     client.delete(&first, Version::Any).expect("there");
-    assert_ne!(reports.recv_timeout(soon()).expect("elected again"), first);
+    assert_ne!(reports.recv_timeout(patience()).expect("elected again"), first);
     client.close().expect("closed");
 }
 
@@ -149,15 +149,15 @@ fn guard_of_several_nodes_is_lost_with_one_of_them() {
     let lock = |path| Lock::new(&client, path).expect("legal");
     let both = MultiLock::new().lock(lock("/a")).lock(lock("/b")).acquire().expect("free");
     delete(&client, &both.holds()[1]);
-    assert_eq!(both.wait_lost(soon()), DELETED);
+    assert_eq!(both.wait_lost(patience()), DELETED);
 
     let partitioner = Partitioner::new(&client, "/work", "one", [1, 2]).expect("legal");
     let member = partitioner.settle(Duration::ZERO).join().expect("joined");
     let partition = member.acquire().expect("alone");
     delete(&client, partition.hold(&2).expect("its share"));
-    let state = partition.wait_change(&PartitionState::Acquired, soon());
+    let state = partition.wait_change(&PartitionState::Acquired, patience());
     assert_eq!(state, Some(PartitionState::Failure));
-    assert_eq!((partition.wait_lost(soon()), partition.deadline()), (DELETED, None));
+    assert_eq!((partition.wait_lost(patience()), partition.deadline()), (DELETED, None));
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn held_item_is_lost_even_if_the_next_hold_has_the_same_name() {
     let hold = format!("/queue/taken/{}", children(&env, "/queue/taken")[0]);
     client.delete(&hold, Version::Any).expect("there");
     let second = queue.get().expect("free again");
-    assert_eq!(first.wait_lost(soon()), DELETED);
+    assert_eq!(first.wait_lost(patience()), DELETED);
     client.delete(&hold, Version::Any).expect("there");
     second.transaction().commit().expect_err("not held");
     assert_eq!(second.lost(), DELETED);

@@ -15,7 +15,7 @@ use zookeeper_blocking::recipes::{
 use zookeeper_blocking::{Acl, Client, Code, CreateMode, Error, RecipeError, Version};
 
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
-use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, cancelled, ms};
+use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe_error, cancelled, ms};
 use crate::fixtures::nodes::{assert_ours, await_children, children, in_callback, we};
 use crate::support::wait::{eventually, scaled};
 
@@ -90,9 +90,8 @@ fn children_that_are_no_records_are_passed_over() {
     assert_eq!(ids(&discovery.instances("mail").expect("answered")), ["a"]);
     let cache = discovery.open_cache("mail").expect("read");
     assert_eq!(cached(&cache), ["a"]);
-    let started = std::time::Instant::now();
     let junk = discovery.instance("mail", "junk");
-    assert_recipe(junk, RecipeError::Unreadable, started, ms(1_000));
+    assert_recipe_error(junk, RecipeError::Unreadable);
     registration.unregister().expect("was there");
 }
 
@@ -145,9 +144,8 @@ fn instance_of_another_session_is_waited_for() {
     let timed_out = second.register_timeout(&mail("a"), scaled(ms(150)));
     assert!(is_late(&timed_out), "{timed_out:?}");
     std::thread::scope(|scope| {
-        let started = std::time::Instant::now();
         let ended = cancelled(|| second.cancel(), || second.register(&mail("a")));
-        assert_recipe(ended, RecipeError::Cancelled, started, ms(1_000));
+        assert_recipe_error(ended, RecipeError::Cancelled);
         let waiting = scope.spawn(|| second.register(&mail("a")));
         held.unregister().expect("was there");
         waiting.join().expect("no panic").expect("registered").unregister().expect("was there");

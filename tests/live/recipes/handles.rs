@@ -3,21 +3,20 @@
 
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zookeeper_blocking::recipes::{
     Configuration, DataWatch, DelayedLock, DoubleBarrier, Election, GroupMember, Lease, Lock,
-    LockingQueue, MultiLock, Partitioner, Party, PersistentNode, Queue, Semaphore,
-    election::CloseMode, queue::HeldItem, queue::Item, queue::QueueKind,
+    LockingQueue, MultiLock, Party, PersistentNode, Queue, Semaphore, queue::HeldItem, queue::Item,
+    queue::QueueKind,
 };
 use zookeeper_blocking::{Applied, Client, CreateMode, Error, RecipeError, Result, Version};
 
-use crate::fixtures::clients::{builder, is_late, patience, soon};
+use crate::fixtures::clients::{builder, patience};
 use crate::fixtures::locks::{TestEnv, cancelled, ms};
-use crate::fixtures::nodes::{await_children, children};
+use crate::fixtures::nodes::children;
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::time_limits::in_time;
-use crate::support::wait::{eventually, eventually_some, scaled};
+use crate::support::wait::eventually;
 use crate::support::wire::{code, op};
 
 /// Does `work` while there is no connection, and cancels meanwhile.
@@ -99,74 +98,6 @@ fn cancel_and_close_end_a_wait_for_a_place_among_the_requests_in_flight() {
     proxy.accept();
 }
 
-/// Its thread waits for a place among the requests in flight when the session is lost.
-#[test]
-fn leader_is_told_of_its_loss_though_no_request_can_be_sent() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let builder = env.through(&proxy).max_in_flight(1).session_timeout(ms(4_000));
-    let client = builder.connect().expect("serves");
-    let (sender, receiver) = channel();
-    let (go, gone) = channel::<()>();
-    let election = Election::new(&client, "/leader").expect("legal");
-    let latch = election.latch(move |leadership| {
-        let _ = sender.send(leadership.is_some());
-        if leadership.is_some() {
-            let _ = gone.recv();
-        }
-    });
-    let latch = latch.expect("a thread");
-    assert_eq!(receiver.recv_timeout(patience()), Ok(true));
-    proxy.refuse();
-    proxy.cut();
-    eventually("disconnected", patience(), || !client.state().is_connected());
-    let lock = Lock::new(&client, "/lock").expect("legal");
-    let waiting = {
-        let lock = lock.clone();
-        thread::spawn(move || lock.acquire_timeout(Duration::MAX))
-    };
-    // It has the only place by then.
-    thread::sleep(ms(300));
-    go.send(()).expect("waits");
-    assert_eq!(receiver.recv_timeout(scaled(ms(10_000))), Ok(false), "still believes to lead");
-    proxy.accept();
-    lock.cancel();
-    drop(waiting.join());
-    drop(latch);
-}
-
-#[test]
-fn several_locks_are_released_in_the_time_of_one_call() {
-    const LOCKS: usize = 40;
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let client = env.through(&proxy).call_timeout(scaled(ms(2_000))).connect().expect("serves");
-    let all = Partitioner::new(&client, "/items", "me", 0..LOCKS).expect("legal").settle(ms(1));
-    let member = all.join().expect("joined");
-    let share = member.acquire_timeout(patience()).expect("alone");
-    let locks = (0..LOCKS).fold(MultiLock::new(), |locks, number| {
-        locks.lock(Lock::new(&client, &format!("/locks/{number}")).expect("legal"))
-    });
-    let held = locks.acquire_timeout(patience()).expect("free");
-    proxy.refuse();
-    proxy.cut();
-    for release in [
-        Box::new(|| share.release()) as Box<dyn FnOnce() -> Result<()>>,
-        Box::new(|| held.release()),
-    ] {
-        let start = Instant::now();
-        assert!(release().is_err_and(|error| error.is_connection()));
-        // One after the other they would take 80 s.
-        in_time(start.elapsed(), scaled(ms(20_000)));
-    }
-    proxy.accept();
-    // The rest goes on in the background.
-    for number in 0..LOCKS {
-        await_children(&env, &format!("/items/locks/{number}"), 0);
-        await_children(&env, &format!("/locks/{number}"), 0);
-    }
-}
-
 #[test]
 fn wait_for_a_member_ends_with_the_client() {
     let env = TestEnv::new();
@@ -221,7 +152,7 @@ fn ends_beside(work: impl FnOnce(&Client, Receiver<()>)) {
     work(&client, going_on);
     drop(client);
     let is_there = || children(&env, "/").iter().any(|name| name == "node");
-    eventually("the session has ended", soon(), || !is_there());
+    eventually("the session has ended", patience(), || !is_there());
 }
 
 /// A program that ends after that leaves nothing until its session times out.
@@ -253,90 +184,6 @@ fn session_ends_with_the_last_handle_whatever_the_thread_of_a_consumer_does() {
         receiver.recv_timeout(patience()).expect("it cannot be read");
         drop((consumer, queue));
     });
-}
-
-/// "Not applied" means that it never will be.
-#[test]
-fn release_that_continues_in_the_background_may_be_applied() {
-    let env = TestEnv::new();
-    type Begun = Box<dyn FnOnce() -> Result<()>>;
-    type Begin = fn(&Client) -> Result<Begun>;
-    let all: [(&str, Begin); 11] = [
-        ("lock", |zk| {
-            let guard = Lock::new(zk, "/lock")?.acquire()?;
-            Ok(Box::new(|| guard.release()))
-        }),
-        ("multi lock", |zk| {
-            let guard = MultiLock::new().lock(Lock::new(zk, "/lock")?).acquire()?;
-            Ok(Box::new(|| guard.release()))
-        }),
-        ("delayed lock", |zk| {
-            let guard = DelayedLock::new(Lock::new(zk, "/lock")?, ms(1)).acquire()?;
-            Ok(Box::new(|| guard.release()))
-        }),
-        ("semaphore", |zk| {
-            let guard = Semaphore::new(zk, "/sem", 1)?.acquire()?;
-            Ok(Box::new(|| guard.release()))
-        }),
-        ("election", |zk| {
-            let leads = Election::new(zk, "/lock")?.campaign()?;
-            Ok(Box::new(|| leads.resign()))
-        }),
-        ("latch", |zk| {
-            let latch = Election::new(zk, "/lock")?.latch(|_| {})?;
-            latch.wait_elected(patience())?;
-            Ok(Box::new(|| latch.close(CloseMode::Silent)))
-        }),
-        ("member", |zk| {
-            let member = GroupMember::new(zk, "/group", "h7")?.join()?;
-            Ok(Box::new(|| member.leave()))
-        }),
-        ("kept node", |zk| {
-            let kept = PersistentNode::new(zk, "/kept")?.persistent().keep()?;
-            Ok(Box::new(|| kept.close()))
-        }),
-        ("held item", |zk| {
-            let queue = LockingQueue::new(zk, "/queue")?;
-            queue.put("x")?;
-            let held = queue.get()?;
-            Ok(Box::new(|| held.release()))
-        }),
-        ("double barrier", |zk| {
-            let inside = DoubleBarrier::new(zk, "/round", 1)?.enter()?;
-            Ok(Box::new(|| inside.leave()))
-        }),
-        ("partition", |zk| {
-            let member = Partitioner::new(zk, "/p", "me", ["a".to_owned()])?;
-            let member = member.settle(ms(1)).join()?;
-            let own = member.acquire()?;
-            Ok(Box::new(move || {
-                let released = own.release();
-                drop(member);
-                released
-            }))
-        }),
-    ];
-    let mut wrong = Vec::new();
-    for (name, begin) in all {
-        let proxy = env.proxy();
-        let client = env.through(&proxy).connect().expect("serves").with_timeout(patience());
-        // The release waits for this timeout too, so it is short. On a busy machine, the set-up may
-        // run into it. Any other error fails the test.
-        let brief = client.with_timeout(scaled(ms(1_500)));
-        let begun =
-            eventually_some(name, patience(), || Some(begin(&brief)).filter(|it| !is_late(it)));
-        let begun = begun.expect("alone");
-        proxy.refuse();
-        proxy.cut();
-        let error = begun().expect_err("no server");
-        // It did not wait for other clients.
-        if error.applied() != Applied::Unknown || !error.is_connection() {
-            wrong.push(format!("{name}: {error:?}"));
-        }
-        proxy.accept();
-        client.sync("/").or_else(|_| client.sync("/")).expect("connected again");
-    }
-    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 #[test]

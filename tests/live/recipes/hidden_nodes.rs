@@ -6,8 +6,8 @@ use std::thread;
 use zookeeper_blocking::recipes::{Barrier, Lock, PersistentNode, ReadLock, WriteLock};
 use zookeeper_blocking::{Acl, CreateMode, Permissions, op};
 
-use crate::fixtures::clients::{patience, soon};
-use crate::fixtures::locks::{TestEnv, lock};
+use crate::fixtures::clients::patience;
+use crate::fixtures::locks::{TestEnv, lock, ms};
 use crate::fixtures::nodes::{await_children, await_watching, children, we};
 use crate::support::wire::op as ops;
 
@@ -16,7 +16,7 @@ fn for_others() -> [Acl; 1] {
 }
 
 #[test]
-fn reader_behind_a_private_writer_gets_its_turn_at_once() {
+fn reader_behind_a_private_writer_gets_its_turn() {
     let env = TestEnv::new();
     let (client, ours) = (env.client(), we(&env));
     client.ensure_path("/lock").expect("made");
@@ -26,7 +26,7 @@ fn reader_behind_a_private_writer_gets_its_turn_at_once() {
     assert!(sequencer.check(&client).expect("answered"));
     let reader = ReadLock::new(&client, "/lock").expect("legal");
     assert!(reader.try_acquire().expect("answered").is_none());
-    let waiting = thread::spawn(move || reader.acquire_timeout(soon()).map(drop));
+    let waiting = thread::spawn(move || reader.acquire_timeout(patience()).map(drop));
     await_watching(&client, 1);
     held.release().expect("held");
     waiting.join().expect("no panic").expect("the release is reported");
@@ -43,7 +43,7 @@ fn private_barrier_in_a_private_parent_is_waited_for() {
     barrier.create().expect("it is closed already");
     assert!(!barrier.try_wait().expect("answered"));
     let waiting = thread::spawn(move || barrier.wait_timeout(patience()));
-    thread::sleep(soon() / 20);
+    thread::sleep(ms(250));
     assert!(!waiting.is_finished());
     closed.remove().expect("ours");
     waiting.join().expect("no panic").expect("it is open");

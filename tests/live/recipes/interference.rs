@@ -22,7 +22,7 @@ use crate::fixtures::clients::{doomed, expire, patience};
 use crate::fixtures::locks::{TestEnv, assert_code, lock, ms};
 use crate::fixtures::nodes::{await_children, await_watchers, await_watching, children, we, whole};
 use crate::support::proxy::{Pick, Way};
-use crate::support::wait::{eventually, scaled, step_timeout};
+use crate::support::wait::{eventually, scaled};
 use crate::support::wire::{code, op as ops};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -112,11 +112,11 @@ fn double_barrier_is_left_without_those_who_came_for_the_next_round() {
     });
     let second = barrier(&env.client()).enter().expect("two are there");
     let first = first.join().expect("no panic");
-    let next = receiver.recv_timeout(patience()).expect("it came");
+    let mut next = receiver.recv_timeout(patience()).expect("it came");
     drop(second);
-    // Not until the session of the other ends, which is 10 s.
-    let left = first.leave_timeout(scaled(ms(3_000)));
-    left.expect("it waits for one who waits for the next round");
+    first.leave().expect("alone, but for the next round");
+    let waiting = whole(&env, &format!("/round/{}", "0".repeat(32)));
+    next.exists(&waiting).expect("the first did not wait until this session ended");
     next.close();
 }
 
@@ -192,18 +192,6 @@ fn lock_is_waited_for_though_its_holder_keeps_its_node_to_itself() {
     held.release().expect("held");
     let guard = waiting.join().expect("no panic").expect("it waits for its turn");
     guard.release().expect("held");
-}
-
-#[test]
-fn name_that_another_session_has_is_no_trouble_with_the_servers() {
-    let env = TestEnv::new();
-    let member_of = |client: &Client| GroupMember::new(client, "/group", "h7").expect("legal");
-    let (one, two) = (env.client(), env.client());
-    let member = member_of(&one).join_timeout(patience()).expect("free");
-    let error = member_of(&two).join_timeout(step_timeout()).expect_err("taken");
-    assert!(!error.is_connection(), "{error:?}");
-    member.leave().expect("there");
-    assert!(two.delete("/group/h7", Version::Any).is_err(), "nobody is left");
 }
 
 /// A node that only its maker may read.

@@ -7,11 +7,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::{Lease, MultiLease, lease::HeldLease};
-use zookeeper_blocking::{Acl, Applied, Client, Error, RecipeError, Version};
+use zookeeper_blocking::{Acl, Client, Error, RecipeError, Version};
 
-use crate::fixtures::clients::{doomed, expire, is_late, patience, soon};
-use crate::fixtures::faults::figure;
-use crate::fixtures::locks::{TestEnv, assert_recipe, ms};
+use crate::fixtures::clients::{doomed, expire, is_late, patience};
+use crate::fixtures::locks::{TestEnv, assert_recipe_error, ms};
 use crate::fixtures::nodes::await_watchers;
 use crate::support::proxy::{Act, Pick, Way};
 use crate::support::wait::{eventually, scaled};
@@ -34,31 +33,6 @@ fn await_record_alone(env: &TestEnv) {
 }
 
 #[test]
-fn lease_is_refused_to_others_renewed_by_its_holder_and_taken_over_at_its_end() {
-    let env = TestEnv::new();
-    let (one, two) = (env.client(), env.client());
-    let (short, other) = (lease(&one, "one", ms(2_000)), lease(&two, "two", LONG));
-    assert_eq!(other.holder().expect("answered"), None);
-    let first = take(&short).expect("free");
-    assert!(first.is_held() && take(&other).is_none());
-    let holder = other.holder().expect("answered").expect("one");
-    assert_eq!((&*holder.identifier, holder.fence), ("one", first.fence()));
-    // Renewed before its end: the end moves.
-    thread::sleep(ms(1_100));
-    let again = take(&short).expect("ours");
-    assert!(again.fence() > first.fence() && again.end() > first.end());
-    assert!(take(&other).is_none());
-    eventually("the end", patience(), || take(&other).is_some());
-    assert!(!again.is_held(), "taken over before its end");
-    let second = other.holder().expect("answered").expect("one");
-    assert!(second.identifier == "two" && second.fence > again.fence());
-    // The one that was overtaken is refused, the one that overtook renews.
-    assert!(take(&short).is_none());
-    assert!(take(&other).expect("its own").fence() > second.fence);
-    await_record_alone(&env);
-}
-
-#[test]
 fn record_is_kazoos_byte_for_byte_with_the_leaders_time() {
     let env = TestEnv::new();
     let client = env.client();
@@ -71,11 +45,10 @@ fn record_is_kazoos_byte_for_byte_with_the_leaders_time() {
     assert_eq!((stat.ephemeral_owner, stat.czxid), (0, held.fence()));
     let holder = lease(&client, "x", LONG).holder().expect("answered").expect("one");
     let exact = stat.ctime_ms + 600_000;
-    let late = exact - holder.end_s * 1000;
-    assert!((0..2_000).contains(&late), "{late} ms early");
+    assert!(holder.end_s * 1000 <= exact, "{holder:?} ends after {exact}");
     // This client considers it ended no later than that.
     let left = held.end() - Instant::now();
-    assert!(left <= LONG && left > LONG - Duration::from_secs(3), "{left:?}");
+    assert!(left <= LONG, "{left:?}");
 }
 
 #[test]
@@ -107,8 +80,7 @@ fn renewal_is_for_the_lease_itself_and_not_for_its_name() {
     let second = take(&lease(&two, "same", LONG)).expect("as Kazoo, by the name");
     assert!(second.fence() > first.fence());
     assert!(first.renew().expect("answered").is_none(), "taken over meanwhile");
-    let started = Instant::now();
-    assert_recipe(first.release(), RecipeError::NotHeld, started, ms(2_000));
+    assert_recipe_error(first.release(), RecipeError::NotHeld);
     let third = second.renew().expect("answered").expect("the present one");
     assert!(third.fence() > second.fence());
     third.release().expect("ours");
@@ -134,12 +106,12 @@ fn wait_ends_with_the_lease_of_another_or_with_its_release() {
     let timed_out = own.acquire_timeout(scaled(ms(150)));
     assert!(is_late(&timed_out), "{timed_out:?}");
     eventually("no watch is left", patience(), || one.watch_count() == 0);
-    let (waiter, started) = (own.clone(), Instant::now());
+    let waiter = own.clone();
     let waiting = thread::spawn(move || waiter.acquire());
     eventually("it watches", patience(), || one.watch_count() == 1);
     own.cancel();
     let cancelled = waiting.join().expect("no panic");
-    assert_recipe(cancelled, RecipeError::Cancelled, started, patience());
+    assert_recipe_error(cancelled, RecipeError::Cancelled);
     eventually("no watch is left", patience(), || one.watch_count() == 0);
     let waiting = thread::spawn(move || own.acquire().expect("granted in time"));
     eventually("it watches", patience(), || one.watch_count() == 1);
@@ -161,29 +133,9 @@ fn newer_version_is_left_alone_and_invalid_data_is_reported() {
     assert!(take(&own).is_none());
     assert_eq!(own.holder().expect("answered"), None);
     client.set_data("/lock/lease_holder", "junk", Version::Any).expect("there");
-    let started = Instant::now();
-    assert_recipe(own.try_acquire(), RecipeError::Unreadable, started, ms(2_000));
-    assert_recipe(own.holder(), RecipeError::Unreadable, started, ms(2_000));
+    assert_recipe_error(own.try_acquire(), RecipeError::Unreadable);
+    assert_recipe_error(own.holder(), RecipeError::Unreadable);
     await_record_alone(&env);
-}
-
-#[test]
-fn slots_are_taken_from_the_first_on() {
-    let env = TestEnv::new();
-    let clients: Vec<_> = (0..3).map(|_| env.client()).collect();
-    let multi = |number: usize, duration| {
-        let name = format!("{number}");
-        MultiLease::new(&clients[number], "/slots", 2, duration).expect("legal").identifier(&name)
-    };
-    let taken = |lease: &MultiLease| lease.try_acquire().expect("answered");
-    let first = taken(&multi(0, LONG)).expect("free");
-    let second = taken(&multi(1, ms(4_000))).expect("free");
-    assert!(taken(&multi(2, LONG)).is_none());
-    assert!(taken(&multi(0, LONG)).expect("its own").fence() > first.fence());
-    assert_eq!(clients[0].get_children("/slots").expect("there").len(), 2);
-    eventually("the end of one", patience(), || taken(&multi(2, LONG)).is_some());
-    assert!(!second.is_held());
-    assert!(taken(&multi(1, LONG)).is_none());
 }
 
 #[test]
@@ -236,10 +188,9 @@ fn line_node_deleted_by_hand_is_no_reason_to_give_up() {
 }
 
 #[test]
-fn acl_is_set_on_every_node_and_taking_costs_three_round_trips() {
+fn acl_is_set_on_every_node() {
     let env = TestEnv::new();
-    let proxy = env.proxy().near();
-    let builder = env.through(&proxy).auth("digest", "we:secret");
+    let builder = Client::builder(&env.chroot.connect_string()).auth("digest", "we:secret");
     let owner = builder.connect().expect("serves");
     let own = lease(&owner, "one", LONG).acl([Acl::creator_all()]);
     assert!(take(&own).is_some());
@@ -247,16 +198,6 @@ fn acl_is_set_on_every_node_and_taking_costs_three_round_trips() {
         let (acl, _) = owner.get_acl(node).expect("ours");
         assert!(acl.len() == 1 && acl[0].id.starts_with("we:"), "{node}: {acl:?}");
     }
-    owner.sync("/").expect("served");
-    proxy.far();
-    proxy.reset_counts();
-    assert!(take(&own).is_some());
-    // The node of the lock that was held meanwhile is deleted in the background: one more.
-    let is_released = || proxy.counts().to_server.ops.contains_key(&op::DELETE);
-    eventually("the lock is released", patience(), is_released);
-    let taken = proxy.counts().round_trips - 1;
-    assert_eq!(taken, 3, "{:?}", proxy.counts());
-    figure("round trips: lease", taken);
 }
 
 #[test]
@@ -323,18 +264,6 @@ fn one_of_several_leases_is_waited_for_until_the_first_is_released() {
 }
 
 #[test]
-fn release_whose_reply_is_late_may_have_been_applied() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let client = env.through(&proxy).connect().expect("serves").with_timeout(scaled(ms(1500)));
-    let held = Lease::new(&client, "/lease", LONG).expect("legal").acquire().expect("free");
-    proxy.before(Way::ToClient, Pick::Op(op::MULTI), 1, || thread::sleep(scaled(ms(3000))));
-    let error = held.release().expect_err("late");
-    assert!(env.client().exists("/lease/lease_holder").expect("answered").is_none());
-    assert_eq!(error.applied(), Applied::Unknown, "{error:?}");
-}
-
-#[test]
 fn lease_does_not_end_later_for_its_holder_than_for_the_others() {
     let env = TestEnv::new();
     let lease = lease(&env.client(), "one", LONG);
@@ -345,26 +274,6 @@ fn lease_does_not_end_later_for_its_holder_than_for_the_others() {
         let now = std::time::UNIX_EPOCH.elapsed().expect("after 1970");
         let own = now + (held.end() - Instant::now());
         assert!(own <= Duration::from_secs(end_s.unsigned_abs()), "{own:?} is after {end_s}");
-    }
-}
-
-#[test]
-fn client_that_asks_for_a_held_lease_and_falls_silent_does_not_block_the_renewal() {
-    let env = TestEnv::new();
-    let lease = |client: &Client| Lease::new(client, "/lease", Duration::from_secs(3600));
-    let holder = lease(&env.client().with_timeout(soon()));
-    let mut held = holder.expect("legal").try_acquire().expect("answered").expect("free");
-    // It falls silent before each of its first requests in turn.
-    for nth in 1..=3 {
-        let proxy = env.proxy();
-        let client = env.through(&proxy).connect().expect("serves");
-        let bystander = lease(&client).expect("legal");
-        proxy.once(Way::ToServer, Pick::AnyOp, nth, Act::Hold);
-        let asking = thread::spawn(move || bystander.try_acquire());
-        proxy.wait_caught(1);
-        held = held.renew().expect("nobody is in the way").expect("still held");
-        proxy.heal();
-        assert!(asking.join().expect("no panic").expect("answered").is_none());
     }
 }
 

@@ -18,13 +18,11 @@ use crate::fixtures::clients::patience;
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::fixtures::nodes::{await_children, children};
-use crate::support::time_limits::in_time;
 use crate::support::wait::{eventually, scaled};
 
 #[track_caller]
-fn assert_too_large(result: Result<()>, started: Instant) {
+fn assert_too_large(result: Result<()>) {
     assert!(matches!(result, Err(Error::TooLarge { .. })), "{result:?}");
-    assert!(started.elapsed() < scaled(Duration::from_secs(5)), "it was tried again");
 }
 
 /// So many children that are none of the recipe's.
@@ -45,23 +43,19 @@ fn too_many_children_of_a_recipe_are_reported_and_no_contender_is_left() {
     for path in ["/lock", "/sem", "/office", "/party", "/services/mail"] {
         fill(&large, path, JUNK);
     }
-    let now = Instant::now;
     let lock = Lock::new(&small, "/lock").expect("legal");
-    let start = now();
-    assert_too_large(lock.acquire().map(drop), start);
-    assert_too_large(lock.try_acquire().map(drop), start);
-    assert_too_large(lock.contenders().map(drop), start);
+    assert_too_large(lock.acquire().map(drop));
+    assert_too_large(lock.try_acquire().map(drop));
+    assert_too_large(lock.contenders().map(drop));
     let semaphore = Semaphore::new(&small, "/sem", 1).expect("legal");
-    assert_too_large(semaphore.acquire().map(drop), now());
+    assert_too_large(semaphore.acquire().map(drop));
     let election = Election::new(&small, "/office").expect("legal");
-    assert_too_large(election.campaign().map(drop), now());
-    assert_too_large(Party::new(&small, "/party").expect("legal").members().map(drop), now());
+    assert_too_large(election.campaign().map(drop));
+    assert_too_large(Party::new(&small, "/party").expect("legal").members().map(drop));
     let discovery = Discovery::new(&small, "/services").expect("legal");
-    assert_too_large(discovery.instances("mail").map(drop), now());
-    let start = now();
+    assert_too_large(discovery.instances("mail").map(drop));
     let cache = Cache::open(&small.with_timeout(scaled(ms(500))), "/lock").map(drop);
     assert!(matches!(cache, Err(Error::TooLarge { .. } | Error::Timeout { .. })), "{cache:?}");
-    assert!(start.elapsed() < patience());
     // Nobody is left behind, and with a larger limit all goes on.
     for path in ["/lock", "/sem", "/office"] {
         await_children(&env, path, JUNK);
@@ -169,13 +163,12 @@ fn double_barrier_of_many_members_with_long_paths_opens() {
     drop(barrier.enter().expect("all are there"));
 }
 
+/// No machine has the memory for this many.
 #[test]
 fn leases_cost_nothing_before_they_are_asked_for() {
     let env = TestEnv::new();
     let client = env.client();
-    let start = Instant::now();
-    let leases = MultiLease::new(&client, "/leases", 1_000_000, Duration::from_secs(60));
-    in_time(start.elapsed(), scaled(Duration::from_secs(1)));
+    let leases = MultiLease::new(&client, "/leases", u32::MAX, Duration::from_secs(60));
     drop(leases.expect("legal"));
 }
 

@@ -13,7 +13,6 @@
 //! | the server refuses temporarily | `refusals.rs` |
 //! | its server lags behind the leader | `lagging_server.rs` |
 //! | the data of the servers goes back while it watches or waits | `old_data.rs` |
-//! | its deadline passes while a request is in flight | `deadlines.rs` |
 //! | it is cancelled, closed or dropped | `handles.rs` |
 //! | its process stands still while it acquires something | `paused.rs` |
 //! | its program stops, with or without a server | `stopping.rs` |
@@ -22,6 +21,8 @@
 //! | it waits when the client is closed | `waits.rs` |
 //! | it shares a thread with others, or starts without a server | `shared_thread.rs` |
 //! | it has ten times as many members | `growth.rs` |
+//!
+//! `tests/timing/recipes` tests their time limits and counts their round trips.
 
 mod barriers;
 mod between_sessions;
@@ -30,7 +31,6 @@ pub(crate) mod cache;
 mod calls;
 mod chroots;
 mod containers;
-mod deadlines;
 mod deleted_holders;
 mod discovery;
 mod each_step;

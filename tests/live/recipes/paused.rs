@@ -15,7 +15,7 @@ use crate::fixtures::locks::{TestEnv, lock, ms};
 use crate::support::process::{pause, signal, test_name};
 use crate::support::proxy::{Pick, Way};
 use crate::support::server::Ward;
-use crate::support::wait::{eventually_some, scaled};
+use crate::support::wait::{eventually, eventually_some, scaled};
 use crate::support::wire::op;
 
 const CHILD: &str = "ZK_TEST_PAUSED_CHILD";
@@ -27,8 +27,7 @@ type Acquired = (bool, Box<dyn Any>);
 fn acquires(name: &str, answer: i32, acquire: fn(&Client) -> Result<Acquired>) {
     if let Ok(connect) = std::env::var(CHILD) {
         // Without TLS, as all clients behind a proxy.
-        let client =
-            Client::builder(&connect).session_timeout(ms(1_000)).connect().expect("serves");
+        let client = Client::builder(&connect).connect().expect("serves");
         let (is_held, _guard) = acquire(&client).expect("free in the end");
         return println!("child: {is_held}");
     }
@@ -53,7 +52,7 @@ fn acquires(name: &str, answer: i32, acquire: fn(&Client) -> Result<Acquired>) {
     command.env(CHILD, format!("{}{}", proxy.connect_string(), env.chroot.path()));
     let mut child = Ward::start(command.stdin(Stdio::null()).stdout(Stdio::piped()));
     pid.set(child.id()).expect("the first");
-    proxy.wait_caught(1);
+    eventually("the other client has had it", 3 * patience(), || !proxy.caught().is_empty());
     // The answer is there when the process goes on.
     thread::sleep(scaled(ms(50)));
     signal(child.id(), "CONT");

@@ -1,22 +1,20 @@
 //! Members, kept nodes and caches share one thread of their client, and can start on it while no
 //! server can be reached.
 
-use std::time::{Duration, Instant};
-
 use zookeeper_blocking::recipes::discovery::{Picker, ServiceInstance};
 use zookeeper_blocking::recipes::membership::{KeptNode, MemberEvent, MemberEvents};
 use zookeeper_blocking::recipes::{
     Cache, Discovery, Glob, GroupMember, Partitioner, Party, PersistentNode, ShallowParty,
 };
-use zookeeper_blocking::{Acl, Client, Code, CreateMode, Error, Permissions, Version, op};
+use zookeeper_blocking::{Acl, Client, Code, Error, Permissions, Version, op};
 
-use crate::fixtures::clients::{doomed, expire, patience, soon};
+use crate::fixtures::clients::{doomed, expire, patience};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, assert_code, ms};
-use crate::fixtures::nodes::{await_children, children};
+use crate::fixtures::nodes::await_children;
 use crate::support::process::{self, test_name};
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::eventually;
 
 fn node(client: &Client, path: &str) -> PersistentNode {
     PersistentNode::new(client, path).expect("legal")
@@ -88,35 +86,6 @@ fn thousand_members_join_again_without_waiting_for_each_other() {
 }
 
 #[test]
-fn ttl_node_is_renewed_while_others_are_refused_wait_for_a_name_or_read_a_large_tree() {
-    let env = TestEnv::new();
-    let (proxy, other) = (env.proxy(), env.client());
-    other.ensure_path("/large").expect("created");
-    let nodes = (0..1_000).map(|n| op::Create::new(format!("/large/{n}")));
-    assert!(other.submit_all(nodes).expect("room").all(|created| created.is_ok()));
-    other.create("/taken", "", CreateMode::Ephemeral).expect("new");
-    other.call(op::Create::new("/closed").acl([Acl::world(Permissions::READ)])).expect("new");
-
-    // With two places, the tree takes 500 round trips: 5 s, or 100 renewals.
-    let client = env.through(&proxy).max_in_flight(2).connect().expect("serves");
-    let renewed = node(&client, "/ttl").ttl(ms(100)).keep().expect("made");
-    let (taken, refused) = (node(&client, "/taken").start(), node(&client, "/closed/a").start());
-    let (taken, refused) = (taken.expect("open"), refused.expect("open"));
-    eventually("both have tried", patience(), || taken.is_fresh() && refused.failure().is_some());
-    proxy.delay(Way::ToClient, ms(10));
-    let large = Cache::start(&client, "/large").expect("open");
-    eventually("the tree is being read", patience(), || large.len() > 1);
-    let touch = || other.exists("/ttl/touch").expect("answered").map(|stat| stat.mzxid);
-    for _ in 0..2 {
-        let before = touch();
-        eventually("the node is renewed", patience(), || touch() > before);
-    }
-    assert!(large.len() < 1_001, "the node was renewed only after the tree");
-    assert!(!taken.is_present() && !refused.is_present());
-    drop(renewed);
-}
-
-#[test]
 fn recipes_start_without_a_server_and_begin_when_there_is_one() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -168,33 +137,6 @@ fn started_recipes_keep_trying_after_a_refusal() {
     client.set_acl("/a", [Acl::open()], Version::Any).expect("allowed");
     eventually("both have begun", patience(), || {
         cache.get("/a/b").is_some_and(|node| node.data == b"first") && kept.failure().is_none()
-    });
-}
-
-#[test]
-fn members_are_not_present_in_a_silent_session_and_leave_at_once() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let builder = env.through(&proxy).session_timeout(scaled(ms(1_500)));
-    let client = builder.call_timeout(Duration::from_secs(3_600)).connect().expect("serves");
-    let party = Party::new(&client, "/party").expect("legal");
-    let (stays, leaves) = (party.join().expect("joined"), party.join().expect("joined"));
-    let persistent = node(&client, "/nodes/a").persistent().keep().expect("made");
-    assert!(stays.is_present() && persistent.is_present());
-    proxy.black_hole();
-    eventually("the session is silent", patience(), || !stays.is_present());
-    assert!(!stays.is_fresh() && !persistent.is_present());
-    let start = Instant::now();
-    for left in [leaves.leave(), persistent.close()] {
-        let error = left.expect_err("no server confirms it");
-        assert!(matches!(error, Error::Timeout { .. }) || error.is_lost(), "{error}");
-    }
-    assert!(start.elapsed() < soon());
-    proxy.heal();
-    proxy.cut();
-    await_children(&env, "/nodes", 0);
-    eventually("only the other one is listed", patience(), || {
-        stays.is_present() && children(&env, "/party").len() == 1
     });
 }
 

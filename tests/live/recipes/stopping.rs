@@ -3,28 +3,21 @@
 use std::ops::ControlFlow;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zookeeper_blocking::recipes::election::{CloseMode, Leadership};
 use zookeeper_blocking::recipes::{
     DelayedLock, Election, Latch, Lease, Lock, MultiLock, ReentrantLock, Semaphore,
 };
-use zookeeper_blocking::{Applied, Client, Error, Loss, RecipeError, Result, Version};
+use zookeeper_blocking::{Client, Loss, RecipeError, Result, Version};
 
-use crate::fixtures::clients::{patience, soon};
+use crate::fixtures::clients::patience;
 use crate::fixtures::faults::await_connected;
 use crate::fixtures::locks::{TestEnv, lock, ms};
-use crate::support::proxy::Proxy;
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::eventually;
 use crate::support::wire::op as ops;
 
 const HOUR: Duration = Duration::from_secs(3_600);
-
-/// A client whose session turns silent long before a call times out.
-fn short_session(env: &TestEnv, proxy: &Proxy) -> Client {
-    let builder = env.through(proxy).session_timeout(scaled(ms(1_500)));
-    builder.call_timeout(2 * patience()).connect().expect("serves")
-}
 
 fn election(client: &Client) -> Election {
     Election::new(client, "/lock").expect("legal")
@@ -62,28 +55,6 @@ fn hold_all(client: &Client) -> Vec<Release> {
         ("waiting latch", Box::new(|| waiting.close(CloseMode::Silent))),
         ("leading latch", Box::new(|| leading.close(CloseMode::NotifyLeader))),
     ]
-}
-
-#[test]
-fn releases_end_when_the_session_turns_silent_and_claim_nothing() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let client = short_session(&env, &proxy);
-    let (releases, session) = (hold_all(&client), client.session().expect("connected"));
-    proxy.black_hole();
-    // The first one waits for the silence, and the others find it.
-    for (kind, release) in releases {
-        let start = Instant::now();
-        let error = release().expect_err(kind);
-        assert!(start.elapsed() < patience(), "{kind} waited for its call timeout");
-        assert_eq!(session.loss(), Some(Loss::Silence), "{kind} gave up early");
-        assert!(matches!(error, Error::Timeout { .. }), "{kind}: {error:?}");
-        assert_eq!(error.applied(), Applied::Unknown, "{kind}: {error}");
-    }
-    // Its record would outlast the session by an hour.
-    proxy.heal();
-    let other = lease(&env.client()).identifier("other");
-    let _next = other.acquire_timeout(patience()).expect("released in the background");
 }
 
 #[test]
@@ -153,42 +124,6 @@ fn close_timeout_ends_although_the_listener_goes_on() {
 }
 
 #[test]
-fn whole_stop_fits_its_deadlines_if_the_server_has_just_frozen() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let client = env.through(&proxy).connect().expect("serves");
-    let (latch, stopped, finish) = working_latch(&client);
-    drop(finish);
-    proxy.hold_both();
-    let start = Instant::now();
-    let error = latch.close_timeout(CloseMode::NotifyLeader, ms(200)).expect_err("no reply");
-    assert_eq!(error.applied(), Applied::Unknown, "{error}");
-    let error = client.close_timeout(scaled(ms(500))).expect_err("no reply");
-    assert!(start.elapsed() < soon());
-    assert!(stopped.recv_timeout(patience()).is_ok());
-    let text = "close: no server confirmed it; the session remains until it times out";
-    assert_eq!(error.to_string(), text);
-}
-
-/// The node of the lost term belongs to a session that may have survived.
-#[test]
-fn close_does_not_confirm_while_the_node_of_an_earlier_term_exists() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let client = short_session(&env, &proxy);
-    let (sender, leads) = channel();
-    let latch = election(&client).latch(move |it| _ = sender.send(it.is_some()));
-    let latch = latch.expect("a thread");
-    assert_eq!(leads.recv_timeout(patience()), Ok(true));
-    proxy.black_hole();
-    assert_eq!(leads.recv_timeout(patience()), Ok(false));
-    // The delete of the node and the first request of the next term.
-    eventually("it runs again", patience(), || client.in_flight() >= 2);
-    let closed = latch.close(CloseMode::Silent);
-    assert!(matches!(closed, Err(Error::Timeout { .. })), "{closed:?}");
-}
-
-#[test]
 fn cancel_asks_a_running_leader_to_stop_and_leaves_it_the_leadership() {
     let env = TestEnv::new();
     let client = env.client();
@@ -230,12 +165,10 @@ fn revoke_asks_a_holder_that_listens_to_stop() {
     proxy.wait_caught(1);
     await_connected(&client);
     assert!(!guard.wait_stop(ms(100)));
-    let start = Instant::now();
     thread::scope(|scope| {
         scope.spawn(|| other.revoke(&other.contenders().expect("served")[0]).expect("there"));
         assert!(guard.wait_stop(patience()));
     });
-    assert!(start.elapsed() < soon(), "by an event");
     assert!(guard.is_held());
 }
 

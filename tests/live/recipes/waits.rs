@@ -13,7 +13,7 @@ use zookeeper_blocking::recipes::{
 };
 use zookeeper_blocking::{Client, CreateMode, Error, Result, WhenDisconnected};
 
-use crate::fixtures::clients::{patience, soon};
+use crate::fixtures::clients::patience;
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::support::wait::{eventually, scaled};
 
@@ -210,7 +210,7 @@ fn every_wait_ends_with_its_client() {
         let _ = client.close_timeout(scaled(ms(200)));
         let mut waiting: Vec<_> = WAITS.iter().map(|(name, _)| *name).collect();
         while !waiting.is_empty() {
-            let Ok((name, result)) = ended.recv_timeout(soon()) else {
+            let Ok((name, result)) = ended.recv_timeout(patience()) else {
                 panic!("away: {is_away}, in flight: {in_flight}: {waiting:?} wait for ever");
             };
             let is_told = match &result {
@@ -237,7 +237,7 @@ fn error_of_a_closed_client_names_the_call_and_not_one_of_its_requests() {
 
     let node = guard.path().to_owned();
     let calls = [
-        (ended.recv_timeout(soon()).expect("it ends"), "take /queue".to_owned()),
+        (ended.recv_timeout(patience()).expect("it ends"), "take /queue".to_owned()),
         (lock.acquire().map(drop), "acquire /lock".to_owned()),
         (guard.release(), format!("release {node}")),
     ];

@@ -1,1 +1,14 @@
 //! The time limits of the recipes, on the embedded server.
+
+mod deadlines;
+mod env;
+mod events;
+mod leases;
+mod locks;
+mod members;
+mod queues;
+mod refusals;
+mod round_trips;
+mod silence;
+mod values;
+mod waits;

@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Instant;
 
 use zookeeper_blocking::recipes::{Glob, cache::GlobChange, cache::GlobNews};
 use zookeeper_blocking::{Client, CreateMode, Error, RecipeError, Version, op};
 
 use crate::fixtures::clients::{is_late, patience};
-use crate::fixtures::locks::{TestEnv, assert_recipe, ms};
+use crate::fixtures::locks::{TestEnv, assert_recipe_error, ms};
 use crate::fixtures::nodes::in_callback;
 use crate::support::proxy::{Pick, Way};
 use crate::support::wait::eventually;
@@ -191,12 +190,11 @@ fn waits_end_by_a_cancel_by_the_client_and_work_in_callbacks() {
     let glob = Glob::open(&client, "/svc/**").expect("there is none");
     let waiting = glob.clone();
     let waiter = thread::spawn(move || waiting.wait(0));
-    let start = Instant::now();
     eventually("cancelled", patience(), || {
         glob.cancel();
         waiter.is_finished()
     });
-    assert_recipe(waiter.join().expect("no panic"), RecipeError::Cancelled, start, ms(5_000));
+    assert_recipe_error(waiter.join().expect("no panic"), RecipeError::Cancelled);
     let own = client.clone();
     let in_back = glob.clone();
     let news = in_callback(&client, move || {

@@ -10,19 +10,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use zookeeper_blocking::recipes::{
     Election, NameStyle, election::Leadership, election::Observer, watch::TryRecv,
 };
-use zookeeper_blocking::{Client, Error, Loss, RecipeError, Version};
+use zookeeper_blocking::{Client, Error, RecipeError, Version};
 
 use crate::ensemble::fault_injection::{OverWhenDropped, churn_time};
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
-use crate::fixtures::locks::{TestEnv, assert_recipe, cancelled, ms, wait_for};
+use crate::fixtures::locks::{TestEnv, assert_recipe_error, cancelled, ms, wait_for};
 use crate::support::proxy::{Proxy, Way};
-use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
@@ -73,10 +72,9 @@ fn candidates_lead_in_the_order_of_their_asking_and_may_stand_again() {
     let first = events.recv_timeout(patience()).expect("elected");
     assert_eq!(first.0, 0);
     assert_eq!(names(&elections[2]), ["0", "1", "2"]);
-    let started = Instant::now();
     elections[1].cancel();
     let cancelled = threads.remove(1).join().expect("no panic");
-    assert_recipe(cancelled, RecipeError::Cancelled, started, Duration::from_secs(1));
+    assert_recipe_error(cancelled, RecipeError::Cancelled);
     env.await_nodes(2);
     go_on[0].store(true, Ordering::SeqCst);
     assert_eq!(threads.remove(0).join().expect("no panic").expect("led"), 0);
@@ -144,9 +142,8 @@ fn cancel_ends_an_observation_and_its_drop_takes_the_watch_back() {
     let outside = election(&client);
     let observer = outside.observe();
     assert_eq!(next_leader(&observer), None);
-    let started = Instant::now();
     let result = cancelled(|| outside.cancel(), || observer.recv());
-    assert_recipe(result, RecipeError::Cancelled, started, Duration::from_secs(1));
+    assert_recipe_error(result, RecipeError::Cancelled);
     assert_eq!(client.watch_count(), 1);
     drop(observer);
     eventually("no watch is left", patience(), || client.watch_count() == 0);
@@ -174,32 +171,31 @@ fn observer_goes_on_in_the_next_session() {
 
 #[test]
 fn lost_leadership_is_reported_before_another_leads_and_publishes_nothing() {
-    measure_stalls();
     let env = TestEnv::new();
     let proxy = env.proxy();
+    // The session is short, so a stall may end it even before the black hole.
     let client = env.through(&proxy).session_timeout(ms(1_000)).connect().expect("serves");
     let first = Arc::new(election(&client).identifier("first").campaign().expect("free"));
     let (second, former) = (candidate(&env, "second"), Arc::clone(&first));
     let elected = thread::spawn(move || {
         let leadership = second.campaign().expect("elected");
         assert!(!former.is_held(), "two leaders");
-        (leadership, Instant::now())
+        leadership
     });
-    env.await_nodes(2);
-    let from = Instant::now();
+    eventually("the second waits", patience(), || env.nodes().len() == 2 || !first.is_held());
     proxy.black_hole();
-    assert_eq!(first.wait_lost(patience()), Some(Loss::Silence));
-    let lost = Instant::now();
-    let (second, at) = elected.join().expect("no panic");
-    in_time(lost - from, at - from);
+    first.wait_lost(patience()).expect("reported");
+    let second = elected.join().expect("no panic");
     assert!(second.fence() > first.fence() && !first.is_held());
     proxy.heal();
+    eventually("the next session", patience(), || {
+        client.session().is_ok_and(|next| next.id() != first.session().id())
+    });
     let refused = first.proclaim("late");
     assert!(matches!(refused, Err(Error::SessionExpired { .. })), "{refused:?}");
     let leader = election(&env.client()).leader().expect("answered").expect("one");
     assert_eq!(leader.identifier_text(), "second");
     second.resign().expect("held");
-    figure("election: from loss to the next leader", at - lost);
 }
 
 #[test]
@@ -208,9 +204,8 @@ fn proclaiming_without_the_node_fails_as_not_held() {
     let client = env.client();
     let leadership = election(&client).campaign().expect("free");
     client.delete(leadership.path(), Version::Any).expect("there");
-    let started = Instant::now();
-    assert_recipe(leadership.proclaim("x"), RecipeError::NotHeld, started, ms(1_000));
-    assert_recipe(leadership.resign(), RecipeError::NotHeld, started, ms(1_000));
+    assert_recipe_error(leadership.proclaim("x"), RecipeError::NotHeld);
+    assert_recipe_error(leadership.resign(), RecipeError::NotHeld);
 }
 
 #[test]
@@ -258,11 +253,10 @@ fn cuts_bring_no_storm_of_nodes_and_a_leader_is_found_soon_after_the_last() {
     let proxies: Vec<Proxy> = (0..CANDIDATES).map(|_| env.proxy()).collect();
     let stop = AtomicBool::new(false);
     let (faults, elected) = (AtomicUsize::new(0), AtomicUsize::new(0));
-    let timeout = scaled(ms(4_000));
     thread::scope(|scope| {
         let _over = OverWhenDropped(&stop);
         for proxy in &proxies {
-            let client = env.through(proxy).session_timeout(timeout).connect().expect("serves");
+            let client = env.through(proxy).connect().expect("serves");
             let (stop, elected) = (&stop, &elected);
             scope.spawn(move || {
                 let election = election(&client);
@@ -291,7 +285,7 @@ fn cuts_bring_no_storm_of_nodes_and_a_leader_is_found_soon_after_the_last() {
             thread::sleep(ms(20 + ((rng >> 40) % 60) as u64));
         }
         let outside = election(&env.client());
-        eventually("a leader", 2 * timeout, || outside.leader().is_ok_and(|it| it.is_some()));
+        eventually("a leader", patience(), || outside.leader().is_ok_and(|it| it.is_some()));
         let (created, faults) = (created(), faults.load(Ordering::SeqCst));
         // Those that gave up after 500 ms and stood again made nodes too.
         let turns = CANDIDATES * (started.elapsed().as_millis() as usize / 500 + 1);
@@ -335,15 +329,13 @@ fn hand_over_is_one_notification_and_one_look() {
         })
         .collect();
     eventually("all wait", patience(), || clients.iter().all(|client| client.watch_count() == 10));
-    proxy.far();
     proxy.reset_counts();
     first.resign().expect("held");
     let mut waiting = waiting.into_iter();
     let second = waiting.next().expect("twenty").join().expect("no panic");
     let counts = proxy.counts();
     assert_eq!(counts.to_client.notifications, 1);
-    assert_eq!((counts.to_server.requests(), counts.round_trips), (1, 1), "{counts:?}");
-    figure("round trips: election hand-over", counts.round_trips);
+    assert_eq!(counts.to_server.requests(), 1, "{counts:?}");
     drop(second);
     for next in waiting {
         next.join().expect("no panic").resign().expect("held");
@@ -354,7 +346,6 @@ fn hand_over_is_one_notification_and_one_look() {
 
 #[test]
 fn election_may_be_held_in_a_callback_and_timed_out_candidates_leave_nothing() {
-    measure_stalls();
     let env = TestEnv::new();
     let client = env.client();
     let first = candidate(&env, "first").campaign().expect("free");
@@ -379,10 +370,8 @@ fn election_may_be_held_in_a_callback_and_timed_out_candidates_leave_nothing() {
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
     proxy.hold(Way::ToServer);
-    let started = Instant::now();
     let timed_out = election(&client).campaign_timeout(scaled(ms(100)));
     assert!(matches!(timed_out, Err(Error::Timeout { .. })), "{timed_out:?}");
-    in_time(started.elapsed(), scaled(ms(300)));
     proxy.heal();
     client.sync("/").expect("served");
     env.await_nodes(0);

@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use zookeeper_blocking::recipes::{
     Election, Latch, NameStyle, election::CloseMode, election::Leadership,
@@ -18,7 +18,7 @@ use zookeeper_blocking::recipes::{
 use zookeeper_blocking::{Acl, Client, Code, Error, RecipeError, Version, op};
 
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
-use crate::fixtures::locks::{TestEnv, assert_recipe, cancelled, ms};
+use crate::fixtures::locks::{TestEnv, assert_recipe_error, cancelled, ms};
 use crate::fixtures::nodes::{await_watching, we};
 use crate::support::process;
 use crate::support::process::test_name;
@@ -58,10 +58,8 @@ fn latches_lead_one_after_the_other_and_are_notified_by_their_mode() {
     let (third, third_told) = latch(&client);
     env.await_nodes(3);
     assert!(!second.has_leadership() && second.fence().is_none());
-    let start = Instant::now();
     let timed_out = second.wait_elected(scaled(ms(100)));
     assert!(is_late(&timed_out), "{timed_out:?}");
-    assert!(start.elapsed() < Duration::from_secs(5));
     first.close(CloseMode::NotifyLeader).expect("led");
     assert_eq!(first_told.recv(), Ok(None));
     assert!(first_told.recv().is_err(), "its last word");
@@ -139,6 +137,7 @@ fn latch_without_a_server_leads_once_there_is_one_and_can_be_closed_before() {
     let client = env.through(&proxy).connect().expect("serves");
     proxy.refuse();
     proxy.cut();
+    eventually("disconnected", patience(), || !client.state().is_connected());
     let (closed, closed_told) = latch(&client);
     let (stays, receiver) = latch(&client);
     let timed_out = stays.wait_elected(ms(100));
@@ -301,16 +300,14 @@ fn election_that_runs_again_ends_by_a_cancel() {
     let running = election.clone();
     let waiting = thread::spawn(move || running.run_again(|_| ControlFlow::<()>::Continue(())));
     env.await_nodes(2);
-    let started = Instant::now();
     election.cancel();
-    assert_recipe(waiting.join().expect("no panic"), RecipeError::Cancelled, started, ms(1_000));
+    assert_recipe_error(waiting.join().expect("no panic"), RecipeError::Cancelled);
     env.await_nodes(1);
     held.resign().expect("led");
     // And between two terms.
-    let started = Instant::now();
     let running = || election.run_again(|_| ControlFlow::<()>::Continue(()));
     let ended = cancelled(|| election.cancel(), running);
-    assert_recipe(ended, RecipeError::Cancelled, started, patience());
+    assert_recipe_error(ended, RecipeError::Cancelled);
 }
 
 #[test]

@@ -9,20 +9,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 use std::thread;
-use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::{CreateMode, Error, RecipeError};
 
-use crate::fixtures::clients::{is_late, patience, soon};
-use crate::fixtures::faults::figure;
+use crate::fixtures::clients::{is_late, patience};
 use crate::fixtures::locks::{
-    TestEnv, assert_recipe, await_contenders, cancelled, lock, ms, sequence, wait_for,
+    TestEnv, assert_recipe_error, await_contenders, cancelled, lock, ms, sequence, wait_for,
 };
 use crate::support::proxy::Way;
-use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::{eventually, scaled, step_timeout};
-use crate::support::wire::op;
+use crate::support::wait::scaled;
 
 #[test]
 fn contenders_show_who_holds_and_who_waits_in_order() {
@@ -139,99 +135,6 @@ fn a_thread_that_asks_twice_waits_for_itself() {
 }
 
 #[test]
-fn deadline_is_kept_in_all_however_often_the_waiter_is_woken() {
-    measure_stalls();
-    let env = TestEnv::new();
-    let lock = env.lock();
-    // Kazoo waits its whole time-out again after each wake-up.
-    let holders: Vec<_> = (0..6)
-        .map(|number| {
-            let waiting = wait_for(&lock);
-            await_contenders(&lock, number + 1);
-            waiting
-        })
-        .collect();
-    let last = thread::spawn(move || {
-        let started = Instant::now();
-        let result = lock.acquire_timeout(scaled(ms(400)));
-        let took = started.elapsed();
-        in_time(took, scaled(ms(500)));
-        (result, took)
-    });
-    let mut held = None;
-    for holder in holders {
-        drop(held.take());
-        held = Some(holder.join().expect("no panic").expect("not cancelled"));
-        thread::sleep(scaled(ms(90)));
-    }
-    // The last holder stays until the wait has ended, however late that began.
-    let (result, took) = last.join().expect("no panic");
-    drop(held);
-    assert!(is_late(&result), "{result:?}");
-    assert!(took >= scaled(ms(400)), "{took:?}");
-    env.await_nodes(0);
-}
-
-#[test]
-fn deadline_is_kept_when_no_answer_comes_at_any_step() {
-    measure_stalls();
-    let env = TestEnv::new();
-    // The lock's parents are missing too: their creation is one of the steps.
-    for (step, path) in [
-        (op::CREATE2, "/a/b/c"),
-        (op::CREATE, "/d/e/f"),
-        (op::GET_CHILDREN, "/g"),
-        (op::GET_DATA, "/g"),
-    ] {
-        let proxy = env.proxy();
-        let client = env.through(&proxy).connect().expect("serves");
-        let lock = Lock::new(&client, path).expect("legal");
-        let held = Lock::new(&env.client(), "/g").expect("legal").acquire().expect("free");
-        let caught = proxy.caught().len();
-        proxy.once(
-            Way::ToServer,
-            crate::support::proxy::Pick::Op(step),
-            1,
-            crate::support::proxy::Act::Hold,
-        );
-        let started = Instant::now();
-        // Much longer than the answers before took: else it counts as waiting for others.
-        let result = lock.acquire_timeout(step_timeout());
-        let took = started.elapsed();
-        assert!(matches!(result, Err(Error::Timeout { .. })), "{step}: {result:?}");
-        in_time(took, step_timeout() + scaled(ms(100)));
-        proxy.wait_caught(caught + 1);
-        proxy.heal();
-        // What was held is carried out now, and cleaned up after.
-        client.sync("/").expect("served");
-        held.release().expect("held");
-        let mut raw = env.raw();
-        let whole = format!("{}{path}", env.chroot.path());
-        eventually("no contender left", Duration::from_secs(10), || {
-            raw.children(&whole).unwrap_or_default().is_empty()
-        });
-    }
-}
-
-#[test]
-fn deadline_is_kept_while_too_many_requests_are_in_flight() {
-    measure_stalls();
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let client = env.through(&proxy).max_in_flight(1).connect().expect("serves");
-    proxy.hold(Way::ToServer);
-    let in_flight = client.submit(zookeeper_blocking::op::Sync::new("/")).expect("room for one");
-    let started = Instant::now();
-    let result = lock(&client).acquire_timeout(scaled(ms(150)));
-    let took = started.elapsed();
-    assert!(matches!(result, Err(Error::Timeout { .. })), "{result:?}");
-    in_time(took, scaled(ms(250)));
-    proxy.heal();
-    in_flight.wait().expect("answered late");
-    lock(&client).acquire().expect("free").release().expect("held");
-}
-
-#[test]
 fn acquire_waits_longer_than_one_call_may() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -281,7 +184,6 @@ fn cancel_ends_a_wait_without_a_connection_too() {
     proxy.refuse();
     proxy.cut();
     let unplaced = wait_for(&lock);
-    let started = Instant::now();
     cancelled(
         || lock.cancel(),
         || {
@@ -289,7 +191,6 @@ fn cancel_ends_a_wait_without_a_connection_too() {
             assert!(unplaced.join().expect("no panic").is_none());
         },
     );
-    assert!(started.elapsed() <= soon(), "{:?}", started.elapsed());
     proxy.accept();
     env.await_nodes(1);
     drop(guard);
@@ -322,36 +223,6 @@ fn closed_client_ends_the_wait() {
     let result = waiting.join().expect("no panic");
     assert!(matches!(result, Err(Error::Closed { .. })), "{result:?}");
     env.await_nodes(1);
-    drop(guard);
-}
-
-#[test]
-fn acquire_costs_one_round_trip_and_release_one() {
-    let env = TestEnv::new();
-    let proxy = env.proxy().near();
-    let lock = env.lock_through(&proxy);
-    lock.acquire().expect("free").release().expect("held");
-    proxy.far();
-    proxy.reset_counts();
-    let guard = lock.acquire().expect("free");
-    let acquired = proxy.counts();
-    guard.release().expect("held");
-    let released = proxy.counts();
-    assert_eq!((acquired.round_trips, released.round_trips), (1, 2), "{released:?}");
-    assert_eq!((acquired.to_server.requests(), released.to_server.requests()), (2, 3));
-    figure("round trips: acquire", acquired.round_trips);
-    figure("round trips: release", released.round_trips - acquired.round_trips);
-    // Contended: one more, for the watch; then one look after the wake-up.
-    let other = env.lock().acquire().expect("free");
-    proxy.reset_counts();
-    let waiting = wait_for(&lock);
-    eventually("the watch is set", Duration::from_secs(10), || {
-        proxy.counts().to_client.ops.contains_key(&op::GET_DATA)
-    });
-    other.release().expect("held");
-    let guard = waiting.join().expect("no panic").expect("not cancelled");
-    assert_eq!(proxy.counts().round_trips, 3, "{:?}", proxy.counts());
-    figure("round trips: contended acquire", proxy.counts().round_trips);
     drop(guard);
 }
 
@@ -419,6 +290,5 @@ fn release_reports_that_another_client_deleted_the_node() {
         other => panic!("{other:?}"),
     }
     assert_eq!(client.get_data("/state").expect("there").0, b"");
-    let started = Instant::now();
-    assert_recipe(guard.release(), RecipeError::NotHeld, started, ms(1_000));
+    assert_recipe_error(guard.release(), RecipeError::NotHeld);
 }

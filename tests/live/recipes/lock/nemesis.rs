@@ -13,7 +13,7 @@
 //! The servers refuse requests when too many arrive at once (ThrottledOp). Some of the processes
 //! accept a read-only server, and some lock and elect in callbacks.
 //!
-//! `ZK_TEST_ROUNDS` says how many rounds (48 by default: about 40 s).
+//! `ZK_TEST_ROUNDS` says how many rounds there are at least (48 by default: about 40 s).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -168,7 +168,11 @@ fn no_two_holders_with_equal_or_non_increasing_fences_under_a_nemesis() {
     let mut stages: Vec<_> = (0..ACTORS).map(|_| Stage::new(&book, &ensemble)).collect();
     await_tenures(&book, now_us(), 1);
     let (rounds, begun) = (rounds(48), AtomicUsize::new(0));
-    let is_over = || begun.fetch_add(1, Ordering::SeqCst) >= rounds;
+    // A slow machine needs more rounds for the same number of marks.
+    let is_over = || {
+        let round = begun.fetch_add(1, Ordering::SeqCst);
+        round >= 5 * rounds || (round >= rounds && has_marks(&setup, rounds / 2))
+    };
     thread::scope(|scope| {
         for (index, stage) in stages.iter_mut().enumerate() {
             let (book, is_over) = (&book, &is_over);
@@ -196,6 +200,9 @@ fn no_two_holders_with_equal_or_non_increasing_fences_under_a_nemesis() {
     // All of them hold all again, soon.
     let calm = Instant::now();
     await_tenures(&book, now_us(), ACTORS);
+    eventually("all leases of the semaphore are taken", Duration::from_secs(60), || {
+        setup.get_children(&format!("{ROOT}/sem")).is_ok_and(|names| names.len() >= MAX as usize)
+    });
     figure("nemesis: until all held everything again", calm.elapsed());
     figure("nemesis: requests refused for now, since each server's last start", refused(&ensemble));
     stages.into_iter().for_each(|stage| stage.actor.finish());
@@ -216,7 +223,18 @@ fn no_two_holders_with_equal_or_non_increasing_fences_under_a_nemesis() {
         let figures = (book.of(recipe).len(), excused);
         figure(&format!("nemesis: {recipe}: tenures, overlaps while a server was upset"), figures);
     }
-    assert!(seen.iter().all(|marks| *marks > rounds / 2), "too little happened: {seen:?}");
+    assert!(
+        seen.iter().all(|marks| *marks > rounds / 2),
+        "too few marks in the lock, the office and the semaphore: {seen:?}"
+    );
+}
+
+/// Whether the holders of each recipe that writes marks have written more than `count`.
+fn has_marks(client: &Client, count: usize) -> bool {
+    ["lock", "lead", "sem"].iter().all(|recipe| {
+        let mark = client.get_data(&format!("{ROOT}/marks/{recipe}"));
+        mark.is_ok_and(|(_, stat)| stat.version as usize > count)
+    })
 }
 
 /// How many requests each server refused because it was overloaded.

@@ -18,8 +18,7 @@ use crate::fixtures::locks::{TestEnv, assert_code, lock, ms, wait_for};
 use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::proxy::{Act, Kind, Pick, Proxy, Way};
-use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::{eventually, scaled, step_timeout};
+use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
 const STEPS: [i32; 3] = [op::CREATE2, op::GET_CHILDREN, op::GET_DATA];
@@ -175,16 +174,6 @@ fn leaves_no_orphan(away: bool, exit: impl Fn(&Lock, &Proxy) -> Result<(), Error
     }
 }
 
-#[test]
-fn timeout_leaves_no_orphan_at_any_step() {
-    leaves_no_orphan(false, |lock, _| lock.acquire_timeout(step_timeout()).map(drop));
-}
-
-#[test]
-fn timeout_while_disconnected_leaves_no_orphan_at_any_step() {
-    leaves_no_orphan(true, |lock, _| lock.acquire_timeout(step_timeout()).map(drop));
-}
-
 fn cancelled(lock: &Lock, proxy: &Proxy) -> Result<(), Error> {
     let waiter = lock.clone();
     let waiting = thread::spawn(move || waiter.acquire_timeout(patience()).map(drop));
@@ -233,13 +222,10 @@ fn release_repeats_a_delete_that_was_lost() {
 
 #[test]
 fn dropped_guard_gives_the_lock_up_after_the_reconnect() {
-    measure_stalls();
     gives_up_the_lock(|lock, proxy| {
         let guard = lock.acquire().expect("free");
         proxy.refuse();
-        let started = Instant::now();
         drop(guard);
-        in_time(started.elapsed(), scaled(ms(100)));
         proxy.wait_caught(1);
     });
 }

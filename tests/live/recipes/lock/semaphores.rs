@@ -8,7 +8,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use zookeeper_blocking::recipes::{NameStyle, Semaphore, lock::SemaphoreGuard};
 use zookeeper_blocking::{Acl, Client, Code, CreateMode, Error, RecipeError, Version};
@@ -16,11 +16,11 @@ use zookeeper_blocking::{Acl, Client, Code, CreateMode, Error, RecipeError, Vers
 use crate::fixtures::clients;
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
-use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, ms};
+use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe_error, ms};
 use crate::support::forge::{AUTO, Forge};
 use crate::support::proxy::{Act, Pick, Way};
 use crate::support::server::Place;
-use crate::support::wait::{eventually, scaled, step_timeout};
+use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
 const STYLES: [NameStyle; 2] = [NameStyle::Kazoo, NameStyle::Curator];
@@ -275,11 +275,10 @@ fn cancel_ends_the_waits_and_a_later_acquire_is_not_concerned() {
             waiting
         })
         .collect();
-    let started = Instant::now();
     semaphore.cancel();
     for waiting in waiting {
         let result = waiting.join().expect("no panic");
-        assert_recipe(result, RecipeError::Cancelled, started, Duration::from_secs(1));
+        assert_recipe_error(result, RecipeError::Cancelled);
     }
     await_seen(&env, NameStyle::Kazoo, [1, 0]);
     held.release().expect("held");
@@ -370,25 +369,6 @@ fn no_lease_and_no_waiter_is_left_behind_whatever_answer_is_lost() {
             }
         }
     }
-}
-
-#[test]
-fn wait_that_is_given_up_without_a_connection_is_cleaned_up_after() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let client = env.through(&proxy).connect().expect("serves");
-    let style = NameStyle::Kazoo;
-    let held = semaphore(&env.client(), style, 1).acquire().expect("free");
-    let own = semaphore(&client, style, 1);
-    let waiting = thread::spawn(move || own.acquire_timeout(step_timeout()));
-    await_seen(&env, style, [1, 1]);
-    proxy.refuse();
-    proxy.cut();
-    let timed_out = waiting.join().expect("no panic");
-    assert!(matches!(timed_out, Err(Error::Timeout { .. })), "{timed_out:?}");
-    proxy.accept();
-    await_seen(&env, style, [1, 0]);
-    held.release().expect("held");
 }
 
 #[test]
@@ -510,31 +490,6 @@ fn acl_is_set_on_every_node() {
         lease.release().expect("held");
         owner.delete_recursive("/sem").expect("ours");
         owner.delete_recursive("/sem-__lock__").expect("ours");
-    }
-}
-
-#[test]
-fn acquire_costs_three_round_trips_and_release_one() {
-    for style in STYLES {
-        let env = TestEnv::new();
-        let proxy = env.proxy().near();
-        let client = env.through(&proxy).connect().expect("serves");
-        let semaphore = semaphore(&client, style, 2);
-        semaphore.acquire().expect("free").release().expect("held");
-        proxy.far();
-        proxy.reset_counts();
-        let lease = semaphore.acquire().expect("free");
-        // The lock under which leases are taken is released in the background: that is the last
-        // one.
-        let is_released = || proxy.counts().to_server.ops.contains_key(&op::DELETE);
-        eventually("the lock is released", patience(), is_released);
-        let acquired = proxy.counts().round_trips - 1;
-        client.sync("/").expect("served");
-        proxy.reset_counts();
-        lease.release().expect("held");
-        let released = proxy.counts().round_trips;
-        assert_eq!((acquired, released), (3, 1));
-        figure("round trips: semaphore acquire, release", (acquired, released));
     }
 }
 

@@ -9,7 +9,6 @@
 //! joins again. And a lost connection that the session survives does not take the share away.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Instant;
 
@@ -21,7 +20,7 @@ use zookeeper_blocking::{Acl, Client, Code, CreateMode, Error, RecipeError, Vers
 
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
-use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, ms};
+use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe_error, ms};
 use crate::fixtures::nodes::{assert_ours, await_children, children, in_callback, we};
 use crate::support::proxy::{Act, Pick, Way};
 use crate::support::wait::{eventually, scaled};
@@ -237,10 +236,9 @@ fn wait_for_an_item_that_is_not_given_up_ends_and_leaves_nothing_behind() {
     thread::scope(|scope| {
         let waiting = scope.spawn(|| member.acquire());
         await_children(&env, "/set/locks/d", 2);
-        let started = Instant::now();
         member.cancel();
         let cancelled = waiting.join().expect("no panic");
-        assert_recipe(cancelled, RecipeError::Cancelled, started, ms(1_000));
+        assert_recipe_error(cancelled, RecipeError::Cancelled);
     });
     await_no_locks();
     held.release().expect("held");
@@ -274,35 +272,6 @@ fn party_that_changes_during_the_wait_for_a_lock_is_shared_anew() {
         assert_eq!(items(&rest), ["b", "d", "f"]);
         assert_eq!(partition.state(), PartitionState::Acquired);
     });
-}
-
-#[test]
-fn party_that_does_not_settle_is_waited_for() {
-    let env = TestEnv::new();
-    let client = env.client();
-    let settle = scaled(ms(1_500));
-    let member = partitioner(&client, "m").settle(settle).join().expect("joined");
-    let stop = AtomicBool::new(false);
-    let before_last_change = thread::scope(|scope| {
-        let changes = scope.spawn(|| {
-            let restless = ShallowParty::new(&client, "/set/party", "z").expect("legal");
-            let mut last = Instant::now();
-            while !stop.load(Ordering::SeqCst) {
-                last = Instant::now();
-                restless.join().expect("joined").leave().expect("was there");
-                thread::sleep(ms(20));
-            }
-            last
-        });
-        let timed_out = member.acquire_timeout(settle * 2);
-        stop.store(true, Ordering::SeqCst);
-        assert!(is_late(&timed_out), "{timed_out:?}");
-        changes.join().expect("no panic")
-    });
-    let partition = member.acquire().expect("free");
-    // The time counts from the last change that the member saw, which may be an earlier one.
-    assert!(before_last_change.elapsed() >= settle / 2);
-    assert_eq!(partition.len(), ITEMS.len());
 }
 
 #[test]

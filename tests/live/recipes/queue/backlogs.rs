@@ -76,19 +76,18 @@ fn take_costs_the_same_with_ten_times_the_items() {
     // A sync, the item, the queue's node and the delete. With holds also their list, the item
     // before, and the hold.
     // The reply to a hold has up to 15 more stats. A list of 200 items has 4,800 bytes.
-    for (is_locking, round_trips, requests, bytes) in [(false, 2, 4, 500), (true, 3, 7, 2_500)] {
+    for (is_locking, requests, bytes) in [(false, 4, 500), (true, 7, 2_500)] {
         for count in [200, 2_000] {
             let env = TestEnv::new();
             let (proxy, client) = counted(&env);
             fill(&queue(&client), count);
             let take = taker(&client, is_locking);
             assert_next(&take, 0..2);
-            proxy.far();
             proxy.reset_counts();
             assert_next(&take, 2..3);
-            let Counts { to_server, to_client, round_trips: trips, .. } = proxy.counts();
+            let Counts { to_server, to_client, .. } = proxy.counts();
             figure(&format!("queue: bytes to take 1 of {count}"), to_client.bytes);
-            assert_eq!((trips, to_server.requests()), (round_trips, requests));
+            assert_eq!(to_server.requests(), requests);
             assert_eq!((to_client.notifications, client.watch_count()), (0, 0));
             // A ping has 20 bytes.
             assert!(to_client.bytes - 20 * to_client.pings < bytes, "{to_client:?}");

@@ -14,9 +14,7 @@ use zookeeper_blocking::recipes::{
     LockingQueue, Queue, queue::Consumer, queue::ConsumerError, queue::ErrorMode, queue::HeldItem,
     queue::Item, queue::QueueKind,
 };
-use zookeeper_blocking::{
-    Acl, Applied, Client, CreateMode, Error, Permissions, RecipeError, Transaction, Version,
-};
+use zookeeper_blocking::{Applied, Client, CreateMode, Error, RecipeError, Transaction, Version};
 
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
@@ -556,55 +554,6 @@ fn item_is_put_to_the_end_of_each_sort_of_queue_under_a_name_of_its_own() {
 }
 
 #[test]
-fn item_that_cannot_be_taken_out_is_not_worked_on_without_a_pause() {
-    let env = TestEnv::new();
-    let client = env.client();
-    let queue = locking(&client);
-    queue.put("item").expect("put");
-    let no_delete = Permissions::READ | Permissions::WRITE | Permissions::CREATE;
-    let entries = "/a/queue/entries";
-    client.set_acl(entries, [Acl::world(no_delete)], Version::Any).expect("open");
-    let (sender, receiver) = channel();
-    let consumer = queue.consumer(move |_| sender.send(())).on_error(|_| {}).start();
-    let consumer = consumer.expect("a thread");
-    receiver.recv_timeout(patience()).expect("worked on");
-    thread::sleep(ms(1_000));
-    // After 100, 300 and 700 ms. Without a pause it is more than a hundred.
-    let times = receiver.try_iter().count();
-    assert!(times <= 4, "{times} times more");
-    drop(consumer);
-}
-
-#[test]
-fn consumer_pauses_when_all_that_is_left_has_failed_before() {
-    let env = TestEnv::new();
-    let queue = locking(&env.client());
-    queue.put_many(["bad one", "bad two"]).expect("put");
-    let (consumer, items, _complaints) = start(&queue, ErrorMode::Requeue);
-    next(&items);
-    thread::sleep(ms(1_000));
-    // The other one, and then after each pause: of 100, 200, 400 and 800 ms. Without pauses it is
-    // more than a hundred.
-    let times = items.try_iter().count();
-    assert!(times <= 7, "{times} times more");
-    drop(consumer);
-}
-
-#[test]
-fn consumers_that_give_each_other_a_bad_item_pause_too() {
-    let env = TestEnv::new();
-    let (one, other) = (locking(&env.client()), locking(&env.client()));
-    let (first, seen, _) = start(&one, ErrorMode::Requeue);
-    let (second, also_seen, _) = start(&other, ErrorMode::Requeue);
-    one.put("bad").expect("put");
-    thread::sleep(ms(3_000));
-    // Each of them pauses for 100, 200, 400, 800 and 1,600 ms. Without pauses it is hundreds.
-    let times = seen.try_iter().count() + also_seen.try_iter().count();
-    assert!((2..=20).contains(&times), "{times} times");
-    drop((first, second));
-}
-
-#[test]
 fn item_that_may_be_lost_is_reported_although_the_consumer_is_closed() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -628,44 +577,4 @@ fn item_that_may_be_lost_is_reported_although_the_consumer_is_closed() {
     closing.join().expect("no panic").expect("closed");
     assert_eq!(queue.count().expect("answered"), 0);
     assert_eq!(receiver.try_recv(), Ok(true));
-}
-
-#[test]
-fn consumer_pauses_although_the_numbers_have_started_again() {
-    let env = TestEnv::new();
-    let client = env.client();
-    let queue = locking(&client);
-    let entries = "/a/queue/entries";
-    let delete_all = || {
-        let names = children(&env, entries).into_iter();
-        names.fold(client.transaction(), |all, name| {
-            all.delete(format!("{entries}/{name}"), Version::Any)
-        })
-    };
-    queue.put_many(["old"; 500]).expect("put");
-    delete_all().commit().expect("deleted");
-    queue.put("bad").expect("put");
-    let (_consumer, items, _errors) = start(&queue, ErrorMode::Requeue);
-    assert_eq!([next(&items), next(&items)], ["bad", "bad"]);
-    eventually("deleted", patience(), || {
-        delete_all().delete(entries, Version::Any).commit().is_ok()
-    });
-    queue.put("bad too").expect("put");
-    while next(&items) != "bad too" {}
-    thread::sleep(scaled(ms(1_000)));
-    let calls = items.try_iter().count();
-    assert!(calls < 10, "{calls} calls");
-}
-
-#[test]
-fn consumer_that_pauses_does_not_run_once_the_client_is_closed() {
-    let env = TestEnv::new();
-    let client = env.client();
-    locking(&client).put("bad").expect("put");
-    let (consumer, items, _errors) = start(&locking(&client), ErrorMode::Requeue);
-    // Then it pauses for 0.8 s.
-    (0..5).for_each(|_| drop(next(&items)));
-    thread::sleep(ms(200));
-    client.close().expect("closed");
-    assert!(!consumer.is_running());
 }

@@ -11,9 +11,8 @@ use zookeeper_blocking::{
 };
 
 use crate::fixtures::clients::{is_late, patience};
-use crate::fixtures::faults::figure;
 use crate::fixtures::locks::TestEnv;
-use crate::fixtures::nodes::{await_children, await_watching, children};
+use crate::fixtures::nodes::{await_children, children};
 use crate::support::proxy::{Pick, Way};
 use crate::support::wait::eventually;
 use crate::support::wire::op;
@@ -186,24 +185,6 @@ fn several_items_are_held_at_once_each_for_itself() {
 }
 
 #[test]
-fn several_items_cost_few_round_trips() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    proxy.far();
-    let queue = queue(&env.through(&proxy).connect().expect("serves"));
-    queue.put_many(["x"; 91]).expect("put");
-    let first = get(&queue);
-    proxy.reset_counts();
-    let held = queue.try_get_many(100).expect("answered");
-    let counts = proxy.counts();
-    figure("locking queue: round trips to get 90", counts.round_trips);
-    assert_eq!(held.len(), 90);
-    assert_eq!(counts.to_server.requests(), 3 + 2 * 90, "a sync and two lists first");
-    assert_eq!(counts.round_trips, 3, "{counts:?}");
-    first.consume().expect("held");
-}
-
-#[test]
 fn several_items_are_held_once_when_answers_are_lost() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -230,25 +211,6 @@ fn several_items_are_held_once_when_answers_are_lost() {
             await_children(&env, "/queue/taken", 0);
         }
     }
-}
-
-#[test]
-fn item_is_held_though_its_consumer_had_waited_through_a_silence() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let client = env.through(&proxy).session_timeout(Duration::from_secs(4)).connect();
-    let client = client.expect("serves");
-    let (session, queue) = (client.session().expect("connected"), queue(&client));
-    let waiting = thread::spawn(move || queue.get_timeout(patience()));
-    await_watching(&client, 2);
-    proxy.hold_both();
-    // By the client's own clock, some time before the servers give the session up.
-    session.wait_lost(patience()).expect("silence");
-    proxy.release(Way::ToClient);
-    proxy.release(Way::ToServer);
-    LockingQueue::new(&env.client(), "/queue").expect("legal").put("item").expect("put");
-    let held = waiting.join().expect("no panic").expect("an item");
-    assert!(client.session_id() != session.id() || held.is_held());
 }
 
 /// A large item is not written when it is held, so all its holds have the same versions.

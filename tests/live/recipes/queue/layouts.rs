@@ -15,13 +15,12 @@
 use std::collections::HashSet;
 use std::sync::Mutex;
 use std::thread;
-use std::time::Instant;
 
 use zookeeper_blocking::recipes::{LockingQueue, Queue, queue::Item, queue::QueueKind};
 use zookeeper_blocking::{Client, CreateMode, Error, RecipeError};
 
 use crate::fixtures::clients::is_late;
-use crate::fixtures::locks::{TestEnv, assert_recipe, ms};
+use crate::fixtures::locks::{TestEnv, assert_recipe_error, ms};
 use crate::fixtures::nodes::children;
 
 fn queue(client: &Client) -> Queue {
@@ -119,13 +118,12 @@ fn node_that_cannot_be_read_is_named_and_stays() {
     let bad = bad.expect("new");
     let queue = queue(&client);
     queue.put("good").expect("put");
-    let start = Instant::now();
     for result in [queue.take().map(drop), queue.try_take_many(2).map(drop)] {
         let words = result.as_ref().expect_err("unreadable").to_string();
         assert!(words.contains(&bad), "{words}");
-        assert_recipe(result, RecipeError::Unreadable, start, ms(5_000));
+        assert_recipe_error(result, RecipeError::Unreadable);
     }
-    assert_recipe(locking(&client).get(), RecipeError::Unreadable, start, ms(5_000));
+    assert_recipe_error(locking(&client).get(), RecipeError::Unreadable);
     assert_eq!(children(&env, "/a/locks").len(), 0);
     assert_eq!(queue.count().expect("answered"), 2, "nothing was taken");
     client.delete(&bad, zookeeper_blocking::Version::Any).expect("there");

@@ -12,20 +12,19 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::Instant;
 
-use zookeeper_blocking::recipes::{LockingQueue, Queue, queue::HeldItem, queue::Item};
+use zookeeper_blocking::recipes::{LockingQueue, Queue, queue::Item};
 use zookeeper_blocking::{
     Acl, Applied, Client, Code, CreateMode, Error, RecipeError, Transaction, Version,
 };
 
 use crate::fixtures::clients;
-use crate::fixtures::clients::{doomed, expire, is_late, patience, soon};
+use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
-use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe, cancelled, ms};
+use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe_error, cancelled, ms};
 use crate::fixtures::nodes::{
     assert_ours, await_children, await_watching, children, in_callback, we,
 };
-use crate::support::proxy::{Act, Pick, Way};
-use crate::support::wait::{eventually, scaled, step_timeout};
+use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op;
 
 fn queue(client: &Client) -> Queue {
@@ -82,12 +81,10 @@ fn take_waits_for_an_item_to_its_deadline_and_is_cancelled() {
     let env = TestEnv::new();
     let client = env.client();
     let queue = queue(&client);
-    let start = Instant::now();
     assert_late(queue.take_timeout(scaled(ms(100))));
-    assert!(start.elapsed() < soon());
     eventually("no watch left", patience(), || client.watch_count() == 0);
     let ended = cancelled(|| queue.cancel(), || queue.take());
-    assert_recipe(ended, RecipeError::Cancelled, Instant::now(), ms(2_000));
+    assert_recipe_error(ended, RecipeError::Cancelled);
     let waiting = thread::spawn(move || take(&queue));
     thread::sleep(ms(30));
     self::queue(&env.client()).put("there").expect("put");
@@ -141,41 +138,6 @@ fn lost_replies_to_puts_and_takes_are_reported_and_nothing_is_done_twice() {
 }
 
 #[test]
-fn queues_cost_few_round_trips_however_many_items() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    proxy.far();
-    let client = env.through(&proxy).connect().expect("serves");
-    let queue = queue(&client);
-    queue.put_many(["0"]).expect("put");
-    queue.take().expect("there");
-    let count = |what: &str, work: &dyn Fn()| {
-        proxy.reset_counts();
-        work();
-        let trips = proxy.counts().round_trips;
-        figure(&format!("queue: round trips to {what}"), trips);
-        trips
-    };
-    assert_eq!(count("put 1", &|| drop(queue.put("1").expect("put"))), 1);
-    assert_eq!(count("put 100", &|| drop(queue.put_many(["x"; 100]).expect("put"))), 1);
-    assert_eq!(count("take 1", &|| drop(queue.take().expect("there"))), 3);
-    let all = || assert_eq!(queue.try_take_many(100).expect("answered").len(), 100);
-    assert_eq!(count("take 100", &all), 2, "the handle has their names");
-    let locking = LockingQueue::new(&client, "/a/locking").expect("legal");
-    locking.put_many(["1", "2"]).expect("put");
-    locking.get().expect("there").consume().expect("held");
-    assert_eq!(count("put 1, locking", &|| drop(locking.put("1").expect("put"))), 1);
-    let held = Mutex::new(None);
-    let get = || *held.lock().expect("no panic") = Some(locking.get().expect("there"));
-    assert_eq!(count("get, locking", &get), 3);
-    let consume = || {
-        let held: HeldItem = held.lock().expect("no panic").take().expect("held");
-        held.consume().expect("held");
-    };
-    assert_eq!(count("consume", &consume), 1);
-}
-
-#[test]
 fn acl_is_on_every_node() {
     let env = TestEnv::new();
     let client = we(&env);
@@ -190,9 +152,7 @@ fn acl_is_on_every_node() {
     assert_ours(&env, &["/a/queue/entry-100-0000000000", held.path()]);
     assert_ours(&env, &[&format!("/a/locking/taken/{name}")]);
     held.release().expect("held");
-    let start = Instant::now();
     assert_code(queue(&env.client()).take(), Code::NoAuth);
-    assert!(start.elapsed() < soon(), "no retries");
 }
 
 // ---- LockingQueue ----
@@ -312,8 +272,7 @@ fn lost_hold_is_reported_and_consumes_nothing() {
     done.expect("held");
     client.delete("/a/queue/taken/entry-100-0000000000", Version::Any).expect("there");
     assert!(held.transaction().set_data("/result", "late", Version::Any).commit().is_err());
-    let start = Instant::now();
-    assert_recipe(held.consume(), RecipeError::NotHeld, start, ms(2_000));
+    assert_recipe_error(held.consume(), RecipeError::NotHeld);
     let held = queue.get().expect("still there");
     let more = Transaction::new().set_data("/none", "", Version::Any);
     assert_code(held.consume_with(more), Code::NoNode);
@@ -355,22 +314,6 @@ fn lost_answers_hold_an_item_once_and_leave_no_hold_behind() {
         assert_eq!(queue.count().expect("answered"), left);
         assert_eq!(children(&env, "/a/queue/taken").len(), 0);
     }
-    // Given up on the way.
-    queue.put("c").expect("put");
-    for code in [op::MULTI, op::GET_DATA] {
-        let caught = proxy.caught().len();
-        proxy.once(Way::ToServer, Pick::Op(code), 1, Act::Hold);
-        assert_late(queue.get_timeout(step_timeout()));
-        proxy.wait_caught(caught + 1);
-        proxy.heal();
-        client.sync("/").expect("served");
-        await_children(&env, "/a/queue/taken", 0);
-        // And another thread's hold is not taken for what is to be cleaned up.
-        let held = queue.get().expect("there");
-        thread::sleep(ms(50));
-        assert_eq!(children(&env, "/a/queue/taken").len(), 1);
-        held.release().expect("held");
-    }
 }
 
 #[test]
@@ -400,11 +343,9 @@ fn too_many_items_are_reported_and_can_be_taken_with_a_larger_limit() {
     for _ in 0..2 {
         large.put_many(["x"; 500]).expect("put");
     }
-    let start = Instant::now();
     for result in [small.take().map(drop), small.try_take().map(drop), small.count().map(drop)] {
         assert!(matches!(result, Err(Error::TooLarge { .. })), "{result:?}");
     }
-    assert!(start.elapsed() < soon());
     assert_eq!(large.try_take_many(5_000).expect("answered").len(), 1_000);
 }
 

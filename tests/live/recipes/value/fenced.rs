@@ -1,16 +1,12 @@
 //! A value that only the holder of a lock or a leadership can write.
 
-use std::time::Instant;
-
 use zookeeper_blocking::recipes::value::Codec;
 use zookeeper_blocking::recipes::{Election, Modeled};
 use zookeeper_blocking::{Acl, Applied, Client, Code, Error, Loss, Version, op};
 
-use crate::fixtures::clients::patience;
-use crate::fixtures::locks::{TestEnv, lock, ms};
+use crate::fixtures::locks::{TestEnv, lock};
 use crate::fixtures::nodes::we;
 use crate::support::proxy::{Pick, Way};
-use crate::support::wait::scaled;
 use crate::support::wire::op as ops;
 
 fn number(client: &Client, path: &str) -> Modeled<u32> {
@@ -58,11 +54,9 @@ fn other_clients_may_act_between_the_set_and_the_create() {
 }
 
 #[test]
-fn errors_name_their_cause_and_the_loss_of_the_guard_ends_the_wait() {
+fn errors_name_their_cause() {
     let env = TestEnv::new();
-    let proxy = env.proxy();
-    let builder = env.through(&proxy).session_timeout(scaled(ms(1_500)));
-    let client = builder.call_timeout(2 * patience()).connect().expect("serves");
+    let client = env.client();
     let guard = lock(&client).acquire().expect("free");
     let foreign = number(&env.client(), "/n").put_fenced(&1, &guard);
     assert!(matches!(foreign, Err(Error::Invalid { .. })), "{foreign:?}");
@@ -70,11 +64,4 @@ fn errors_name_their_cause_and_the_loss_of_the_guard_ends_the_wait() {
     let error = number(&client, "/private").put_fenced(&1, &guard).expect_err("may not");
     assert_eq!(error.code(), Some(Code::NoAuth));
     assert!(error.to_string().starts_with("put_fenced /private: "), "{error}");
-
-    proxy.black_hole();
-    let error = number(&client, "/n").put_fenced(&1, &guard).expect_err("no reply");
-    assert_eq!(error.applied(), Applied::Unknown, "{error}");
-    let start = Instant::now();
-    let error = number(&client, "/n").put_fenced(&1, &guard).expect_err("no server");
-    assert!(error.is_lost() && start.elapsed() < patience(), "{error}");
 }

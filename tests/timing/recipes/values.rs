@@ -1,0 +1,129 @@
+//! Changes that compete for a value, and children that settle.
+
+use std::thread;
+use std::time::Instant;
+
+use zookeeper_blocking::recipes::{AtomicValue, ChildrenWatch, Counter};
+use zookeeper_blocking::{CreateMode, RecipeError, Version};
+
+use super::env::{LIMIT, TestEnv, assert_late, is_late, ms, patience, promptly};
+use crate::in_virtual_time;
+use crate::support::proxy::Way;
+use crate::support::wire::op;
+
+#[test]
+fn deadline_and_cancel_end_a_change_that_always_loses() {
+    in_virtual_time(|sim| {
+        let value = AtomicValue::new(&TestEnv::new(sim).client(), "/value").expect("legal");
+        let lose = |_: &[u8]| value.set("theirs").ok().map(|_| b"ours".to_vec());
+        let start = Instant::now();
+        assert_late(value.update_timeout(LIMIT, lose));
+        // It waits for the reply to a write that is under way.
+        assert!((LIMIT..LIMIT + ms(300)).contains(&start.elapsed()), "{:?}", start.elapsed());
+        thread::scope(|scope| {
+            let updating = scope.spawn(|| value.update(lose));
+            thread::sleep(LIMIT);
+            value.cancel();
+            let error =
+                promptly("the cancel", || updating.join().expect("no panic")).expect_err("lost");
+            assert_eq!(error.recipe(), Some(&RecipeError::Cancelled));
+        });
+    });
+}
+
+#[test]
+fn threads_share_writes_and_get_their_own_numbers() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy().near();
+        let client = env.through(&proxy).connect().expect("serves");
+        proxy.delay(Way::ToClient, ms(100));
+        let counter = |client| Counter::<i64>::new(client, "/counter").expect("legal");
+        let add = || (0..10).map(|_| counter(&client).add(1).expect("counted")).collect::<Vec<_>>();
+        let mut changes: Vec<_> = thread::scope(|scope| {
+            let threads: Vec<_> = (0..32).map(|_| scope.spawn(add)).collect();
+            threads.into_iter().flat_map(|thread| thread.join().expect("no panic")).collect()
+        });
+        changes.sort_by_key(|change| change.before);
+        let numbers = changes.iter().map(|change| (change.before, change.after, change.lost));
+        assert!(numbers.eq((0..320).map(|number| (number, number + 1, 0))), "{changes:?}");
+        assert!(proxy.counts().to_server.ops[&op::SET_DATA] < 160, "{:?}", proxy.counts());
+    });
+}
+
+/// Kazoo `test_patient_children_watch`.
+#[test]
+fn settled_children_are_those_that_did_not_change_for_a_while() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let (client, writer) = (env.client(), env.client());
+        writer.create("/node", "", CreateMode::Persistent).expect("new");
+        let watch = ChildrenWatch::new(&client, "/node").expect("legal");
+        let quiet = ms(800);
+        let start = Instant::now();
+        let arriving = thread::spawn(move || {
+            for n in 0..8 {
+                writer.create(&format!("/node/{n}"), "", CreateMode::Persistent).expect("new");
+                thread::sleep(ms(40));
+            }
+            writer
+        });
+        let seen = watch.wait_settled(quiet, patience()).expect("settled").expect("there");
+        assert_eq!(seen.names.len(), 8);
+        assert!(start.elapsed() >= ms(40 * 7 + 800));
+        let writer = arriving.join().expect("no panic");
+        let late = watch.wait_settled(quiet, quiet * 2);
+        assert!(is_late(&late), "{late:?}");
+        writer.delete("/node/3", Version::Any).expect("there");
+        let seen = watch.wait_settled(quiet, patience()).expect("settled").expect("there");
+        assert_eq!(seen.names.len(), 7);
+    });
+}
+
+#[test]
+fn only_writer_skips_the_read_until_it_notices_another() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy().near();
+        let (client, other) = (env.through(&proxy).connect().expect("serves"), env.client());
+        let counter = |client| Counter::<i64>::new(client, "/counter").expect("legal");
+        let sent = |op| proxy.counts().to_server.ops[&op];
+        // With this version, a client trusts its last write for 200 ms.
+        counter(&other).initialize(0).expect("answered");
+        for _ in 0..20 {
+            let mut all = other.transaction();
+            for _ in 0..1_000 {
+                all = all.set_data("/counter", "0", Version::Any);
+            }
+            all.commit().expect("written");
+        }
+        let own = counter(&client);
+        for _ in 0..50 {
+            own.add(1).expect("counted");
+        }
+        assert_eq!(sent(op::SET_DATA), 50);
+        assert!(sent(op::GET_DATA) < 10, "{:?}", proxy.counts());
+        for _ in 0..10 {
+            counter(&other).add(100).expect("counted");
+            own.add(1).expect("counted");
+        }
+        assert!(sent(op::SET_DATA) <= 61, "it goes on writing without a read");
+    });
+}
+
+#[test]
+fn updates_of_threads_take_turns() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let client = env.client();
+        let value = AtomicValue::new(&client, "/value").expect("legal");
+        let update = |_| value.update(|old| Some([old, b"x"].concat())).expect("updated").lost;
+        let lost: u32 = thread::scope(|scope| {
+            let threads: Vec<_> =
+                (0..16).map(|_| scope.spawn(|| (0..20).map(update).sum::<u32>())).collect();
+            threads.into_iter().map(|thread| thread.join().expect("no panic")).sum()
+        });
+        assert_eq!(value.get().expect("answered").len(), 320);
+        assert!(lost < 320, "{lost} attempts were lost");
+    });
+}
