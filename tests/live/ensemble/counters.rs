@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use zookeeper_blocking::recipes::{AtomicValue, Counter, SharedCount};
 use zookeeper_blocking::{Applied, Client, CreateMode, Result};
 
-use crate::ensemble::workload::Workload;
+use crate::ensemble::workload::{Goal, Workload};
 use crate::fixtures::faults::figure;
 use crate::support::txnlog::Txn;
 use crate::support::wire::op;
@@ -89,6 +89,14 @@ impl Workload for Counters {
         }
     }
 
+    fn goals(&self) -> Vec<Goal> {
+        let goal = |book: &Book| {
+            let confirmed = book.confirmed.lock().expect("no panic").len();
+            Goal::new(&format!("additions to {}", book.path), confirmed, 11)
+        };
+        self.books.iter().map(goal).collect()
+    }
+
     fn settle(&self, _: &Client) {}
 
     fn judge(&self, log: &[Txn]) {
@@ -109,7 +117,7 @@ impl Workload for Counters {
                 (confirmed.len(), unknown, sum),
             );
             assert!(confirmed.len() <= sum && sum <= confirmed.len() + unknown, "{}", book.path);
-            assert!(confirmed.iter().all(|confirmed| *confirmed <= sum as i64) && sum > 10);
+            assert!(confirmed.iter().all(|confirmed| *confirmed <= sum as i64));
         }
     }
 }

@@ -6,13 +6,14 @@
 //! session timeout. Or a server, which may be the leader, is killed (-9) and restarted, or paused
 //! (SIGSTOP).
 //!
-//! `ZK_TEST_ROUNDS` says how many rounds (30 by default, in each of two tests: about 20 s).
+//! `ZK_TEST_ROUNDS` says how many rounds (30 by default, in each of two tests: about 20 s). Further
+//! rounds follow until each workload has reached its goals.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use zookeeper_blocking::CreateMode;
+use zookeeper_blocking::{CreateMode, RetryPolicy};
 
 use crate::ensemble::counters::Counters;
 use crate::ensemble::fault_injection::{Lines, OverWhenDropped, Upsets, rounds, torment};
@@ -20,7 +21,7 @@ use crate::ensemble::locks_and_barriers::{Readers, Rounds};
 use crate::ensemble::members::Members;
 use crate::ensemble::queues::Queues;
 use crate::ensemble::watches::Watches;
-use crate::ensemble::workload::{CLIENTS, Workload};
+use crate::ensemble::workload::{CLIENTS, Goal, Workload, unless_interrupted, until_done};
 use crate::fixtures::clients;
 use crate::fixtures::clients::patience;
 use crate::fixtures::faults::{await_connected, figure};
@@ -28,7 +29,7 @@ use crate::fixtures::locks::ms;
 use crate::fixtures::queues::{DELAY, ID, LOCKING, PLAIN, PRIORITY};
 use crate::fixtures::replay::committed;
 use crate::support::server::Ensemble;
-use crate::support::wait::scaled;
+use crate::support::wait::{eventually, scaled};
 
 #[test]
 fn recipes_keep_their_promises_while_servers_are_killed() {
@@ -46,10 +47,16 @@ fn recipes_keep_their_promises() {
     let ensemble = Ensemble::start(3);
     let witness = clients::connect(&ensemble.connect_string()).expect("serves");
     witness.create("/play", b"", CreateMode::Persistent).expect("new");
+    // On a busy machine, the servers may hold an election without any fault.
+    let witness = witness.with_retry(RetryPolicy::default().idempotent());
     let lines: Vec<_> = (0..CLIENTS).map(|_| Lines::new(&ensemble)).collect();
     let connect = |lines: &Lines| {
         let builder = clients::builder(&lines.connect_string()).session_timeout(ms(1_000));
-        builder.call_timeout(scaled(ms(3_000))).connect().expect("serves")
+        builder
+            .call_timeout(scaled(ms(3_000)))
+            .connect_timeout(3 * patience())
+            .connect()
+            .expect("serves")
     };
     let clients: Vec<_> = lines.iter().map(connect).collect();
     let mut workloads: Vec<Box<dyn Workload>> = Vec::new();
@@ -77,24 +84,55 @@ fn recipes_keep_their_promises() {
                 });
             }
         }
-        let is_over = || begun.fetch_add(1, Ordering::SeqCst) >= rounds;
+        let is_over = || {
+            let extra_round = begun.fetch_add(1, Ordering::SeqCst).checked_sub(rounds);
+            extra_round.is_some_and(|extra_round| reaches_goals(&workloads, extra_round))
+        };
         let faults = torment(&ensemble, &lines, &Upsets::default(), is_over);
         figure("ensemble: faults", faults);
         drop(ended);
     });
     figure("ensemble: rounds, time, turns", (rounds, started.elapsed(), turns));
     clients.iter().for_each(await_connected);
+    until_done(|| witness.sync("/"));
     for workload in &workloads {
         workload.settle(&witness);
     }
     for client in &clients {
-        // Background clean-ups have finished by then.
-        client.with_timeout(patience()).close().expect("acknowledged");
+        unless_interrupted(client.close_timeout(patience()));
     }
+    // A session that could not be closed expires.
+    eventually("no ephemeral node is left", patience(), || {
+        let mut nodes = witness.walk("/play").into_iter();
+        nodes.all(|node| node.is_ok_and(|(_, _, stat)| stat.ephemeral_owner == 0))
+    });
     witness.sync("/").expect("answered");
     let log = committed(ensemble.nodes());
     figure("ensemble: transactions", log.len());
     for workload in &workloads {
         workload.judge(&log);
+    }
+}
+
+/// Waits for the goals of all workloads before a further round, and returns whether they are reached.
+///
+/// Each round waits a second longer than the one before, so that a slow machine also gets work done
+/// between two faults.
+fn reaches_goals(workloads: &[Box<dyn Workload>], extra_round: usize) -> bool {
+    /// Five threads cause faults, so these rounds take more than five minutes.
+    const MAX_EXTRA_ROUNDS: usize = 60;
+    let end = Instant::now() + Duration::from_secs(extra_round as u64);
+    loop {
+        let goals: Vec<_> = workloads.iter().flat_map(|workload| workload.goals()).collect();
+        let missing: Vec<_> = goals.iter().filter_map(Goal::missing).collect();
+        if missing.is_empty() {
+            return true;
+        }
+        assert!(extra_round < MAX_EXTRA_ROUNDS, "the workloads make no progress: {missing:?}");
+        if Instant::now() >= end {
+            figure("ensemble: one more round for", missing);
+            return false;
+        }
+        thread::sleep(ms(100));
     }
 }

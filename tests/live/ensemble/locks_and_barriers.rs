@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use zookeeper_blocking::recipes::{DoubleBarrier, ReadLock, WriteLock, lock::LockGuard};
-use zookeeper_blocking::{Client, CreateMode, Version};
+use zookeeper_blocking::{Client, CreateMode, Version, path};
 
-use crate::ensemble::workload::{CLIENTS, Workload};
+use crate::ensemble::workload::{CLIENTS, Goal, Workload};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::ms;
 use crate::fixtures::replay::{Room, marks};
@@ -18,8 +18,12 @@ use crate::support::wire::op;
 /// Those who read and those who write.
 pub(crate) struct Readers {
     clients: Vec<Client>,
+    /// The acknowledged marks of readers.
     read: AtomicUsize,
+    /// The acknowledged marks of writers.
     written: AtomicUsize,
+    /// The acknowledged marks of readers after which an earlier contender was still there.
+    shared: AtomicUsize,
 }
 
 const LOCK: &str = "/play/rw";
@@ -28,28 +32,38 @@ const LOCK_MARK: &str = "/play/rw-mark";
 impl Readers {
     pub(crate) fn new(clients: &[Client], witness: &Client) -> Self {
         witness.create(LOCK_MARK, b"0", CreateMode::Persistent).expect("new");
-        let (read, written) = Default::default();
-        Self { clients: clients.to_vec(), read, written }
+        let (read, written, shared) = Default::default();
+        Self { clients: clients.to_vec(), read, written, shared }
     }
 
-    /// Says that it is held, while it is, as far as we know.
-    fn hold(guard: LockGuard) -> usize {
+    /// Writes marks while it holds the lock, and counts those that are acknowledged.
+    fn hold(&self, guard: LockGuard, marked: &AtomicUsize) {
         let fence = guard.fence().to_string();
         for _ in 0..2 {
             // Whether it goes through is the servers' matter; what they let through is judged.
-            if fastrand::bool() {
-                let _ = guard.session().set_data(LOCK_MARK, &fence, Version::Any);
+            let is_marked = if fastrand::bool() {
+                guard.session().set_data(LOCK_MARK, &fence, Version::Any).is_ok()
             } else {
                 let set = guard.transaction().set_data(LOCK_MARK, fence.as_str(), Version::Any);
-                let _ = set.commit();
+                set.commit().is_ok()
+            };
+            if is_marked {
+                marked.fetch_add(1, Ordering::SeqCst);
+                self.shared.fetch_add(usize::from(has_predecessor(&guard)), Ordering::SeqCst);
             }
             thread::sleep(ms(fastrand::u64(..20)));
         }
         if fastrand::bool() {
             let _ = guard.release();
         }
-        1
     }
+}
+
+/// Whether the server lists a contender that came before this holder.
+fn has_predecessor(guard: &LockGuard) -> bool {
+    let names = guard.session().get_children(LOCK).unwrap_or_default();
+    let own = path::sequence(guard.path()).expect("a sequential node");
+    names.iter().filter_map(|name| path::sequence(name)).any(|other| other < own)
 }
 
 impl Workload for Readers {
@@ -57,13 +71,23 @@ impl Workload for Readers {
         let client = &self.clients[who];
         if fastrand::u8(..3) == 0 {
             let lock = WriteLock::new(client, LOCK).expect("legal");
-            let held = lock.acquire_timeout(ms(2_000)).map_or(0, Self::hold);
-            self.written.fetch_add(held, Ordering::SeqCst);
+            if let Ok(guard) = lock.acquire_timeout(ms(2_000)) {
+                self.hold(guard, &self.written);
+            }
         } else {
             let lock = ReadLock::new(client, LOCK).expect("legal");
-            let held = lock.acquire_timeout(ms(2_000)).map_or(0, Self::hold);
-            self.read.fetch_add(held, Ordering::SeqCst);
+            if let Ok(guard) = lock.acquire_timeout(ms(2_000)) {
+                self.hold(guard, &self.read);
+            }
         }
+    }
+
+    fn goals(&self) -> Vec<Goal> {
+        vec![
+            Goal::new("marks of readers", self.read.load(Ordering::SeqCst), 6),
+            Goal::new("marks of writers", self.written.load(Ordering::SeqCst), 4),
+            Goal::new("marks of a reader beside another", self.shared.load(Ordering::SeqCst), 1),
+        ]
     }
 
     fn settle(&self, _: &Client) {}
@@ -92,11 +116,13 @@ impl Workload for Readers {
             room.step(txn);
         }
         assert_eq!(room.len(), 0, "somebody was left behind: {room:?}");
-        let held = [&self.read, &self.written].map(|count| count.load(Ordering::SeqCst));
-        figure("ensemble: read, written", held);
         let figures = (of_readers, of_writers, beside);
         figure("ensemble: marks of readers, of writers, of a reader beside another", figures);
-        assert!(of_readers > 5 && of_writers > 3 && beside > 0, "too little happened");
+        for (logged, acknowledged) in
+            [(of_readers, &self.read), (of_writers, &self.written), (beside, &self.shared)]
+        {
+            assert!(logged >= acknowledged.load(Ordering::SeqCst), "the log lacks marks");
+        }
     }
 }
 
@@ -104,6 +130,7 @@ impl Workload for Readers {
 pub(crate) struct Rounds {
     clients: Vec<Client>,
     round: AtomicUsize,
+    /// The acknowledged marks of members that have entered.
     passed: AtomicUsize,
     late: AtomicUsize,
 }
@@ -126,8 +153,8 @@ impl Workload for Rounds {
         let barrier = DoubleBarrier::new(&self.clients[who], &path, CLIENTS).expect("legal");
         match barrier.enter_timeout(ms(2_000)) {
             Ok(inside) => {
-                let _ = inside.session().set_data(ROUND_MARK, round.to_string(), Version::Any);
-                self.passed.fetch_add(1, Ordering::SeqCst);
+                let mark = inside.session().set_data(ROUND_MARK, round.to_string(), Version::Any);
+                self.passed.fetch_add(usize::from(mark.is_ok()), Ordering::SeqCst);
                 let _ = inside.leave_timeout(ms(1_000));
             }
             Err(_) => drop(self.late.fetch_add(1, Ordering::SeqCst)),
@@ -135,6 +162,10 @@ impl Workload for Rounds {
         // All members soon reach the next barrier, even those that were late.
         let _ = self.round.compare_exchange(round, round + 1, Ordering::SeqCst, Ordering::SeqCst);
         thread::sleep(ms(fastrand::u64(..100)));
+    }
+
+    fn goals(&self) -> Vec<Goal> {
+        vec![Goal::new("marks inside a barrier", self.passed.load(Ordering::SeqCst), 5)]
     }
 
     fn settle(&self, _: &Client) {}
@@ -170,6 +201,6 @@ impl Workload for Rounds {
         }
         let counts = [&self.passed, &self.late].map(|count| count.load(Ordering::SeqCst));
         figure("ensemble: rounds, passed, late, marks", (rooms.len(), counts, marked));
-        assert!(marked > 4, "too little happened");
+        assert!(marked >= self.passed.load(Ordering::SeqCst), "the log lacks marks");
     }
 }

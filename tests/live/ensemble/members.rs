@@ -10,9 +10,9 @@ use zookeeper_blocking::recipes::{
     Discovery, GroupMember, Party, PersistentNode, ShallowParty, discovery::Registration,
     discovery::ServiceInstance, membership::KeptNode, membership::Membership,
 };
-use zookeeper_blocking::{Client, Version};
+use zookeeper_blocking::{Client, Code, Version};
 
-use crate::ensemble::workload::{CLIENTS, Workload};
+use crate::ensemble::workload::{CLIENTS, Goal, Workload, unless_interrupted, until_done};
 use crate::fixtures::clients::patience;
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::ms;
@@ -55,13 +55,14 @@ impl Members {
             let party = Party::new(client, PARTY).expect("legal").identifier(&name);
             let group = GroupMember::new(client, GROUP, &name).expect("legal").data(&name);
             let node = PersistentNode::new(client, &format!("{NODES}/{name}")).expect("legal");
+            let node = node.data(&name);
             let discovery = Discovery::new(client, SERVICES).expect("legal");
             let instance = ServiceInstance::new("mail").id(&name).port(25);
             Kept {
-                party: party.join().expect("joined"),
-                group: group.join().expect("joined"),
-                node: node.data(&name).keep().expect("made"),
-                registration: discovery.register(&instance).expect("registered"),
+                party: until_done(|| party.join()),
+                group: until_done(|| group.join()),
+                node: until_done(|| node.keep()),
+                registration: until_done(|| discovery.register(&instance)),
                 shallow: Mutex::new(None),
             }
         };
@@ -103,6 +104,13 @@ impl Workload for Members {
         *kept[who].shallow.lock().expect("no panic") = next;
     }
 
+    fn goals(&self) -> Vec<Goal> {
+        vec![
+            Goal::new("nodes removed by others", self.removed.load(Ordering::SeqCst), 1),
+            Goal::new("parties joined again", self.rejoined.load(Ordering::SeqCst), 1),
+        ]
+    }
+
     /// All are present, once; then all leave, and nobody is there.
     fn settle(&self, witness: &Client) {
         let mut kept = self.kept.lock().expect("no panic");
@@ -114,7 +122,11 @@ impl Workload for Members {
         });
         let names = |place: &str| {
             witness.sync("/").expect("answered");
-            witness.get_children(place).expect("answered")
+            match witness.get_children(place) {
+                // Removed while it was empty, or never created.
+                Err(error) if error.code() == Some(Code::NoNode) => Vec::new(),
+                names => names.expect("answered"),
+            }
         };
         for place in PLACES {
             eventually(&format!("one node each in {place}"), patience(), || {
@@ -122,11 +134,14 @@ impl Workload for Members {
             });
         }
         for (own, client) in kept.iter().zip(&self.clients) {
-            let nodes = [own.party.path(), own.group.path(), own.node.path()];
-            for node in nodes.into_iter().chain([own.registration.path()]) {
-                let stat = witness.exists(node).expect("answered").expect("present");
-                assert_eq!(stat.ephemeral_owner, client.session_id(), "{node}");
-            }
+            eventually("the client's session owns its nodes", patience(), || {
+                let nodes =
+                    [own.party.path(), own.group.path(), own.node.path(), own.registration.path()];
+                nodes.into_iter().all(|node| {
+                    let stat = witness.exists(node).expect("answered");
+                    stat.is_some_and(|stat| stat.ephemeral_owner == client.session_id())
+                })
+            });
         }
         let shallow = kept.iter().filter(|own| own.shallow.lock().expect("no panic").is_some());
         let shallow = shallow.count();
@@ -143,10 +158,10 @@ impl Workload for Members {
             drop(own.shallow);
             // Told, or in the background.
             if who % 2 == 0 {
-                own.party.leave().expect("present");
-                own.group.leave().expect("present");
-                own.node.close().expect("present");
-                own.registration.unregister().expect("present");
+                unless_interrupted(own.party.leave());
+                unless_interrupted(own.group.leave());
+                unless_interrupted(own.node.close());
+                unless_interrupted(own.registration.unregister());
             }
         }
         for place in PLACES.into_iter().chain([SHALLOW]) {
@@ -181,6 +196,5 @@ impl Workload for Members {
         assert_eq!(most, CLIENTS);
         let counts = [&self.removed, &self.rejoined].map(|count| count.load(Ordering::SeqCst));
         figure("ensemble: nodes removed by others, parties joined again", counts);
-        assert!(counts.iter().all(|count| *count > 0), "too little happened");
     }
 }

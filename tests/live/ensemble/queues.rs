@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use zookeeper_blocking::{Applied, Client};
 
-use crate::ensemble::workload::{CLIENTS, Workload};
+use crate::ensemble::workload::{CLIENTS, Goal, Workload};
+use crate::fixtures::clients::patience;
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::ms;
 use crate::fixtures::queues::{SEVERAL, Sort};
@@ -80,10 +81,15 @@ impl Workload for Queues {
         self.take(&self.clients[who], fastrand::bool());
     }
 
+    fn goals(&self) -> Vec<Goal> {
+        let had = self.had.lock().expect("no panic").len();
+        vec![Goal::new(&format!("items taken from {}", self.path), had, 11)]
+    }
+
     /// What is left is taken.
     fn settle(&self, _: &Client) {
         let client = &self.clients[0];
-        eventually(&format!("{} is empty", self.sort.name), ms(30_000), || {
+        eventually(&format!("{} is empty", self.sort.name), 6 * patience(), || {
             self.take(client, false);
             (self.sort.len)(client, &self.path).is_ok_and(|len| len == 0)
         });
@@ -139,7 +145,6 @@ impl Workload for Queues {
             ),
             (done, unknown_made, unknown_not, had.len(), lost, unknown),
         );
-        assert!(had.len() > 10, "{}: hardly any item came", self.sort.name);
     }
 }
 

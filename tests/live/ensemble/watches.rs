@@ -12,7 +12,7 @@ use zookeeper_blocking::recipes::{
 };
 use zookeeper_blocking::{Client, CreateMode, Result, Version};
 
-use crate::ensemble::workload::Workload;
+use crate::ensemble::workload::{Goal, Workload, until_done};
 use crate::fixtures::clients::patience;
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::ms;
@@ -32,12 +32,16 @@ pub(crate) struct Watches {
 struct Eyes {
     cache: Cache,
     events: CacheEvents,
+    /// The same events, which are counted during the run.
+    uncounted: CacheEvents,
+    counted: usize,
     /// Asked now and then; the data of a node that comes and goes.
     data: DataWatch,
     seen: Option<NodeData>,
     changes: usize,
     /// Told of by itself; the children of a node that comes and goes.
     receiver: Receiver<Result<Option<NodeChildren>>>,
+    lists: Arc<AtomicUsize>,
     _subscriptions: [Subscription; 2],
     setting: Configuration<usize>,
     settings: Arc<Mutex<Vec<usize>>>,
@@ -53,35 +57,42 @@ fn number(data: &[u8]) -> std::result::Result<usize, String> {
 
 impl Eyes {
     fn new(client: &Client) -> Self {
-        let cache = Cache::open(client, TREE).expect("read");
+        let cache = until_done(|| Cache::open(client, TREE));
         let events = cache.subscribe();
         let (sender, receiver) = channel();
+        let lists = Arc::<AtomicUsize>::default();
+        let count = lists.clone();
         let following = ChildrenWatch::new(client, NODE).expect("legal").on_change(move |seen| {
+            count.fetch_add(1, Ordering::SeqCst);
             // The test may have stopped receiving.
             let _ = sender.send(seen);
         });
-        let setting = Configuration::open(client, SETTING, number).expect("read");
+        let setting = until_done(|| Configuration::open(client, SETTING, number));
         let settings = Arc::<Mutex<Vec<usize>>>::default();
         let heard = settings.clone();
         let subscription = setting
             .on_change(move |value: &Arc<usize>| heard.lock().expect("no panic").push(**value));
         Self {
+            uncounted: cache.subscribe(),
+            counted: 0,
             cache,
             events,
             data: DataWatch::new(client, NODE).expect("legal"),
             seen: None,
             changes: 0,
             receiver,
+            lists,
             _subscriptions: [following.expect("open"), subscription],
             setting,
             settings,
         }
     }
 
-    /// Takes what is new; it is newer than what was seen before.
+    /// Takes the next change, which is newer than what was seen before. `most` includes the read.
     fn look(&mut self, most: Duration) {
+        self.counted += self.uncounted.try_iter().count();
         // Without a connection there is nothing to see.
-        while let Ok(seen) = self.data.recv_timeout(most) {
+        if let Ok(seen) = self.data.recv_timeout(most) {
             if let (Some(seen), Some(last)) = (&seen, &self.seen) {
                 assert!(seen.stat.mzxid > last.stat.mzxid, "{seen:?} after {last:?}");
             }
@@ -100,7 +111,7 @@ impl Watches {
         }
         // Otherwise they may report it as a change.
         for client in clients {
-            client.sync("/").expect("serves");
+            until_done(|| client.sync("/"));
         }
         let eyes = clients.iter().map(Eyes::new).map(Mutex::new).collect();
         Self { eyes, clients: clients.to_vec(), steps: AtomicUsize::new(0) }
@@ -127,7 +138,19 @@ impl Workload for Watches {
                 _ => client.set_data(&path, step, Version::Any).map(drop),
             };
         }
-        self.eyes[who].lock().expect("no panic").look(ms(30));
+        self.eyes[who].lock().expect("no panic").look(ms(1_000));
+    }
+
+    fn goals(&self) -> Vec<Goal> {
+        let sum = |count: fn(&Eyes) -> usize| {
+            self.eyes.iter().map(|eyes| count(&eyes.lock().expect("no panic"))).sum()
+        };
+        vec![
+            Goal::new("events of caches", sum(|eyes| eyes.counted), 51),
+            Goal::new("changes of data", sum(|eyes| eyes.changes), 4),
+            Goal::new("lists of children", sum(|eyes| eyes.lists.load(Ordering::SeqCst)), 4),
+            Goal::new("settings", sum(|eyes| eyes.settings.lock().expect("no panic").len()), 4),
+        ]
     }
 
     fn settle(&self, witness: &Client) {
@@ -150,7 +173,7 @@ impl Workload for Watches {
         };
         for eyes in &mut eyes {
             eventually("the last data", patience(), || {
-                eyes.look(ms(30));
+                eyes.look(patience());
                 eyes.seen
                     .as_ref()
                     .is_some_and(|seen| (&seen.data[..], seen.stat) == (b"last", stat))
@@ -178,7 +201,6 @@ impl Workload for Watches {
             "ensemble: steps; events of caches, changes of data and of children heard",
             (steps, events, data, children),
         );
-        assert!(events > 50 && data > 3 && children > 3, "too little was heard");
     }
 
     /// The reported settings were written in this order.
@@ -198,6 +220,5 @@ impl Workload for Watches {
             count += seen.len();
         }
         figure("ensemble: settings set, told", (set.len(), count));
-        assert!(count > 3, "too little was told");
     }
 }
