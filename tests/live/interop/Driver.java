@@ -104,7 +104,6 @@ public class Driver {
     public static void main(String[] args) throws Exception {
         // For Jackson: java keeps what it compiled itself in a loader of its own.
         Thread.currentThread().setContextClassLoader(Driver.class.getClassLoader());
-        int session = Integer.parseInt(args[0]);
         BufferedReader in =
                 new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         say("0", "started");
@@ -114,7 +113,7 @@ public class Driver {
             String[] rest = Arrays.copyOfRange(words, 4, words.length);
             CuratorFramework zk = clients.computeIfAbsent(connect, hosts -> {
                 CuratorFramework client =
-                        CuratorFrameworkFactory.newClient(hosts, session, 15_000, RETRY);
+                        CuratorFrameworkFactory.newClient(hosts, 10_000, 15_000, RETRY);
                 client.start();
                 return client;
             });
@@ -124,6 +123,11 @@ public class Driver {
                     if (verb.equals("new")) {
                         one.verbs.putAll(make(zk, rest));
                         say(id, "made");
+                    } else if (verb.equals("session")) {
+                        var handle = zk.getZookeeperClient().getZooKeeper();
+                        StringBuilder password = new StringBuilder();
+                        for (byte b : handle.getSessionPasswd()) password.append(String.format("%02x", b));
+                        say(id, handle.getSessionId() + " " + password);
                     } else {
                         say(id, one.verbs.get(verb).run(rest));
                     }

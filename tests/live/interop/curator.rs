@@ -9,6 +9,7 @@ use std::time::Duration;
 use std::{env, fs};
 
 use crate::interop::driven::{Asked, Driven};
+use crate::interop::session;
 use crate::support::wait::scaled;
 
 /// One Curator client, in a Java process that all tests share, or in one of its own, which is
@@ -25,18 +26,17 @@ impl Curator {
         Self { own: None, connect: connect.to_owned() }
     }
 
-    /// A client in a process that can be killed, with a session time-out of 2 s.
+    /// A client in a process that can be killed.
     #[track_caller]
     pub(crate) fn start_alone(connect: &str) -> Self {
-        Self { own: Some(java("2000")), connect: connect.to_owned() }
+        Self { own: Some(java()), connect: connect.to_owned() }
     }
 
     /// Has the recipe of this name do something, and does not wait.
     #[track_caller]
     pub(crate) fn begin(&self, name: &str, words: &[&str]) -> Asked {
-        // As long as servers let a session be: the process may be starved for a while.
         static SHARED: OnceLock<Driven> = OnceLock::new();
-        let process = self.own.as_ref().unwrap_or_else(|| SHARED.get_or_init(|| java("10000")));
+        let process = self.own.as_ref().unwrap_or_else(|| SHARED.get_or_init(java));
         let words: Vec<_> = [self.connect.as_str(), name].iter().chain(words).copied().collect();
         process.begin(&words)
     }
@@ -54,14 +54,17 @@ impl Curator {
         assert_eq!(self.ask(name, &words), "made");
     }
 
-    /// kill -9.
+    /// Kills the process (-9), and ends its session.
+    #[track_caller]
     pub(crate) fn kill(&mut self) {
+        let own = session::parse(&self.ask("the client", &["session"]));
         self.own.as_mut().expect("started alone").kill();
+        session::end(&self.connect, &own);
     }
 }
 
 #[track_caller]
-fn java(session_ms: &str) -> Driven {
+fn java() -> Driven {
     let jars = Path::new("/usr/share/java");
     let needed = |name: &str| {
         let jar = jars.join(format!("curator-{name}.jar"));
@@ -75,7 +78,7 @@ fn java(session_ms: &str) -> Driven {
     let java = home.map_or_else(|| "java".to_owned(), |home| home + "/bin/java");
     let class_path = format!("{}:{class_path}", compiled(&java, &class_path).display());
     let mut command = Command::new(java);
-    command.args(SMALL).args(["-cp", &class_path, "Driver", session_ms]);
+    command.args(SMALL).args(["-cp", &class_path, "Driver"]);
     Driven::start(command, scaled(Duration::from_secs(60)))
 }
 

@@ -1,7 +1,6 @@
 //! Services that Curator 5.4 registers and this crate finds, and the reverse.
 
 use std::thread;
-use std::time::Instant;
 
 use zookeeper_blocking::recipes::{
     Discovery, discovery::Picker, discovery::ServiceInstance, discovery::ServiceKind,
@@ -9,7 +8,6 @@ use zookeeper_blocking::recipes::{
 use zookeeper_blocking::{Client, Version};
 
 use crate::fixtures::clients::{doomed, expire, patience};
-use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::fixtures::nodes::children;
 use crate::interop::curator::Curator;
@@ -223,10 +221,8 @@ fn killed_instances_of_both_are_gone_for_the_other() {
     let both = "doomed=java:2,victim=rust:1";
     eventually("both are there", patience(), || cached() == both);
     await_answer(&java, &["cached", "mail"], both);
-    let started = Instant::now();
     doomed.kill();
     eventually("Curator's is gone", patience(), || cached() == "victim=rust:1");
-    figure("interop: from kill -9 of Curator's instance to its absence", started.elapsed());
     ours.kill();
     await_answer(&java, &["cached", "mail"], "");
 }

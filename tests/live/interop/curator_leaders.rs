@@ -2,13 +2,11 @@
 
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
-use std::time::Instant;
 
 use zookeeper_blocking::Client;
 use zookeeper_blocking::recipes::{Election, Latch, NameStyle, election::CloseMode};
 
 use crate::fixtures::clients::{doomed, expire, patience};
-use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, lock, ms, sequence};
 use crate::interop::curator::Curator;
 use crate::interop::victim::{Victim, play};
@@ -143,16 +141,12 @@ fn killed_latch_of_either_hands_over_to_the_other() {
     env.await_nodes(3);
     let (ours, _told) = latch(&env.client(), "rust");
     env.await_nodes(4);
-    let started = Instant::now();
     doomed.kill();
     await_answer(&java, "b", "leader", "victim");
-    figure("interop: from kill -9 of Curator's latch to ours", started.elapsed());
     settle();
     assert_eq!(java.ask("b", &["leads"]), "false", "two leaders");
-    let started = Instant::now();
     victim.kill();
     await_answer(&java, "b", "leads", "true");
-    figure("interop: from kill -9 of our latch to Curator's", started.elapsed());
     settle();
     assert!(!ours.has_leadership(), "two leaders");
     java.ask("b", &["close"]);

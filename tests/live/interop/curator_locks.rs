@@ -2,13 +2,11 @@
 
 use std::sync::mpsc::channel;
 use std::thread;
-use std::time::Instant;
 
 use zookeeper_blocking::Client;
 use zookeeper_blocking::recipes::{Lock, NameStyle, ReadLock, Semaphore, SharedCount, WriteLock};
 
 use crate::fixtures::clients::patience;
-use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, lock, ms, wait_for};
 use crate::fixtures::nodes::await_children;
 use crate::interop::curator::Curator;
@@ -88,10 +86,8 @@ fn killed_holder_of_curator_hands_over_to_ours() {
     assert_eq!(java.ask("a", &["acquire"]), "done");
     let waiting = wait_for(&mutex(&env.client()));
     env.await_nodes(2);
-    let started = Instant::now();
     java.kill();
     waiting.join().expect("no panic").expect("not cancelled").release().expect("held");
-    figure("interop: from kill -9 of Curator to ours", started.elapsed());
 }
 
 #[test]
@@ -107,10 +103,8 @@ fn killed_holder_of_ours_hands_over_to_curator() {
     java.make("a", "mutex", &["/lock", "java"]);
     let asked = java.begin("a", &["acquire"]);
     env.await_nodes(2);
-    let started = Instant::now();
     ours.kill();
     assert_eq!(asked.answer(), "done");
-    figure("interop: from kill -9 of ours to Curator", started.elapsed());
     assert_eq!(java.ask("a", &["release"]), "done");
 }
 
@@ -299,10 +293,8 @@ fn semaphore_is_shared_and_never_over_its_maximum() {
     // kill -9 frees its leases.
     let last = thread::spawn(move || ours.acquire_many(2).expect("granted in time"));
     await_children(&env, "/sem/locks", 1);
-    let started = Instant::now();
     java.kill();
     drop(last.join().expect("no panic"));
-    figure("interop: from kill -9 of Curator's leases to ours", started.elapsed());
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Latches, groups, persistent nodes and barriers shared with Curator 5.4.
 
 use std::thread;
-use std::time::Instant;
 
 use zookeeper_blocking::Client;
 use zookeeper_blocking::recipes::{
@@ -10,7 +9,6 @@ use zookeeper_blocking::recipes::{
 };
 
 use crate::fixtures::clients::{is_late, patience};
-use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::fixtures::nodes::{await_children, children, whole};
 use crate::interop::curator::Curator;
@@ -102,14 +100,10 @@ fn killed_leader_of_either_hands_over_to_the_other() {
     java.make("b", "latch", &["/lock", "b"]);
     env.await_nodes(3);
     assert_eq!(java.ask("b", &["participants"]), "a leads,victim,b");
-    let started = Instant::now();
     doomed.kill();
     await_answer(&java, "b", "leader", "victim");
-    figure("interop: from kill -9 of Curator's leader to ours", started.elapsed());
-    let started = Instant::now();
     ours.kill();
     await_answer(&java, "b", "leads", "true");
-    figure("interop: from kill -9 of our leader to Curator's", started.elapsed());
     let last = election(&env.client());
     assert!(last.try_campaign().expect("answered").is_none());
     java.ask("b", &["close"]);
@@ -205,10 +199,8 @@ fn kept_node_is_made_again_by_whichever_of_both_is_there() {
     settle();
     assert!(!waiting.is_finished());
     let read = || client.get_data("/a/node").map(|(data, _)| data);
-    let started = Instant::now();
     java.kill();
     let kept = waiting.join().expect("no panic");
-    figure("interop: from kill -9 of Curator's node to ours", started.elapsed());
     assert_eq!(read().expect("there"), b"ours");
     // And back: Curator's waits for this crate, in its own way.
     let java = curator(&env);

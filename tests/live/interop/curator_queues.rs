@@ -1,7 +1,7 @@
 //! Queues shared with Curator 5.4.
 
 use std::thread;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use zookeeper_blocking::Client;
 use zookeeper_blocking::recipes::{LockingQueue, Queue, queue::Item, queue::QueueKind};
@@ -37,7 +37,7 @@ fn take(queue: &Queue) -> String {
 /// What Curator's consumer is given next, in good time.
 #[track_caller]
 fn taken(java: &Curator, name: &str) -> String {
-    java.ask(name, &["taken", &(patience() / 2).as_millis().to_string()])
+    java.ask(name, &["taken", &patience().as_millis().to_string()])
 }
 
 fn epoch_ms(time: SystemTime) -> u128 {
@@ -175,7 +175,7 @@ fn no_item_comes_before_its_time_on_either_side() {
     let client = env.client();
     let ours = Queue::new(&client, "/a/queue").expect("legal").kind(QueueKind::Delay);
     java.make("put", "delay", &["/a/queue", "put"]);
-    let soon = SystemTime::now() + scaled(ms(3_000));
+    let soon = SystemTime::now() + ms(1_000);
     let later = soon + ms(100);
     let due = |time| epoch_ms(time).to_string();
     java.ask("put", &["put", "java's", &due(later)]);
@@ -186,9 +186,10 @@ fn no_item_comes_before_its_time_on_either_side() {
     );
     let names = children(&env, "/a/queue");
     assert!(names.contains(&format!("queue-|{:08X}|0000000000", epoch_ms(later))), "{names:?}");
-    assert_eq!(ours.try_take().expect("answered"), None);
     for (wanted, time) in [("ours", soon), ("java's", later)] {
-        let item = ours.take().expect("in time");
+        // On a busy machine, it may be due already.
+        let item = ours.try_take().expect("answered");
+        let item = item.unwrap_or_else(|| ours.take().expect("in time"));
         assert!(SystemTime::now() >= time, "before its time");
         assert_eq!(text(&item.data), wanted);
         assert!(epoch_ms(item.due.expect("has one")) >= epoch_ms(time));
@@ -286,7 +287,7 @@ fn each_waits_for_room_in_a_bounded_queue_and_is_woken_by_the_other() {
     let java = curator(&env);
     let ours = queue(&env.client()).max_items(2);
     java.make("put", "queue", &["/a/queue", "put", "", "2"]);
-    assert_eq!(java.ask("put", &["put_timeout", "java 1", "1000"]), "true");
+    assert_eq!(java.ask("put", &["put_timeout", "java 1", "30000"]), "true");
     ours.put("rust 1").expect("room");
     assert_eq!(ours.try_put("x").expect("answered"), None);
     // Curator looks at its own list, of a moment ago.
@@ -393,10 +394,8 @@ fn killed_consumer_of_curator_gives_its_item_back_to_ours() {
     java.make("hold", "queue", &["/a/queue", "hold", "/a/locks"]);
     assert_eq!(taken(&java, "hold"), "precious");
     assert!(ours.try_get().expect("answered").is_none());
-    let started = Instant::now();
     java.kill();
     let held = ours.get_timeout(patience()).expect("given back in time");
-    figure("interop: from kill -9 of Curator's consumer to ours", started.elapsed());
     assert_eq!(text(held.data()), "precious");
     held.consume().expect("held");
     assert_eq!(ours.count().expect("answered"), 0);

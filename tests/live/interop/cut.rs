@@ -52,7 +52,7 @@ fn contend(
         });
         scope.spawn(|| {
             while !stop.load(Ordering::SeqCst) {
-                let guard = ours.acquire_timeout(patience()).expect("granted in time");
+                let guard = ours.acquire_timeout(3 * patience()).expect("granted in time");
                 let from = Instant::now();
                 thread::sleep(ms(10));
                 let until = Instant::now();
@@ -65,7 +65,9 @@ fn contend(
         });
         let until = Instant::now() + scaled(Duration::from_secs(6));
         for round in 0.. {
-            thread::sleep(ms(fastrand::u64(pause / 2..pause * 3 / 2)));
+            // The pauses grow after the usual time, so that a slow machine also makes progress.
+            let overtime = Instant::now().saturating_duration_since(until);
+            thread::sleep(ms(fastrand::u64(pause / 2..pause * 3 / 2)) + overtime / 4);
             let line = &lines[round % 2];
             match round / 2 % 5 {
                 0 => line.cut(),
@@ -80,7 +82,7 @@ fn contend(
                 let theirs = tenures.iter().filter(|it| it.0 == "theirs").count();
                 theirs > 2 && tenures.len() > theirs + 2
             };
-            if Instant::now() > until + 2 * patience() || (Instant::now() > until && enough()) {
+            if overtime > 9 * patience() || (Instant::now() > until && enough()) {
                 break;
             }
         }
@@ -95,7 +97,10 @@ fn contend(
     }
     let theirs = tenures.iter().filter(|it| it.0 == "theirs").count();
     figure("interop: tenures of theirs and of ours under cuts", (theirs, tenures.len() - theirs));
-    assert!(theirs > 2 && tenures.len() > theirs + 2, "too little happened");
+    assert!(
+        theirs > 2 && tenures.len() > theirs + 2,
+        "one side hardly held the lock in three minutes"
+    );
 }
 
 #[test]

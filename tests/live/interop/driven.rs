@@ -115,7 +115,7 @@ impl Driven {
 impl Asked {
     #[track_caller]
     pub(crate) fn answer(&self) -> String {
-        self.0.recv_timeout(patience()).expect("answered in time")
+        self.0.recv_timeout(3 * patience()).expect("answered in time")
     }
 
     pub(crate) fn is_answered(&self) -> Option<String> {

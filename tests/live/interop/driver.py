@@ -145,6 +145,7 @@ VERBS = {
     "remove": lambda zk, name: made[name].remove(),
     "run": run,
     "serve": serve,
+    "session": lambda zk: f"{zk.client_id[0]} {zk.client_id[1].hex()}",
     "share": lambda zk, name: ",".join(made[name]) if made[name].acquired else "none",
     "state": lambda zk, name: made[name].state,
     "stop": lambda zk, name: gates[name].set(),
@@ -164,7 +165,7 @@ def do(zk, number, verb, arguments):
 
 
 def main():
-    zk = KazooClient(hosts=sys.argv[1], timeout=float(sys.argv[2]))
+    zk = KazooClient(hosts=sys.argv[1], timeout=10)
     zk.start()
     say("0", "started")
     for line in sys.stdin:

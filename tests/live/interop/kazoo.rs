@@ -1,17 +1,20 @@
 //! Starts Kazoo in a process of its own; see `driver.py`.
 
-use std::ops::{Deref, DerefMut};
+use std::ops::Deref;
 use std::path::Path;
 use std::process::Command;
 
 use crate::fixtures::clients::patience;
 use crate::interop::driven::Driven;
+use crate::interop::session;
 
 /// A Python process with one Kazoo client. Killed (-9) when dropped.
-pub(crate) struct Kazoo(Driven);
+pub(crate) struct Kazoo {
+    process: Driven,
+    connect: String,
+}
 
 impl Kazoo {
-    /// Starts one with a session time-out of 2 s.
     #[track_caller]
     pub(crate) fn start(connect: &str) -> Self {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -20,8 +23,16 @@ impl Kazoo {
         let mut command = Command::new(python);
         // Its deprecation warnings are its own business.
         command.args(["-W", "ignore"]).arg(root.join("tests/live/interop/driver.py"));
-        command.args([connect, "2"]);
-        Self(Driven::start(command, patience()))
+        command.arg(connect);
+        Self { process: Driven::start(command, 3 * patience()), connect: connect.to_owned() }
+    }
+
+    /// Kills the process (-9), and ends its session.
+    #[track_caller]
+    pub(crate) fn kill(&mut self) {
+        let own = session::parse(&self.ask(&["session"]));
+        self.process.kill();
+        session::end(&self.connect, &own);
     }
 }
 
@@ -29,12 +40,6 @@ impl Deref for Kazoo {
     type Target = Driven;
 
     fn deref(&self) -> &Driven {
-        &self.0
-    }
-}
-
-impl DerefMut for Kazoo {
-    fn deref_mut(&mut self) -> &mut Driven {
-        &mut self.0
+        &self.process
     }
 }

@@ -1,7 +1,7 @@
 //! Leases shared with Kazoo 2.11.
 
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zookeeper_blocking::recipes::{Lease, MultiLease};
 
@@ -27,13 +27,13 @@ fn lease_of_each_is_read_renewed_and_taken_over_by_the_other() {
     let holder = ours.holder().expect("answered").expect("one");
     assert_eq!(holder.identifier, "python");
     // The other language renews under the same name, with a larger fence.
-    let renewed = lease("python", ms(1_500)).try_acquire().expect("answered").expect("renewed");
+    let renewed = lease("python", LONG).try_acquire().expect("answered").expect("renewed");
     assert!(renewed.fence() > holder.fence);
     assert!(ours.try_acquire().expect("answered").is_none());
     // The lease ends. This crate takes it, and Kazoo reads the new record.
-    let started = Instant::now();
-    let held = ours.acquire().expect("granted at its end");
-    assert!(started.elapsed() < patience() && held.fence() > renewed.fence());
+    lease("python", ms(1_500)).try_acquire().expect("answered");
+    let held = ours.acquire_timeout(patience()).expect("granted at its end");
+    assert!(held.fence() > renewed.fence());
     assert_eq!(python.ask(&["lease", "/lock", "600", "python", "0"]), "False");
     assert_eq!(python.ask(&["lease", "/lock", "600", "rust \u{1f980}", "0"]), "True");
     // The client that took over under the same name is the later one, and this crate can detect

@@ -2,7 +2,6 @@
 
 use std::sync::mpsc::channel;
 use std::thread;
-use std::time::Instant;
 
 use zookeeper_blocking::RecipeError;
 use zookeeper_blocking::recipes::{
@@ -11,7 +10,6 @@ use zookeeper_blocking::recipes::{
 
 use crate::fixtures::clients;
 use crate::fixtures::clients::patience;
-use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, lock, ms, wait_for};
 use crate::interop::kazoo::Kazoo;
 use crate::interop::victim::{Victim, play};
@@ -84,10 +82,8 @@ fn killed_holder_of_kazoo_hands_over_to_ours() {
     assert_eq!(python.ask(&["acquire", "a"]), "True");
     let waiting = wait_for(&env.lock());
     env.await_nodes(2);
-    let started = Instant::now();
     python.kill();
     waiting.join().expect("no panic").expect("not cancelled").release().expect("held");
-    figure("interop: from kill -9 of Kazoo to ours", started.elapsed());
 }
 
 #[test]
@@ -103,10 +99,8 @@ fn killed_holder_of_ours_hands_over_to_kazoo() {
     python.make("a", "lock", &["/lock", "python"]);
     let asked = python.begin(&["acquire", "a"]);
     env.await_nodes(2);
-    let started = Instant::now();
     ours.kill();
     assert_eq!(asked.answer(), "True");
-    figure("interop: from kill -9 of ours to Kazoo", started.elapsed());
     assert_eq!(python.ask(&["release", "a"]), "True");
 }
 

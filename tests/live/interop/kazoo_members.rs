@@ -1,7 +1,6 @@
 //! Parties and barriers shared with Kazoo 2.11.
 
 use std::thread;
-use std::time::Instant;
 
 use zookeeper_blocking::recipes::{
     Barrier, DoubleBarrier, Party, ShallowParty, barrier::Inside, membership::Membership,
@@ -9,7 +8,6 @@ use zookeeper_blocking::recipes::{
 use zookeeper_blocking::{Client, CreateMode};
 
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
-use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::fixtures::nodes::{await_children, children, whole};
 use crate::interop::kazoo::Kazoo;
@@ -156,11 +154,9 @@ fn killed_members_of_both_are_gone_for_the_other() {
     await_children(&env, "/party", 4);
     let all = "python,python victim,rust,rust victim";
     assert_eq!((list(&reader).as_str(), python.ask(&["members", "p"]).as_str()), (all, all));
-    let started = Instant::now();
     doomed.kill();
     ours.kill();
     eventually("both are gone", patience(), || list(&reader) == "python,rust");
-    figure("interop: from kill -9 of members to their absence", started.elapsed());
     assert_eq!(python.ask(&["members", "p"]), "python,rust");
     staying.leave().expect("left");
 }

@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::Instant;
 
 use zookeeper_blocking::Client;
 use zookeeper_blocking::recipes::{Partitioner, membership::Partition, membership::PartitionState};
 
 use crate::fixtures::clients::patience;
-use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::fixtures::nodes::{await_children, children};
 use crate::interop::kazoo::Kazoo;
@@ -187,10 +185,8 @@ fn members_of_both_come_and_go_and_the_shares_are_slices_each_time() {
     ours.remove("d").expect("joined").leave();
     await_slices(&ours, &[(&python, "m"), (&doomed, "x")]);
     // Kazoo's is killed.
-    let started = Instant::now();
     doomed.kill();
     await_slices(&ours, &[(&python, "m")]);
-    figure("interop: from kill -9 of Kazoo's member to new shares", started.elapsed());
     // This crate's member is killed, and never releases its share.
     let name = "interop::kazoo_partitions::\
                 members_of_both_come_and_go_and_the_shares_are_slices_each_time";
@@ -204,10 +200,8 @@ fn members_of_both_come_and_go_and_the_shares_are_slices_each_time() {
     for item in wanted["victim"].split(',') {
         await_children(&env, &format!("/set/locks/{item}"), 1);
     }
-    let started = Instant::now();
     victim.kill();
     await_slices(&ours, &[(&python, "m")]);
-    figure("interop: from kill -9 of our member to new shares", started.elapsed());
     python.ask(&["finish", "m"]);
     await_slices(&ours, &[]);
     ours.remove("p").expect("joined").leave();

@@ -253,10 +253,8 @@ fn killed_consumer_of_kazoo_gives_its_item_back_to_ours() {
     assert_eq!(python.ask(&["get", "a", "10"]), "item");
     assert!(ours.try_get().expect("answered").is_none());
     assert!(is_late(&ours.get_timeout(ms(50))));
-    let started = Instant::now();
     python.kill();
     let held = ours.get_timeout(patience()).expect("given back in time");
-    figure("interop: from kill -9 of Kazoo's consumer to ours", started.elapsed());
     assert_eq!(text(held.data()), "item");
     held.consume().expect("held");
 }
@@ -275,10 +273,8 @@ fn killed_consumer_of_ours_gives_its_item_back_to_kazoo() {
     await_children(&env, "/queue/taken", 1);
     assert_eq!(python.ask(&["get", "a", "0.05"]), "None");
     let asked = python.begin(&["get", "a", "60"]);
-    let started = Instant::now();
     ours.kill();
     assert_eq!(asked.answer(), "item");
-    figure("interop: from kill -9 of our consumer to Kazoo's", started.elapsed());
     assert_eq!(python.ask(&["consume", "a"]), "True");
     assert_eq!(children(&env, "/queue/entries"), <[String; 0]>::default());
 }

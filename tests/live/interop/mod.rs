@@ -17,4 +17,5 @@ mod kazoo_members;
 mod kazoo_partitions;
 mod kazoo_queues;
 mod killed;
+mod session;
 mod victim;

@@ -3,46 +3,62 @@
 use std::process::{Child, Command, Stdio};
 use std::thread;
 
-use zookeeper_blocking::Client;
+use zookeeper_blocking::{Client, SessionCredentials};
 
 use crate::fixtures::clients::patience;
-use crate::fixtures::locks::ms;
+use crate::interop::session;
 
 /// This test binary once more, with one test in its other role. Killed (-9) when dropped.
-pub(crate) struct Victim(Child);
+pub(crate) struct Victim {
+    child: Child,
+    connect: String,
+    session: SessionCredentials,
+}
 
 impl Victim {
     /// Starts it in the test of this name, which begins with [`play`].
     pub(crate) fn start(test: &str, connect: &str) -> Self {
+        let first = Client::builder(connect).close_timeout(patience()).connect().expect("serves");
+        let session = first.detach().expect("open");
         let own = std::env::current_exe().expect("the test binary");
         let mut command = Command::new(own);
-        command.args([test, "--exact", "--test-threads=1"]).env(ROLE, connect);
-        Self(command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().expect("starts"))
+        command.args([test, "--exact", "--test-threads=1"]);
+        command.env(CONNECT, connect).env(SESSION, session::format(&session));
+        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().expect("starts");
+        Self { child, connect: connect.to_owned(), session }
     }
 
-    /// kill -9.
+    /// Kills the process (-9), and ends its session.
+    #[track_caller]
     pub(crate) fn kill(&mut self) {
+        self.kill_process();
+        session::end(&self.connect, &self.session);
+    }
+
+    fn kill_process(&mut self) {
         // It may have ended by itself.
-        let _ = self.0.kill();
-        self.0.wait().expect("our own child");
+        let _ = self.child.kill();
+        self.child.wait().expect("our own child");
     }
 }
 
 impl Drop for Victim {
     fn drop(&mut self) {
-        self.kill();
+        self.kill_process();
     }
 }
 
-/// If this process was started as a victim, holds what `take` returns, in a session with a timeout
-/// of 2 s. Returns whether it did; then the test is over.
+/// If this process was started as a victim, holds what `take` returns. Returns whether it did; then
+/// the test is over.
 pub(crate) fn play<T>(take: impl FnOnce(&Client) -> T) -> bool {
-    let Ok(connect) = std::env::var(ROLE) else { return false };
-    let client = Client::builder(&connect).session_timeout(ms(2_000)).connect().expect("serves");
+    let Ok(connect) = std::env::var(CONNECT) else { return false };
+    let session = session::parse(&std::env::var(SESSION).expect("set by the parent"));
+    let client = Client::builder(&connect).attach(session).connect().expect("serves");
     let _held = take(&client);
     // The parent kills us long before; should it die, we end.
     thread::sleep(6 * patience());
     true
 }
 
-const ROLE: &str = "ZK_TEST_INTEROP_VICTIM";
+const CONNECT: &str = "ZK_TEST_INTEROP_VICTIM";
+const SESSION: &str = "ZK_TEST_INTEROP_SESSION";
