@@ -112,7 +112,7 @@ fn a_batch_larger_than_what_may_be_in_flight_waits_or_is_refused() {
     assert_eq!(changed.count(), done, "what was refused was not done");
 
     let closed = zk.clone();
-    zk.close().expect("serves");
+    zk.close_timeout(patience()).expect("serves");
     let refused = closed.submit_all([op::Exists::new("/a")]).expect_err("closed");
     assert!(matches!(refused, Error::Closed { sent: false, .. }), "{refused:?}");
 }

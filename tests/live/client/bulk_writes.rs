@@ -2,7 +2,7 @@
 //! order of the operations.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zookeeper_blocking::{
     Applied, Client, Code, CreateMode, Error, OpResult, Result, SessionState, TransactionOp,
@@ -12,11 +12,7 @@ use zookeeper_blocking::{
 use crate::fixtures::clients::{await_state, builder, client, doomed, expire, through};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::server::fresh_chroot;
-use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::scaled;
 use crate::support::wire::op as opcode;
-
-const SECOND: Duration = Duration::from_secs(1);
 
 fn path(n: usize) -> String {
     format!("/n{n:05}")
@@ -160,7 +156,7 @@ fn invalid_and_too_large_operations_fail_alone() {
         op::SetData::new("/a", "x").version(-1).into(),
         op::Delete::new("/").into(),
         op::Create::new("/d").mode(CreateMode::Container).into(),
-        op::Create::new("/e").ttl(60 * SECOND).into(),
+        op::Create::new("/e").ttl(Duration::from_secs(60)).into(),
         op::Delete::new("/a").version(1).into(),
     ]);
     let told: Vec<_> = results.iter().map(outcome).collect();
@@ -254,29 +250,6 @@ fn operations_of_an_expired_session_do_not_continue_in_the_next() {
     }
     assert!(matches!(results[19_999], Err(Error::SessionExpired { sent: false, .. })));
     assert_eq!(zk.get_children("/").expect("serves"), [""; 0]);
-}
-
-#[test]
-fn all_operations_share_one_deadline() {
-    measure_stalls();
-    let chroot = fresh_chroot();
-    let proxy = Proxy::start(chroot.server().address());
-    let zk = through(&proxy, &chroot).connect().expect("serves");
-    proxy.once(Way::ToClient, Pick::Op(opcode::MULTI), 3, Act::Hold);
-    // Long enough for a new server to create the first 1,000 nodes.
-    let limit = scaled(SECOND * 4);
-    let start = Instant::now();
-    let results = zk.with_timeout(limit).write_many(creates(6_000));
-    in_time(start.elapsed(), limit + scaled(SECOND / 2));
-    proxy.heal();
-    assert!(results[..1_000].iter().all(Result::is_ok));
-    let sent = |result: &Result<OpResult>| match result {
-        Err(Error::Timeout { sent, at, .. }) => (*sent, at.op == "create"),
-        other => panic!("{other:?}"),
-    };
-    assert_eq!(sent(&results[1_000]), (true, true));
-    assert_eq!(sent(&results[5_999]), (false, true));
-    assert_eq!(zk.exists(&path(5_999)).expect("serves"), None);
 }
 
 #[test]

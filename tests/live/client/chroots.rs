@@ -110,7 +110,7 @@ fn events_have_the_paths_that_were_watched() {
         let event = heard_all.recv_timeout(patience()).expect("an event");
         assert_eq!((event.kind, event.path), created(path));
     }
-    zk.close().expect("serves");
+    zk.close_timeout(patience()).expect("serves");
     assert_eq!(next(&all), (EventKind::Ended, "/".into()));
     let event = heard_all.recv_timeout(patience()).expect("the end");
     assert_eq!((event.kind, event.path), (EventKind::Ended, "/".into()));
@@ -220,7 +220,7 @@ fn configuration_is_outside_of_every_chroot_and_so_are_its_events() {
         assert_eq!(watch.path(), "/zookeeper/config", "below {chroot:?}");
         drop(watch);
         // The last event of each watch has its path too.
-        zk.close().expect("serves");
+        zk.close_timeout(patience()).expect("serves");
         let event = heard.recv().expect("the end");
         assert_eq!(&*event.path, "/zookeeper/config", "below {chroot:?}");
     }

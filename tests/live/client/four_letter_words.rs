@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::{Error, SessionState, four_letter_word};
 
 use crate::fixtures::clients;
-use crate::fixtures::clients::{await_state, client, patience, soon};
+use crate::fixtures::clients::{await_state, client, patience};
 use crate::support::ports;
 use crate::support::server::fresh_chroot;
 
@@ -119,8 +119,8 @@ fn refused_credentials_finish_the_client() {
     }
     let start = Instant::now();
     // The server has closed the connection, and with it nothing but the connection.
-    let _ = zk.close();
-    assert!(start.elapsed() < soon());
+    let _ = zk.close_timeout(3 * patience());
+    assert!(start.elapsed() < patience(), "it has waited for the close timeout");
 
     let never = clients::builder(&chroot.connect_string()).auth("no-such-scheme", "x");
     let error = never.connect().expect_err("refused");

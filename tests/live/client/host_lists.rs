@@ -55,24 +55,6 @@ fn client_returns_to_the_first_host_with_its_lock_and_its_watch() {
 }
 
 #[test]
-fn client_comes_back_if_the_first_host_answers_srvr_but_no_handshake() {
-    use std::io::{Read, Write};
-    let chroot = fresh_chroot();
-    let (near, far, zk, guard) = at_second_host(&chroot);
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    near.retarget(listener.local_addr().unwrap());
-    near.accept();
-    let (mut asked, _) = listener.accept().unwrap();
-    asked.read_exact(&mut [0; 4]).unwrap();
-    asked.write_all(b"Zxid: 0x7fffffffffffffff\nMode: follower\n").unwrap();
-    drop(asked);
-    let _silent = listener.accept().unwrap();
-    eventually("it is back", patience(), || zk.stats().connects == 2 && zk.health().is_ready());
-    assert_eq!(zk.connected_host(), Some(far.connect_string()));
-    assert!(guard.is_held());
-}
-
-#[test]
 fn client_stops_returning_to_a_first_host_of_another_ensemble() {
     alone(test_name!("client_stops_returning_to_a_first_host_of_another_ensemble"), || {
         let lines = log_lines();
@@ -133,7 +115,7 @@ fn log_lines_name_the_client_and_the_session_that_they_are_about() {
         eventually("it has panicked", patience(), || !lines("panicked").is_empty());
         expire(&proxy, chroot.server(), &session);
         eventually("a new session", patience(), || zk.stats().connects == 2);
-        zk.close().unwrap();
+        zk.close_timeout(patience()).unwrap();
         let old = format!("client orders, session {:#x}: ", session.id());
         let new = format!("client orders, session {:#x}: ", zk.session_id());
         for line in [

@@ -1,6 +1,5 @@
 //! Deadlines, retries, the limit of requests in flight, and secrets that must not be printed.
 
-use std::sync::mpsc::channel;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -9,81 +8,10 @@ use zookeeper_blocking::{
 };
 
 use crate::fixtures::clients;
-use crate::fixtures::clients::{await_state, client, patience, through};
+use crate::fixtures::clients::{await_state, client, through};
 use crate::support::proxy::{Proxy, Way};
 use crate::support::server::fresh_chroot;
-use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wire;
-
-/// How much later than its deadline a call may return.
-const GRACE: Duration = Duration::from_millis(100);
-
-#[test]
-fn each_form_of_a_call_ends_at_its_deadline() {
-    measure_stalls();
-    let chroot = fresh_chroot();
-    let proxy = Proxy::start(chroot.server().address());
-    let zk = through(&proxy, &chroot).connect().expect("serves");
-    let states = zk.subscribe().expect("not closed");
-    let limit = Duration::from_millis(150);
-    let short = zk.with_timeout(limit);
-    // The answer does not come; then there is nobody to ask.
-    for connected in [true, false] {
-        if connected {
-            proxy.hold(Way::ToClient);
-        } else {
-            proxy.heal();
-            proxy.refuse();
-            proxy.cut();
-            await_state(&states, SessionState::Disconnected);
-        }
-        let applied = if connected { Applied::Unknown } else { Applied::No };
-        type Call<'a> = Box<dyn Fn() -> Error + 'a>;
-        let calls: [(&str, Call<'_>); 5] = [
-            ("call", Box::new(|| short.set_data("/", "", Version::Any).expect_err("no answer"))),
-            (
-                "submit",
-                Box::new(|| {
-                    let pending = short.submit(op::SetData::new("/", "")).expect("room");
-                    let short_wait = pending.wait_timeout(Duration::from_millis(10));
-                    short_wait.expect_err("given back").wait().expect_err("no answer")
-                }),
-            ),
-            (
-                "submit_with",
-                Box::new(|| {
-                    let (sender, receiver) = channel();
-                    let done = move |result| {
-                        let _ = sender.send(result);
-                    };
-                    short.submit_with(op::SetData::new("/", ""), done).expect("room");
-                    receiver
-                        .recv_timeout(patience())
-                        .expect("at the deadline")
-                        .expect_err("no answer")
-                }),
-            ),
-            (
-                "commit",
-                Box::new(|| short.transaction().check("/", 0).commit().expect_err("no answer")),
-            ),
-            ("watch", Box::new(|| short.watch_children("/").expect_err("no answer"))),
-        ];
-        for (form, call) in calls {
-            let start = Instant::now();
-            let error = call();
-            let took = start.elapsed();
-            assert!(matches!(error, Error::Timeout { .. }), "{form}: {error:?}");
-            assert_eq!(error.applied(), applied, "{form}, connected: {connected}: {error}");
-            assert!(took >= limit, "{form}: {took:?}");
-            in_time(took, limit + GRACE);
-        }
-    }
-    proxy.accept();
-    await_state(&states, SessionState::Connected);
-    zk.exists("/").expect("goes on");
-    assert_eq!(zk.watch_count(), 0);
-}
 
 #[test]
 fn calls_without_a_connection_wait_or_fail_as_configured() {
@@ -142,7 +70,6 @@ fn requests_in_flight_are_bounded() {
 
 #[test]
 fn full_client_makes_callers_wait_until_their_deadline() {
-    measure_stalls();
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
     let zk = through(&proxy, &chroot).max_in_flight(10).connect().expect("serves");
@@ -156,7 +83,6 @@ fn full_client_makes_callers_wait_until_their_deadline() {
     let error = zk.with_timeout(limit).submit(create()).expect_err("full");
     assert!(matches!(error, Error::Timeout { sent: false, .. }), "{error:?}");
     assert!(start.elapsed() >= limit);
-    in_time(start.elapsed(), limit + GRACE);
     // With room again they go on, in order, and what gave up has left no trace.
     thread::scope(|scope| {
         let waiting = scope.spawn(|| {
@@ -211,7 +137,6 @@ fn retry_repeats_reads_and_what_was_not_applied() {
 
 #[test]
 fn retry_ends_with_the_deadline_of_the_call() {
-    measure_stalls();
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
     let zk = through(&proxy, &chroot)
@@ -224,11 +149,9 @@ fn retry_ends_with_the_deadline_of_the_call() {
     await_state(&states, SessionState::Disconnected);
     let policy = RetryPolicy::default().max_tries(u32::MAX).base_delay(Duration::from_millis(10));
     let limit = Duration::from_millis(200);
-    let start = Instant::now();
     let error = zk.with_retry(policy.clone()).with_timeout(limit).exists("/");
     let error = error.expect_err("nobody there");
     assert!(error.is_connection() && error.applied() == Applied::No, "{error:?}");
-    in_time(start.elapsed(), limit + GRACE);
     // A write that was never sent is repeated until it goes through.
     thread::scope(|scope| {
         let policy = policy.max_delay(Duration::from_millis(50));

@@ -4,6 +4,7 @@ mod batches;
 mod batches_in_faults;
 mod bulk_writes;
 mod callbacks;
+mod cancels;
 mod chroots;
 mod each_step;
 mod errors;
@@ -12,7 +13,6 @@ mod forks;
 mod four_letter_words;
 mod host_lists;
 mod limits;
-mod lost_answers;
 mod merging;
 #[cfg(any(feature = "metrics", feature = "tracing"))]
 mod monitor_features;

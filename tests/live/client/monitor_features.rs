@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use zookeeper_blocking::Monitor;
 use zookeeper_blocking::recipes::Lock;
 
-use crate::fixtures::clients::builder;
+use crate::fixtures::clients::{builder, patience};
 use crate::support::process::{alone, test_name};
 use crate::support::server::fresh_chroot;
 
@@ -16,7 +16,7 @@ fn work(monitor: impl Monitor) {
     let zk = builder(&chroot.connect_string()).name("app").monitor(monitor).connect().unwrap();
     zk.get_acl("/none").unwrap_err();
     let _guard = Lock::new(&zk, "/l").unwrap().acquire().unwrap();
-    zk.close().unwrap();
+    zk.close_timeout(patience()).unwrap();
 }
 
 #[cfg(feature = "metrics")]

@@ -124,7 +124,7 @@ fn states_name_their_session_and_server_also_at_an_expiry() {
     expire(&proxy, chroot.server(), &session);
     eventually("a new session", patience(), || events.states.lock().unwrap().len() == 5);
     let (old, new, server) = (session.id(), zk.session_id(), proxy.connect_string());
-    zk.close().unwrap();
+    zk.close_timeout(patience()).unwrap();
     let expected = [
         format!("connected {old} {server} false zk-event"),
         format!("disconnected {old} {server} true zk-event"),
@@ -161,7 +161,7 @@ fn monitor_that_panics_or_calls_the_client_harms_nobody() {
     zk.get_acl("/").unwrap();
     events.expect_requests(&["get_data / ok here", "get_acl / ok here"]);
     assert_eq!(zk.stats().operations["sync"].ok, 2);
-    zk.close().unwrap();
+    zk.close_timeout(patience()).unwrap();
     assert_eq!(events.states.lock().unwrap().len(), 2);
 }
 
@@ -249,7 +249,7 @@ fn loss_is_reported_once_even_if_the_holder_never_asks() {
         events.expect(subject, &[Acquired, Lost(loss)]);
     }
     drop((watched, guards));
-    zk.close().unwrap();
+    zk.close_timeout(patience()).unwrap();
     for subject in ["lock /watched", "lock /l", "semaphore /s", "election /e"] {
         events.expect(subject, &[]);
     }

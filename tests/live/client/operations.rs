@@ -531,7 +531,7 @@ fn ping(g: &Ground<'_>) {
 fn close(g: &Ground<'_>) {
     let id = g.zk.session_id();
     let own = g.zk.create("/gone-with-me", "", CreateMode::Ephemeral).expect("not there yet");
-    g.zk.close().expect("the server acknowledges");
+    g.zk.close_timeout(patience()).expect("the server acknowledges");
     let mut witness = g.node.raw();
     assert_eq!(witness.exists(&own), Err(wire::code::NO_NODE), "0x{id:x}");
     let error = g.zk.exists("/").expect_err("closed");

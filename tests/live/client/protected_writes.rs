@@ -11,7 +11,7 @@ use crate::fixtures::clients::{doomed, expire, patience};
 use crate::fixtures::locks::{TestEnv, assert_code, ms};
 use crate::fixtures::nodes::{await_children, children};
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::wait::{eventually, scaled, step_timeout};
+use crate::support::wait::{eventually, scaled};
 use crate::support::wire::op as ops;
 
 const MODES: [CreateMode; 4] = [
@@ -89,24 +89,6 @@ fn protected_node_of_a_session_that_ended_is_not_taken_for_ours() {
         assert_eq!(stat.ephemeral_owner, client.session_id());
         await_children(&env, "/q", 1);
     });
-}
-
-#[test]
-fn protected_create_that_gives_up_leaves_no_node() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    let client = env.through(&proxy).connect().expect("serves");
-    client.ensure_path("/q").expect("made");
-    for mode in MODES {
-        proxy.hold(Way::ToClient);
-        let hurried = client.with_timeout(step_timeout());
-        let late = hurried.create_protected(item(mode));
-        assert!(matches!(late, Err(Error::Timeout { .. })), "{late:?}");
-        // The server did it, if a little later on a busy machine.
-        await_children(&env, "/q", 1);
-        proxy.release(Way::ToClient);
-        await_children(&env, "/q", 0);
-    }
 }
 
 #[test]

@@ -30,7 +30,7 @@ fn credentials_can_follow_the_connect_on_a_server_that_enforces_them() {
     }
 
     // As at a prompt: the first heartbeat comes earlier, and is refused.
-    let zk = builder().session_timeout(Duration::from_secs(6)).connect().expect("serves");
+    let zk = builder().connect().expect("serves");
     let (session, states) = (zk.session_id(), zk.subscribe().expect("open"));
     await_state(&states, SessionState::Disconnected);
     log_in(&zk);

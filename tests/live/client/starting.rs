@@ -7,7 +7,7 @@ use zookeeper_blocking::recipes::{Cache, Configuration, Lock, value::Configurati
 use zookeeper_blocking::{CreateMode, Error, SessionState};
 
 use crate::fixtures::clients;
-use crate::fixtures::faults::{builder, ms};
+use crate::fixtures::faults::{SESSION, builder, ms};
 use crate::support::server::{Ensemble, Server};
 use crate::support::wait::eventually;
 
@@ -15,7 +15,7 @@ use crate::support::wait::eventually;
 fn what_a_started_client_was_asked_for_is_done_when_its_server_comes() {
     let server = Server::start();
     server.kill();
-    let client = builder(&server.connect_string(), ms(6_000)).start().expect("needs no server");
+    let client = builder(&server.connect_string(), SESSION).start().expect("needs no server");
     let error = client.wait_connected(ms(200)).expect_err("there is none");
     assert!(matches!(error, Error::Connect { .. }), "{error}");
     assert_eq!(client.state(), SessionState::Connecting);
@@ -41,9 +41,9 @@ fn configuration_of_a_started_client_begins_with_its_default() {
     let server = Server::start();
     let setup = clients::connect(&server.connect_string()).expect("serves");
     setup.create("/limit", "7", CreateMode::Persistent).expect("new");
-    setup.close().expect("acknowledged");
+    setup.close_timeout(clients::patience()).expect("acknowledged");
     server.kill();
-    let client = builder(&server.connect_string(), ms(6_000)).start().expect("needs no server");
+    let client = builder(&server.connect_string(), SESSION).start().expect("needs no server");
     let codec = |bytes: &[u8]| String::from_utf8_lossy(bytes).parse().map_err(|_| "no".to_owned());
     let limit =
         Configuration::<u32>::open_with_default(&client, "/limit", 3, codec).expect("a default");

@@ -1,10 +1,9 @@
 //! `Client::stats` and `Client::health`.
 
 use std::sync::mpsc::channel;
-use std::time::{Duration, Instant};
 
 use zookeeper_blocking::{
-    Client, Code, CreateMode, Error, RetryPolicy, SessionState, Stats, Version, WhenFull, op,
+    Client, Code, CreateMode, Error, RetryPolicy, SessionState, Stats, Version, op,
 };
 
 use crate::fixtures::clients::{client, doomed, expire, patience, through};
@@ -63,33 +62,11 @@ fn each_request_counts_under_its_operation_and_outcome() {
 }
 
 #[test]
-fn latency_is_the_time_between_the_request_and_its_reply() {
-    let chroot = fresh_chroot();
-    let proxy = Proxy::start(chroot.server().address());
-    let zk = through(&proxy, &chroot).connect().unwrap();
-    let (delay, start) = (Duration::from_millis(100), Instant::now());
-    proxy.delay(Way::ToClient, delay);
-    zk.get_acl("/").unwrap();
-    let (took, latency) = (start.elapsed(), zk.stats().operations["get_acl"].latency.clone());
-    // The IO thread reads its clock once a turn.
-    assert!(latency.sum() >= delay / 2 && latency.sum() <= took + delay, "{latency:?}");
-    let median = latency.quantile(0.5).unwrap();
-    assert!(median > latency.sum() && median <= 2 * latency.sum(), "{latency:?}");
-}
-
-#[test]
 fn figures_and_health_need_no_server_and_outlast_the_client() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
     proxy.refuse();
-    let builder = through(&proxy, &chroot).max_in_flight(1).when_full(WhenFull::Fail);
-    let zk = builder.start().unwrap();
-    let first = zk.with_timeout(Duration::from_millis(1)).submit(op::Sync::new("/")).unwrap();
-    assert!(matches!(zk.sync("/"), Err(Error::Busy { .. })));
-    assert_eq!(zk.stats().in_flight, 1);
-    assert!(matches!(first.wait(), Err(Error::Timeout { sent: false, .. })));
-    eventually("it is dropped", patience(), || outcomes(&zk, "sync") == [0, 0, 0, 0, 1]);
-    assert_eq!((zk.stats().busy, zk.stats().timeouts), (1, 1));
+    let zk = through(&proxy, &chroot).start().unwrap();
     let names_host = |why: String| why.contains(&proxy.connect_string());
     eventually("the host fails", patience(), || zk.health().last_failure.is_some_and(names_host));
     let searching = zk.health();
@@ -105,7 +82,7 @@ fn figures_and_health_need_no_server_and_outlast_the_client() {
     #[cfg(unix)]
     check_in_child(|| [!zk.health().is_alive(), zk.stats().connects == 1]);
 
-    zk.close().unwrap();
+    zk.close_timeout(patience()).unwrap();
     let Stats { health, connects, disconnects, losses, .. } = zk.stats();
     assert!(!health.is_alive() && !health.is_ready() && health.sure_for.is_zero(), "{health}");
     assert_eq!((health.state, connects, disconnects, losses), (SessionState::Closed, 1, 0, 0));

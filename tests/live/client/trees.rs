@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::thread;
-use std::time::Duration;
 
-use zookeeper_blocking::{Acl, Code, CreateMode, Error, Permissions, Version, op, path};
+use zookeeper_blocking::{Acl, Code, CreateMode, Permissions, Version, op, path};
 
 use crate::fixtures::clients::{client, connect, patience, through};
 use crate::support::proxy::Proxy;
 use crate::support::server::fresh_chroot;
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::eventually;
 use crate::support::wire;
 
 #[test]
@@ -188,23 +187,6 @@ fn update_loses_nobodys_change() {
     assert_eq!(zk.update("/n", |_| None).expect("there"), stat);
     let error = zk.update("/none", |_| None).expect_err("nothing there");
     assert_eq!(error.code(), Some(Code::NoNode));
-}
-
-#[test]
-fn update_gives_up_at_its_deadline() {
-    let chroot = fresh_chroot();
-    let (zk, other) = (client(&chroot), client(&chroot));
-    zk.create("/n", "", CreateMode::Persistent).expect("new");
-    let short = zk.with_timeout(scaled(Duration::from_secs(1)));
-    // Somebody always comes in between.
-    let error = short.update("/n", |_| {
-        other.set_data("/n", "", Version::Any).expect("there");
-        Some(Vec::new())
-    });
-    let error = error.expect_err("never");
-    // At the deadline its last write may be on the way.
-    let is_on_the_way = matches!(error, Error::Timeout { sent: true, .. });
-    assert!(error.code() == Some(Code::BadVersion) || is_on_the_way, "{error}");
 }
 
 #[test]

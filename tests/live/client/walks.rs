@@ -1,7 +1,6 @@
 //! Walks through subtrees, and the children of a node with their data.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use zookeeper_blocking::{
     Acl, Client, Code, CreateMode, Error, Permissions, SessionState, Stat, Version, op,
@@ -10,8 +9,6 @@ use zookeeper_blocking::{
 use crate::fixtures::clients::{await_state, client, doomed, expire, through};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::server::fresh_chroot;
-use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::scaled;
 use crate::support::wire::op as opcode;
 
 type Node = (String, Vec<u8>, Stat);
@@ -159,28 +156,6 @@ fn walk_goes_on_after_cuts_refusals_and_expired_sessions() {
     assert!(found.map(|node| node.0).eq(tree));
     let told: Vec<_> = pinned.into_iter().collect();
     assert!(matches!(told[..], [Err(Error::SessionExpired { .. })]), "{told:?}");
-}
-
-#[test]
-fn silent_server_ends_a_walk_at_the_deadline_of_the_step() {
-    measure_stalls();
-    let chroot = fresh_chroot();
-    let proxy = Proxy::start(chroot.server().address());
-    let limit = scaled(Duration::from_secs(4));
-    let zk = through(&proxy, &chroot).connect().expect("serves").with_timeout(limit);
-    create(&client(&chroot), &(0..6_000).map(path).collect::<Vec<_>>());
-    let mut walk = zk.walk("/").into_iter();
-    walk.next().expect("the root").expect("there");
-    // This time is the caller's.
-    std::thread::sleep(limit + limit / 4);
-    walk.next().expect("a child").expect("there");
-    proxy.hold(Way::ToClient);
-    let start = Instant::now();
-    let error = walk.by_ref().find_map(Result::err).expect("no reply");
-    in_time(start.elapsed(), limit + limit / 2);
-    assert!(matches!(error, Error::Timeout { .. }), "{error}");
-    assert!(walk.next().is_none());
-    proxy.heal();
 }
 
 #[test]

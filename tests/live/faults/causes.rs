@@ -3,14 +3,14 @@
 use zookeeper_blocking::{Error, SessionState, Version, op};
 
 use crate::fixtures::clients::patience;
-use crate::fixtures::faults::{await_state, builder, connect, ms};
+use crate::fixtures::faults::{SESSION, await_state, builder, connect, ms};
 use crate::support::server::{Ensemble, Files, Options, Server};
 use crate::support::wait::eventually;
 
 #[test]
 fn client_returns_after_a_loss_of_data_while_one_server_stays_away() {
     let ensemble = Ensemble::with(3, &Options::new().flag("-Dreadonlymode.enabled=false"));
-    let client = connect(&ensemble.connect_string(), ms(3_000)).with_timeout(patience());
+    let client = connect(&ensemble.connect_string(), SESSION).with_timeout(patience());
     client.ensure_path("/a/b/c").expect("an empty server");
     let (old, states) = (client.session_id(), client.subscribe().expect("open"));
     for node in ensemble.nodes() {
@@ -37,7 +37,7 @@ fn client_returns_after_a_loss_of_data_while_one_server_stays_away() {
 #[test]
 fn errors_name_the_settings_that_the_server_lacks() {
     let server = Server::with(&Options::new().flag("-Dzookeeper.extendedTypesEnabled=false"));
-    let client = builder(&server.connect_string(), ms(10_000)).max_request(10 << 20).connect();
+    let client = builder(&server.connect_string(), SESSION).max_request(10 << 20).connect();
     let client = client.expect("connects");
     let error = client.call(op::Create::new("/ttl").ttl(ms(1_000))).expect_err("TTLs are off");
     assert!(error.to_string().contains("extendedTypesEnabled"), "{error}");

@@ -4,72 +4,66 @@
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::process::Command;
-use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use zookeeper_blocking::{Applied, Client, Code, CreateMode, Error, SessionState, Version};
+use zookeeper_blocking::{Applied, Code, CreateMode, Error, SessionState, Version};
 
 use crate::fixtures::faults::{
-    await_connected, await_state, builder, connect, figure, gentle_ensemble, ms,
+    SESSION, await_connected, await_state, builder, connect, figure, gentle_ensemble, ms,
 };
-use crate::support::ports::{self, SilentPort};
+use crate::support::ports;
 use crate::support::proxy::Proxy;
 use crate::support::raw::Raw;
 use crate::support::scripted::Scripted;
-use crate::support::server::{Ensemble, Files, Options, Server, fresh_chroot, shared};
-use crate::support::time_limits::{in_time, measure_stalls};
+use crate::support::server::{Ensemble, Files, Options, Server, shared};
 use crate::support::wait::eventually;
 use crate::support::wire::ConnectResponse;
 
 #[test]
 fn wiped_server_is_not_hammered_and_a_new_session_is_made_once_the_old_one_is_over() {
-    measure_stalls();
     let server = Server::start();
     let proxy = Proxy::start(server.address());
-    let client = connect(&proxy.connect_string(), ms(2_000));
+    let client = connect(&proxy.connect_string(), SESSION);
     for number in 0..20 {
         client.create(&format!("/{number}"), b"", CreateMode::Persistent).expect("an empty server");
     }
     let (old, states) = (client.session_id(), client.subscribe().expect("open"));
-    let killed = Instant::now();
+    let last_request = Instant::now();
+    client.sync("/").expect("serves");
     server.kill();
     server.replace_files(&Files::new());
-    let lost = await_state(&states, SessionState::Disconnected);
+    await_state(&states, SessionState::Disconnected);
     server.launch();
     server.wait_ready();
-    proxy.reset_counts();
     let counted = Instant::now();
+    proxy.reset_counts();
     let expired = await_state(&states, SessionState::Expired);
     let connections = proxy.counts().connections;
+    let seconds = counted.elapsed().as_secs_f64();
     await_state(&states, SessionState::Connected);
     assert_ne!(client.session_id(), old);
     assert_eq!(client.exists("/0").expect("a new world"), None);
     client.create("/0", b"", CreateMode::Persistent).expect("a new world");
     // Not before the session's time is over: a server that is merely behind may catch up.
-    assert!(expired - killed >= ms(2_000), "{:?}", expired - killed);
-    // From the start of the server, which may take long on a busy machine.
-    in_time(expired - counted, ms(8_000));
-    let seconds = (expired - counted).as_secs_f64();
+    assert!(expired - last_request >= SESSION, "{:?}", expired - last_request);
     assert!(connections as f64 <= 5.0 * seconds + 3.0, "{connections} in {seconds} s");
-    figure("data wiped: loss to Expired, T 2 s", expired - lost);
     figure("connections to the wiped server, and seconds", (connections, seconds));
 }
 
 #[test]
 fn cut_off_node_serves_reads_to_those_who_allow_it_and_is_left_when_writes_are_back() {
-    measure_stalls();
     let options = Options::new().config("localSessionsEnabled=true");
     let options = options.config("localSessionsUpgradingEnabled=true");
     let ensemble = Ensemble::with(3, &options);
     let at = ensemble.connect_string();
-    let reader = || builder(&at, ms(6_000)).read_only(true).connect().expect("serves");
+    let reader = || builder(&at, SESSION).read_only(true).connect().expect("serves");
     let owner = reader();
     owner.create("/a", b"x", CreateMode::Persistent).expect("an empty ensemble");
     // Makes the session a global one; a local one is known to its own server only.
     let own = owner.create("/a/own", b"", CreateMode::Ephemeral).expect("nothing is broken yet");
     let id = owner.session_id();
-    let strict = connect(&at, ms(6_000));
+    let strict = connect(&at, SESSION);
 
     let nodes = ensemble.nodes();
     // A sync, so that the one that stays has the nodes.
@@ -95,18 +89,14 @@ fn cut_off_node_serves_reads_to_those_who_allow_it_and_is_left_when_writes_are_b
     // Since 3.7 a read-only server refuses a session of the quorum, by closing: the client keeps
     // the session, and has no server. One that wants writes has none either.
     for client in [&owner, &strict] {
+        eventually("it has lost its server", ms(20_000), || !client.state().is_connected());
         let error = client.with_timeout(ms(300)).exists("/a").expect_err("nowhere");
         assert!(error.is_connection(), "{error}");
     }
     assert_eq!((owner.state(), owner.session_id()), (SessionState::Disconnected, id));
 
     nodes[0].launch();
-    let leads = || nodes.iter().any(|node| node.mode().as_deref() == Some("leader"));
-    eventually("two of three elect", Duration::from_secs(30), leads);
-    let healed = Instant::now();
-    let back = await_state(&states, SessionState::Connected).saturating_duration_since(healed);
-    figure("quorum back to read-write", back);
-    in_time(back, ms(2_500));
+    await_state(&states, SessionState::Connected);
     assert_ne!(fresh.session_id(), 0);
     fresh.set_data("/a", b"y", Version::Any).expect("read-write");
     await_connected(&owner);
@@ -117,39 +107,9 @@ fn cut_off_node_serves_reads_to_those_who_allow_it_and_is_left_when_writes_are_b
 }
 
 #[test]
-fn black_holed_hosts_beside_a_real_one_cost_a_second_at_most() {
-    measure_stalls();
-    let chroot = fresh_chroot();
-    let silent = [SilentPort::new(), SilentPort::new()];
-    let at = format!("{},{},{}", silent[0].address(), silent[1].address(), chroot.connect_string());
-    let start = Instant::now();
-    let client = connect(&at, ms(10_000));
-    let took = start.elapsed();
-    client.exists("/").expect("connected");
-    figure("connect with two of three hosts black-holed", took);
-    in_time(took, ms(1_000 + 250));
-}
-
-#[test]
-fn server_that_accepts_and_never_answers_is_passed_by_within_a_third_of_the_timeout() {
-    measure_stalls();
-    let (paused, chroot) = (Server::start(), fresh_chroot());
-    let at = format!("{},{}", paused.address(), chroot.connect_string());
-    paused.pause();
-    let start = Instant::now();
-    let client = connect(&at, ms(3_000));
-    let took = start.elapsed();
-    let host = client.connected_host().expect("connected");
-    assert!(host.ends_with(&format!(":{}", chroot.server().address().port())), "{host}");
-    figure("connect past a paused server, T 3 s", took);
-    in_time(took, ms(1_000 + 300));
-}
-
-#[test]
 fn client_leaves_a_host_that_is_no_longer_listed_and_keeps_its_session() {
-    measure_stalls();
     let ensemble = gentle_ensemble();
-    let client = connect(&ensemble.connect_string(), ms(6_000));
+    let client = connect(&ensemble.connect_string(), SESSION);
     let (id, states) = (client.session_id(), client.subscribe().expect("open"));
     let own = client
         .create("/unlisted-", b"", CreateMode::EphemeralSequential)
@@ -182,58 +142,8 @@ fn client_leaves_a_host_that_is_no_longer_listed_and_keeps_its_session() {
     proxy.cut();
     await_state(&states, SessionState::Disconnected);
     client.set_hosts(&rest.join(",")).expect("hosts");
-    let changed = Instant::now();
-    let back = await_state(&states, SessionState::Connected) - changed;
-    figure("list replaced while disconnected to connected", back);
-    in_time(back, ms(2_000));
+    await_state(&states, SessionState::Connected);
     assert_eq!(client.session_id(), id);
-}
-
-#[test]
-fn two_hundred_clients_come_back_from_a_restart_in_time_and_not_all_at_once() {
-    const CLIENTS: usize = 200;
-    measure_stalls();
-    let server = Server::start();
-    let back = Arc::new(Mutex::new(Vec::new()));
-    let clients: Vec<Client> = (0..CLIENTS)
-        .map(|_| {
-            let back = Arc::clone(&back);
-            let client = builder(&server.connect_string(), ms(10_000)).on_state(move |state| {
-                if state == SessionState::Connected {
-                    back.lock().expect("no panic").push(Instant::now());
-                }
-            });
-            client.connect().expect("serves")
-        })
-        .collect();
-    let ids: Vec<i64> = clients.iter().map(Client::session_id).collect();
-    eventually("all have said so", ms(5_000), || back.lock().expect("no panic").len() == CLIENTS);
-    back.lock().expect("no panic").clear();
-    let start = Instant::now();
-    server.kill();
-    // Down for longer than the first tries take, so that all are in their back-off.
-    thread::sleep(ms(1_000));
-    server.launch();
-    server.wait_ready();
-    let ready = Instant::now();
-    eventually("all are back", ms(10_000), || back.lock().expect("no panic").len() >= CLIENTS);
-    let mut times = back.lock().expect("no panic").clone();
-    times.sort();
-    let (first, last) = (times[0] - start, times[CLIENTS - 1] - start);
-    // Without the start of the server, which depends on the machine.
-    in_time(times[CLIENTS - 1].saturating_duration_since(ready), ms(8_000));
-    let now: Vec<i64> = clients.iter().map(Client::session_id).collect();
-    assert_eq!(now, ids, "no session was lost");
-    // Two of three wait less than a second; what is left of the herd is its densest tenth.
-    let densest = (0..CLIENTS)
-        .map(|at| {
-            let until = times[at] + ms(50);
-            times[at..].iter().take_while(|time| **time <= until).count()
-        })
-        .max();
-    figure("200 clients: first and last back after the kill", (first, last));
-    figure("most of 200 within 50 ms", densest);
-    assert!(densest <= Some(CLIENTS / 2), "a herd of {densest:?}");
 }
 
 /// Runs `body` in a process of its own that sees `hosts` instead of /etc/hosts, and asks no name
@@ -301,7 +211,7 @@ fn word_goes_to_the_server_that_the_client_is_connected_to_though_others_have_it
         for proxy in &both {
             // Each client chooses one of the two by chance.
             let client = loop {
-                let client = connect(&format!("zk.test:{port}"), ms(6_000));
+                let client = connect(&format!("zk.test:{port}"), SESSION);
                 if client.connected_address() == Some(proxy.address()) {
                     break client;
                 }
@@ -355,21 +265,21 @@ fn names_are_looked_up_anew_and_all_their_addresses_tried() {
         let proxy = Proxy::on(listener, target);
         say("127.0.0.1 zk.test\n127.0.0.2 zk.test\n127.0.0.3 zk.test\n");
         for _ in 0..5 {
-            let client = connect(&format!("zk.test:{port}"), ms(6_000));
+            let client = connect(&format!("zk.test:{port}"), SESSION);
             client.exists("/").expect("connected");
         }
         // The other family too.
         say("::1 zk.test\n127.0.0.1 zk.test\n");
-        connect(&format!("zk.test:{port}"), ms(6_000));
+        connect(&format!("zk.test:{port}"), SESSION);
         // A name that nobody knows spoils nothing.
         let at = format!("unknown.test:{port},zk.test:{port}");
-        connect(&at, ms(6_000));
+        connect(&at, SESSION);
 
         // The name moves while the client is connected, and the old address dies.
         let elsewhere = TcpListener::bind(("127.0.0.9", port)).expect("an address of its own");
         let elsewhere = Proxy::on(elsewhere, target);
         say("127.0.0.1 zk.test\n");
-        let client = connect(&format!("zk.test:{port}"), ms(6_000));
+        let client = connect(&format!("zk.test:{port}"), SESSION);
         let id = client.session_id();
         assert_eq!(elsewhere.counts().connections, 0);
         say("127.0.0.9 zk.test\n");

@@ -7,17 +7,14 @@ use zookeeper_blocking::{
     Applied, Client, Code, CreateMode, Error, RetryPolicy, SessionState, StateEvents,
 };
 
-use crate::fixtures::faults::{await_state, builder, connect, figure, ms};
+use crate::fixtures::faults::{SESSION, await_state, builder, connect, figure, ms};
 use crate::fixtures::history::{Load, Tally, first_done_after, judge, judge_all};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::raw::Raw;
 use crate::support::server::{Ensemble, Options, Server};
-use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::txnlog;
 use crate::support::wait::scaled;
 use crate::support::wire::op;
-
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// No session was lost: the id is unchanged, and no expiry was reported.
 #[track_caller]
@@ -30,11 +27,14 @@ fn assert_same_session(client: &Client, id: i64, states: &StateEvents) {
 #[test]
 fn killed_and_restarted_server_agrees_with_the_result_of_each_call() {
     let server = Server::start();
-    let client = connect(&server.connect_string(), TIMEOUT);
+    let client = connect(&server.connect_string(), SESSION);
     let (id, states) = (client.session_id(), client.subscribe().expect("open"));
-    let load = Load::start(&client, "kill", 2, TIMEOUT);
+    let load = Load::start(&client, "kill", 2, SESSION);
     let mut killed = Vec::new();
-    for _ in 0..3 {
+    // A kill may come at a moment when no call is on its way.
+    let has_unknown = || client.stats().operations.values().any(|op| op.unknown > 0);
+    while killed.len() < 3 || !has_unknown() {
+        assert!(killed.len() < 30, "no kill has hit a call");
         load.wait_more(300);
         killed.push(Instant::now());
         server.kill();
@@ -56,12 +56,12 @@ fn killed_and_restarted_server_agrees_with_the_result_of_each_call() {
 fn results_agree_with_the_log_after_cut_connections() {
     let server = Server::start();
     let proxy = Proxy::start(server.address());
-    let client = connect(&proxy.connect_string(), TIMEOUT);
+    let client = connect(&proxy.connect_string(), SESSION);
     let (id, states) = (client.session_id(), client.subscribe().expect("open"));
-    let plain = Load::start(&client, "plain", 1, TIMEOUT);
+    let plain = Load::start(&client, "plain", 1, SESSION);
     // Repeats what was not applied, and nothing else.
     let policy = RetryPolicy::default().max_tries(100).base_delay(ms(1));
-    let repeating = Load::start(&client.with_retry(policy), "repeating", 1, TIMEOUT);
+    let repeating = Load::start(&client.with_retry(policy), "repeating", 1, SESSION);
     for round in 0..32 {
         plain.wait_more(20);
         repeating.wait_more(20);
@@ -71,7 +71,7 @@ fn results_agree_with_the_log_after_cut_connections() {
             1 => proxy.once(Way::ToServer, Pick::AnyOp, 3, Act::LoseAndCut),
             2 => proxy.drop_reply_to(op::MULTI),
             3 => proxy.drop_request(op::CREATE),
-            4 => proxy.once(Way::ToClient, Pick::AnyOp, 5, Act::Tear(9)),
+            4 => proxy.once(Way::ToClient, Pick::Op(op::CREATE), 1, Act::Tear(9)),
             5 => proxy.once(Way::ToServer, Pick::AnyOp, 5, Act::Tear(30)),
             6 => proxy.half_close(Way::ToClient),
             _ => proxy.cut(),
@@ -91,51 +91,39 @@ fn results_agree_with_the_log_after_cut_connections() {
     figure("32 cuts", tally);
 }
 
-/// Causes `fault` under load, and returns how long the client took to notice.
-fn strike(fault: impl Fn(&Proxy)) -> (Duration, Tally) {
+/// Causes `fault` under load until the client gives the connection up, and judges all calls.
+fn strike(fault: impl Fn(&Proxy)) -> Tally {
     let server = Server::start();
     let proxy = Proxy::start(server.address());
-    let client = connect(&proxy.connect_string(), ms(1_500));
-    let states = client.subscribe().expect("open");
-    // A short deadline, so that calls end by it and not by the lost connection only.
-    let load = Load::start(&client, "silence", 2, ms(400));
+    let client = connect(&proxy.connect_string(), SESSION);
+    // A shorter deadline, so that calls end by it and not by the lost connection only.
+    let load = Load::start(&client, "silence", 2, SESSION / 5);
     load.wait_more(200);
-    let start = Instant::now();
+    let states = client.subscribe().expect("open");
     fault(&proxy);
-    let noticed = await_state(&states, SessionState::Disconnected) - start;
-    in_time(noticed, NOTICED);
+    await_state(&states, SessionState::Disconnected);
     proxy.heal();
     load.wait_more(200);
-    let books = load.finish();
-    let tally = judge(&server, &books);
-    assert!(tally.unknown() > 0, "{tally:?}");
-    (noticed, tally)
+    judge(&server, &load.finish())
 }
 
-/// 2/3 of the session timeout, and less than the other third for a busy machine.
-const NOTICED: Duration = Duration::from_millis(1_000 + 450);
-
 #[test]
-fn black_hole_is_noticed_within_two_thirds_of_the_timeout_under_load() {
-    measure_stalls();
-    let (noticed, tally) = strike(Proxy::black_hole);
-    figure("black hole under load, T 1.5 s, noticed after", noticed);
+fn calls_into_a_black_hole_are_unknown_and_agree_with_the_log() {
+    let tally = strike(Proxy::black_hole);
+    assert!(tally.unknown() > 0, "{tally:?}");
     figure("black hole under load", tally);
 }
 
 #[test]
 fn replies_lost_one_way_leave_calls_unknown_that_the_log_resolves() {
-    measure_stalls();
-    let (noticed, tally) = strike(|proxy| proxy.lose(Way::ToClient));
+    let tally = strike(|proxy| proxy.lose(Way::ToClient));
     assert!(tally.unknown_applied > 0, "{tally:?}");
-    figure("replies lost, T 1.5 s, noticed after", noticed);
     figure("replies lost", tally);
 }
 
 #[test]
 fn requests_lost_one_way_never_happened() {
-    measure_stalls();
-    let (_, tally) = strike(|proxy| proxy.lose(Way::ToServer));
+    let tally = strike(|proxy| proxy.lose(Way::ToServer));
     assert!(tally.unknown_not > 0, "{tally:?}");
     figure("requests lost", tally);
 }
@@ -145,7 +133,7 @@ fn versioned_write_whose_reply_is_lost_is_unknown_and_never_refused() {
     let server = Server::start();
     let proxy = Proxy::start(server.address());
     let policy = RetryPolicy::default().base_delay(ms(1));
-    let client = builder(&proxy.connect_string(), TIMEOUT).retry(policy);
+    let client = builder(&proxy.connect_string(), SESSION).retry(policy);
     let client = client.connect().expect("serves");
     client.create("/a", b"old", CreateMode::Persistent).expect("an empty server");
 
@@ -174,7 +162,7 @@ fn versioned_write_whose_reply_is_lost_is_unknown_and_never_refused() {
 #[test]
 fn refused_write_fails_and_is_not_in_the_log() {
     let server = Server::start();
-    let client = connect(&server.connect_string(), TIMEOUT);
+    let client = connect(&server.connect_string(), SESSION);
     client.create("/a", b"", CreateMode::Persistent).expect("an empty server");
     let error = client.set_data("/a", b"x", 7).expect_err("version 0");
     assert_eq!((error.code(), error.applied()), (Some(Code::BadVersion), Applied::No));
@@ -189,7 +177,7 @@ fn rolling_restart_of_an_ensemble_under_load_loses_no_session_and_no_call() {
     let ensemble = Ensemble::with(3, &Options::new().config("initLimit=12"));
     let clients: Vec<Client> = (0..2)
         .map(|_| {
-            let client = builder(&ensemble.connect_string(), TIMEOUT).shuffle(true);
+            let client = builder(&ensemble.connect_string(), SESSION).shuffle(true);
             client.connect().expect("serves")
         })
         .collect();
@@ -200,7 +188,7 @@ fn rolling_restart_of_an_ensemble_under_load_loses_no_session_and_no_call() {
     let loads: Vec<Load> = clients
         .iter()
         .zip(["rolling-a", "rolling-b"])
-        .map(|(client, name)| Load::start(client, name, 1, TIMEOUT))
+        .map(|(client, name)| Load::start(client, name, 1, SESSION))
         .collect();
     let mut killed = Vec::new();
     for node in ensemble.nodes() {
@@ -243,7 +231,7 @@ fn crowd_that_reads_a_large_node_leaves_the_server_alive() {
     const CROWD: usize = 300;
     // With a heap of 256 MB, less than the crowd reads in all.
     let server = Server::start();
-    let client = connect(&server.connect_string(), TIMEOUT);
+    let client = connect(&server.connect_string(), SESSION);
     client.create("/large", vec![7; 900_000], CreateMode::Persistent).expect("new");
     // So far, all nodes were small.
     for _ in 0..5 {

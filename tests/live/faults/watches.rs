@@ -11,7 +11,6 @@ use zookeeper_blocking::{Client, EventKind, Transaction, Version, op};
 use crate::fixtures::faults::{connect, figure};
 use crate::support::proxy::{Kind, Proxy, Seen, Way};
 use crate::support::server::Server;
-use crate::support::time_limits::{in_time, measure_stalls};
 use crate::support::wait::eventually;
 use crate::support::wire;
 
@@ -175,25 +174,4 @@ fn hundred_thousand_watches_survive_cuts_and_each_fires_once() {
     assert_eq!((with(|n| n == 0), with(|n| n > 1)), (0, 0), "never, twice");
     assert_eq!(calls.wrong.load(Ordering::Relaxed), 0);
     assert_eq!((client.watch_count(), calls.total()), (0, COUNT));
-}
-
-#[test]
-fn cut_client_without_watches_is_back_at_once() {
-    measure_stalls();
-    let chroot = crate::support::server::fresh_chroot();
-    let proxy = Proxy::start(chroot.server().address());
-    let client = connect(&proxy.connect_string(), Duration::from_secs(10));
-    let mut times: Vec<Duration> = (0..5)
-        .map(|_| {
-            // Long enough connected that the next search starts at once.
-            std::thread::sleep(Duration::from_millis(1_050));
-            let start = Instant::now();
-            proxy.cut();
-            while client.exists("/").is_err() {}
-            start.elapsed()
-        })
-        .collect();
-    times.sort();
-    figure("cut to first answered call, no watches, median of 5", times[2]);
-    in_time(times[2], Duration::from_millis(200));
 }

@@ -7,16 +7,15 @@ use zookeeper_blocking::recipes::{Election, Lock, LockingQueue};
 use zookeeper_blocking::{CreateMode, Error, Loss, Version};
 
 use crate::fixtures::clients::{builder, connect, patience};
+use crate::fixtures::faults::SESSION;
 use crate::fixtures::zones::Zones;
 use crate::support::proxy::Proxy;
 use crate::support::server::Options;
-use crate::support::wait::scaled;
 
 #[test]
 fn holder_in_a_zone_that_is_cut_off_reports_its_loss_before_another_holds() {
     let zones = Zones::start(Options::new());
-    let timeout = scaled(Duration::from_secs(6));
-    let inside = || builder(&zones.distant().connect_string()).session_timeout(timeout);
+    let inside = || builder(&zones.distant().connect_string()).session_timeout(SESSION);
     let [idle, busy, consumer] = [(); 3].map(|()| inside().connect().expect("serves"));
     let pinging = inside().sync_heartbeats(false).connect().expect("serves");
     let outside = connect(&zones.near().connect_string()).expect("serves");

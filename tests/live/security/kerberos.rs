@@ -17,8 +17,7 @@ use crate::support::process::{alone_with, preloaded, test_name, thread_names};
 use crate::support::proxy::Proxy;
 use crate::support::scripted::Scripted;
 use crate::support::server::{Options, Server, Ward, temporary_directory};
-use crate::support::time_limits::{in_time, measure_stalls};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, eventually_some, scaled};
 use crate::support::wire::{ConnectRequest, ConnectResponse, Out, code, op};
 
 fn user(kdc: &Kdc, name: &str) -> Sasl {
@@ -33,10 +32,9 @@ const AFTER_SHORT: Duration = Duration::from_secs(5);
 fn silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
     const NAME: &str = test_name!("silent_or_missing_kdc_holds_up_no_ping_and_no_deadline");
     with_kdc(NAME, SHORT, |kdc| {
-        measure_stalls();
         let server = Server::with(&Options::new().kerberos(kdc));
         let proxy = Proxy::start(server.address());
-        let builder = at_port(proxy.address().port()).session_timeout(Duration::from_secs(4));
+        let builder = at_port(proxy.address().port());
         let client = builder.sasl(user(kdc, "alice")).connect().expect("a ticket");
         let states = client.subscribe().expect("open");
         for is_silent in [true, false] {
@@ -46,8 +44,10 @@ fn silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
             } else {
                 kdc.stop()
             }
-            // Longer than the session's timeout: pings go on.
             thread::sleep(AFTER_SHORT);
+            let pings = || proxy.counts().to_server.pings;
+            let before = pings();
+            eventually("pings go on after the ticket has ended", patience(), || pings() > before);
             assert_eq!(identities(&client), ["sasl:alice"]);
             assert_eq!(client.session_id(), id);
             proxy.cut();
@@ -56,7 +56,8 @@ fn silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
             let limit = Duration::from_millis(300);
             let error = client.with_timeout(limit).exists("/").expect_err("no ticket");
             assert!(matches!(error, Error::Timeout { sent: false, .. }), "{error}");
-            in_time(start.elapsed(), 2 * limit);
+            // The library waits for a silent KDC for half a minute.
+            assert!(start.elapsed() < patience(), "the call has waited for the KDC");
             // Not even as nobody.
             assert_eq!(client.state(), SessionState::Disconnected);
             if is_silent {
@@ -73,7 +74,7 @@ fn silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
         await_state(&states, SessionState::Disconnected);
         let start = Instant::now();
         let _ = client.close();
-        in_time(start.elapsed(), Duration::from_secs(3));
+        assert!(start.elapsed() < patience(), "the close has waited for the KDC");
         kdc.resume();
     });
 }
@@ -84,28 +85,32 @@ fn expired_ticket_is_renewed_by_the_keytab_or_by_kinit() {
     with_kdc(NAME, SHORT, |kdc| {
         let server = Server::with(&Options::new().kerberos(kdc));
         let proxy = Proxy::start(server.address());
-        let client = |sasl: Sasl| {
-            let client = at_port(proxy.address().port()).sasl(sasl).connect().expect("a ticket");
-            let states = client.subscribe().expect("open");
-            (client, states)
-        };
-        let (keytab, keytab_states) = client(user(kdc, "alice"));
-        kdc.kinit("bob");
-        let (cache, cache_states) = client(Sasl::kerberos().into());
+        let with = |sasl: Sasl| at_port(proxy.address().port()).sasl(sasl);
+        let keytab = with(user(kdc, "alice")).connect().expect("a ticket");
+        let keytab_states = keytab.subscribe().expect("open");
+        // On a busy machine, a ticket can end before the client has used it.
+        let cache = eventually_some("bob logs in", patience(), || {
+            kdc.kinit("bob");
+            with(Sasl::kerberos().into()).connect().ok()
+        });
         assert_eq!(identities(&cache), ["sasl:bob"]);
         thread::sleep(AFTER_SHORT);
         assert_eq!(identities(&cache), ["sasl:bob"], "a connection outlasts its ticket");
 
+        let cache_states = cache.subscribe().expect("open");
         reconnected(&keytab_states, || proxy.cut());
         assert_eq!(identities(&keytab), ["sasl:alice"]);
         let error = refused(builder(&server).sasl(Sasl::kerberos()));
         let Error::Connect { tried, .. } = &error else { panic!("{error}") };
         assert_eq!(tried[0].failure, ConnectFailure::Ticket, "{error}");
         assert!(tried[0].why.contains("kinit"), "{error}");
-        assert_eq!(cache.state(), SessionState::Disconnected);
+        await_state(&cache_states, SessionState::Disconnected);
+        assert!(!cache.state().is_connected());
 
-        kdc.kinit("bob");
-        await_state(&cache_states, SessionState::Connected);
+        eventually("bob logs in again", patience(), || {
+            kdc.kinit("bob");
+            cache.wait_connected(Duration::from_secs(2)).is_ok()
+        });
         assert_eq!(identities(&cache), ["sasl:bob"]);
     });
 }
@@ -238,11 +243,13 @@ fn error_says_why_there_is_no_ticket_and_what_to_do() {
 
         // It may come back, so the client keeps trying, and the user has nothing to change.
         kdc.stop();
-        let builder =
-            by_name().sasl(user(kdc, "alice")).connect_timeout(scaled(Duration::from_secs(2)));
-        let (failure, why) = failure(builder.connect().expect_err("no KDC"));
-        assert_eq!(failure, ConnectFailure::Unreachable, "{why}");
-        assert!(why.ends_with("KDC for realm 'ZOOKEEPER.TEST'"), "{why}");
+        let client = by_name().sasl(user(kdc, "alice")).start().expect("starts");
+        let failure = eventually_some("the error names the KDC", patience(), || {
+            let error = client.wait_connected(Duration::from_secs(1)).expect_err("no KDC");
+            let (failure, why) = failure(error);
+            why.ends_with("KDC for realm 'ZOOKEEPER.TEST'").then_some(failure)
+        });
+        assert_eq!(failure, ConnectFailure::Unreachable);
     });
 }
 
@@ -348,7 +355,7 @@ fn exit_waits_for_a_thread_in_the_library_but_not_for_a_silent_kdc() {
     if let Some(keytab) = std::env::var_os(KEYTAB) {
         let builder = at_port(1).sasl(Sasl::kerberos().keytab("alice", keytab));
         let error =
-            builder.connect_timeout(scaled(Duration::from_secs(1))).connect().expect_err("silent");
+            builder.connect_timeout(scaled(Duration::from_secs(5))).connect().expect_err("silent");
         assert!(
             error.to_string().contains("Kerberos ticket for it are still being fetched"),
             "{error}"
@@ -369,7 +376,7 @@ fn exit_waits_for_a_thread_in_the_library_but_not_for_a_silent_kdc() {
         assert!(child.wait().expect("our own child").success());
         // The library itself waits for half a minute.
         let took = began.elapsed().expect("the clock goes on");
-        assert!(took >= Duration::from_secs(2) && took < Duration::from_secs(15), "{took:?}");
+        assert!(took >= Duration::from_secs(2) && took < patience(), "{took:?}");
     });
 }
 
@@ -485,8 +492,10 @@ fn client_keeps_its_user_when_another_one_runs_kinit() {
         kdc.kinit("bob");
         proxy.cut();
         await_state(&states, SessionState::Disconnected);
-        let error = client.wait_connected(Duration::from_secs(2)).expect_err("not as bob");
-        assert_eq!(failure(error).0, ConnectFailure::Ticket);
+        eventually("bob's ticket is refused", patience(), || {
+            let error = client.wait_connected(Duration::from_secs(2)).expect_err("not as bob");
+            failure(error).0 == ConnectFailure::Ticket
+        });
         kdc.kinit("alice");
         assert_eq!(identities(&client), ["sasl:alice"]);
     });

@@ -72,9 +72,9 @@ fn one_server_of_three_may_have_other_passwords() {
 fn kdc_gives_tickets_for_the_server_and_can_be_silent_or_gone() {
     const NAME: &str = test_name!("kdc_gives_tickets_for_the_server_and_can_be_silent_or_gone");
     // The service's ticket is what a client gets before it talks to a server.
-    let ticket = || {
+    let ticket = |seconds| {
         let mut command = Command::new("timeout");
-        command.args(["2", "kvno", "zookeeper/localhost"]);
+        command.args([seconds, "kvno", "zookeeper/localhost"]);
         command.output().expect("of krb5-user").status.code()
     };
     with_kdc(NAME, "1d", |kdc| {
@@ -85,15 +85,15 @@ fn kdc_gives_tickets_for_the_server_and_can_be_silent_or_gone() {
         kdc.kinit("alice");
         kdc.pause();
         let start = Instant::now();
-        assert_eq!(ticket(), Some(124), "silent");
+        assert_eq!(ticket("2"), Some(124), "silent");
         assert!(start.elapsed() >= Duration::from_secs(2));
         kdc.resume();
-        assert_eq!(ticket(), Some(0));
+        assert_eq!(ticket("60"), Some(0));
 
         kdc.kinit("bob");
         kdc.stop();
-        assert_eq!(ticket(), Some(1), "gone");
+        assert_eq!(ticket("60"), Some(1), "gone");
         kdc.restart();
-        assert_eq!(ticket(), Some(0));
+        assert_eq!(ticket("60"), Some(0));
     });
 }

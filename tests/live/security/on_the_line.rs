@@ -7,6 +7,7 @@ use std::thread;
 
 use zookeeper_blocking::{Client, CreateMode, Sasl, Tls};
 
+use crate::fixtures::clients::patience;
 use crate::support::certificates::certificates;
 use crate::support::ports;
 use crate::support::server::{Options, Server};
@@ -56,7 +57,7 @@ fn who_listens_reads_everything_but_the_login_without_tls_and_nothing_with_it() 
         }
         let client = builder.sasl(Sasl::digest("alice", "alice-secret")).connect().expect("serves");
         client.create("/named-node", "its data", CreateMode::Ephemeral).expect("new");
-        client.close().expect("serves");
+        client.close_timeout(patience()).expect("serves");
         for text in ["/named-node", "its data", "own-secret"] {
             assert_eq!(contains(&heard, text), !is_secure, "{text}, over TLS: {is_secure}");
         }

@@ -10,6 +10,7 @@ use crate::fixtures::clients::{await_state, patience};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::scripted::Scripted;
 use crate::support::server::{Ensemble, Options, Server};
+use crate::support::wait::eventually_some;
 use crate::support::wire::{Out, code, op};
 
 fn alice() -> Sasl {
@@ -135,8 +136,8 @@ fn client_without_a_login_where_one_is_required_says_so_and_ends() {
     await_state(&states, SessionState::AuthFailed);
     assert!(matches!(client.exists("/"), Err(Error::AuthFailed { .. })));
     let start = Instant::now();
-    let _ = client.close();
-    assert!(start.elapsed() < patience());
+    let _ = client.close_timeout(3 * patience());
+    assert!(start.elapsed() < patience(), "it has waited for the close timeout");
 }
 
 #[test]
@@ -172,8 +173,10 @@ fn client_that_can_no_longer_log_in_does_not_keep_its_lock() {
     let hosts = format!("{},127.0.0.1:1", server.connect_string());
     let builder = builder_at(&hosts).sasl(alice()).session_timeout(Duration::from_secs(3));
     let client = builder.connect().expect("serves");
+    let lock = Lock::new(&client, "/lock").expect("legal");
+    // A busy machine can end a session that is so short.
+    let guard = eventually_some("the lock is held", patience(), || lock.acquire().ok());
     let states = client.subscribe().expect("open");
-    let guard = Lock::new(&client, "/lock").expect("legal").acquire().expect("free");
     server.users(&[("alice", "new")]);
     server.restart();
     await_state(&states, SessionState::Expired);

@@ -119,7 +119,7 @@ fn passwords_of_a_dropped_client_are_not_in_memory() {
         drop(reads);
         let of_session = Changed::of(client.session_credentials().expect("connected").password());
         assert!(finds_in_memory(|bytes| of_session.is_in(bytes)), "each new connection needs it");
-        client.close().expect("serves");
+        client.close_timeout(patience()).expect("serves");
         drop(client);
 
         let builder = Client::builder(&server.connect_string());

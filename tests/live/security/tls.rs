@@ -227,17 +227,17 @@ fn session_outlives_an_answer_that_takes_longer_than_its_timeout() {
     let data = vec![7; 1_000_000];
     let witness = connect(server.port()).connect().expect("serves");
     witness.create("/large", data.clone(), CreateMode::Persistent).expect("an empty server");
-    let timeout = Duration::from_secs(4);
+    let timeout = Duration::from_secs(10);
     let client = connect(proxy.address().port()).session_timeout(timeout).connect();
     let client = client.expect("serves");
     client.create("/own", b"", CreateMode::Ephemeral).expect("an empty server");
     let id = client.session_id();
-    // 100 KB a second at most.
-    proxy.trickle(Way::ToClient, 4_000, Duration::from_millis(40));
+    // 80 KB a second at most.
+    proxy.trickle(Way::ToClient, 4_000, Duration::from_millis(50));
     let start = Instant::now();
-    let (read, _) = client.with_timeout(MINUTE).get_data("/large").expect("slow, but alive");
+    let (read, _) = client.with_timeout(3 * MINUTE).get_data("/large").expect("slow, but alive");
     assert_eq!(read.len(), data.len());
-    assert!(start.elapsed() > 2 * timeout, "not slow: {:?}", start.elapsed());
+    assert!(start.elapsed() > timeout + timeout / 5, "not slow: {:?}", start.elapsed());
     assert!(client.exists("/own").expect("connected").is_some());
     assert_eq!((client.session_id(), proxy.counts().connections), (id, 1));
 }

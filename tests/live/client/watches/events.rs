@@ -189,7 +189,7 @@ fn ends(end: End) {
     let mut zk = Some(zk);
     let state = match end {
         End::Close => {
-            zk.as_ref().expect("some").close().expect("serves");
+            zk.as_ref().expect("some").close_timeout(patience()).expect("serves");
             SessionState::Closed
         }
         End::LastHandle => {

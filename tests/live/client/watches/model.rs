@@ -245,12 +245,19 @@ fn compare(clients: &Clients, root: &str, steps: &[Step]) -> Result<usize, TestC
 #[test]
 fn each_watch_gets_the_events_that_it_would_get_alone() {
     // Side by side: each gap costs the pause of a client that is cut again and again.
-    let heard = thread::scope(|scope| {
-        let parts: Vec<_> = (0..5).map(|_| scope.spawn(|| compare_cases(20))).collect();
-        parts.into_iter().map(|part| part.join().expect("no difference")).sum::<usize>()
+    thread::scope(|scope| {
+        for _ in 0..5 {
+            scope.spawn(|| {
+                // Steps that make nothing happen show nothing.
+                let mut heard = 0;
+                let has_enough = (0..20).any(|_| {
+                    heard += compare_cases(20);
+                    heard > 10
+                });
+                assert!(has_enough, "only {heard} events in 400 cases");
+            });
+        }
     });
-    // Steps that make nothing happen show nothing.
-    assert!(heard > 50, "only {heard} events");
 }
 
 /// Compares the given number of random cases. Returns the number of events.

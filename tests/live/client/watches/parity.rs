@@ -141,7 +141,11 @@ fn neither_dropped_handles_nor_calls_out_of_time_leave_watches_behind() {
     zk.create("/there", "", CreateMode::Persistent).expect("new");
     let mut outcomes = [0, 0];
     let mut usual = vec![Duration::ZERO; 1];
-    for round in 0..3_000 {
+    for round in 0.. {
+        if round >= 3_000 && outcomes.iter().all(|n| *n > 20) {
+            break;
+        }
+        assert!(round < 100_000, "calls that failed and that succeeded: {outcomes:?}");
         let kind = KINDS[round % KINDS.len()];
         // Around the time that a call takes here and now, so that both happen, in every order with
         // the answer.
@@ -158,7 +162,6 @@ fn neither_dropped_handles_nor_calls_out_of_time_leave_watches_behind() {
         outcomes[usize::from(watch.is_ok())] += 1;
         drop(watch);
     }
-    assert!(outcomes.iter().all(|n| *n > 20), "{outcomes:?}");
     eventually("nothing is watched", patience(), || {
         zk.sync("/").expect("serves");
         zk.watch_count() == 0 && held(&server) == 0
