@@ -1,7 +1,6 @@
 //! Counters shared with Curator 5.4.
 
 use std::thread;
-use std::time::Instant;
 
 use zookeeper_blocking::recipes::{
     AtomicValue, Counter, NameStyle, SharedCount, value::BinaryNumber,
@@ -9,7 +8,7 @@ use zookeeper_blocking::recipes::{
 use zookeeper_blocking::{Client, RecipeError};
 
 use crate::fixtures::clients::patience;
-use crate::fixtures::locks::{TestEnv, assert_recipe, lock, ms};
+use crate::fixtures::locks::{TestEnv, assert_recipe_error, lock};
 use crate::fixtures::nodes::whole;
 use crate::interop::curator::Curator;
 use crate::support::wait::eventually;
@@ -32,7 +31,7 @@ fn bytes(env: &TestEnv) -> Vec<u8> {
 
 #[track_caller]
 fn assert_unlike<T: std::fmt::Debug>(result: zookeeper_blocking::Result<T>, wanted: RecipeError) {
-    assert_recipe(result, wanted, Instant::now(), ms(1_000));
+    assert_recipe_error(result, wanted);
 }
 
 #[test]

@@ -1,12 +1,11 @@
 //! Counters shared with Kazoo 2.11, in each format.
 
 use std::thread;
-use std::time::Instant;
 
 use zookeeper_blocking::recipes::{Counter, NameStyle, SharedCount};
 use zookeeper_blocking::{Client, RecipeError};
 
-use crate::fixtures::locks::{TestEnv, assert_recipe, ms};
+use crate::fixtures::locks::{TestEnv, assert_recipe_error, ms};
 use crate::fixtures::nodes::whole;
 use crate::interop::kazoo::Kazoo;
 
@@ -28,7 +27,7 @@ fn bytes(env: &TestEnv) -> Vec<u8> {
 
 #[track_caller]
 fn assert_unlike<T: std::fmt::Debug>(result: zookeeper_blocking::Result<T>, wanted: RecipeError) {
-    assert_recipe(result, wanted, Instant::now(), ms(1_000));
+    assert_recipe_error(result, wanted);
 }
 
 #[test]

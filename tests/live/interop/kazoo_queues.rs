@@ -1,14 +1,13 @@
 //! Queues shared with Kazoo 2.11.
 
 use std::thread;
-use std::time::Instant;
 
 use zookeeper_blocking::recipes::{LockingQueue, Queue, queue::HeldItem, queue::Item};
 use zookeeper_blocking::{Client, RecipeError};
 
 use crate::fixtures::clients::{is_late, patience};
 use crate::fixtures::faults::figure;
-use crate::fixtures::locks::{TestEnv, assert_recipe, ms};
+use crate::fixtures::locks::{TestEnv, assert_recipe_error, ms};
 use crate::fixtures::nodes::{await_children, children, whole};
 use crate::interop::kazoo::Kazoo;
 use crate::interop::victim::{Victim, play};
@@ -221,7 +220,7 @@ fn hold_that_somebody_deleted_is_lost_for_its_holder_and_the_item_for_nobody() {
     };
     let held = get(&ours);
     delete_hold();
-    assert_recipe(held.consume(), RecipeError::NotHeld, Instant::now(), ms(1_000));
+    assert_recipe_error(held.consume(), RecipeError::NotHeld);
     assert_eq!(python.ask(&["get", "a", "10"]), "item");
     assert_eq!(python.ask(&["holds", "a"]), "True");
     delete_hold();
@@ -231,7 +230,7 @@ fn hold_that_somebody_deleted_is_lost_for_its_holder_and_the_item_for_nobody() {
         let late = get(&ours);
         delete_hold();
         assert_eq!(python.ask(&["get", "b", "10"]), "item");
-        assert_recipe(act(late), RecipeError::NotHeld, Instant::now(), ms(1_000));
+        assert_recipe_error(act(late), RecipeError::NotHeld);
         assert_eq!(python.ask(&["holds", "b"]), "True");
         assert_eq!(python.ask(&["release", "b"]), "True");
     }
