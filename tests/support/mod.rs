@@ -17,7 +17,6 @@
 //! | [`wait`], [`process`], [`ports`] | conditions, leaks and processes, ports |
 //! | [`fork`] | checks in a forked child |
 //! | [`log_lines`] | what the library writes to the log |
-//! | [`time_limits`] | tight time limits on a machine that is busy at times |
 //! | [`world`] | the random environment of a test |
 //!
 //! Each test binary includes the whole module, and uses only a part of it.
@@ -37,7 +36,6 @@ pub(crate) mod sasl;
 pub(crate) mod scripted;
 pub(crate) mod secured;
 pub(crate) mod server;
-pub(crate) mod time_limits;
 pub(crate) mod txnlog;
 pub(crate) mod wait;
 pub(crate) mod wire;
