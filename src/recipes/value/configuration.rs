@@ -120,7 +120,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
     /// client's call timeout, 30 s by default.
     ///
     /// `read` parses the data of the node, or returns the reason why it cannot:
-    /// [`from_text`](super::from_text), [`from_json`](super::from_json) with the feature `serde`,
+    /// [`from_text`](super::from_text), `from_json` with the feature `serde`,
     /// or a function of your own.
     ///
     /// # Errors
