@@ -62,7 +62,7 @@ fn restored_from(copy: &str) -> Terminal {
         r#"
         $ for node in old cache acl/open; do zkctl create -p /app/$node kept; done > /dev/null; zkctl acl set /app/acl/open ip:127.0.0.1:cdrwa
         $ zkctl mirror -y @$TMP/{copy} /app 2> $TMP/notes; tail -n 1 $TMP/notes
-        zkctl: /app: 6 created, 3 changed, 1 deleted
+        zkctl: /app: 6 created, 3 changed, 1 deleted, 1 sequence counter advanced
         $ zkctl find /app | while read -r node; do echo "$node [$(zkctl get "$node" | od -An -c | tr -d ' \n')]" $(zkctl acl get "$node"); done
         /app [top] world:anyone:cdrwa
         /app/acl [secret] world:anyone:r ip:127.0.0.1:cdrwa
@@ -88,7 +88,7 @@ fn export_without_acls_leaves_existing_acls() {
         $ zkctl create -p /app/acl old && zkctl acl set /app/acl ip:127.0.0.1:cdrwa
         /app/acl
         $ zkctl mirror -y @$TMP/export-no-acl.jsonl /app 2>&1 | tail -n 1
-        zkctl: /app: 8 created, 2 changed, 0 deleted
+        zkctl: /app: 8 created, 2 changed, 0 deleted, 1 sequence counter advanced
         $ zkctl get -n /app/acl; zkctl acl get /app/acl
         secret
         ip:127.0.0.1:cdrwa
