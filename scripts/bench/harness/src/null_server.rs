@@ -1,7 +1,7 @@
 //! A server that replies at once, so that the measured cost is that of the client.
 //!
 //! It has one thread. Each burst of requests takes one wait, one read, and one write with all
-//! replies. It counts the requests and the reads that brought them; see [`arrived`].
+//! replies.
 
 mod answers;
 
@@ -16,26 +16,6 @@ use mio::{Events, Interest, Poll, Token};
 use crate::Result;
 use crate::wire::{CLOSE, buffer, connect_response, first_frame, int, long};
 use answers::Answers;
-
-/// What has arrived on all connections since the server started.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Arrived {
-    pub requests: u64,
-    /// The reads from a socket that brought them.
-    pub reads: u64,
-}
-
-/// The four-letter word that the server answers with its [`Arrived`].
-const COUNTS: &[u8] = b"cnts";
-
-/// Asks the server at `address` what has arrived.
-pub fn arrived(address: &str) -> Result<Arrived> {
-    let mut stream = std::net::TcpStream::connect(address)?;
-    stream.write_all(COUNTS)?;
-    let mut answer = [0; 16];
-    stream.read_exact(&mut answer)?;
-    Ok(Arrived { requests: long(&answer, 0).try_into()?, reads: long(&answer, 8).try_into()? })
-}
 
 struct Peer {
     stream: TcpStream,
@@ -54,7 +34,6 @@ pub fn run() -> Result<()> {
     crate::cue::say(&listener.local_addr()?.to_string())?;
 
     let mut answers = Answers::new();
-    let mut arrived = Arrived::default();
     let mut peers: HashMap<Token, Peer> = HashMap::new();
     let mut buffer = vec![0; 256 * 1024];
     let mut events = Events::with_capacity(64);
@@ -74,7 +53,7 @@ pub fn run() -> Result<()> {
                     next += 1;
                 }
             } else if let Some(peer) = peers.get_mut(&event.token())
-                && !peer.serve(&mut buffer, &mut answers, &mut arrived)
+                && !peer.serve(&mut buffer, &mut answers)
             {
                 peers.remove(&event.token());
             }
@@ -88,7 +67,7 @@ impl Peer {
     }
 
     /// Returns false when the connection has ended.
-    fn serve(&mut self, buffer: &mut [u8], answers: &mut Answers, arrived: &mut Arrived) -> bool {
+    fn serve(&mut self, buffer: &mut [u8], answers: &mut Answers) -> bool {
         loop {
             let n = match self.stream.read(buffer) {
                 Ok(0) => return false,
@@ -96,20 +75,14 @@ impl Peer {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return self.flush(),
                 Err(_) => return false,
             };
-            if !self.greeted && &buffer[..n] == COUNTS {
-                self.out = [arrived.requests, arrived.reads].map(u64::to_be_bytes).concat();
-                self.closing = true;
-                return self.flush();
-            }
-            arrived.reads += 1;
             // Directly from the buffer, except for an incomplete request.
             if self.held.is_empty() {
-                let used = self.answer(&buffer[..n], answers, arrived);
+                let used = self.answer(&buffer[..n], answers);
                 self.held.extend_from_slice(&buffer[used..n]);
             } else {
                 self.held.extend_from_slice(&buffer[..n]);
                 let mut held = std::mem::take(&mut self.held);
-                let used = self.answer(&held, answers, arrived);
+                let used = self.answer(&held, answers);
                 held.drain(..used);
                 self.held = held;
             }
@@ -122,12 +95,11 @@ impl Peer {
         }
     }
 
-    fn answer(&mut self, bytes: &[u8], answers: &mut Answers, arrived: &mut Arrived) -> usize {
+    fn answer(&mut self, bytes: &[u8], answers: &mut Answers) -> usize {
         let mut at = 0;
         while let Some(request) = first_frame(&bytes[at..]) {
             at += 4 + request.len();
             if self.greeted {
-                arrived.requests += 1;
                 answers.answer(request, &mut self.out);
                 self.closing |= int(request, 4) == CLOSE;
             } else {

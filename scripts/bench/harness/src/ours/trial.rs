@@ -21,8 +21,6 @@ pub struct Trial {
     clients: RefCell<Vec<Client>>,
     proxy: Proxy,
     start: Cell<Reading>,
-    /// The traffic until all contenders waited.
-    queued: Cell<Traffic>,
     /// The time spent in making sure that nothing more happens.
     idle: Cell<Duration>,
     most_heap: Cell<usize>,
@@ -35,8 +33,6 @@ pub struct Cost {
     /// The growth of the heap, at the fullest of the points where the job looked.
     pub heap: usize,
     pub traffic: Traffic,
-    /// The traffic since all contenders waited; all of it for a job without contenders.
-    pub after_queueing: Traffic,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -59,7 +55,6 @@ impl Trial {
             clients: RefCell::default(),
             proxy: Proxy::start(address, delay)?,
             start: Cell::new(Reading { at: Instant::now(), heap: 0, traffic: Traffic::default() }),
-            queued: Cell::default(),
             idle: Cell::default(),
             most_heap: Cell::default(),
         };
@@ -87,7 +82,6 @@ impl Trial {
     pub fn begin(&self) -> Result<()> {
         self.settle()?;
         let (traffic, heap) = (self.proxy.traffic(), heap());
-        self.queued.set(traffic);
         self.idle.take();
         self.most_heap.set(heap);
         self.start.set(Reading { at: Instant::now(), heap, traffic });
@@ -113,7 +107,6 @@ impl Trial {
         together(handles, wait, || {
             self.settle()?;
             self.note_heap();
-            self.queued.set(self.proxy.traffic());
             open()
         })?;
         self.end()
@@ -126,12 +119,7 @@ impl Trial {
         let time = start.at.elapsed().saturating_sub(self.idle.get());
         self.settle()?;
         let traffic = self.proxy.traffic();
-        Ok(Cost {
-            time,
-            heap: self.most_heap.get() - start.heap,
-            traffic: traffic - start.traffic,
-            after_queueing: traffic - self.queued.get(),
-        })
+        Ok(Cost { time, heap: self.most_heap.get() - start.heap, traffic: traffic - start.traffic })
     }
 
     /// Waits until every request has its reply, and nothing has passed the proxy for [`QUIET`] polls.
