@@ -35,16 +35,8 @@ fn behind_proxy(server: &Node, is_old: bool) -> (Proxy, Client) {
     if is_old {
         proxy.forget_ops(&[ops::ADD_WATCH, ops::SET_WATCHES2]);
     }
-    let client = builder(&proxy.connect_string())
-        .session_timeout(Duration::from_secs(120))
-        .connect()
-        .expect("serves");
+    let client = builder(&proxy.connect_string()).connect().expect("serves");
     (proxy, client)
-}
-
-/// A server whose sessions can outlast its restart, also on a busy machine.
-fn long_sessions() -> Options {
-    Options::new().config("tickTime=6000")
 }
 
 fn text(data: &[u8]) -> String {
@@ -101,9 +93,12 @@ fn unseen(proxies: &[(&Proxy, &Client)], restore: impl FnOnce()) {
 
 #[test]
 fn watches_and_values_follow_a_restore_that_keeps_the_session() {
-    let ensemble = Ensemble::with(1, &long_sessions());
+    // The session outlasts the restart of the server, also on a busy machine.
+    let ensemble = Ensemble::with(1, &Options::new().config("tickTime=6000"));
     let server = &ensemble.nodes()[0];
-    let (proxy, client) = behind_proxy(server, false);
+    let proxy = Proxy::start(server.address());
+    let client = builder(&proxy.connect_string()).session_timeout(Duration::from_secs(120));
+    let client = client.connect().expect("serves");
     let count = SharedCount::new(&client, "/count", 0).expect("legal");
     count.set(1).expect("written");
     put(&client, "/node", "copied");
@@ -136,7 +131,7 @@ fn watches_and_values_follow_a_restore_that_keeps_the_session() {
 
 #[test]
 fn consumers_get_the_items_that_a_restore_brings_back() {
-    let ensemble = Ensemble::with(1, &long_sessions());
+    let ensemble = Ensemble::start(1);
     let server = &ensemble.nodes()[0];
     let (proxy, client) = behind_proxy(server, false);
     let plain = Queue::new(&client, "/plain").expect("legal");
@@ -161,7 +156,7 @@ fn consumers_get_the_items_that_a_restore_brings_back() {
 
 #[test]
 fn caches_follow_a_restore_that_keeps_the_session() {
-    let ensemble = Ensemble::with(1, &long_sessions());
+    let ensemble = Ensemble::start(1);
     let server = &ensemble.nodes()[0];
     let [(new_proxy, new), (old_proxy, old)] = [false, true].map(|it| behind_proxy(server, it));
     put(&new, "/app/set", "copied");
