@@ -6,7 +6,7 @@ use std::time::Instant;
 use zookeeper_blocking::recipes::{AtomicValue, ChildrenWatch, Counter};
 use zookeeper_blocking::{CreateMode, RecipeError, Version};
 
-use super::env::{LIMIT, TestEnv, assert_late, is_late, ms, patience, promptly};
+use super::env::{LIMIT, PROMPTLY, TestEnv, assert_late, is_late, ms, patience, promptly};
 use crate::in_virtual_time;
 use crate::support::proxy::Way;
 use crate::support::wire::op;
@@ -111,19 +111,28 @@ fn only_writer_skips_the_read_until_it_notices_another() {
     });
 }
 
+/// An update takes a turn after it has lost. This one keeps it, so the second waits for 50 ms.
 #[test]
 fn updates_of_threads_take_turns() {
     in_virtual_time(|sim| {
-        let env = TestEnv::new(sim);
-        let client = env.client();
-        let value = AtomicValue::new(&client, "/value").expect("legal");
-        let update = |_| value.update(|old| Some([old, b"x"].concat())).expect("updated").lost;
-        let lost: u32 = thread::scope(|scope| {
-            let threads: Vec<_> =
-                (0..16).map(|_| scope.spawn(|| (0..20).map(update).sum::<u32>())).collect();
-            threads.into_iter().map(|thread| thread.join().expect("no panic")).sum()
-        });
-        assert_eq!(value.get().expect("answered").len(), 320);
-        assert!(lost < 320, "{lost} attempts were lost");
+        let value = AtomicValue::new(&TestEnv::new(sim).client(), "/value").expect("legal");
+        value.set("0").expect("set");
+        let second = || {
+            let start = Instant::now();
+            let change = |_: &[u8]| {
+                assert!((ms(50)..PROMPTLY).contains(&start.elapsed()), "{:?}", start.elapsed());
+                None
+            };
+            value.update(change).expect("read");
+        };
+        let first = |old: &[u8]| {
+            if old == b"0" {
+                value.set("1").expect("set");
+                return Some(b"lost".to_vec());
+            }
+            thread::scope(|scope| drop(scope.spawn(second)));
+            None
+        };
+        value.update(first).expect("read");
     });
 }
