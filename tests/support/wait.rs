@@ -46,9 +46,3 @@ pub(crate) fn scaled(time: Duration) -> Duration {
     });
     time.mul_f64(factor)
 }
-
-/// A deadline that is to pass at a certain step, such as a request that the proxy holds. It is long
-/// enough for a busy machine to reach that step.
-pub(crate) fn step_timeout() -> Duration {
-    scaled(Duration::from_secs(2))
-}
