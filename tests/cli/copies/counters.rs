@@ -24,6 +24,19 @@ fn copied_queue_goes_on() {
 }
 
 #[test]
+fn directory_drops_the_counter_of_a_node_that_was_created_again() {
+    Terminal::new().shows(
+        "
+        $ printf '%s\\n' 'create -p /a/q' 'create /a/q/job' 'rm /a/q/job' | zkctl batch > /dev/null
+        $ zkctl mirror /a @$TMP/a/ 2> /dev/null; cat $TMP/a/q/zknode.counter
+        1
+        $ zkctl rm /a/q; zkctl create /a/q; zkctl mirror -y /a @$TMP/a/ 2> /dev/null; test -f $TMP/a/q
+        /a/q
+        ",
+    );
+}
+
+#[test]
 fn steps_are_bounded_and_never_taken_twice() {
     let terminal = Terminal::new();
     let (proxy, connect) = proxy_for(&terminal);

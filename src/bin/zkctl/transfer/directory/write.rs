@@ -177,8 +177,13 @@ impl Target for DirectoryTarget {
         if new.has_acl {
             self.set_acl(&place, &new)?;
         }
-        self.emptied.extend((old.has_children && !new.has_children).then(|| place.clone()));
-        self.counters.extend((new.counter > 0).then_some((place, new.counter)));
+        if (old.has_children || old.counter > 0) && !new.has_children {
+            self.emptied.push(place.clone());
+        }
+        // Also for a new counter of 0, which removes the old counter's file.
+        if old.counter > 0 || new.counter > 0 {
+            self.counters.push((place, new.counter));
+        }
         Ok(())
     }
 
