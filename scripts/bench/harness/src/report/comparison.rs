@@ -29,7 +29,7 @@ pub(super) fn standing(run: &Run, cell: &Cell) -> String {
     let others = best(run, cell, &[OTHER_RUST, OTHER_LANGUAGES].concat());
     match (figure(run, cell, &OURS, "rate"), others) {
         (Some(ours), Some(other)) => {
-            format!("{}× {}", rounded(ours.median / other.median), verdict(ours, other))
+            format!("{}× ({})", rounded(ours.median / other.median), verdict(ours, other))
         }
         _ => missing(cell, &LIBRARIES),
     }
@@ -72,6 +72,6 @@ mod tests {
         let rates = [("ours", 50), ("kezhuw-mt", 40), ("kezhuw-ct", 100), ("java", 60)];
         let lines = rates.map(|(peer, rate)| format!("{cell}\t{peer}\t1\trate\t{rate}\n"));
         let run = Run::parse(&format!("# rounds: 1\n{}", lines.concat()));
-        assert_eq!(standing(&run, cell), "0.50× behind");
+        assert_eq!(standing(&run, cell), "0.50× (behind)");
     }
 }

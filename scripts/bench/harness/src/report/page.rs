@@ -35,7 +35,10 @@ Operations per second, at commit `{commit}`.
 - An operation on a lock is an acquisition and a release. One on a queue removes an item.
 - `zookeeper-client` is async, so tasks stand for threads; the faster of tokio's two runtimes counts.
   It has no counter, so its driver reads and writes conditionally. Java's recipes are Curator's.
-- A dash means that the library was not measured in that row. The crate `zookeeper` has a queue too.
+- Apache's C library runs with its repeated name lookup switched off.
+- A dash means that the library was not measured in that row. The crate `zookeeper` has a queue,
+  which was not measured.
+- Compare a ratio with [the noise](#the-noise) of its row.
 
 `scripts/bench/run` writes this page. [README.md](README.md) describes the method and what limits the rates.
 
@@ -90,7 +93,8 @@ fn setting(run: &Run) -> String {
     let package = fact(record::SERVER).split_whitespace().nth(1).unwrap_or("?");
     let version = package.split(['-', ',']).next().unwrap_or(package);
     format!(
-        "Medians of {} rounds of {} on {}, shared with ZooKeeper {version} without fsync.",
+        "Medians of {} rounds of {}; ratios are computed before rounding. The client and one \
+         ZooKeeper {version} (without fsync) share {}.",
         fact(record::ROUNDS),
         fact(record::ROUND_LENGTH),
         fact(record::MACHINE),
