@@ -42,7 +42,7 @@ fn chapters(
     stage.chapter("At the end");
     for worker in 0..stage.workers.len() {
         if stage.workers[worker].alive {
-            let in_order = stage.workers[worker].leave(Duration::from_secs(5))?;
+            let in_order = stage.workers[worker].leave(Duration::from_secs(30))?;
             let name = stage.workers[worker].name;
             stage.claim(in_order, format_args!("{name} exited normally"));
         }

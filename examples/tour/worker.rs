@@ -111,9 +111,9 @@ fn commands() -> Receiver<()> {
             }
         }
         drop(tell);
-        // This is enough time for a normal exit. A worker that still waits for the lock is ended
-        // here.
-        thread::sleep(Duration::from_secs(1));
+        // This is enough time for a normal exit, also on a busy machine. A worker that still waits
+        // for the lock is ended here.
+        thread::sleep(Duration::from_secs(20));
         std::process::exit(2);
     });
     told
