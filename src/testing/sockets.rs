@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::SocketAddr;
+use std::net::{Shutdown, SocketAddr};
 use std::time::{Duration, Instant};
 
 use mio::event::Event;
@@ -85,7 +85,7 @@ impl Sockets {
     /// Closes all sockets. The waker still works.
     pub(super) fn close(&mut self) {
         self.listeners.clear();
-        self.streams.clear();
+        std::mem::take(&mut self.streams).into_values().for_each(close_stream);
     }
 
     pub(super) fn note(&mut self, event: &Event) {
@@ -177,8 +177,16 @@ impl Sockets {
             self.readable.remove(&id);
             if let Some(mut stream) = self.streams.remove(&id) {
                 let _ = self.registry.deregister(&mut stream);
+                close_stream(stream);
             }
         }
+    }
+}
+
+fn close_stream(stream: TcpStream) {
+    // Under Wine, a child process inherits accepted sockets, and would keep the connection open.
+    if cfg!(windows) {
+        let _ = stream.shutdown(Shutdown::Write);
     }
 }
 
