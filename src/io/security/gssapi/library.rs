@@ -198,6 +198,9 @@ impl Api {
     }
 
     fn load() -> Result<Self, String> {
+        if cfg!(all(target_env = "musl", target_feature = "crt-static")) {
+            return Err("this program is linked statically, so it cannot use Kerberos".into());
+        }
         let mut last = String::new();
         for name in LIBRARIES {
             // SAFETY: the library has no initialization that could conflict with this process.
