@@ -4,6 +4,7 @@
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Read, Write};
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Child, Command, ExitCode, Stdio};
 
 use rustix::process::{Pid, RawPid, Signal, getppid};
@@ -18,9 +19,12 @@ const WATCHDOG: &str = "__watchdog";
 
 /// This program without its options.
 fn own() -> io::Result<Command> {
+    // It is there even if the file has been replaced.
+    const EXE: &str = "/proc/self/exe";
     Ok(match process_table::ps() {
-        // It is there even if the file has been replaced.
-        None => Command::new("/proc/self/exe"),
+        None if Path::new(EXE).exists() => Command::new(EXE),
+        // Without /proc, as in a chroot, only the name by which it was started leads to its file.
+        None => Command::new(std::env::args_os().next().unwrap_or_default()),
         Some(_) => Command::new(std::env::current_exe()?),
     })
 }
@@ -45,7 +49,8 @@ impl Watchdog {
     pub(super) fn start(mark: &str) -> io::Result<Self> {
         let mut watchdog = own()?;
         watchdog.args([WATCHDOG, mark]);
-        watchdog.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        // It prints nothing. Its outputs are pipes, because a chroot may have no /dev/null.
+        watchdog.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // Signals from the terminal, such as Ctrl-C, must not reach it.
         watchdog.process_group(0).spawn().map(Self)
     }
