@@ -1,0 +1,82 @@
+# shellcheck shell=bash
+#
+# Sets up cargo for another platform. scripts/platforms and scripts/dist source this file, in the root
+# of the repository.
+#
+# The standard library for the platform comes from the first of these that works:
+# 1. The Rust in PATH has it, or `rustup target add` installs it.
+# 2. micromamba installs a Rust from conda-forge in target/cross/rust. That has the library for
+#    aarch64, and the source from which cargo builds the libraries for Windows and musl.
+
+cross=$PWD/target/cross
+# The last version for which conda-forge has all four packages below.
+conda_rust=1.94.0
+
+# set_up windows|musl|aarch64
+# Installs what is missing, and exports the variables with which cargo builds for the platform and runs
+# its programs. Sets $target to the name of cargo's target, and $home to the directory of its builds.
+set_up() {
+    scripts/install-needs "--$1"
+    case $1 in
+        windows) target=x86_64-pc-windows-gnu ;;
+        musl) target=x86_64-unknown-linux-musl ;;
+        aarch64) target=aarch64-unknown-linux-gnu ;;
+    esac
+    # Each platform has its own directory, so that no build waits for that of another platform.
+    home=$cross/$target
+    mkdir -p "$home"
+    export CARGO_TARGET_DIR=$home CARGO_BUILD_TARGET=$target
+    # These would take the place of the flags for the target.
+    unset RUSTFLAGS CARGO_ENCODED_RUSTFLAGS
+    has_std || rustup target add "$target" 2>/dev/null || use_conda_rust
+    "set_up_$1"
+}
+
+has_std() {
+    compgen -G "$(rustc --print target-libdir --target "$target")/libstd-*.rlib" >/dev/null
+}
+
+use_conda_rust() {
+    if [ ! -x "$cross/rust/bin/cargo" ]; then
+        if ! command -v micromamba >/dev/null; then
+            echo "${0##*/}: Rust's standard library for $target is missing. Make \`rustup target add $target\`" \
+                "work, or install micromamba, with which this script gets a Rust from conda-forge." >&2
+            exit 1
+        fi
+        micromamba create --quiet --yes --no-deps --prefix "$cross/rust" --override-channels --channel conda-forge \
+            {rust,rust-src,rust-std-{x86_64,aarch64}-unknown-linux-gnu}=$conda_rust >&2
+    fi
+    PATH=$cross/rust/bin:$PATH
+    # Without `test` in the list, cargo would build each crate once for programs and once for tests.
+    has_std || export RUSTC_BOOTSTRAP=1 CARGO_UNSTABLE_BUILD_STD=std,panic_unwind,test
+}
+
+set_up_windows() {
+    export CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUNNER=wine
+    # Without Mono and Gecko, which Wine would offer to download, and without entries in the user's menus.
+    export WINEDLLOVERRIDES='mscoree,mshtml,winemenubuilder.exe='
+    export WINEPREFIX=$cross/wine WINEDEBUG=-all WINEPATH=$home
+    x86_64-w64-mingw32-gcc -shared -o "$home/bcryptprimitives.dll" scripts/cross/process_prng.c
+}
+
+set_up_musl() {
+    # The C compiler for ring.
+    export CC_x86_64_unknown_linux_musl=musl-gcc
+    # A library from rustup brings its own musl and unwinder.
+    if has_std; then return; fi
+    cp "$(cc -print-file-name=libgcc_eh.a)" "$home/libunwind.a"
+    musl-gcc -O -c -o "$home/find_unwind_table.o" scripts/cross/find_unwind_table.c
+    ar rs "$home/libunwind.a" "$home/find_unwind_table.o"
+    export CARGO_TARGET_X86_64_UNKNOWN_LINUX_MUSL_LINKER=musl-gcc
+    # musl-gcc cannot link a static program that is position-independent.
+    export CARGO_TARGET_X86_64_UNKNOWN_LINUX_MUSL_RUSTFLAGS="-C link-self-contained=no -C relocation-model=static \
+        -L $home -L /usr/lib/x86_64-linux-musl"
+}
+
+set_up_aarch64() {
+    export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
+    export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER=qemu-aarch64 QEMU_LD_PREFIX=/usr/aarch64-linux-gnu
+    aarch64-linux-gnu-gcc -O -c -o "$home/spawn_in_qemu.o" scripts/cross/spawn_in_qemu.c
+    export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUSTFLAGS="-C link-arg=-Wl,--wrap=posix_spawnp \
+        -C link-arg=$home/spawn_in_qemu.o"
+}
