@@ -1,5 +1,9 @@
-// GCC's unwinder asks glibc for the unwind table of an address, and musl lacks that function.
-// A static program has only one table. Without it, every panic would abort the process.
+// What GCC's unwinder needs in a static program with musl. Without it, a panic ends the process.
+
+#include <pthread.h>
+
+// The unwinder's references to these are weak, so the linker would leave them null.
+void *const unwinder_needs[] = {pthread_once, pthread_mutex_lock, pthread_mutex_unlock};
 
 // The first fields of glibc's `struct dl_find_object`.
 struct object {
@@ -10,6 +14,7 @@ struct object {
 // The linker defines it.
 extern char __GNU_EH_FRAME_HDR[];
 
+// The unwinder asks glibc for the unwind table of an address. A static program has only one table.
 int _dl_find_object(void *address, struct object *found) {
     (void)address;
     *found = (struct object){.unwind_table = __GNU_EH_FRAME_HDR};
