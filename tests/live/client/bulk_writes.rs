@@ -13,6 +13,7 @@ use crate::fixtures::clients::{await_state, builder, client, doomed, expire, thr
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::server::fresh_chroot;
 use crate::support::wire::op as opcode;
+use crate::support::world;
 
 fn path(n: usize) -> String {
     format!("/n{n:05}")
@@ -102,8 +103,9 @@ fn contents(zk: &Client) -> BTreeMap<String, (Vec<u8>, i32, i32)> {
 
 #[test]
 fn results_and_nodes_are_those_of_the_same_operations_one_by_one() {
+    let mut dice = world::dice();
     for round in 0..6 {
-        let seed = fastrand::u64(..);
+        let seed = dice.u64(..);
         let ops = any_ops(1 + round * 700, &mut fastrand::Rng::with_seed(seed));
         let (alone, together) = (client(&fresh_chroot()), client(&fresh_chroot()));
         let one_by_one: Vec<_> = ops
