@@ -8,8 +8,9 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 
 use crate::command::{self, Command};
 use crate::connection::ConnectionArgs;
+use crate::escape::Stderr;
 use crate::help::{EXIT_CODES, GLOBAL, SETTINGS};
-use crate::output::{OutputArgs, Stderr};
+use crate::output::OutputArgs;
 use crate::{script, zkcli};
 
 /// Apache ZooKeeper from the command line: data, locks, and the state of an ensemble

@@ -27,10 +27,10 @@ use zookeeper_blocking::{Loss, Session, op, path};
 pub(crate) use processes::Processes;
 pub(crate) use programs::run_helper;
 
-use crate::connection::duration;
 use crate::context::Context;
 use crate::existence::exists;
 use crate::failure::Failure;
+use crate::units::duration;
 
 /// The command to run.
 #[derive(Args, Debug)]

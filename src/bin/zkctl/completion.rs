@@ -18,7 +18,7 @@ pub(crate) use typed::Typed;
 use crate::args::Args;
 use crate::connection::ConnectionArgs;
 use crate::context::absolute_path;
-use crate::output::is_control;
+use crate::escape::is_control;
 
 /// Answers a shell's request for completions and ends the process. Returns if there is none.
 pub(crate) fn answer() {

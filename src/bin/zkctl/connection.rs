@@ -5,7 +5,6 @@
 //! its ban on writes belong to its servers.
 
 mod credentials;
-mod hosts;
 mod in_profile;
 mod tls;
 
@@ -17,16 +16,16 @@ use clap::Args;
 use zeroize::Zeroizing;
 use zookeeper_blocking::{Client, ClientBuilder, Secret, Tls};
 
-pub(crate) use credentials::doubt;
 use in_profile::InProfile;
 use tls::TlsArgs;
 
-use crate::context::split_servers;
+use crate::connect_string::split_servers;
+use crate::escape::Stderr;
 use crate::failure::Failure;
 use crate::help::GLOBAL;
-use crate::output::Stderr;
 use crate::profile::Profiles;
 use crate::text_file::{self, expand};
+use crate::units::duration;
 
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = GLOBAL)]
@@ -226,19 +225,4 @@ impl ConnectionArgs {
         self.credentials.get_or_init(|| Secret::from(text.as_str()));
         Ok((file.display().to_string(), text))
     }
-}
-
-/// A TTL: as [`duration`], but a plain number is in milliseconds, as for zkCli.sh.
-pub(crate) fn ttl(text: &str) -> Result<Duration, String> {
-    text.parse().map(Duration::from_millis).or_else(|_| duration(text))
-}
-
-/// Reads `10s`, `1m 30s`, or a number of seconds.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    if let Ok(seconds) = text.parse::<f64>() {
-        return Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string());
-    }
-    let time: jiff::SignedDuration =
-        text.parse().map_err(|_| "expected a time such as 500ms, 10s or 1m30s")?;
-    Duration::try_from(time).map_err(|_| "a time cannot be negative".into())
 }

@@ -9,10 +9,10 @@ use zookeeper_blocking::recipes::lock::{Contender, Hold};
 use zookeeper_blocking::{Error, RecipeError};
 
 use crate::child::{self, CommandArgs, Held, LossArgs};
-use crate::connection::duration;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::Hex;
+use crate::units::duration;
 
 /// How long to wait for others.
 #[derive(Args, Debug)]

@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use zookeeper_blocking::{Client, ClientBuilder, ExpiryPolicy};
 
+pub(crate) use crate::connect_string::split_servers;
 use crate::connection::ConnectionArgs;
+use crate::escape::Stderr;
 use crate::failure::Failure;
-use crate::output::{Output, OutputArgs, Stderr};
+use crate::output::{Output, OutputArgs};
 use crate::signals::{CLOSE_TIMEOUT, Signals};
 use crate::text_file;
 
@@ -208,13 +210,6 @@ pub(crate) fn absolute_path(directory: &str, argument: &str) -> String {
         }
     }
     format!("/{}", names.join("/"))
-}
-
-/// Splits a connect string into the servers and the path behind them.
-pub(crate) fn split_servers(connect: &str) -> (&str, &str) {
-    let hosts = connect.find("://").map_or(0, |scheme| scheme + 3);
-    let path = connect.get(hosts..).and_then(|hosts| hosts.find('/')).map(|path| hosts + path);
-    connect.split_at(path.unwrap_or(connect.len()))
 }
 
 /// Ends a script that runs itself.

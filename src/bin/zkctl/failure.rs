@@ -8,7 +8,8 @@ use std::process::ExitStatus;
 
 use zookeeper_blocking::{Code, Error, RecipeError};
 
-use crate::output::Stderr;
+use crate::escape::Stderr;
+use crate::login_hints;
 
 #[derive(Debug)]
 pub(crate) enum Failure {
@@ -173,8 +174,8 @@ fn of_error(error: &Error) -> u8 {
 /// Describes the common refusals in terms of the command line, with what to do next. Other errors
 /// keep the library's message.
 fn of_client(error: &Error) -> String {
-    if let (Error::AuthFailed { .. }, Some(doubt)) = (error, crate::connection::doubt()) {
-        return format!("{error}; {doubt}");
+    if let (Error::AuthFailed { .. }, Some(hint)) = (error, login_hints::unusual_scheme()) {
+        return format!("{error}; {hint}");
     }
     if let Error::SessionExpired { .. } = error {
         return "the session has expired, and with it the ephemeral nodes".into();

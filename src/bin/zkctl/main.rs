@@ -11,12 +11,14 @@
 //! | [`contender`], [`keep_alive`], [`style`] | options and steps that several coordination commands share |
 //! | [`completion`] | completes the paths of live nodes |
 //! | [`connection`], [`profile`] | from options, environment and profiles to a client |
+//! | [`connect_string`] | the parts of a connect string, and whether two name the same servers |
 //! | [`context`] | what a command gets: the client, paths, and the output |
 //! | [`input`], [`output`], [`glob`] | data that is read and written, and patterns for names |
 //! | [`draft`] | data in a text editor |
+//! | [`escape`] | keeps a terminal from obeying names and data |
 //! | [`existence`] | whether a node exists that the user may not read |
-//! | [`failure`] | exit codes, error messages and what to do next |
-//! | [`acl`], [`script`] | arguments with a syntax of their own, and lines with commands |
+//! | [`failure`], [`login_hints`] | exit codes, error messages and what to do next |
+//! | [`acl`], [`units`], [`script`] | arguments with a syntax of their own, and lines with commands |
 //! | [`progress`], [`samples`] | progress bars, and measured durations |
 //! | [`request`] | commands that are one request, which a script can overlap |
 //! | [`servers`] | queries each server of the ensemble separately |
@@ -33,7 +35,7 @@
     not(test),
     deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)
 )]
-// All text passes `output`, which keeps a terminal from obeying it.
+// All text passes `escape`, which keeps a terminal from obeying it.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod acl;
@@ -41,16 +43,19 @@ mod args;
 mod child;
 mod command;
 mod completion;
+mod connect_string;
 mod connection;
 mod contender;
 mod context;
 mod draft;
+mod escape;
 mod existence;
 mod failure;
 mod glob;
 mod help;
 mod input;
 mod keep_alive;
+mod login_hints;
 mod output;
 mod profile;
 mod progress;
@@ -64,6 +69,7 @@ mod style;
 mod text_file;
 mod transfer;
 mod ui;
+mod units;
 mod walk;
 mod zkcli;
 

@@ -24,9 +24,9 @@ use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer};
 use toml::Spanned;
 
-use crate::connection::duration;
 use crate::failure::Failure;
 use crate::text_file;
+use crate::units::duration;
 
 /// The settings of one ensemble. Their names are those of the options.
 #[derive(Deserialize, Default, Clone, Debug)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
 
 use crate::context::Context;
-use crate::output::escaped;
+use crate::escape::escaped;
 
 /// A line on stderr that says how far a command is. There is none if stderr is not a terminal.
 #[derive(Clone)]

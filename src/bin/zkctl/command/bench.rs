@@ -6,13 +6,13 @@ use serde::Serialize;
 use zookeeper_blocking::op::{self, Operation};
 use zookeeper_blocking::{Client, CreateMode, Version, path};
 
-use crate::connection::duration;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::Row;
 use crate::progress::Progress;
 use crate::samples::{Samples, bars};
 use crate::servers::Server;
+use crate::units::duration;
 
 /// Measure how fast the ensemble answers
 ///

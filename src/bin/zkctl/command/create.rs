@@ -4,7 +4,6 @@ use clap::Args;
 use zookeeper_blocking::{CreateMode, Session, op};
 
 use crate::acl::AclList;
-use crate::connection::ttl;
 use crate::context::Context;
 use crate::existence::exists;
 use crate::failure::Failure;
@@ -12,6 +11,7 @@ use crate::input::DataArgs;
 use crate::keep_alive;
 use crate::output::Node;
 use crate::request::{Request, Submit};
+use crate::units::ttl;
 
 /// Create a node and print its path
 #[derive(Args, Debug)]

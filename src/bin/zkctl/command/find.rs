@@ -4,11 +4,11 @@ use clap::Args;
 use regex::Regex;
 use zookeeper_blocking::{Stat, path};
 
-use crate::connection::duration;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::glob::Glob;
 use crate::output::{Node, parse_id};
+use crate::units::duration;
 use crate::walk::{self, Entry};
 
 /// Print the paths of the nodes in a subtree that meet all conditions

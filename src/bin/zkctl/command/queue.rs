@@ -6,12 +6,12 @@ use zookeeper_blocking::recipes::{LockingQueue, Queue as PlainQueue};
 use zookeeper_blocking::{Client, Error, RecipeError, path};
 
 use crate::child::{self, CommandArgs, Held, LossArgs};
-use crate::connection::duration;
 use crate::contender::WaitArgs;
 use crate::context::Context;
 use crate::failure::{Failure, LOST};
 use crate::input::DataArgs;
 use crate::output::Node;
+use crate::units::duration;
 
 /// Hand work to other processes
 #[derive(Args, Debug)]

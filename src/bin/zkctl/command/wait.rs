@@ -5,10 +5,10 @@ use clap::Args;
 use regex::bytes::Regex;
 use zookeeper_blocking::{Client, Error, Watch, WatchWait};
 
-use crate::connection::duration;
 use crate::context::Context;
 use crate::existence::is_private;
 use crate::failure::Failure;
+use crate::units::duration;
 
 /// Wait until a node exists, or until something else is true for it
 #[derive(Args, Debug)]

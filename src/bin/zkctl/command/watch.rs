@@ -12,10 +12,10 @@ use zookeeper_blocking::recipes::watch::NodeData;
 use zookeeper_blocking::{Error, WatchMode};
 
 use crate::child::{CommandArgs, KILL_AFTER, Processes};
-use crate::connection::duration;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{AnsiColor, Node, shortened};
+use crate::units::duration;
 
 /// Print what changes in a subtree, or run a command after each change
 ///

@@ -12,7 +12,7 @@ use clap_complete::env::{Bash, Elvish, EnvCompleter, Fish, Powershell, Shells, Z
 
 use super::joined;
 use super::typed::{Typed, is_plain};
-use crate::output::is_control;
+use crate::escape::is_control;
 
 pub(crate) const SHELLS: Shells<'static> =
     Shells(&[&Shell::Bash, &Elvish, &Shell::Fish, &Shell::Powershell, &Shell::Zsh]);

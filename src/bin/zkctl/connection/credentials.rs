@@ -1,20 +1,12 @@
 //! The lines of `--auth-file` and of `$ZKCTL_AUTH`.
 
-use std::sync::OnceLock;
-
 use zookeeper_blocking::{Acl, ClientBuilder, Permissions, Sasl, Secret};
 
 use crate::failure::Failure;
+use crate::login_hints;
 
 /// The schemes that mean the same for all servers. A server's plugins may add others.
 const SCHEMES: [&str; 5] = ["digest", "sasl", "x509", "ip", "ensemble"];
-
-static DOUBT: OnceLock<String> = OnceLock::new();
-
-/// Returns the likely cause if a server has refused the login: a line with an unusual scheme.
-pub(crate) fn doubt() -> Option<&'static str> {
-    DOUBT.get().map(String::as_str)
-}
 
 /// Adds the credentials of each line. Messages name the `source`, and quote nothing.
 pub(super) fn add(
@@ -36,12 +28,7 @@ pub(super) fn add(
         }
         let (scheme, credential) = split(line).ok_or_else(malformed)?;
         if !SCHEMES.contains(&scheme) {
-            DOUBT.get_or_init(|| {
-                format!(
-                    "{source}: line {number} begins with a scheme that the server may not have; \
-                     for a password, write digest:USER:PASSWORD or sasl:USER:PASSWORD"
-                )
-            });
+            login_hints::record_unusual_scheme(source, number);
         }
         builder = if scheme == "sasl" {
             let (user, password) = credential.split_once(':').ok_or_else(malformed)?;

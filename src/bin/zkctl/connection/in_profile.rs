@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use super::hosts::Hosts;
 use super::tls::TlsArgs;
-use crate::context::split_servers;
+use crate::connect_string::{Hosts, split_servers};
 use crate::profile::Profile;
 
 /// The profile of a command. Its credentials leave this type only for its own servers.

@@ -1,6 +1,5 @@
 //! What a command prints: text, JSON or a template, one record after the other.
 
-mod escape;
 mod hex;
 mod node;
 mod pretty;
@@ -14,13 +13,13 @@ use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
-pub(crate) use escape::{Stderr, escaped, is_control};
 pub(crate) use hex::{hex_dump, hex_dump_within};
 pub(crate) use node::{Hex, Node, counted, parse_id, shortened, time, write_stat};
 pub(crate) use pretty::pretty;
 pub(crate) use table::{Row, or_dash};
 use template::Template;
 
+use crate::escape;
 use crate::failure::Failure;
 use crate::help::GLOBAL;
 

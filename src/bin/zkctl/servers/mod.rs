@@ -22,8 +22,9 @@ pub(crate) use members::Member;
 pub(crate) use report::Report;
 pub(crate) use state::ServerState;
 
+use crate::connect_string::split_servers;
 use crate::connection::ConnectionArgs;
-use crate::context::{Context, split_servers};
+use crate::context::Context;
 use crate::failure::{Failure, NO_CONNECTION, UNABLE};
 
 /// Where the admin servers are.

@@ -16,8 +16,8 @@ use rustyline::{CompletionType, Config, Helper};
 use super::line::{ShellLine, is_kept};
 use crate::completion::{self, Typed};
 use crate::context::Context;
+use crate::escape::escaped;
 use crate::failure::Failure;
-use crate::output::escaped;
 use crate::script;
 
 pub(super) struct Editor {

@@ -3,7 +3,8 @@
 use zookeeper_blocking::{Acl, Stat};
 
 use super::pager::Pager;
-use crate::output::{escaped, hex_dump_within, pretty, time};
+use crate::escape::escaped;
+use crate::output::{hex_dump_within, pretty, time};
 
 pub(super) struct Node {
     pub(super) path: String,

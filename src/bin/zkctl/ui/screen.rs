@@ -12,8 +12,8 @@ use ratatui::termion::screen::{AlternateScreen, IntoAlternateScreen};
 use ratatui::{Frame, Terminal};
 
 use super::Event;
+use crate::escape::is_control;
 use crate::failure::Failure;
-use crate::output::is_control;
 
 type Backend = TermionBackend<AlternateScreen<RawTerminal<Stdout>>>;
 

@@ -10,8 +10,8 @@ use clap::{Args, ValueEnum, value_parser};
 use zookeeper_blocking::Secret;
 use zookeeper_blocking::testing::{self, Builder, Ensemble};
 
-use crate::connection::duration;
 use crate::failure::Failure;
+use crate::units::duration;
 
 #[derive(Args, Debug)]
 pub(super) struct Settings {

@@ -1,11 +1,16 @@
-//! Whether connect strings name the same servers.
+//! The parts of a connect string, and whether two of them name the same servers.
 
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::context::split_servers;
+/// Splits a connect string into the servers and the path behind them.
+pub(crate) fn split_servers(connect: &str) -> (&str, &str) {
+    let hosts = connect.find("://").map_or(0, |scheme| scheme + 3);
+    let path = connect.get(hosts..).and_then(|hosts| hosts.find('/')).map(|path| hosts + path);
+    connect.split_at(path.unwrap_or(connect.len()))
+}
 
 /// The names and ports of a connect string. Whether it is valid shows when it is used.
 pub(crate) struct Hosts(Vec<(String, u16)>);

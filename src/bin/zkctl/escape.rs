@@ -8,7 +8,7 @@ use std::io::{self, IsTerminal, Write};
 use std::sync::LazyLock;
 
 /// Writes bytes that may come from anywhere.
-pub(super) fn write(to: &mut impl Write, is_terminal: bool, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn write(to: &mut impl Write, is_terminal: bool, bytes: &[u8]) -> io::Result<()> {
     if !is_terminal {
         return to.write_all(bytes);
     }
@@ -17,7 +17,7 @@ pub(super) fn write(to: &mut impl Write, is_terminal: bool, bytes: &[u8]) -> io:
 }
 
 /// Colours a text with an ANSI code, in the form that [`write`] lets through.
-pub(super) fn colored(is_terminal: bool, code: u8, text: impl Display) -> String {
+pub(crate) fn colored(is_terminal: bool, code: u8, text: impl Display) -> String {
     let key = if is_terminal { KEY.as_str() } else { "" };
     format!("\x1b{key}[{code}m{text}\x1b{key}[0m")
 }
