@@ -14,6 +14,7 @@ mod lock_faults;
 mod locks;
 mod members;
 mod moves;
+mod no_writes;
 mod nodes;
 mod operations;
 mod private_nodes;

@@ -114,7 +114,7 @@ pub(crate) fn run_while_held(
     let signals = context.signals.take();
     let gone = held.watch_gone()?;
     let command = command.words().unwrap_or_default();
-    let mut processes = Processes::start(&command, &held.variables(), input)?;
+    let mut processes = Processes::start(context, &command, &held.variables(), input)?;
     // At most a quarter of the session timeout: a healthy server has answered by then.
     let grace = loss.kill_after.min(held.session.session_timeout() / 4);
     loop {
@@ -164,7 +164,7 @@ pub(crate) fn run_while_held(
 /// Runs a command that needs nothing but this process.
 pub(crate) fn run(context: &Context, command: &[OsString]) -> Result<(), Failure> {
     let signals = context.signals.take();
-    let mut processes = Processes::start(command, &[], None)?;
+    let mut processes = Processes::start(context, command, &[], None)?;
     loop {
         select! {
             recv(processes.ended) -> _ => break,

@@ -53,7 +53,8 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true)]
     pub(crate) read_only: bool,
 
-    /// Refuse every write, and the four-letter words that change a server
+    /// Refuse every write, and the four-letter words that change a server. A command that zkctl
+    /// runs gets $ZKCTL_NO_WRITES
     #[arg(long, global = true)]
     no_writes: bool,
 
@@ -87,6 +88,8 @@ pub(crate) struct ConnectionArgs {
 /// The variable for the servers, and those of other tools.
 const VARIABLES: [&str; 4] = ["ZKCTL_CONNECT", "ZOOKEEPER_SERVERS", "ZK_HOST", "ZKHOSTS"];
 
+const NO_WRITES: &str = "ZKCTL_NO_WRITES";
+
 impl ConnectionArgs {
     /// Reads the profile, and chooses the servers.
     pub(crate) fn with_profile(mut self) -> Result<Self, Failure> {
@@ -103,7 +106,7 @@ impl ConnectionArgs {
         self.timeout = self.timeout.or(timeout);
         self.session_timeout = self.session_timeout.or(session_timeout);
         self.read_only |= chosen.read_only;
-        self.no_writes |= std::env::var_os("ZKCTL_NO_WRITES").is_some_and(|value| {
+        self.no_writes |= std::env::var_os(NO_WRITES).is_some_and(|value| {
             !["", "0", "false", "no", "off"].iter().any(|off| value.eq_ignore_ascii_case(off))
         });
         self.in_profile = Arc::new(InProfile::new(chosen, is_named, self.servers(), banned));
@@ -133,6 +136,12 @@ impl ConnectionArgs {
     /// Whether nothing may be changed on the servers.
     pub(crate) fn forbids_writes(&self) -> bool {
         self.no_writes || self.in_profile.bans(self.servers())
+    }
+
+    /// The environment variables that pass `--no-writes` on to a zkctl in a child process. The ban
+    /// of a profile holds for certain servers only, and that zkctl reads it itself.
+    pub(crate) fn child_variables(&self) -> Vec<(&'static str, &'static str)> {
+        if self.no_writes { vec![(NO_WRITES, "1")] } else { Vec::new() }
     }
 
     /// The client's options, for the servers of `connect`.

@@ -7,7 +7,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use zookeeper_blocking::{Client, Code, Error, Stat};
+use zookeeper_blocking::{Client, Error, Stat};
 
 use crate::failure::Failure;
 use crate::input::child_stdin;
@@ -45,13 +45,10 @@ impl Draft {
     /// Writes the data if no other client has changed it since.
     ///
     /// # Errors
-    /// Also returns the file with the text, which stays if the user may want it.
-    pub(crate) fn write(self, client: &Client) -> Result<Stat, (Error, Option<PathBuf>)> {
-        client.set_data(&self.path, &self.data, self.version).map_err(|error| {
-            let is_wanted = error.code() == Some(Code::BadVersion) || error.is_transient();
-            let file = is_wanted.then(|| self.file.keep().clone());
-            (error, file)
-        })
+    /// Also returns the file with the text, which is not deleted then.
+    pub(crate) fn write(self, client: &Client) -> Result<Stat, (Error, PathBuf)> {
+        let written = client.set_data(&self.path, &self.data, self.version);
+        written.map_err(|error| (error, self.file.keep().clone()))
     }
 }
 

@@ -146,6 +146,9 @@ pub(crate) const UNABLE: u8 = 10;
 /// How the library's error ends for a write that `--no-writes` has stopped.
 const FORBIDDEN: &str = "writes are forbidden for this client";
 
+/// What forbids writes, for the end of a message.
+pub(crate) const BY_NO_WRITES: &str = "by --no-writes, $ZKCTL_NO_WRITES or no_writes in a profile";
+
 fn of_error(error: &Error) -> u8 {
     match error {
         Error::Recipe { why: RecipeError::TimedOut { .. }, .. } => 1,
@@ -181,7 +184,7 @@ fn of_client(error: &Error) -> String {
         return "the session has expired, and with it the ephemeral nodes".into();
     }
     if matches!(error, Error::Invalid { .. }) && error.to_string().ends_with(FORBIDDEN) {
-        return format!("{error}, by --no-writes, $ZKCTL_NO_WRITES or no_writes in a profile");
+        return format!("{error}, {BY_NO_WRITES}");
     }
     let (Some(code), Some(at)) = (error.code(), error.at()) else {
         return with_options(error.to_string());

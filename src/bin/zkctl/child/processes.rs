@@ -14,6 +14,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use super::members::{self, MARKED, Members};
 use super::process_table;
 use super::programs::{self, Watchdog};
+use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::child_stdin;
 
@@ -40,6 +41,7 @@ impl Processes {
     ///
     /// Must be called on the main thread: when the thread ends, so does the command.
     pub(crate) fn start(
+        context: &Context,
         command: &[OsString],
         variables: &[(&str, String)],
         input: Option<Vec<u8>>,
@@ -53,6 +55,7 @@ impl Processes {
         let mark = members::new_mark();
         let mut watchdog = Watchdog::start(&mark).map_err(failed)?;
         let mut tied = programs::tied(command).map_err(failed)?;
+        tied.envs(context.connection.child_variables());
         tied.envs(variables.iter().map(|(name, value)| (name, value))).env(&mark, MARKED);
         tied.stdin(if input.is_some() { Stdio::piped() } else { child_stdin() });
         if has_group {

@@ -2,10 +2,12 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::draft::Draft;
-use crate::failure::Failure;
+use crate::failure::{BY_NO_WRITES, Failure};
 
 /// Edit the data of a node in $VISUAL or $EDITOR, and write it if nobody else has changed it
 /// meanwhile
+///
+/// If the write fails, your text stays in a temporary file, which the message names.
 #[derive(Args, Debug)]
 pub(crate) struct Edit {
     /// The node
@@ -14,15 +16,17 @@ pub(crate) struct Edit {
 
 impl Edit {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let (client, path) = (context.client()?, context.path(&self.path));
+        let path = context.path(&self.path);
+        if context.connection.forbids_writes() {
+            return Err(Failure::usage(format!("{path}: writes are forbidden, {BY_NO_WRITES}")));
+        }
+        let client = context.client()?;
         let (data, stat) = client.get_data(&path)?;
         let Some(draft) = Draft::edit(&context.signals, &path, &data, stat)? else {
             return context.note(format_args!("{path}: nothing was changed"));
         };
         let Err((error, file)) = draft.write(client) else { return Ok(()) };
-        if let Some(file) = file {
-            context.note(format_args!("your text is in {}", file.display()))?;
-        }
+        context.note(format_args!("your text is in {}", file.display()))?;
         Err(error.into())
     }
 }

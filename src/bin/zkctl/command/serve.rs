@@ -161,7 +161,7 @@ fn run_command(
         ("ZKCTL_CONTROL", serving.control.unwrap_or_default()),
     ];
     let signals = context.signals.take();
-    let mut processes = Processes::start(command, &variables, None)?;
+    let mut processes = Processes::start(context, command, &variables, None)?;
     loop {
         select! {
             recv(processes.ended) -> _ => break,

@@ -132,7 +132,7 @@ impl Watch {
                     }
                     let variables = news.last().map(Change::variables).unwrap_or_default();
                     let input = news.drain(..).flat_map(|change| change.json()).collect();
-                    running = Some(Processes::start(command, &variables, Some(input))?);
+                    running = Some(Processes::start(context, command, &variables, Some(input))?);
                     start_at = None;
                 }
                 recv(ended) -> _ => {

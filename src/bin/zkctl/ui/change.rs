@@ -56,8 +56,7 @@ impl Change {
                 let path = draft.path.clone();
                 match draft.write(client) {
                     Ok(stat) => Ok(format!("{path} has version {} now", stat.version)),
-                    Err((error, None)) => Err(error.into()),
-                    Err((error, Some(file))) => {
+                    Err((error, file)) => {
                         let why = Failure::from(error).message().unwrap_or_default();
                         Err(Failure::usage(format!("{why}; your text is in {}", file.display())))
                     }
