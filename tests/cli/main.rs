@@ -9,6 +9,7 @@ mod elections;
 mod help;
 mod interactive;
 mod interrupted;
+mod large_nodes;
 mod lines;
 mod lock_faults;
 mod locks;

@@ -6,6 +6,7 @@
 
 mod credentials;
 mod in_profile;
+pub(crate) mod max_buffer;
 mod tls;
 
 use std::path::PathBuf;
@@ -25,7 +26,7 @@ use crate::failure::Failure;
 use crate::help::GLOBAL;
 use crate::profile::Profiles;
 use crate::text_file::{self, expand};
-use crate::units::duration;
+use crate::units::{buffer_size, duration};
 
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = GLOBAL)]
@@ -48,6 +49,11 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true, value_name = "TIME", value_parser = duration)]
     pub(crate) session_timeout: Option<Duration>,
 
+    /// The servers' jute.maxbuffer, such as 10M: the most bytes of a request. Above 64M it also
+    /// raises the limit for replies, and for data from files [default: 1048575]
+    #[arg(long, global = true, value_name = "SIZE", value_parser = buffer_size, env = max_buffer::VARIABLE, hide_env = true)]
+    pub(crate) max_buffer: Option<usize>,
+
     /// Also use a server that is cut off from its ensemble; it only answers reads. This is no
     /// guard against writes: see --no-writes
     #[arg(long, global = true)]
@@ -68,7 +74,8 @@ pub(crate) struct ConnectionArgs {
     tls: TlsArgs,
 
     /// Read the TLS and SASL settings of a Java client from its properties file, or from
-    /// Kafka's server.properties; see also --jaas
+    /// Kafka's server.properties; see also --jaas. Its jute.maxbuffer raises the default of
+    /// --max-buffer, unless the file is a pipe
     #[arg(long, global = true, value_name = "FILE")]
     client_configuration: Option<PathBuf>,
 
@@ -80,6 +87,10 @@ pub(crate) struct ConnectionArgs {
     /// The content of the credentials file, kept for the next client: a pipe can be read only once.
     #[arg(skip)]
     credentials: Arc<OnceLock<Secret>>,
+
+    /// The default of `max_buffer`, from the profile or the Java client's properties.
+    #[arg(skip)]
+    configured_buffer: Option<usize>,
 
     #[arg(skip)]
     in_profile: Arc<InProfile>,
@@ -93,7 +104,7 @@ const NO_WRITES: &str = "ZKCTL_NO_WRITES";
 impl ConnectionArgs {
     /// Reads the profile, and chooses the servers.
     pub(crate) fn with_profile(mut self) -> Result<Self, Failure> {
-        let Profiles { chosen, timeout, session_timeout, banned } =
+        let Profiles { chosen, timeout, session_timeout, max_buffer, banned } =
             Profiles::load(self.profile.as_deref())?;
         // An explicitly chosen profile takes precedence over a variable, which may have been set
         // long ago.
@@ -105,6 +116,9 @@ impl ConnectionArgs {
             .or_else(|| chosen.connect.clone());
         self.timeout = self.timeout.or(timeout);
         self.session_timeout = self.session_timeout.or(session_timeout);
+        let properties = self.client_configuration.as_ref().map(expand);
+        let properties = properties.or_else(|| chosen.client_configuration.clone());
+        self.configured_buffer = max_buffer.or_else(|| max_buffer::of_java(&properties?));
         self.read_only |= chosen.read_only;
         self.no_writes |= std::env::var_os(NO_WRITES).is_some_and(|value| {
             !["", "0", "false", "no", "off"].iter().any(|off| value.eq_ignore_ascii_case(off))
@@ -118,9 +132,11 @@ impl ConnectionArgs {
         Self { connect: Some(servers.to_owned()), ..self.clone() }
     }
 
-    /// The servers and options of another profile. Of these options, only `--no-writes` holds there.
+    /// The servers and options of another profile. Of these options, only `--no-writes` and
+    /// `--max-buffer` hold there.
     pub(crate) fn of_profile(&self, name: &str) -> Result<Self, Failure> {
-        Self { profile: Some(name.to_owned()), no_writes: self.no_writes, ..Self::default() }
+        let Self { no_writes, max_buffer, .. } = *self;
+        Self { profile: Some(name.to_owned()), no_writes, max_buffer, ..Self::default() }
             .with_profile()
     }
 
@@ -131,6 +147,11 @@ impl ConnectionArgs {
 
     pub(crate) fn timeout(&self) -> Duration {
         self.timeout.unwrap_or(Duration::from_secs(30))
+    }
+
+    /// The servers' `jute.maxbuffer`, if any setting names it.
+    pub(crate) fn buffer_size(&self) -> Option<usize> {
+        self.max_buffer.or(self.configured_buffer)
     }
 
     /// Whether nothing may be changed on the servers.
@@ -176,6 +197,9 @@ impl ConnectionArgs {
             .forbid_writes(self.forbids_writes());
         if let Some(timeout) = self.session_timeout {
             builder = builder.session_timeout(timeout);
+        }
+        if let Some(bytes) = self.buffer_size() {
+            builder = max_buffer::apply(builder, bytes);
         }
         let file =
             |option: &Option<PathBuf>, of_profile| option.as_ref().map(expand).or(of_profile);

@@ -186,6 +186,9 @@ fn of_client(error: &Error) -> String {
     if matches!(error, Error::Invalid { .. }) && error.to_string().ends_with(FORBIDDEN) {
         return format!("{error}, {BY_NO_WRITES}");
     }
+    if let Some(message) = of_size(error) {
+        return message;
+    }
     let (Some(code), Some(at)) = (error.code(), error.at()) else {
         return with_options(error.to_string());
     };
@@ -218,6 +221,21 @@ fn of_client(error: &Error) -> String {
             format!("{path}: the parent is ephemeral, so it cannot have children")
         }
         _ => error.to_string(),
+    }
+}
+
+/// Says how to raise the limit, if a request or a reply has exceeded it.
+fn of_size(error: &Error) -> Option<String> {
+    const LIMIT: &str = "the client's `max_request`";
+    const RAISE: &str = "raise it with --max-buffer SIZE, or with max_buffer in the profile";
+    let message = error.to_string();
+    match error {
+        Error::TooLarge { .. } => Some(format!("{message}; {RAISE}")),
+        Error::Invalid { .. } if message.contains(LIMIT) => {
+            let message = message.replace(LIMIT, "the limit");
+            Some(format!("{message}. If the servers' jute.maxbuffer is larger, {RAISE}"))
+        }
+        _ => None,
     }
 }
 

@@ -16,7 +16,8 @@ Environment:
                   the passwords for --ca, --cert and --key, unless an option or the profile names
                   a password file. Of such a file, the first line is the password
   ZKCTL_NO_WRITES as --no-writes, unless it is empty, 0, false, no or off
-  ZKCTL_PROFILE, ZKCTL_TIMEOUT, ZKCTL_JAAS, ZKCTL_LOG   as --profile, --timeout, --jaas, --log
+  ZKCTL_PROFILE, ZKCTL_TIMEOUT, ZKCTL_MAX_BUFFER, ZKCTL_JAAS, ZKCTL_LOG
+                  as --profile, --timeout, --max-buffer, --jaas and --log
 
 Profiles are in zkctl/config.toml in $XDG_CONFIG_HOME or ~/.config. ZKCTL_CONNECT overrides the
 servers of the default one. Their settings are named like the options:
@@ -26,6 +27,7 @@ servers of the default one. Their settings are named like the options:
   [profile.production]
   connect = \"zks://zk1.example:2281/app\"
   auth_file = \"~/.zk-production\"
+  max_buffer = \"10M\"
   no_writes = true
 
 A profile's credentials go only to the hosts and ports of its `connect`, as it spells them.

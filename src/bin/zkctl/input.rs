@@ -8,11 +8,18 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 
+use crate::context::Context;
 use crate::failure::Failure;
 use crate::text_file;
 
-/// The most bytes of a file or of stdin. Servers take 1 MB, unless they are set up for more.
+/// The default of [`max_data`].
 pub(crate) const MAX_DATA: usize = 64 << 20;
+
+/// Returns the most bytes to read from a file or from stdin. This only ends input without an end:
+/// the client checks each request against its own limit.
+pub(crate) fn max_data(context: &Context) -> usize {
+    context.connection.buffer_size().unwrap_or(0).max(MAX_DATA)
+}
 
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct DataArgs {
@@ -23,24 +30,25 @@ pub(crate) struct DataArgs {
     /// Take the data as it is typed, also @NAME and -. Put -- before data that looks like an option
     ///
     /// Without this, zkctl reads the file or stdin byte by byte as it is, and refuses more than
-    /// 64 MiB. Servers usually take 1 MB.
+    /// 64 MiB, or than --max-buffer if that is larger. A request may have 1 MiB by default.
     #[arg(long)]
     literal: bool,
 }
 
 impl DataArgs {
     /// Reads the data that an argument means: `@file`, `-` for stdin, or the argument itself.
-    pub(crate) fn read(&self, argument: &str) -> Result<Vec<u8>, Failure> {
+    pub(crate) fn read(&self, context: &Context, argument: &str) -> Result<Vec<u8>, Failure> {
+        let limit = max_data(context);
         let data = match argument.strip_prefix('@').filter(|_| !self.literal) {
             _ if self.is_stdin(argument) => {
                 let taken = "the data cannot come from stdin, which is being read already; \
                              --literal takes it as it is typed";
-                read_all("stdin", text_file::stdin().map_err(|_| Failure::usage(taken))?)?
+                read_all("stdin", text_file::stdin().map_err(|_| Failure::usage(taken))?, limit)?
             }
             Some(name) => {
                 let file = File::open(text_file::expand(name));
                 let what = format!("the file {name} (--literal takes @{name} as text)");
-                read_all(name, file.map_err(|error| Failure::io(what, error))?)?
+                read_all(name, file.map_err(|error| Failure::io(what, error))?, limit)?
             }
             None => argument.as_bytes().to_vec(),
         };
@@ -59,11 +67,11 @@ impl DataArgs {
     }
 }
 
-fn read_all(name: &str, reader: impl Read) -> Result<Vec<u8>, Failure> {
+fn read_all(name: &str, reader: impl Read, limit: usize) -> Result<Vec<u8>, Failure> {
     let mut data = Vec::new();
-    let read = reader.take(MAX_DATA as u64 + 1).read_to_end(&mut data);
-    if read.map_err(|error| Failure::io(name, error))? > MAX_DATA {
-        let limit = MAX_DATA >> 20;
+    let read = reader.take(limit as u64 + 1).read_to_end(&mut data);
+    if read.map_err(|error| Failure::io(name, error))? > limit {
+        let limit = limit >> 20;
         return Err(Failure::usage(format!("{name}: the data is larger than {limit} MiB")));
     }
     Ok(data)

@@ -22,11 +22,11 @@ use std::time::Duration;
 
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer};
-use toml::Spanned;
+use toml::{Spanned, Value};
 
 use crate::failure::Failure;
 use crate::text_file;
-use crate::units::duration;
+use crate::units::{buffer_size, duration};
 
 /// The settings of one ensemble. Their names are those of the options.
 #[derive(Deserialize, Default, Clone, Debug)]
@@ -36,6 +36,8 @@ pub(crate) struct Profile {
     timeout: Option<Spanned<Time>>,
     #[serde(alias = "session-timeout")]
     session_timeout: Option<Spanned<Time>>,
+    #[serde(alias = "max-buffer")]
+    max_buffer: Option<Spanned<Value>>,
     #[serde(default, alias = "read-only")]
     pub(crate) read_only: bool,
     /// `false` lifts the ban of another profile for the same servers.
@@ -104,6 +106,7 @@ pub(crate) struct Profiles {
     pub(crate) chosen: Profile,
     pub(crate) timeout: Option<Duration>,
     pub(crate) session_timeout: Option<Duration>,
+    pub(crate) max_buffer: Option<usize>,
     /// The servers of the other profiles that forbid writes.
     pub(crate) banned: Vec<String>,
 }
@@ -153,10 +156,18 @@ impl Profiles {
             };
             time.as_ref().map(parse).transpose()
         };
+        let size = |size: &Spanned<Value>| {
+            let text = match size.get_ref() {
+                Value::Integer(bytes) => bytes.to_string(),
+                other => other.as_str().unwrap_or_default().to_owned(),
+            };
+            buffer_size(&text).map_err(|why| problem(Some(size.span()), &why))
+        };
         let banning = file.profile.into_values().filter(|other| other.no_writes == Some(true));
         Ok(Self {
             timeout: parsed(&chosen.timeout)?,
             session_timeout: parsed(&chosen.session_timeout)?,
+            max_buffer: chosen.max_buffer.as_ref().map(size).transpose()?,
             banned: banning.filter_map(|other| other.connect).collect(),
             chosen,
         })

@@ -1,4 +1,4 @@
-//! Times, as options and profiles write them.
+//! Times and sizes, as options and profiles write them.
 
 use std::time::Duration;
 
@@ -15,4 +15,42 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let time: jiff::SignedDuration =
         text.parse().map_err(|_| "expected a time such as 500ms, 10s or 1m30s")?;
     Duration::try_from(time).map_err(|_| "a time cannot be negative".into())
+}
+
+/// Reads a value of `jute.maxbuffer`: `10485760`, `0xfffff` as in Apache's documentation, or `10M`.
+pub(crate) fn buffer_size(text: &str) -> Result<usize, String> {
+    // The length of a frame is an `i32`.
+    let sizes = 1 << 10..=i32::MAX as usize;
+    let size = size(&text.trim().to_ascii_lowercase()).filter(|size| sizes.contains(size));
+    size.ok_or_else(|| "expected a size from 1K to below 2G, such as 10M or 10485760".into())
+}
+
+fn size(text: &str) -> Option<usize> {
+    if let Some(hex) = text.strip_prefix("0x") {
+        return usize::from_str_radix(hex, 16).ok();
+    }
+    let unit = text.trim_start_matches(|ch: char| ch.is_ascii_digit());
+    let factor = match unit.trim_start() {
+        "" => 1,
+        "k" | "kb" | "kib" => 1 << 10,
+        "m" | "mb" | "mib" => 1 << 20,
+        "g" | "gb" | "gib" => 1 << 30,
+        _ => return None,
+    };
+    text.strip_suffix(unit)?.parse::<usize>().ok()?.checked_mul(factor)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::buffer_size;
+
+    #[test]
+    fn buffer_size_is_decimal_hexadecimal_or_has_a_unit() {
+        for text in ["10485760", "0xA00000", "10M", "10 MiB", "10240kb "] {
+            assert_eq!(buffer_size(text), Ok(10 << 20), "{text}");
+        }
+        for text in ["", "M", "10", "-1", "2G", "1.5M", "10,485,760", "0x", "99999999999999G"] {
+            assert!(buffer_size(text).is_err(), "{text}");
+        }
+    }
 }

@@ -92,7 +92,7 @@ impl Create {
             path.push('/');
         }
         let create = op::Create::new(path).mode(mode);
-        let data = self.data.as_deref().map(|data| self.input.read(data)).transpose()?;
+        let data = self.data.as_deref().map(|data| self.input.read(context, data)).transpose()?;
         let size = data.as_ref().map_or(0, Vec::len);
         let mut create = match data {
             Some(data) => create.data(data),

@@ -135,7 +135,7 @@ impl Put {
         }
         let mut items = Vec::new();
         for item in &self.items {
-            let mut item = Item::new(self.input.read(item)?);
+            let mut item = Item::new(self.input.read(context, item)?);
             item.priority = self.priority;
             item.id.clone_from(&self.id);
             items.push(match self.delay {

@@ -20,6 +20,7 @@ use serde::Serialize;
 use zookeeper_blocking::testing::{Ensemble, Member};
 
 use crate::child::{CommandArgs, KILL_AFTER, Processes};
+use crate::connection::max_buffer;
 use crate::context::Context;
 use crate::failure::Failure;
 use data::DataDir;
@@ -33,6 +34,9 @@ use settings::Settings;
 /// Prints the connect string when it serves, and runs until a signal ends it. With a command, it
 /// listens on a free port, runs the command with $ZKCTL_CONNECT and $ZKCTL_CONTROL set, passes
 /// signals on, and exits with the command's exit code.
+///
+/// --max-buffer is the server's jute.maxbuffer, up to 1G. It holds for --import too, and the
+/// command gets it as $ZKCTL_MAX_BUFFER.
 #[derive(Args, Debug)]
 #[command(after_long_help = format!("{EXAMPLES}\n\n{}\n\n{}", control::HELP, zoo_cfg::HELP))]
 pub(crate) struct Serve {
@@ -71,6 +75,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 struct Serving {
     connect: String,
     control: Option<String>,
+    #[serde(skip)]
+    max_buffer: Option<usize>,
 }
 
 impl Serve {
@@ -102,6 +108,7 @@ impl Serve {
         has_command: bool,
     ) -> Result<(Arc<Ensemble>, Serving), Failure> {
         let mut settings = self.settings;
+        settings.max_buffer = context.connection.max_buffer;
         if let Some(file) = &self.config {
             zoo_cfg::complete(context, file, &mut settings)?;
         }
@@ -145,7 +152,8 @@ impl Serve {
         if let (Some(control), Some(_)) = (control, self.control) {
             context.note(format_args!("the control port is {control}"))?;
         }
-        Ok((ensemble, Serving { connect, control: control.map(|address| address.to_string()) }))
+        let control = control.map(|address| address.to_string());
+        Ok((ensemble, Serving { connect, control, max_buffer: settings.max_buffer }))
     }
 }
 
@@ -156,10 +164,11 @@ fn run_command(
     serving: Serving,
     command: &[OsString],
 ) -> Result<(), Failure> {
-    let variables = [
+    let mut variables = vec![
         ("ZKCTL_CONNECT", serving.connect),
         ("ZKCTL_CONTROL", serving.control.unwrap_or_default()),
     ];
+    variables.extend(serving.max_buffer.map(|bytes| (max_buffer::VARIABLE, bytes.to_string())));
     let signals = context.signals.take();
     let mut processes = Processes::start(context, command, &variables, None)?;
     loop {

@@ -47,7 +47,7 @@ impl Set {
             return self.submit(context)?.finish(context);
         }
         let (client, path) = (context.client()?, context.path(&self.path));
-        let data = self.input.read(&self.data)?;
+        let data = self.input.read(context, &self.data)?;
         let stat = loop {
             match client.set_data(&path, &data, Version::Any) {
                 Err(error) if error.is_no_node() => {}
@@ -65,7 +65,7 @@ impl Set {
 
 impl Submit for Set {
     fn submit(&self, context: &Context) -> Result<Request, Failure> {
-        let (path, data) = (context.path(&self.path), self.input.read(&self.data)?);
+        let (path, data) = (context.path(&self.path), self.input.read(context, &self.data)?);
         let (size, has_stat) = (data.len(), self.stat);
         let version = self.version.or(self.old_version).map_or(Version::Any, Version::from);
         let write = op::SetData::new(path.clone(), data).version(version);

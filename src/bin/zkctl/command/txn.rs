@@ -6,15 +6,15 @@ use super::create::Create;
 use super::rm::check_deleted;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::input::{DataArgs, MAX_DATA};
+use crate::input::{DataArgs, max_data};
 use crate::script;
 use crate::text_file::Lines;
 
 /// Write several nodes at once, or none of them
 ///
 /// Each line is one of: create [OPTIONS] PATH [DATA], set [-v VERSION] PATH DATA, rm [-v VERSION]
-/// PATH, check PATH VERSION. zkctl reads up to 100,000 lines and 64 MiB of text, and as much data.
-/// Servers usually take 1 MB.
+/// PATH, check PATH VERSION. All of them are one request, which may have 1 MiB unless --max-buffer
+/// raises that. zkctl reads up to 100,000 lines, and 64 MiB or --max-buffer of text and of data.
 #[derive(Args, Debug)]
 #[command(after_long_help = script::SYNTAX)]
 pub(crate) struct Txn {
@@ -68,7 +68,8 @@ impl Txn {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         // It stays open, so that no line takes the end of stdin for empty data.
         let mut file = Lines::open(&self.file)?;
-        let texts = read(&mut file)?;
+        let limit = max_data(context);
+        let texts = read(&mut file, limit)?;
         let mut transaction = context.client()?.transaction();
         let (mut parser, mut lines, mut size) = (script::Parser::<Operation>::new(), Vec::new(), 0);
         for (number, text) in texts {
@@ -84,7 +85,7 @@ impl Txn {
             (transaction, added) =
                 operation.add_to(transaction, &path, context).map_err(at_line)?;
             size += added;
-            check_size(size)?;
+            check_size(size, limit)?;
             lines.push((number, path));
         }
         let results = transaction.commit().map_err(|error| match error {
@@ -109,7 +110,7 @@ impl Txn {
 }
 
 /// Reads all lines first, so that input without an end is refused at once.
-fn read(file: &mut Lines) -> Result<Vec<(usize, String)>, Failure> {
+fn read(file: &mut Lines, limit: usize) -> Result<Vec<(usize, String)>, Failure> {
     let mut size = 0;
     let within_limits = |line: Result<(usize, String), Failure>| {
         let (number, text) = line?;
@@ -117,16 +118,16 @@ fn read(file: &mut Lines) -> Result<Vec<(usize, String)>, Failure> {
         if number > MAX_LINES {
             return Err(Failure::usage(format!("a transaction has at most {MAX_LINES} lines")));
         }
-        check_size(size).map(|()| (number, text))
+        check_size(size, limit).map(|()| (number, text))
     };
     file.map(within_limits).collect()
 }
 
-fn check_size(size: usize) -> Result<(), Failure> {
-    match size > MAX_DATA {
-        true => Err(Failure::usage(format!("a transaction has at most {} MiB", MAX_DATA >> 20))),
-        false => Ok(()),
+fn check_size(size: usize, limit: usize) -> Result<(), Failure> {
+    if size > limit {
+        return Err(Failure::usage(format!("a transaction has at most {} MiB", limit >> 20)));
     }
+    Ok(())
 }
 
 impl Operation {
@@ -161,7 +162,7 @@ impl Operation {
                 (transaction.op(create), size)
             }
             Self::Set { data, input, version, .. } => {
-                let data = input.read(&data)?;
+                let data = input.read(context, &data)?;
                 let size = data.len();
                 (transaction.set_data(path, data, expected(version)), size)
             }

@@ -29,6 +29,7 @@ pub(super) fn snapshot(
     // The user's credentials and certificates are for other servers.
     private.connection =
         parse(&["--connect", &server.connect_string(), "--auth-file", "/dev/null"])?;
+    private.connection.max_buffer = settings.max_buffer;
     private.client()?.add_auth("digest", format!("import:{password}"))?;
     let imported = files.iter().try_for_each(|file| parse::<Import>(&["--", file])?.run(&private));
     private.close();

@@ -57,7 +57,7 @@ pub(super) struct Settings {
     #[arg(skip)]
     pub(super) sync_limit: Option<u32>,
     #[arg(skip)]
-    pub(super) max_request: Option<usize>,
+    pub(super) max_buffer: Option<usize>,
     #[arg(skip)]
     pub(super) ttl_nodes: Option<bool>,
 }
@@ -125,7 +125,7 @@ impl Settings {
         if let Some(ticks) = self.sync_limit {
             builder = builder.sync_limit(ticks);
         }
-        if let Some(bytes) = self.max_request {
+        if let Some(bytes) = self.max_buffer {
             builder = builder.max_request(bytes);
         }
         Ok(builder)

@@ -12,6 +12,7 @@ use super::settings::{self, Settings};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::text_file;
+use crate::units::buffer_size;
 
 pub(super) const HELP: &str = "\
 Settings of --config, in this spelling; others are named and ignored:
@@ -72,7 +73,7 @@ impl Config {
         to.min_session_timeout = self.take("minSessionTimeout", timeout)?.flatten();
         to.max_session_timeout = self.take("maxSessionTimeout", timeout)?.flatten();
         to.sync_limit = self.take("syncLimit", number)?;
-        to.max_request = self.take("jute.maxbuffer", size)?;
+        fill(&mut to.max_buffer, self.take("jute.maxbuffer", buffer_size)?);
         to.ttl_nodes = self.take("extendedTypesEnabled", flag)?;
         Ok(())
     }
@@ -135,12 +136,6 @@ fn number<T: FromStr>(text: &str) -> Result<T, String> {
 
 fn port(text: &str) -> Result<u16, String> {
     u16::try_from(number::<u64>(text)?).map_err(|_| "expected a port up to 65535".into())
-}
-
-/// Reads a decimal or hexadecimal number; Apache's documentation has `0xfffff`.
-fn size(text: &str) -> Result<usize, String> {
-    let hex = text.strip_prefix("0x").and_then(|hex| usize::from_str_radix(hex, 16).ok());
-    hex.map_or_else(|| number(text), Ok)
 }
 
 fn millis(text: &str) -> Result<Duration, String> {

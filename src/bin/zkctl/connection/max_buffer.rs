@@ -1,0 +1,53 @@
+//! The limits for requests and replies that follow from the servers' `jute.maxbuffer`.
+
+use std::fs::File;
+use std::path::Path;
+
+use zookeeper_blocking::ClientBuilder;
+use zookeeper_blocking::text::{self, Latin1, Property};
+
+use crate::escape::Stderr;
+use crate::units::buffer_size;
+
+/// The environment variable for `--max-buffer`.
+pub(crate) const VARIABLE: &str = "ZKCTL_MAX_BUFFER";
+
+/// The default of the servers, and of the client's requests.
+const DEFAULT: usize = 0xf_ffff;
+
+/// The client's default for replies, which a smaller buffer does not lower: a list of children is
+/// not bound by the servers' limit.
+const MIN_REPLY: usize = 64 << 20;
+
+/// A read returns the data of the largest write, and a header and the metadata besides.
+const REPLY_OVERHEAD: usize = 1 << 10;
+
+pub(super) fn apply(builder: ClientBuilder, bytes: usize) -> ClientBuilder {
+    builder.max_request(bytes).max_reply(MIN_REPLY.max(bytes + REPLY_OVERHEAD))
+}
+
+/// Returns `jute.maxbuffer` of a Java client's properties, if it is above the default. Java applies
+/// it to replies only, so a lower one says nothing about the servers.
+///
+/// The library reads the file again for its other settings, and reports what is wrong with it.
+pub(super) fn of_java(file: &Path) -> Option<usize> {
+    // A pipe can be read only once.
+    if !file.is_file() || file.starts_with("/dev/fd") || file == Path::new("/dev/stdin") {
+        return None;
+    }
+    let content = text::read_all(File::open(file).ok()?, Latin1::Everywhere).ok()?;
+    let settings = text::properties(&content).map_while(Result::ok);
+    let Property { line, value, .. } =
+        settings.filter(|setting| setting.name == "jute.maxbuffer").last()?;
+    match buffer_size(&value) {
+        Ok(bytes) if bytes > DEFAULT => Some(bytes),
+        Ok(_) => None,
+        Err(why) => {
+            let file = file.display();
+            Stderr::print(format_args!(
+                "zkctl: {file}: line {line}: jute.maxbuffer is ignored: {why}\n"
+            ));
+            None
+        }
+    }
+}
