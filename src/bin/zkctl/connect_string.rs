@@ -1,5 +1,7 @@
 //! The parts of a connect string, and whether two of them name the same servers.
 
+use std::collections::BTreeMap;
+use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::mpsc;
 use std::thread;
@@ -13,7 +15,10 @@ pub(crate) fn split_servers(connect: &str) -> (&str, &str) {
 }
 
 /// The names and ports of a connect string. Whether it is valid shows when it is used.
-pub(crate) struct Hosts(Vec<(String, u16)>);
+pub(crate) struct Hosts(Vec<Host>);
+
+/// A name in lower case, and a port.
+type Host = (String, u16);
 
 impl Hosts {
     pub(crate) fn of(connect: &str) -> Self {
@@ -28,51 +33,101 @@ impl Hosts {
     }
 
     /// Whether `other` names each of these servers, and in the same way.
-    pub(crate) fn are_among(&self, other: &Self) -> bool {
+    pub(crate) fn are_named_by(&self, other: &Self) -> bool {
         self.0.iter().all(|host| other.0.contains(host))
     }
 
-    /// Whether one of these servers has the name or an address of one of `other`, and its port.
-    /// A name whose lookup takes longer than `timeout` has no address.
-    pub(crate) fn overlap(&self, other: &Self, timeout: Duration) -> bool {
-        if self.0.iter().any(|host| other.0.contains(host)) {
-            return true;
+    /// Whether `other` has each of these servers: by its name, or else by all of its addresses.
+    pub(crate) fn are_among(&self, other: &Self) -> bool {
+        let verdict = self.compare(other, |found| {
+            self.0.iter().all(|host| {
+                let mut addresses = found.addresses(host).peekable();
+                other.0.contains(host)
+                    || addresses.peek().is_some() && addresses.all(|it| found.leads_to(other, it))
+            })
+        });
+        verdict.unwrap_or(false)
+    }
+
+    /// Whether `other` has one of these servers: by its name, or by one of its addresses.
+    pub(crate) fn overlap(&self, other: &Self) -> bool {
+        let verdict = self.compare(other, |found| {
+            self.0.iter().any(|host| {
+                other.0.contains(host) || found.addresses(host).any(|it| found.leads_to(other, it))
+            })
+        });
+        verdict.unwrap_or(true)
+    }
+
+    /// Looks up the hosts that have a port of the other side, until the condition holds. A name
+    /// whose lookup takes longer than [`LOOKUP_TIMEOUT`] has no address.
+    ///
+    /// # Errors
+    /// If no thread can be started. The caller then takes the cautious answer.
+    fn compare(&self, other: &Self, holds: impl Fn(&Lookups) -> bool) -> io::Result<bool> {
+        let mut found = Lookups::default();
+        if holds(&found) {
+            return Ok(true);
         }
         let (sender, answers) = mpsc::channel();
-        for (is_own, one, others) in [(true, self, other), (false, other, self)] {
-            let may_match = |(_, port): &&(_, u16)| others.0.iter().any(|(_, other)| other == port);
-            for host in one.0.iter().filter(may_match).cloned() {
-                let sender = sender.clone();
-                // On a thread, since a lookup has no deadline of its own.
-                let lookup = thread::Builder::new().name("lookup".into()).spawn(move || {
-                    for address in host.to_socket_addrs().into_iter().flatten() {
-                        let _ = sender.send((is_own, dialed(address.ip()), host.1));
-                    }
-                });
-                // Without an answer, the cautious one.
-                if lookup.is_err() {
-                    return true;
-                }
-            }
+        for host in self.with_port_of(other).chain(other.with_port_of(self)).cloned() {
+            let sender = sender.clone();
+            // On a thread, since a lookup has no deadline of its own.
+            thread::Builder::new().name("lookup".into()).spawn(move || {
+                let addresses = host.to_socket_addrs().into_iter().flatten();
+                let machines = addresses.map(|address| dialed(address.ip())).collect();
+                let _ = sender.send((host, machines));
+            })?;
         }
         drop(sender);
-        let (start, mut seen) = (Instant::now(), Vec::new());
-        while let Ok((is_own, address, port)) =
-            answers.recv_timeout(timeout.saturating_sub(start.elapsed()))
+        let deadline = Instant::now() + LOOKUP_TIMEOUT;
+        while let Ok((host, machines)) =
+            answers.recv_timeout(deadline.saturating_duration_since(Instant::now()))
         {
-            if seen.contains(&(!is_own, address, port)) {
-                return true;
+            found.0.insert(host, machines);
+            if holds(&found) {
+                return Ok(true);
             }
-            seen.push((is_own, address, port));
         }
-        false
+        Ok(false)
+    }
+
+    fn with_port_of<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Host> {
+        self.0.iter().filter(|(_, port)| other.0.iter().any(|(_, other)| other == port))
     }
 }
 
-/// Returns the machine that an address leads to. `None` is this one, whichever address it has.
-fn dialed(address: IpAddr) -> Option<IpAddr> {
-    Some(address.to_canonical()).filter(|ip| !ip.is_loopback() && !ip.is_unspecified())
+/// The machines of the hosts that have been looked up.
+#[derive(Default)]
+struct Lookups(BTreeMap<Host, Vec<Machine>>);
+
+impl Lookups {
+    fn addresses(&self, host: &Host) -> impl Iterator<Item = (Machine, u16)> {
+        self.0.get(host).into_iter().flatten().map(|machine| (*machine, host.1))
+    }
+
+    fn leads_to(&self, hosts: &Hosts, address: (Machine, u16)) -> bool {
+        hosts.0.iter().any(|host| self.addresses(host).any(|other| other == address))
+    }
 }
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Machine {
+    /// Whichever loopback address it has.
+    Local,
+    Remote(IpAddr),
+}
+
+/// Returns the machine that an address leads to.
+fn dialed(address: IpAddr) -> Machine {
+    match address.to_canonical() {
+        address if address.is_loopback() || address.is_unspecified() => Machine::Local,
+        address => Machine::Remote(address),
+    }
+}
+
+/// How long the lookups of one comparison may take.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {
@@ -82,10 +137,25 @@ mod tests {
     fn hosts_are_compared_without_scheme_order_case_and_chroot() {
         let own = Hosts::of("zks://zk1.example, ZK2.example:2281,[::1]/app");
         for connect in ["zk1.example:2181", "zk://zk2.example:2281,zk1.example:/b", "[::1]:2181"] {
-            assert!(Hosts::of(connect).are_among(&own), "{connect}");
+            assert!(Hosts::of(connect).are_named_by(&own), "{connect}");
         }
         for connect in ["zk2.example", "zk1.example,other", "zk1", "[::1]:1"] {
-            assert!(!Hosts::of(connect).are_among(&own), "{connect}");
+            assert!(!Hosts::of(connect).are_named_by(&own), "{connect}");
+        }
+    }
+
+    #[test]
+    fn one_common_address_is_an_overlap_but_all_are_needed_to_be_among() {
+        // Numeric addresses need no name server, and nothing is dialed.
+        let own = Hosts::of("127.0.0.1:1,192.0.2.1:2");
+        for (connect, are_among, overlap) in [
+            ("[::1]:1,[::ffff:192.0.2.1]:2", true, true),
+            ("[::1]:1,192.0.2.2:2", false, true),
+            ("[::1]:2,192.0.2.1:1", false, false),
+            ("127.0.0.1:3", false, false),
+        ] {
+            assert_eq!(Hosts::of(connect).are_among(&own), are_among, "{connect}");
+            assert_eq!(Hosts::of(connect).overlap(&own), overlap, "{connect}");
         }
     }
 }

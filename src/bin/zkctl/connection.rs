@@ -24,6 +24,7 @@ use crate::connect_string::split_servers;
 use crate::escape::Stderr;
 use crate::failure::Failure;
 use crate::help::GLOBAL;
+use crate::login_hints;
 use crate::profile::Profiles;
 use crate::text_file::{self, expand};
 use crate::units::{buffer_size, duration};
@@ -37,7 +38,7 @@ pub(crate) struct ConnectionArgs {
     pub(crate) connect: Option<String>,
 
     /// Use the servers and options of this profile; `zkctl --help` shows one. Its credentials go
-    /// only to the servers that it names
+    /// only to its own servers
     #[arg(long, global = true, value_name = "NAME", env = "ZKCTL_PROFILE", hide_env = true)]
     pub(crate) profile: Option<String>,
 
@@ -184,7 +185,7 @@ impl ConnectionArgs {
     fn builder_via(&self, connect: &str) -> Result<ClientBuilder, Failure> {
         let profile = self.in_profile.settings(self.servers());
         if profile.is_withheld {
-            self.say_withheld();
+            self.report_withheld();
         }
         let connect = match connect.trim_start().trim_start_matches("zk://") {
             hosts if profile.is_zks && !hosts.contains("://") => format!("zks://{hosts}"),
@@ -224,21 +225,21 @@ impl ConnectionArgs {
         read.map(|(_, text)| credentials::digest_ids(&text)).unwrap_or_default()
     }
 
-    /// A user who names a profile expects its login. With the default profile, other servers are
-    /// common.
-    fn say_withheld(&self) {
+    /// A user who names a profile expects its login, and gets a note at once. With the default
+    /// profile, other servers are common, so only a refusal mentions it.
+    fn report_withheld(&self) {
         static ONCE: Once = Once::new();
+        let (servers, _) = split_servers(self.servers());
+        let note =
+            format!("the profile does not name {servers}, so its credentials are not used there");
         ONCE.call_once(|| {
-            let (servers, _) = split_servers(self.servers());
-            let note = format!(
-                "the profile does not name {servers}, so its credentials are not used there"
-            );
             if self.profile.is_some() {
                 Stderr::print(format_args!("zkctl: {note}\n"))
             } else {
                 log::info!("{note}")
             }
         });
+        login_hints::record_withheld(note);
     }
 
     /// Returns where the credentials come from, and their lines. That is a file or the environment,

@@ -107,7 +107,7 @@ impl Failure {
 
     /// Returns the message for the user, or `None` if the exit code is enough.
     pub(crate) fn message(&self) -> Option<String> {
-        match self {
+        let message = match self {
             Self::No | Self::BrokenPipe | Self::Child(_) | Self::Reported(_) => None,
             Self::Usage(why) | Self::Refused { why, .. } => Some(why.clone()),
             Self::Client(error) => Some(of_client(error)),
@@ -118,6 +118,20 @@ impl Failure {
                 Some(format!("{path}: lost, and the command was stopped: {why}"))
             }
             Self::NotChild(why) => why.message(),
+        }?;
+        match login_hints::withheld() {
+            Some(note) if self.may_lack_credentials() => Some(format!("{message}; {note}")),
+            _ => Some(message),
+        }
+    }
+
+    /// Whether a login or a client's certificate might have prevented this very failure.
+    fn may_lack_credentials(&self) -> bool {
+        match self {
+            // A server that wants a certificate may just close the connection.
+            Self::Client(Error::Connect { .. }) => true,
+            Self::Client(_) | Self::Refused { .. } => self.exit_code() == NOT_ALLOWED,
+            _ => false,
         }
     }
 }

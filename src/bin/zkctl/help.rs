@@ -30,7 +30,8 @@ servers of the default one. Their settings are named like the options:
   max_buffer = \"10M\"
   no_writes = true
 
-A profile's credentials go only to the hosts and ports of its `connect`, as it spells them.
-no_writes holds for those servers under any name of their addresses, also without the profile;
-a second profile with no_writes = false may write there. A relative path is looked for in the
-working directory, then beside config.toml. Files with settings may have up to 16 MiB.";
+A profile's credentials go only to the hosts and ports of its `connect`, under any name of their
+addresses. Every address of every server in use must be one of them; all loopback addresses count
+as one. no_writes holds as soon as one address is, also without the profile; a second profile with
+no_writes = false may write there. A relative path is looked for in the working directory, then
+beside config.toml. Files with settings may have up to 16 MiB.";

@@ -2,9 +2,10 @@
 //!
 //! They are known when a client is built, and needed much later, in the message of a failure.
 
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 static UNUSUAL_SCHEME: OnceLock<String> = OnceLock::new();
+static WITHHELD: Mutex<Option<String>> = Mutex::new(None);
 
 /// Records that a line with credentials has a scheme that only a server's plugin can know.
 pub(crate) fn record_unusual_scheme(source: &str, line: usize) {
@@ -19,4 +20,14 @@ pub(crate) fn record_unusual_scheme(source: &str, line: usize) {
 /// Returns the likely cause if a server has refused the login.
 pub(crate) fn unusual_scheme() -> Option<&'static str> {
     UNUSUAL_SCHEME.get().map(String::as_str)
+}
+
+/// Records the note that certain servers do not get the profile's credentials.
+pub(crate) fn record_withheld(note: String) {
+    *WITHHELD.lock().unwrap_or_else(PoisonError::into_inner) = Some(note);
+}
+
+/// Returns that note, which names the servers.
+pub(crate) fn withheld() -> Option<String> {
+    WITHHELD.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }

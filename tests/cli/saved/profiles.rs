@@ -1,15 +1,24 @@
 //! A profile's credentials and its ban on writes belong to its servers.
 
 use super::{CONFIG, identities, run, secured, write};
+use crate::lines::ClosedPort;
+use crate::support::proxy::Proxy;
 use crate::terminal::Terminal;
 
 fn servers(terminal: &Terminal) -> String {
     run(terminal, "echo -n $ZKCTL_CONNECT")
 }
 
+/// Another port, and so another server for zkctl, that leads to the terminal's server.
+fn foreign(terminal: &Terminal) -> Proxy {
+    Proxy::start(servers(terminal).parse().expect("an address"))
+}
+
 #[test]
-fn credentials_go_only_to_the_servers_of_the_profile() {
+fn credentials_go_only_to_the_servers_of_the_profile_under_any_name() {
     let terminal = secured();
+    let proxy = foreign(&terminal);
+    let with_foreign = |line: &str| format!("FOREIGN={}; {line}", proxy.address());
     let properties = "zookeeper.client.secure=false\nzookeeper.sasl.client=true\n";
     write(&terminal, "properties", properties);
     let at = servers(&terminal);
@@ -19,23 +28,35 @@ fn credentials_go_only_to_the_servers_of_the_profile() {
     for (line, expected) in [
         ("zkctl whoami", both),
         ("zkctl -z zk://$ZKCTL_CONNECT/ whoami", both),
-        ("zkctl -z $OTHER whoami", ""),
-        ("zkctl -z $OTHER,$ZKCTL_CONNECT whoami", ""),
-        ("ZKCTL_CONNECT=$OTHER zkctl whoami", ""),
-        ("zkctl -z $OTHER --auth-file auth whoami", "digest:me"),
-        (r#"printf "connect $OTHER\nwhoami\n" | zkctl shell"#, ""),
-        (r#"printf "connect $ZKCTL_CONNECT\nwhoami\n" | zkctl -z $OTHER shell"#, both),
+        ("zkctl -z $OTHER whoami", both),
+        ("zkctl --profile p -z $OTHER whoami", both),
+        ("ZKCTL_CONNECT=$OTHER zkctl whoami", both),
+        ("zkctl -z $OTHER,$ZKCTL_CONNECT whoami", both),
+        ("zkctl -z $FOREIGN whoami", ""),
+        ("zkctl -z $FOREIGN,$ZKCTL_CONNECT whoami", ""),
+        ("zkctl -z $OTHER,$FOREIGN whoami", ""),
+        ("ZKCTL_CONNECT=$FOREIGN zkctl whoami", ""),
+        ("zkctl -z $FOREIGN --auth-file auth whoami", "digest:me"),
+        (r#"printf "connect $FOREIGN\nwhoami\n" | zkctl shell"#, ""),
+        (r#"printf "connect $OTHER\nwhoami\n" | zkctl -z $FOREIGN shell"#, both),
     ] {
-        assert_eq!(identities(&terminal, line), expected, "{line}");
+        assert_eq!(identities(&terminal, &with_foreign(line)), expected, "{line}");
     }
-    let said = identities(&terminal, "zkctl --profile p -z $OTHER whoami");
-    assert!(said.starts_with("zkctl: the profile does not name localhost:"), "{said}");
-    assert!(said.ends_with("its credentials are not used there"), "{said}");
+    let note = format!(
+        "the profile does not name {}, so its credentials are not used there",
+        proxy.address()
+    );
+    let said = identities(&terminal, &with_foreign("zkctl --profile p -z $FOREIGN whoami"));
+    assert_eq!(said, format!("zkctl: {note}"));
 
-    let copy = "zkctl create /private x auth::cdrwa && zkctl cp zk://$ZKCTL_CONNECT/private /copy";
+    let copy = "zkctl create /private x auth::cdrwa && zkctl cp zk://$OTHER/private /copy";
     assert!(run(&terminal, &format!("{copy}; echo $?")).ends_with("\n0\n"));
-    let said = run(&terminal, "zkctl cp zk://$OTHER/private /stolen; echo $?");
-    assert!(said.ends_with("\n7\n"), "{said}");
+    for line in ["zkctl cp zk://$FOREIGN/private /stolen", "zkctl -z $FOREIGN get /private"] {
+        let said = run(&terminal, &with_foreign(&format!("{line}; echo $?")));
+        assert!(said.contains(&note) && said.ends_with("\n7\n"), "{line}: {said}");
+    }
+    let said = run(&terminal, &with_foreign("zkctl -z $FOREIGN get /missing"));
+    assert_eq!(said, "zkctl: /missing: no such node\n");
 }
 
 #[test]
@@ -43,7 +64,9 @@ fn profile_without_servers_serves_those_with_which_the_command_starts() {
     let terminal = secured();
     write(&terminal, CONFIG, "default = 'p'\n[profile.p]\nauth_file = 'auth'");
     assert_eq!(identities(&terminal, "zkctl -z $OTHER whoami"), "digest:me");
-    assert_eq!(identities(&terminal, r#"printf "connect $OTHER\nwhoami\n" | zkctl shell"#), "");
+    let proxy = foreign(&terminal);
+    let line = format!(r"printf 'connect {}\nwhoami\n' | zkctl shell", proxy.address());
+    assert_eq!(identities(&terminal, &line), "");
 }
 
 #[test]
@@ -55,15 +78,17 @@ fn other_servers_get_tls_but_no_certificate() {
     let at = servers(&terminal);
     for settings in ["ca = 'ca'\ncert = 'cert'\nkey = 'key'", "client_configuration = 'properties'"]
     {
-        write(
-            &terminal,
-            CONFIG,
-            format!("default = 'p'\n[profile.p]\nconnect = '{at}'\n{settings}"),
-        );
-        assert_eq!(identities(&terminal, "zkctl whoami"), "x509:CN=client", "{settings}");
+        let profile =
+            |at: &str| format!("default = 'p'\n[profile.p]\nconnect = '{at}'\n{settings}");
+        write(&terminal, CONFIG, profile(&at));
+        for line in ["zkctl whoami", "zkctl -z $OTHER whoami"] {
+            assert_eq!(identities(&terminal, line), "x509:CN=client", "{settings}: {line}");
+        }
+        let elsewhere = ClosedPort::new();
+        write(&terminal, CONFIG, profile(&elsewhere.address().to_string()));
         // The server takes plain connections, and this certificate. How it refuses others varies.
-        let said = run(&terminal, "zkctl -z $OTHER --timeout 1s whoami; echo $?");
-        assert!(said.ends_with("\n8\n"), "{settings}: {said}");
+        let said = run(&terminal, "zkctl --timeout 1s whoami; echo $?");
+        assert!(said.ends_with("its credentials are not used there\n8\n"), "{settings}: {said}");
     }
 }
 
@@ -72,8 +97,11 @@ fn password_of_a_profile_with_tls_is_never_sent_without_it() {
     let terminal = secured();
     let at = servers(&terminal);
     write(&terminal, CONFIG, format!("[profile.p]\nconnect = 'zks://{at}'\nauth_file = 'auth'"));
-    let said = run(&terminal, "SSL_CERT_FILE=cert zkctl --profile p -z $ZKCTL_CONNECT whoami");
-    assert!(said.contains("the server's certificate"), "{said}");
+    for name in ["$ZKCTL_CONNECT", "$OTHER"] {
+        let said =
+            run(&terminal, &format!("SSL_CERT_FILE=cert zkctl --profile p -z {name} whoami"));
+        assert!(said.contains("the server's certificate"), "{name}: {said}");
+    }
 }
 
 #[test]

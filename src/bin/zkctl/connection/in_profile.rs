@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
 
 use super::tls::TlsArgs;
 use crate::connect_string::{Hosts, split_servers};
@@ -17,12 +16,20 @@ pub(crate) struct InProfile {
     own: String,
     /// The servers for which writes are forbidden.
     banned: Vec<String>,
-    /// Whether a connect string is among them, since that may need lookups.
-    verdicts: Mutex<BTreeMap<String, bool>>,
+    is_own: Verdicts,
+    is_banned: Verdicts,
 }
 
-/// How long the lookups for one profile's ban may take.
-const LOOKUPS: Duration = Duration::from_secs(5);
+/// The answers to one question about connect strings. They are kept, since they may need lookups.
+#[derive(Debug, Default)]
+struct Verdicts(Mutex<BTreeMap<String, bool>>);
+
+impl Verdicts {
+    fn get(&self, connect: &str, decide: impl FnOnce(&Hosts) -> bool) -> bool {
+        let mut verdicts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        *verdicts.entry(connect.to_owned()).or_insert_with(|| decide(&Hosts::of(connect)))
+    }
+}
 
 impl InProfile {
     /// `first` are the servers with which the command starts.
@@ -38,11 +45,25 @@ impl InProfile {
             // They may be a tunnel to the profile's servers.
             banned.extend(is_named.then(|| first.to_owned()));
         }
-        Self { profile, own, banned, verdicts: Mutex::default() }
+        Self { profile, own, banned, ..Self::default() }
     }
 
+    fn has_credentials(&self) -> bool {
+        let Profile { auth_file, cert, jaas, client_configuration, .. } = &self.profile;
+        [auth_file, cert, jaas, client_configuration].iter().any(|file| file.is_some())
+    }
+
+    /// Whether the profile's `connect` spells each of these servers in the same way.
+    fn names(&self, connect: &str) -> bool {
+        Hosts::of(connect).are_named_by(&Hosts::of(&self.own))
+    }
+
+    /// Whether these are servers of the profile. Only credentials are worth a wait for lookups.
     fn owns(&self, connect: &str) -> bool {
-        Hosts::of(connect).are_among(&Hosts::of(&self.own))
+        if !self.has_credentials() {
+            return self.names(connect);
+        }
+        self.is_own.get(connect, |hosts| hosts.are_among(&Hosts::of(&self.own)))
     }
 
     /// Returns the profile as far as it holds for these servers.
@@ -55,8 +76,7 @@ impl InProfile {
         let tls = TlsArgs { ca, ca_password_file, ..TlsArgs::default() };
         let mut settings = Settings { tls, has_tls: cert.is_some(), ..Settings::default() };
         if !self.owns(connect) {
-            settings.is_withheld =
-                [&auth_file, &cert, &jaas, &client_configuration].iter().any(|file| file.is_some());
+            settings.is_withheld = self.has_credentials();
             return Settings { anonymous_configuration: client_configuration, ..settings };
         }
         let is_zks = self.own.trim_start().starts_with("zks://");
@@ -74,14 +94,12 @@ impl InProfile {
     /// Whether a profile, this or another, forbids writes to one of these servers.
     pub(super) fn bans(&self, connect: &str) -> bool {
         let is_own_place =
-            self.owns(connect) && split_servers(connect).1 == split_servers(&self.own).1;
+            self.names(connect) && split_servers(connect).1 == split_servers(&self.own).1;
         if self.profile.no_writes == Some(false) && is_own_place {
             return false;
         }
-        let mut verdicts = self.verdicts.lock().unwrap_or_else(PoisonError::into_inner);
-        *verdicts.entry(connect.to_owned()).or_insert_with(|| {
-            let hosts = Hosts::of(connect);
-            self.banned.iter().any(|banned| hosts.overlap(&Hosts::of(banned), LOOKUPS))
+        self.is_banned.get(connect, |hosts| {
+            self.banned.iter().any(|banned| hosts.overlap(&Hosts::of(banned)))
         })
     }
 }
