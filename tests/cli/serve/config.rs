@@ -75,3 +75,15 @@ fn wrong_files_are_refused() {
         "#,
     );
 }
+
+#[test]
+fn servers_with_one_client_port_get_the_next_ports() {
+    // Which ports are free is a matter of luck, so the unit tests check the choice itself.
+    Terminal::new().shows(
+        r"
+        $ zkctl serve --config <(printf 'server.%s=zoo:2888:3888;65534\n' 1 2 3) --members 3 -- true
+        zkctl: [..]: the client address of a server: the members' ports would exceed 65535 (--listen replaces it)
+        [2]
+        ",
+    );
+}

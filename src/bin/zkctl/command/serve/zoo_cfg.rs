@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
@@ -19,7 +20,8 @@ Settings of --config, in this spelling; others are named and ignored:
   clientPort, clientPortAddress (127.0.0.1 without it), the client address of server.N, dataDir,
   tickTime, minSessionTimeout, maxSessionTimeout, syncLimit, extendedTypesEnabled (true without
   it), DigestAuthenticationProvider.superDigest, and these system properties of Apache's server:
-  readonlymode.enabled, znode.container.checkIntervalMs, jute.maxbuffer";
+  readonlymode.enabled, znode.container.checkIntervalMs, jute.maxbuffer. Of servers with the same
+  client address, the further ones take the next ports.";
 
 /// Fills in the settings that no option has set.
 pub(super) fn complete(
@@ -99,13 +101,16 @@ impl Config {
         to.listen = match (host, port) {
             (host, Some(port)) => vec![settings::resolve(&host.unwrap_or_default(), port)?],
             (Some(_), None) => return Err("clientPortAddress needs clientPort".into()),
-            (None, None) => lines
-                .iter()
-                .filter_map(|line| line.value.split_once(';'))
-                .take(to.members.map_or(1, usize::from))
-                .map(|(_, client)| settings::address(client.trim()))
-                .collect::<Result<_, _>>()
-                .map_err(|why| format!("the client address of a server: {why}"))?,
+            (None, None) => {
+                let clients = lines.iter().filter_map(|line| line.value.split_once(';'));
+                let addresses = clients
+                    .take(to.members.map_or(1, usize::from))
+                    .map(|(_, client)| settings::address(client.trim()))
+                    .collect::<Result<_, _>>();
+                addresses.and_then(on_one_machine).map_err(|why| {
+                    format!("the client address of a server: {why} (--listen replaces it)")
+                })?
+            }
         };
         Ok(())
     }
@@ -120,6 +125,31 @@ impl Config {
         };
         self.0.remove(key).map(parse).transpose()
     }
+}
+
+/// Gives a member whose address an earlier one has the next port that no member has. Servers on
+/// machines of their own usually share one port.
+fn on_one_machine(listed: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
+    let mut chosen = Vec::new();
+    for mut address in listed.iter().copied() {
+        if is_taken(address, &chosen) {
+            while is_taken(address, &chosen) || is_taken(address, &listed) {
+                let next = address.port().checked_add(1);
+                address.set_port(next.ok_or("the members' ports would exceed 65535")?);
+            }
+        }
+        chosen.push(address);
+    }
+    Ok(chosen)
+}
+
+/// Whether a listener on one of `others` keeps `address` from being bound.
+fn is_taken(address: SocketAddr, others: &[SocketAddr]) -> bool {
+    let shares_host = |other: &SocketAddr| {
+        other.ip() == address.ip() || other.ip().is_unspecified() || address.ip().is_unspecified()
+    };
+    address.port() != 0
+        && others.iter().any(|other| other.port() == address.port() && shares_host(other))
 }
 
 fn fill<T>(setting: &mut Option<T>, value: Option<T>) {
@@ -149,4 +179,24 @@ fn timeout(text: &str) -> Result<Option<Duration>, String> {
 
 fn flag(text: &str) -> Result<bool, String> {
     text.to_ascii_lowercase().parse().map_err(|_| "expected true or false".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::on_one_machine;
+
+    #[test]
+    fn equal_addresses_get_the_next_ports_that_no_member_has() {
+        for (listed, expected) in [
+            ("127.0.0.1:5 127.0.0.1:5 127.0.0.1:5", Some(vec![5, 6, 7])),
+            ("0.0.0.0:5 127.0.0.1:5 127.0.0.1:6", Some(vec![5, 7, 6])),
+            ("127.0.0.1:5 127.0.0.2:5 127.0.0.1:0 127.0.0.1:0", Some(vec![5, 5, 0, 0])),
+            ("127.0.0.1:65535 127.0.0.1:65535", None),
+        ] {
+            let addresses = listed.split(' ').map(|address| address.parse().unwrap()).collect();
+            let chosen = on_one_machine(addresses).ok();
+            let ports = chosen.map(|chosen| chosen.iter().map(|it| it.port()).collect());
+            assert_eq!(ports, expected, "{listed}");
+        }
+    }
 }
