@@ -126,3 +126,17 @@ fn server_that_cannot_store_a_change_ends_and_does_not_acknowledge_it() {
         "#,
     );
 }
+
+#[test]
+fn start_without_room_leaves_only_the_stored_file_and_says_what_it_needs() {
+    Terminal::new().shows(
+        r"
+        $ cd $TMP; zkctl serve --data data -c 'printf %9000d 1 | zkctl create /large -'; cp data/zkctl.data good
+        zkctl: serving on [..]
+        /large
+        $ cd $TMP; trap '' XFSZ; ulimit -f 8; zkctl serve --data data -- echo ran; ls data; cmp good data/zkctl.data
+        zkctl: serve: [..]cannot write data/zkctl.data: File too large (os error 27); its new copy needs [..] free bytes, and nothing is lost
+        zkctl.data
+        ",
+    );
+}

@@ -102,16 +102,28 @@ impl DataDir {
         let new = self.path.join(NEW_FILE);
         // A killed server may have left it. If it cannot be removed, creating it fails.
         let _ = fs::remove_file(&new);
-        // The file has the passwords of the sessions, and data that ACLs protect.
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
-        file.write_all(&[&MAGIC[..], &VERSION.to_be_bytes(), &record_header(snapshot)].concat())?;
-        file.write_all(snapshot)?;
-        // Otherwise a power failure could lose the whole tree, and not just the latest changes.
-        file.sync_data()?;
+        let file = write_snapshot(&new, snapshot).map_err(|error| {
+            // On a full disk, it would take the room that the next start needs.
+            let _ = fs::remove_file(&new);
+            let bytes = FILE_HEADER_LEN + RECORD_HEADER_LEN + snapshot.len();
+            let why =
+                format!("{error}; its new copy needs {bytes} free bytes, and nothing is lost");
+            io::Error::new(error.kind(), why)
+        })?;
         fs::rename(new, self.file())?;
         self.log = Some(file);
         Ok(())
     }
+}
+
+fn write_snapshot(path: &Path, snapshot: &[u8]) -> io::Result<File> {
+    // The file has the passwords of the sessions, and data that ACLs protect.
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    file.write_all(&[&MAGIC[..], &VERSION.to_be_bytes(), &record_header(snapshot)].concat())?;
+    file.write_all(snapshot)?;
+    // Otherwise a power failure could lose the whole tree, and not just the latest changes.
+    file.sync_data()?;
+    Ok(file)
 }
 
 fn open_locked(path: &Path) -> io::Result<File> {

@@ -25,7 +25,7 @@ pub(super) struct Settings {
     pub(super) members: Option<u16>,
 
     /// Keep the nodes and sessions in this directory, instead of only in memory. They survive
-    /// kill -9, but not always a power failure
+    /// kill -9, but not always a power failure. The disk needs room for a second copy of them
     #[arg(long, value_name = "DIR")]
     pub(super) data: Option<PathBuf>,
 
