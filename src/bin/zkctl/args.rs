@@ -44,9 +44,10 @@ impl Args {
     pub(crate) fn read(args: Vec<OsString>) -> Self {
         let matches = Self::definition().try_get_matches_from(&args);
         let matches = matches.or_else(|error| Self::read_as_zkcli(args, error));
-        matches
-            .and_then(|matches| Self::from_arg_matches(&matches))
-            .unwrap_or_else(|error| exit(&error))
+        let matches = matches.unwrap_or_else(|error| exit(&error));
+        let mut read = Self::from_arg_matches(&matches).unwrap_or_else(|error| exit(&error));
+        read.connection.record_typed(&matches);
+        read
     }
 
     /// Reads a command line that has no command of zkctl as zkCli.sh would.

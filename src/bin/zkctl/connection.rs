@@ -13,7 +13,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
-use clap::Args;
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Args, Command};
 use zeroize::Zeroizing;
 use zookeeper_blocking::{Client, ClientBuilder, Secret, Tls};
 
@@ -85,6 +86,10 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true, value_name = "FILE", env = "ZKCTL_JAAS", hide_env = true)]
     jaas: Option<PathBuf>,
 
+    /// Those of these options that are on the command line, such as `--cert`.
+    #[arg(skip)]
+    pub(crate) typed: Vec<String>,
+
     /// The content of the credentials file, kept for the next client: a pipe can be read only once.
     #[arg(skip)]
     credentials: Arc<OnceLock<Secret>>,
@@ -103,6 +108,16 @@ const VARIABLES: [&str; 4] = ["ZKCTL_CONNECT", "ZOOKEEPER_SERVERS", "ZK_HOST", "
 const NO_WRITES: &str = "ZKCTL_NO_WRITES";
 
 impl ConnectionArgs {
+    /// Fills in [`typed`](Self::typed).
+    pub(crate) fn record_typed(&mut self, matches: &ArgMatches) {
+        let is_typed = |option: &&Arg| {
+            matches.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine)
+        };
+        let definition = Self::augment_args(Command::new("zkctl"));
+        let typed = definition.get_arguments().filter(is_typed).filter_map(Arg::get_long);
+        self.typed = typed.map(|name| format!("--{name}")).collect();
+    }
+
     /// Reads the profile, and chooses the servers.
     pub(crate) fn with_profile(mut self) -> Result<Self, Failure> {
         let Profiles { chosen, timeout, session_timeout, max_buffer, banned } =

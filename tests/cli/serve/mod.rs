@@ -188,3 +188,48 @@ fn exports_are_imported_once_and_not_at_all_if_one_fails() {
         "#,
     );
 }
+
+#[test]
+fn later_export_overwrites_an_earlier_one_and_counters_have_their_option() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; for data in one two; do echo '{"path":"/a","data":"'$data'"}' >$data; done; zkctl serve --import one --import two -- zkctl get /a
+        ...
+        zkctl: serving on [..]
+        two
+        $ cd $TMP; echo '{"path":"/q","counter":20}' >q; zkctl serve --import q --counter-steps 5 -- true 2>&1 | grep -o -e '--counter-steps [0-9]*'
+        --counter-steps 20
+        $ cd $TMP; zkctl serve --import q --counter-steps 20 -- zkctl create -s /q/ 2>/dev/null
+        /q/0000000020
+        "#,
+    );
+}
+
+#[test]
+fn empty_variable_for_the_command_is_refused() {
+    Terminal::new().shows(
+        "
+        $ timeout 60 zkctl serve --listen 0 -- $EMPTY
+        zkctl: no command follows --; without --, the server runs until a signal ends it
+        [2]
+        $ zkctl serve -- echo --
+        zkctl: serving on [..]
+        --
+        ",
+    );
+}
+
+#[test]
+fn options_of_clients_get_a_note_and_their_variables_do_not() {
+    Terminal::new().shows(
+        "
+        $ zkctl -z $ZKCTL_CONNECT serve --cert none --auth-file none -- echo ran
+        zkctl: serve ignores the options of clients: --connect, --auth-file, --cert (--listen sets its address; it has no TLS)
+        zkctl: serving on [..]
+        ran
+        $ ZKCTL_JAAS=none ZKCTL_TIMEOUT=1m ZKCTL_AUTH=digest:a:b zkctl serve --max-buffer 2M -- echo ran
+        zkctl: serving on [..]
+        ran
+        ",
+    );
+}

@@ -24,6 +24,7 @@ use crate::connection::max_buffer;
 use crate::context::Context;
 use crate::failure::Failure;
 use data::DataDir;
+use import::ImportArgs;
 use settings::Settings;
 
 /// Run a ZooKeeper server for tests and development
@@ -47,9 +48,8 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 
-    /// Start with the nodes of this export, unless --data has stored a tree already
-    #[arg(long, value_name = "FILE")]
-    import: Vec<String>,
+    #[command(flatten)]
+    import: ImportArgs,
 
     /// Accept commands such as `expire` and `stop` on this port of 127.0.0.1; 0 is a free one.
     /// The end of --help lists them
@@ -90,6 +90,12 @@ impl Serve {
                 "unset ZKCTL_PROFILE: a zkctl in the command would use the servers of that profile",
             ));
         }
+        if command.is_none() && env::args_os().next_back().is_some_and(|word| word == "--") {
+            return Err(Failure::usage(
+                "no command follows --; without --, the server runs until a signal ends it",
+            ));
+        }
+        note_ignored(context)?;
         let (ensemble, serving) = self.start(context, command.is_some())?;
         if let Some(command) = command {
             return run_command(context, &ensemble, serving, &command);
@@ -120,7 +126,7 @@ impl Serve {
         let directory = settings.data.as_deref().map(DataDir::lock).transpose()?;
         let stored = directory.as_ref().map(|directory| directory.read(context)).transpose()?;
         let file = directory.as_ref().map(DataDir::file);
-        match (stored.flatten(), self.import.is_empty()) {
+        match (stored.flatten(), self.import.files.is_empty()) {
             (Some(stored), has_no_import) => {
                 if !has_no_import {
                     context.note("nothing is imported, because --data has stored a tree")?;
@@ -155,6 +161,20 @@ impl Serve {
         let control = control.map(|address| address.to_string());
         Ok((ensemble, Serving { connect, control, max_buffer: settings.max_buffer }))
     }
+}
+
+/// Names the options of clients that were typed. Their variables are often set for other commands.
+fn note_ignored(context: &Context) -> Result<(), Failure> {
+    let typed = context.connection.typed.iter().map(String::as_str);
+    let ignored: Vec<_> =
+        typed.filter(|option| !matches!(*option, "--max-buffer" | "--no-writes")).collect();
+    if ignored.is_empty() {
+        return Ok(());
+    }
+    context.note(format_args!(
+        "serve ignores the options of clients: {} (--listen sets its address; it has no TLS)",
+        ignored.join(", ")
+    ))
 }
 
 /// Runs the command, and ends it if the server ends.

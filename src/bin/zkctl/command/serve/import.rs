@@ -13,11 +13,34 @@ use crate::command::import::Import;
 use crate::context::Context;
 use crate::failure::Failure;
 
+#[derive(Args, Debug)]
+pub(super) struct ImportArgs {
+    /// Start with the nodes of this export, unless --data has stored a tree already. Of several
+    /// exports with one node, the last decides
+    #[arg(long = "import", value_name = "FILE")]
+    pub(super) files: Vec<String>,
+
+    /// As for `zkctl import`: advance the sequence counters of each export by at most this many
+    /// steps
+    #[arg(long, value_name = "STEPS", requires = "files")]
+    counter_steps: Option<u64>,
+}
+
+impl ImportArgs {
+    /// Returns the `zkctl import` of one file. The server is new, so it overwrites nothing but the
+    /// root and the nodes of an earlier file.
+    fn command(&self, file: &str) -> Result<Import, Failure> {
+        let steps = self.counter_steps.map(|steps| format!("--counter-steps={steps}"));
+        let words: Vec<_> = steps.as_deref().into_iter().chain(["--force", "--", file]).collect();
+        parse(&words)
+    }
+}
+
 /// Returns a snapshot with the nodes of all files.
 pub(super) fn snapshot(
     context: &Context,
     settings: &Settings,
-    files: &[String],
+    args: &ImportArgs,
 ) -> Result<Vec<u8>, Failure> {
     // The ACLs of an export need not allow its import.
     let password: String = iter::repeat_with(fastrand::alphanumeric).take(32).collect();
@@ -31,7 +54,7 @@ pub(super) fn snapshot(
         parse(&["--connect", &server.connect_string(), "--auth-file", "/dev/null"])?;
     private.connection.max_buffer = settings.max_buffer;
     private.client()?.add_auth("digest", format!("import:{password}"))?;
-    let imported = files.iter().try_for_each(|file| parse::<Import>(&["--", file])?.run(&private));
+    let imported = args.files.iter().try_for_each(|file| args.command(file)?.run(&private));
     private.close();
     private.end(imported)?;
     Ok(server.snapshot())
