@@ -36,3 +36,16 @@ fn commands_of_zkcli_work_with_their_options() {
         "#,
     );
 }
+
+#[test]
+fn kafkas_name_for_the_client_configuration_is_not_a_server() {
+    Terminal::new().shows(
+        "
+        $ cd $TMP; echo zookeeper.ssl.client.enable=false >plain; zkctl -zk-tls-config-file plain -server $ZKCTL_CONNECT create /a
+        /a
+        $ cd $TMP; echo zookeeper.ssl.unknown=1 >wrong; zkctl -z $ZKCTL_CONNECT ls / -zk-tls-config-file=wrong
+        zkctl: [..]wrong: line 1: zookeeper.ssl.unknown: this setting is not supported
+        [2]
+        ",
+    );
+}

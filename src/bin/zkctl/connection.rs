@@ -77,7 +77,7 @@ pub(crate) struct ConnectionArgs {
 
     /// Read the TLS and SASL settings of a Java client from its properties file, or from
     /// Kafka's server.properties; see also --jaas. Its jute.maxbuffer raises the default of
-    /// --max-buffer, unless the file is a pipe
+    /// --max-buffer, unless the file is a pipe. Kafka's -zk-tls-config-file means the same
     #[arg(long, global = true, value_name = "FILE")]
     client_configuration: Option<PathBuf>,
 

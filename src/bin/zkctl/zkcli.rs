@@ -90,7 +90,7 @@ fn old_watch(word: &str) -> Result<bool, &'static str> {
 
 /// Returns the arguments with zkCli.sh's options replaced by those of `zkctl`.
 pub(crate) fn translate(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
-    let mut args = args.into_iter();
+    let mut args = without_kafka_option(args.into_iter().collect()).into_iter();
     let mut translated: Vec<OsString> = args.by_ref().take(1).collect();
     while let Some(arg) = args.next() {
         let (option, has_value) = match arg.to_str() {
@@ -103,7 +103,9 @@ pub(crate) fn translate(args: impl IntoIterator<Item = OsString>) -> Vec<OsStrin
                 continue;
             }
             Some("-r") => ("--read-only", false),
-            Some("-client-configuration") => ("--client-configuration", true),
+            Some("-client-configuration" | "--client-configuration") => {
+                ("--client-configuration", true)
+            }
             Some("--no-writes") => ("--no-writes", false),
             // What `zkctl` always does.
             Some("-waitforconnection") => continue,
@@ -120,6 +122,18 @@ pub(crate) fn translate(args: impl IntoIterator<Item = OsString>) -> Vec<OsStrin
         }
     }
     translated
+}
+
+/// Replaces the name that Kafka's zookeeper-shell.sh has for `--client-configuration`, wherever it
+/// stands. It would otherwise be `-z` with a host named `k-tls-config-file`.
+fn without_kafka_option(mut args: Vec<OsString>) -> Vec<OsString> {
+    for arg in args.iter_mut().take_while(|arg| *arg != "--") {
+        let rest = arg.to_str().and_then(|arg| arg.strip_prefix("-zk-tls-config-file"));
+        if let Some(rest) = rest.filter(|rest| rest.is_empty() || rest.starts_with('=')) {
+            *arg = format!("--client-configuration{rest}").into();
+        }
+    }
+    args
 }
 
 /// Writes the options of `reconfig` as `--add`, where zkCli.sh has `-add`, and those of `find` as
