@@ -2,7 +2,6 @@
 
 use std::ffi::OsString;
 
-use clap::builder::NonEmptyStringValueParser;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 
@@ -10,6 +9,7 @@ use crate::command::{self, Command};
 use crate::connection::ConnectionArgs;
 use crate::escape::Stderr;
 use crate::help::{EXIT_CODES, GLOBAL, SETTINGS};
+use crate::mistakes::{check_data, without_empty_paths};
 use crate::output::OutputArgs;
 use crate::{script, zkcli};
 
@@ -41,33 +41,17 @@ pub(crate) struct Args {
 
 impl Args {
     /// Reads the arguments, or prints the help or an error and ends the process.
-    pub(crate) fn read(args: Vec<OsString>) -> Self {
-        let matches = Self::definition().try_get_matches_from(&args);
-        let matches = matches.or_else(|error| Self::read_as_zkcli(args, error));
-        let matches = matches.unwrap_or_else(|error| exit(&error));
-        let mut read = Self::from_arg_matches(&matches).unwrap_or_else(|error| exit(&error));
-        read.connection.record_typed(&matches);
-        read
+    pub(crate) fn read(args: &[OsString]) -> Self {
+        Self::try_read(Self::definition(), args).unwrap_or_else(|error| exit(&error))
     }
 
-    /// Reads a command line that has no command of zkctl as zkCli.sh would.
-    fn read_as_zkcli(
-        mut args: Vec<OsString>,
-        error: clap::Error,
-    ) -> Result<ArgMatches, clap::Error> {
-        if error.kind() == ErrorKind::MissingSubcommand && args.len() > 1 {
-            args.push("zkcli".into());
-            return Self::definition().try_get_matches_from(args).map_err(|_| error);
-        }
-        let Some(name) = script::unknown_command(&error) else { return Err(error) };
-        let Some(at) = args.iter().position(|arg| arg == name) else { return Err(error) };
-        if !matches!(name, "help" | "version") {
-            let tip = zkcli::tip(name).map(|tip| clap::Error::raw(error.kind(), tip + "\n"));
-            return Err(tip.unwrap_or(error));
-        }
-        args.remove(at);
-        args.push(format!("--{name}").into());
-        Self::definition().try_get_matches_from(args)
+    fn try_read(mut definition: clap::Command, args: &[OsString]) -> Result<Self, clap::Error> {
+        let matches = definition.try_get_matches_from_mut(args);
+        let matches = matches.or_else(|error| read_as_zkcli(&mut definition, args, error))?;
+        check_data(&definition, &matches, args)?;
+        let mut read = Self::from_arg_matches(&matches)?;
+        read.connection.record_typed(&matches);
+        Ok(read)
     }
 
     /// Returns the definition of all options and commands. `-h` omits the many global options;
@@ -87,6 +71,28 @@ impl Args {
     }
 }
 
+/// Reads a command line that has no command of zkctl as zkCli.sh would.
+fn read_as_zkcli(
+    definition: &mut clap::Command,
+    args: &[OsString],
+    error: clap::Error,
+) -> Result<ArgMatches, clap::Error> {
+    let mut args = args.to_vec();
+    if error.kind() == ErrorKind::MissingSubcommand && args.len() > 1 {
+        args.push("zkcli".into());
+        return definition.try_get_matches_from_mut(args).map_err(|_| error);
+    }
+    let Some(name) = script::unknown_command(&error) else { return Err(error) };
+    let Some(at) = args.iter().position(|arg| arg == name) else { return Err(error) };
+    if !matches!(name, "help" | "version") {
+        let tip = zkcli::tip(name).map(|tip| clap::Error::raw(error.kind(), tip + "\n"));
+        return Err(tip.unwrap_or(error));
+    }
+    args.remove(at);
+    args.push(format!("--{name}").into());
+    definition.try_get_matches_from_mut(args)
+}
+
 /// Prints the help or the error. An error can quote any argument, so it is printed as other text is.
 fn exit(error: &clap::Error) -> ! {
     if !error.use_stderr() {
@@ -94,18 +100,6 @@ fn exit(error: &clap::Error) -> ! {
     }
     Stderr::print(error);
     std::process::exit(error.exit_code())
-}
-
-/// Refuses empty paths: they come from variables without a value, and would mean the root.
-pub(crate) fn without_empty_paths(command: clap::Command) -> clap::Command {
-    command
-        .mut_args(|arg| match arg.get_id().as_str() {
-            "path" | "paths" if arg.is_positional() => {
-                arg.value_parser(NonEmptyStringValueParser::new())
-            }
-            _ => arg,
-        })
-        .mut_subcommands(without_empty_paths)
 }
 
 #[cfg(test)]

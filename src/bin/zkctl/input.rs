@@ -30,7 +30,8 @@ pub(crate) struct DataArgs {
     /// Take the data as it is typed, also @NAME and -. Put -- before data that looks like an option
     ///
     /// Without this, zkctl reads the file or stdin byte by byte as it is, and refuses more than
-    /// 64 MiB, or than --max-buffer if that is larger. A request may have 1 MiB by default.
+    /// 64 MiB, or than --max-buffer if that is larger. A request may have 1 MiB by default. It also
+    /// refuses data that is close to an option, such as --no-write, unless -- stands before it.
     #[arg(long)]
     literal: bool,
 }

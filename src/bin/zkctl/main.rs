@@ -19,6 +19,7 @@
 //! | [`existence`] | whether a node exists that the user may not read |
 //! | [`failure`], [`login_hints`] | exit codes, error messages and what to do next |
 //! | [`acl`], [`units`], [`script`] | arguments with a syntax of their own, and lines with commands |
+//! | [`mistakes`] | refuses empty paths, and misspelt options in the place of data |
 //! | [`progress`], [`samples`] | progress bars, and measured durations |
 //! | [`request`] | commands that are one request, which a script can overlap |
 //! | [`servers`] | queries each server of the ensemble separately |
@@ -56,6 +57,7 @@ mod help;
 mod input;
 mod keep_alive;
 mod login_hints;
+mod mistakes;
 mod output;
 mod profile;
 mod progress;
@@ -85,7 +87,7 @@ fn main() -> ExitCode {
     // Answers the shell's requests for completions, and continues if there is none.
     completion::answer();
 
-    let args = Args::read(zkcli::translate(std::env::args_os()));
+    let args = Args::read(&zkcli::translate(std::env::args_os()));
     args.start_log();
     let context = match Context::new(args.connection, &args.output) {
         Ok(context) => context,

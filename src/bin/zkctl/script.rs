@@ -8,8 +8,8 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 pub(crate) use words::{Refusal, split};
 
-use crate::args::without_empty_paths;
 use crate::failure::Failure;
+use crate::mistakes::without_empty_paths;
 use crate::zkcli;
 
 /// The most words of a line.

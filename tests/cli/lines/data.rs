@@ -46,3 +46,42 @@ fn data_without_an_end_is_refused() {
         ",
     );
 }
+
+#[test]
+fn misspelt_option_is_not_data() {
+    let terminal = Terminal::new();
+    for (line, option) in [
+        ("set / --no-write", "no-writes"),
+        ("set / -no-writes", "no-writes"),
+        ("set / --No_Writes", "no-writes"),
+        ("set / --verison=3", "version"),
+        ("create /a --ephemral", "ephemeral"),
+        ("create /a/b --parent", "parents"),
+    ] {
+        terminal.shows(&format!(
+            "
+            $ zkctl {line}
+            error: the data looks like a misspelt --{option}; to store it, put -- before it
+            [2]
+            "
+        ));
+    }
+    terminal.shows("$ zkctl ls /; zkctl get / | wc -c\n0");
+}
+
+#[test]
+fn other_data_may_begin_with_a_hyphen() {
+    let terminal = Terminal::new();
+    for data in
+        ["-Xmx4g", "-1", "--verbose", "-version", "--start", "--ephemral", "--creat x", "---"]
+    {
+        terminal.shows(&format!("$ zkctl set / '{data}' && zkctl get -n /\n{data}"));
+    }
+    terminal.shows(
+        "
+        $ zkctl set / -- --no-write && zkctl get -n / && zkctl set --literal / --creat && zkctl get -n /
+        --no-write
+        --creat
+        ",
+    );
+}

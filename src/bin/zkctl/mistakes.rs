@@ -1,0 +1,82 @@
+//! Refuses arguments that are valid, but almost surely not what the user meant.
+
+use std::ffi::OsStr;
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::error::ErrorKind;
+use clap::{Arg, ArgMatches};
+
+/// Refuses empty paths: they come from variables without a value, and would mean the root.
+pub(crate) fn without_empty_paths(command: clap::Command) -> clap::Command {
+    command
+        .mut_args(|arg| match arg.get_id().as_str() {
+            "path" | "paths" if arg.is_positional() => {
+                arg.value_parser(NonEmptyStringValueParser::new())
+            }
+            _ => arg,
+        })
+        .mut_subcommands(without_empty_paths)
+}
+
+/// Refuses a misspelt option in the place of the data, unless `--` or `--literal` marks it as data.
+/// Other data may begin with a hyphen. `matches` must be the result of `command` for `words`.
+pub(crate) fn check_data(
+    command: &clap::Command,
+    matches: &ArgMatches,
+    words: &[impl AsRef<OsStr>],
+) -> Result<(), clap::Error> {
+    if let Some((name, matches)) = matches.subcommand() {
+        return command.find_subcommand(name).map_or(Ok(()), |it| check_data(it, matches, words));
+    }
+    let takes_data = command.get_positionals().any(|arg| arg.get_id() == "data");
+    if !takes_data || matches!(matches.try_get_one("literal"), Ok(Some(true))) {
+        return Ok(());
+    }
+    let Ok(Some(data)) = matches.try_get_one::<String>("data") else { return Ok(()) };
+    let mut unmarked = words.iter().map(AsRef::as_ref).take_while(|word| *word != "--");
+    if !data.starts_with('-') || !unmarked.any(|word| word == data.as_str()) {
+        return Ok(());
+    }
+    let visible = command.get_arguments().filter(|arg| !arg.is_hide_set());
+    match visible.filter_map(Arg::get_long).find(|option| is_typo(data, option)) {
+        None => Ok(()),
+        Some(option) => Err(clap::Error::raw(
+            ErrorKind::UnknownArgument,
+            format!("the data looks like a misspelt --{option}; to store it, put -- before it\n"),
+        )),
+    }
+}
+
+/// Whether a word is close to a long option. Ordinary words are close to short names, as `--start`
+/// is to `--stat`, so those allow no edit.
+fn is_typo(word: &str, option: &str) -> bool {
+    let name = match word.strip_prefix("--") {
+        Some(name) => name,
+        // Java's options have one hyphen, as `-version` has, and they are data.
+        None if option.contains('-') => word.strip_prefix('-').unwrap_or(word),
+        None => return false,
+    };
+    if name.contains(char::is_whitespace) {
+        return false;
+    }
+    let name = name.split_once('=').map_or(name, |(name, _)| name);
+    let edits = match option.len() {
+        ..5 => 0,
+        5..9 => 1,
+        9.. => 2,
+    };
+    is_within(name.to_ascii_lowercase().as_bytes(), option.as_bytes(), edits)
+}
+
+/// Whether at most `edits` insertions, deletions, replacements and swaps turn `a` into `b`.
+fn is_within(a: &[u8], b: &[u8], edits: usize) -> bool {
+    match (a, b) {
+        ([], rest) | (rest, []) => rest.len() <= edits,
+        ([x, a @ ..], [y, b @ ..]) if x == y => is_within(a, b, edits),
+        _ if edits == 0 => false,
+        ([x, y, a @ ..], [v, w, b @ ..]) if x == w && y == v && is_within(a, b, edits - 1) => true,
+        ([_, rest_a @ ..], [_, rest_b @ ..]) => [(rest_a, b), (a, rest_b), (rest_a, rest_b)]
+            .into_iter()
+            .any(|(a, b)| is_within(a, b, edits - 1)),
+    }
+}
