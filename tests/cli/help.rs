@@ -1,4 +1,4 @@
-//! Completions and manual pages, which are made from the same definitions as the help.
+//! The help, and the completions and manual pages that are made from the same definitions.
 
 use crate::lines::ClosedPort;
 use crate::terminal::Terminal;
@@ -14,6 +14,48 @@ offer() {
     printf '%s\n' "${COMPREPLY[@]}"
 }
 "#;
+
+#[test]
+fn first_screen_has_the_groups_and_says_how_to_name_the_servers() {
+    Terminal::new().shows(
+        r"
+        $ zkctl -h
+        Apache ZooKeeper from the command line: [..]
+        ...
+        Subtrees:
+        ...
+          -z, --connect <SERVERS>[..]
+        ...
+        $ zkctl -h | grep -c ZKCTL_CONNECT
+        1
+        $ ZKCTL_TIMEOUT=1m zkctl 2>$TMP/bare; echo $?; zkctl -h | cmp - $TMP/bare
+        2
+        ",
+    );
+}
+
+#[test]
+fn help_of_a_command_points_to_the_global_options_which_pages_and_completions_have() {
+    let terminal = Terminal::new();
+    for line in ["set -h", "set --help", "help acl get", "acl", "serve --help", "txn --help"] {
+        terminal.shows(&format!(
+            "
+            $ zkctl {line} 2>&1 | grep -e --session-timeout -e --connect -e 'all commands'
+            For the options of all commands, such as -z and --json, see `zkctl --help`.
+            "
+        ));
+    }
+    terminal.shows(
+        r"
+        $ zkctl --help | grep -c -e '--session-timeout <'
+        1
+        $ zkctl man $TMP && grep -q 'session\\-timeout' $TMP/zkctl-acl-get.1
+        $ zkctl completions --static bash | grep -e --literal | grep opts= | grep -c -v -e --session-timeout
+        0
+        [1]
+        ",
+    );
+}
 
 #[test]
 fn live_nodes_are_completed() {

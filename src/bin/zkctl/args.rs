@@ -8,7 +8,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use crate::command::{self, Command};
 use crate::connection::ConnectionArgs;
 use crate::escape::Stderr;
-use crate::help::{EXIT_CODES, GLOBAL, SETTINGS};
+use crate::help::{EXIT_CODES, GLOBAL, SETTINGS, with_brief_commands};
 use crate::mistakes::{check_data, without_empty_paths};
 use crate::output::OutputArgs;
 use crate::{script, zkcli};
@@ -42,7 +42,18 @@ pub(crate) struct Args {
 impl Args {
     /// Reads the arguments, or prints the help or an error and ends the process.
     pub(crate) fn read(args: &[OsString]) -> Self {
-        Self::try_read(Self::definition(), args).unwrap_or_else(|error| exit(&error))
+        // clap would take a variable such as $ZKCTL_TIMEOUT for an argument, and print an error.
+        if args.len() < 2 {
+            Stderr::print(Self::definition().render_help());
+            std::process::exit(2);
+        }
+        let read = Self::try_read(Self::definition(), args).or_else(|error| match error.kind() {
+            ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+                Self::try_read(with_brief_commands(Self::definition()), args)
+            }
+            _ => Err(error),
+        });
+        read.unwrap_or_else(|error| exit(&error))
     }
 
     fn try_read(mut definition: clap::Command, args: &[OsString]) -> Result<Self, clap::Error> {
@@ -54,12 +65,13 @@ impl Args {
         Ok(read)
     }
 
-    /// Returns the definition of all options and commands. `-h` omits the many global options;
-    /// `--help` shows them.
+    /// Returns the definition of all options and commands. Of the many global options, `-h` shows
+    /// those that name the servers, and `--help` shows all.
     pub(crate) fn definition() -> clap::Command {
         without_empty_paths(Self::command()).mut_args(|arg| {
-            let is_global = arg.get_help_heading() == Some(GLOBAL);
-            arg.hide_short_help(is_global)
+            let names_servers = matches!(arg.get_id().as_str(), "connect" | "profile");
+            let is_hidden = arg.is_global_set() && !names_servers;
+            arg.hide_short_help(is_hidden)
         })
     }
 
@@ -78,7 +90,7 @@ fn read_as_zkcli(
     error: clap::Error,
 ) -> Result<ArgMatches, clap::Error> {
     let mut args = args.to_vec();
-    if error.kind() == ErrorKind::MissingSubcommand && args.len() > 1 {
+    if error.kind() == ErrorKind::MissingSubcommand {
         args.push("zkcli".into());
         return definition.try_get_matches_from_mut(args).map_err(|_| error);
     }

@@ -209,6 +209,7 @@ At the terminal:
   ui       the tree, nodes and servers    shell    type commands
   man      the manual pages               completions  for the Tab key
 
+Options of all commands:
 {options}{after-help}";
 
 #[cfg(test)]
