@@ -18,7 +18,8 @@ pub(crate) struct Find {
     #[arg(default_value = ".")]
     path: String,
 
-    /// The name matches this pattern: * stands for any characters, ? for one, [ab] for one of these
+    /// The name matches this pattern: * stands for any characters, ? for one, [ab] for one of these,
+    /// and [^ab] for any other
     #[arg(short, long, value_name = "PATTERN")]
     name: Option<Glob>,
 
