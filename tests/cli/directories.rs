@@ -54,8 +54,7 @@ fn mirror_turns_files_into_directories_and_back_and_spares_git() {
         $ cd $TMP; cat repo/leaf/zknode.data repo/leaf/child repo/was-parent
         123
         $ cd $TMP; zkctl diff /a @repo
-        + /a/old
-        [1]
+        zkctl: repo: only here, 1 parent of what is left out
         "#,
     );
 }
@@ -67,9 +66,16 @@ fn new_acl_of_a_directory_opens_nothing_below_it() {
         $ cd $TMP; mkdir out; echo world:anyone:r >out/zknode.acl; touch out/both out/only-here
         $ cd $TMP; zkctl set -c /a/both ''; zkctl cp -rf /a @out 2>/dev/null; find out -type f | sort
         out/both
-        out/only-here/zknode.acl
-        $ cat $TMP/out/only-here/zknode.acl
+        out/only-here
+        out/zknode.acl
+        $ cat $TMP/out/zknode.acl
+        world:anyone:cdrwa
+        "only-here": world:anyone:r
+        $ cd $TMP; zkctl cp -r @out /b 2>/dev/null; zkctl acl get /b/both; zkctl acl get /b/only-here
+        world:anyone:cdrwa
         world:anyone:r
+        $ cd $TMP; zkctl mirror -y /a @out 2>/dev/null; ls out
+        both
         "#,
     );
 }
@@ -177,6 +183,64 @@ fn mirror_restores_empty_data_and_keeps_what_was_excluded() {
         $ cd $TMP; zkctl mirror -y @out /a; zkctl get /a/x; zkctl get /a/tmp
         zkctl: /a: 0 created, 1 changed, 0 deleted
         2
+        "#,
+    );
+}
+
+#[test]
+fn link_that_a_copy_has_followed_lets_the_copy_back_succeed() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir in; echo -n 1 >in/plain; ln -s plain in/link; zkctl mirror @in /a && zkctl set -c /a/new '' && zkctl mirror /a @in
+        zkctl: /a: 3 created, 0 changed, 0 deleted
+        zkctl: in: 1 created, 0 changed, 0 deleted
+        $ cd $TMP; zkctl set /a/plain 2; zkctl mirror /a @in
+        zkctl: in/link: this differs from its node, but a symbolic link is neither changed nor deleted
+        zkctl: in: 0 created, 1 changed, 0 deleted
+        [2]
+        $ cd $TMP; find in -mindepth 1 -printf '%P %y\n' | sort
+        link l
+        new f
+        plain f
+        "#,
+    );
+}
+
+#[test]
+fn own_file_in_another_case_is_refused() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir -p in/a; touch in/a/x; echo world:anyone:r >in/a/ZKNODE.ACL; zkctl cp -r @in /b; zkctl ls /b
+        zkctl: in/a/ZKNODE.ACL: rename this to zknode.acl, or to %ZKNODE.ACL for a node
+        zkctl: /b: 1 created, 0 changed, 0 deleted
+        "#,
+    );
+}
+
+#[test]
+fn directory_without_a_selected_file_deletes_nothing() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; zkctl set -c /t/a 1; mkdir -p new volume/lost+found; touch new/.gitkeep
+        $ cd $TMP; zkctl mirror -y @new /t --exclude .gitkeep; zkctl mirror -y @volume /t; zkctl ls /t
+        zkctl: this would delete 1 node of /t by an incomplete source[..]
+        zkctl: this would delete 1 node of /t by an incomplete source[..]
+        a
+        "#,
+    );
+}
+
+#[test]
+fn other_ways_to_name_a_node_mean_the_current_servers() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir conf; touch conf/x; zkctl cp -r @conf zk:/configs/a 2>/dev/null; zkctl ls /configs/a
+        x
+        $ cd $TMP; zkctl -z $ZKCTL_CONNECT/configs/a diff @conf . && zkctl -z $ZKCTL_CONNECT/configs/a mirror -y @conf .
+        zkctl: /: 0 created, 0 changed, 0 deleted
+        $ cd $TMP; echo '<a/>' >a.xml; zkctl cp @a.xml /x
+        zkctl: a.xml: line 1: [..]`zkctl set -c PATH @a.xml` stores a file as data)
+        [2]
         "#,
     );
 }

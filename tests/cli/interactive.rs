@@ -110,3 +110,11 @@ fn progress_does_not_hide_a_question() {
     screen.type_line("n");
     screen.shows_part("old");
 }
+
+#[test]
+fn mirror_asks_nothing_if_it_deletes_nothing() {
+    let terminal = Terminal::new();
+    terminal.shows("$ zkctl set -c /a new; zkctl set -c /b old");
+    let screen = Screen::open(&terminal, 10, "zkctl mirror /a /b; sleep 600");
+    screen.shows_part("0 created, 1 changed, 0 deleted");
+}

@@ -92,3 +92,19 @@ fn overlap_is_noticed_however_the_servers_are_named() {
         "#,
     );
 }
+
+#[test]
+fn source_stays_until_its_counter_is_carried_over() {
+    Terminal::new().shows(
+        r#"
+        $ echo '{"path":"/q","counter":20000}' | zkctl import - 2>/dev/null; zkctl mv --counter-steps 10 /q /moved
+        zkctl: /moved: the next sequential child gets the number 0, not 20000 [..]
+        zkctl: /moved: 1 created, 0 changed, 0 deleted
+        zkctl: /q: not deleted, since the copy lacks a sequence counter; mv -f continues
+        [2]
+        $ zkctl mv -f /q /moved 2>/dev/null; zkctl ls /; zkctl create -s /moved/
+        moved
+        /moved/0000020000
+        "#,
+    );
+}

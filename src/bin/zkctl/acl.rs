@@ -17,19 +17,8 @@ impl AclList {
         self.0.iter().cloned()
     }
 
-    /// Refuses passwords in place of their hashes: no client could match such an entry.
     pub(crate) fn check_hashes(&self) -> Result<(), Failure> {
-        let is_hash = |text: &str| STANDARD.decode(text).is_ok_and(|hash| hash.len() == 20);
-        for entry in self.0.iter().filter(|entry| entry.scheme == "digest") {
-            let (user, hash) = entry.id.split_once(':').unwrap_or((&entry.id, ""));
-            if !is_hash(hash) {
-                return Err(Failure::usage(format!(
-                    "digest:{user} needs the hash of a password; for your own, log in with --auth-file and use auth::{}",
-                    entry.permissions
-                )));
-            }
-        }
-        Ok(())
+        check_hashes(&self.0).map_err(Failure::usage)
     }
 
     pub(crate) fn into_entries(self) -> Vec<Acl> {
@@ -40,6 +29,22 @@ impl AclList {
     pub(crate) fn text(entries: &[Acl]) -> String {
         entries.iter().map(Acl::to_string).collect::<Vec<_>>().join(",")
     }
+}
+
+/// Refuses passwords in place of their hashes: no client could match such an entry.
+pub(crate) fn check_hashes(acl: &[Acl]) -> Result<(), String> {
+    // SHA-1, and the longer hashes that a server may be configured to use.
+    let is_hash = |hash: Vec<u8>| matches!(hash.len(), 20 | 28 | 32 | 48 | 64);
+    for entry in acl.iter().filter(|entry| entry.scheme == "digest") {
+        let (user, hash) = entry.id.split_once(':').unwrap_or((&entry.id, ""));
+        if !STANDARD.decode(hash).is_ok_and(is_hash) {
+            return Err(format!(
+                "digest:{user} needs the hash of a password; for your own, log in with --auth-file and use auth::{}",
+                entry.permissions
+            ));
+        }
+    }
+    Ok(())
 }
 
 impl FromStr for AclList {

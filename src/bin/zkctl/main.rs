@@ -13,7 +13,7 @@
 //! | [`connection`], [`profile`] | from options, environment and profiles to a client |
 //! | [`connect_string`] | the parts of a connect string, and whether two name the same servers |
 //! | [`context`] | what a command gets: the client, paths, and the output |
-//! | [`input`], [`output`], [`glob`] | data that is read and written, and patterns for names |
+//! | [`input`], [`output`], [`glob`], [`pattern`] | data that is read and written, and patterns for names and paths |
 //! | [`draft`] | data in a text editor |
 //! | [`escape`] | keeps a terminal from obeying names and data |
 //! | [`existence`] | whether a node exists that the user may not read |
@@ -59,6 +59,7 @@ mod keep_alive;
 mod login_hints;
 mod mistakes;
 mod output;
+mod pattern;
 mod profile;
 mod progress;
 mod request;

@@ -20,7 +20,8 @@ fn failed_import_restores_the_acls() {
         "
         $ LAST=nobody:knows:r; {SECRET}; zkctl import $TMP/s
         zkctl: create /s/a: [..]
-        [..]
+        zkctl: /s: 1 created, 0 changed, 0 deleted
+        [125]
         $ zkctl acl get /s
         ip:10.1.1.1:cdrwa
         world:anyone:a
@@ -105,4 +106,17 @@ fn acl_that_locks_the_user_out_is_set_although_its_answer_is_lost() {
         zkctl: /b: 0 created, 1 changed, 0 deleted
         "
     ));
+}
+
+#[test]
+fn password_in_place_of_its_hash_is_refused_unless_a_node_has_it() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir in; touch in/x; echo digest:ops:pw:cdrwa,world:anyone:cdrwa >in/zknode.acl; zkctl cp -r @in /a; zkctl ls /
+        zkctl: in/zknode.acl: digest:ops needs the hash of a password; [..]; --exact takes it as it is
+        $ cd $TMP; zkctl cp -r --exact @in /a && zkctl export /a | zkctl import - /b && zkctl diff /a /b
+        zkctl: /a: 2 created, 0 changed, 0 deleted
+        zkctl: /b: 2 created, 0 changed, 0 deleted
+        "#,
+    );
 }

@@ -42,7 +42,13 @@ fn what_a_file_does_not_say_is_left_as_it_is() {
         [2]
         $ zkctl acl set -R /to world:anyone:rwa; zkctl export /to > $TMP/before; zkctl ls -R --json /to | zkctl import -f -
         zkctl: stdin: it cannot be checked whether this file is complete: it was written by hand or by an older zkctl
-        zkctl: /to: data or an ACL that the source does not give is left as it is, in 6 nodes
+        zkctl: /to: stays different (acl)
+        zkctl: /to/a: stays different (data, acl)
+        zkctl: /to/a/1: stays different (data, acl)
+        zkctl: /to/b: stays different (data, acl)
+        zkctl: /to/b/1: stays different (data, acl)
+        zkctl: /to/c: stays different (data, acl)
+        zkctl: /to: data or an ACL that the source does not give is left as it is, in 6 nodes; --exact [..]
         zkctl: /to: 0 created, 0 changed, 0 deleted
         $ zkctl export --no-acl /to | sed s/v-c/new/ | zkctl import -f - && zkctl diff @$TMP/before /to
         zkctl: /to: 0 created, 1 changed, 0 deleted
@@ -90,7 +96,7 @@ fn parents_without_a_line_are_kept_or_created() {
 fn file_is_checked_before_the_first_write() {
     Terminal::new().shows(
         r#"
-        $ for bad in 'not JSON' '{"path":"/a/b"}' '{"path":"/a"}' '{"path":"/a//c"}' '{"path":"/a/\u0001"}' '{"path":"/b"}' '{"path":"/a/c","format":2,"new":1}' '{"path":"/a/c","format":1}' '{"path":"/a/c","counter":2147483648}' '{"path":"/a/c","data_b64":"?"}' '{'; do printf '{"path":"/a","format":1}\n\n{"path":"/a/b"}\n%s\n' "$bad" | zkctl import -; done; zkctl ls /
+        $ for bad in 'not JSON' '{"path":"/a/b"}' '{"path":"/a"}' '{"path":"/a//c"}' '{"path":"/a/\u0001"}' '{"path":"/b"}' '{"path":"/a/c","format":2,"new":1}' '{"path":"/a/c","acl":"digest:me:secret:r"}' '{"path":"/a/c","counter":2147483648}' '{"path":"/a/c","data_b64":"?"}' '{'; do printf '{"path":"/a","format":1}\n\n{"path":"/a/b"}\n%s\n' "$bad" | zkctl import -; done; zkctl ls /
         zkctl: stdin: line 4: each line must be one JSON object, as `jq -c` prints them
         zkctl: stdin: line 4: the same path is in line 3
         zkctl: stdin: line 4: the same path is in line 1
@@ -98,7 +104,7 @@ fn file_is_checked_before_the_first_write() {
         zkctl: stdin: line 4: the path contains a character that ZooKeeper forbids
         zkctl: stdin: line 4: /b is not below /a, and no line has a node above both
         zkctl: stdin: line 4: this zkctl reads the format 1, not 2
-        zkctl: stdin: line 4: a second export is in this file; import each by itself
+        zkctl: stdin: line 4: digest:me needs the hash of a password; [..]; --exact takes it as it is
         zkctl: stdin: line 4: a counter is at most 2147483647
         zkctl: stdin: line 4: data_b64: [..]
         zkctl: stdin: line 4: the line is cut off, or continues on the next; [..]
@@ -141,4 +147,43 @@ fn file_that_shrinks_after_its_check_deletes_nothing() {
         zkctl: [..]/all: the file has changed since it was checked
         "
     ));
+}
+
+#[test]
+fn file_without_marks_is_restored_whole_with_exact() {
+    Terminal::new().shows(
+        r#"
+        $ printf '{"path":"/a","data":""}\n{"path":"/a/null"}\n{"path":"/a/open","data":"x"}\n' > $TMP/old
+        $ for restore in "import -f $TMP/old" "cp -rf @$TMP/old /a" "mirror @$TMP/old /a"; do zkctl set -c /a/null later; zkctl set -c /a/open x; zkctl acl set /a/open world:anyone:rwa; zkctl $restore --exact 2>&1 | tail -1; done
+        zkctl: /a: 0 created, 2 changed, 0 deleted
+        zkctl: /a: 0 created, 2 changed, 0 deleted
+        zkctl: /a: 0 created, 2 changed, 0 deleted
+        $ zkctl export /a | tail -2
+        {"path":"/a/null","data":null}
+        {"path":"/a/open","data":"x","count":3}
+        "#,
+    );
+}
+
+#[test]
+fn further_fields_added_lines_and_joined_exports_are_accepted() {
+    terminal_with_twins().shows(
+        r#"
+        $ zkctl --json tree -d /from | zkctl import - /tree 2> /dev/null; zkctl diff /from /tree
+        $ (zkctl export /from/a; echo '{"path":"/from/a/added","comment":"by hand"}') | zkctl mirror -y - /to; zkctl ls /to
+        zkctl: /to: 2 created, 1 changed, 5 deleted
+        1
+        added
+        $ (echo '{"path":"/from"}'; zkctl export /from/b; zkctl export --exclude 1 /from/a) > $TMP/joined
+        $ grep -v '"/from/b/1"' $TMP/joined | zkctl mirror -y - /tree 2>&1 | tail -1
+        zkctl: this would delete 2 nodes of /tree by an incomplete source; [..]
+        $ zkctl mirror -y @$TMP/joined /tree; zkctl ls -R /tree
+        zkctl: /tree: 0 created, 0 changed, 1 deleted
+        /tree
+        /tree/a
+        /tree/a/1
+        /tree/b
+        /tree/b/1
+        "#,
+    );
 }

@@ -2,10 +2,14 @@
 
 mod acls;
 mod counters;
+mod excludes;
 mod files;
 mod mirrors;
 mod random_faults;
+mod random_pairs;
+mod snapshots;
 pub(crate) mod trees;
+mod unfit_nodes;
 
 use crate::support::proxy::Proxy;
 use crate::terminal::Terminal;

@@ -3,15 +3,16 @@ use clap::Args;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::transfer::{
-    CopyArgs, Different, Location, Other, Rules, Selection, SelectionArgs, copy,
+    CopyArgs, CopyRules, Location, OnConflict, OnSurplus, Purpose, SelectionArgs, copy,
 };
 
 /// Copy a node or a subtree, also between ensembles, or to and from a directory
 ///
-/// FROM and TO are /PATH, zk://SERVERS/PATH, or PROFILE:/PATH with the servers and credentials of a
-/// profile; FROM may also be the @FILE of an export. TO is the path of the copy itself, not of its
-/// parent, as in `zkctl cp -r /config/web staging:/config/web`. Missing parents are created. Nodes
-/// that are there already and equal are passed over. Ephemeral nodes are not copied.
+/// FROM and TO are /PATH (or zk:/PATH, as for Solr), zk://SERVERS/PATH, or PROFILE:/PATH with the
+/// servers and credentials of a profile; FROM may also be the @FILE of an export. TO is the path of
+/// the copy itself, not of its parent, as in `zkctl cp -r /config/web staging:/config/web`. Missing
+/// parents are created. Equal nodes are passed over. Ephemeral nodes are not copied. A node that TO
+/// cannot hold is reported, and the rest is copied; --dry-run cannot know what servers will refuse.
 ///
 /// Sequential nodes go on in the copy with the same numbers as in the original. Quotas, versions
 /// and times are not copied, and containers and nodes with a TTL become ordinary nodes.
@@ -22,17 +23,22 @@ use crate::transfer::{
 ///
 /// Either side may be a local directory, written with @; end a new one with a slash, as in `zkctl cp
 /// -r /configs/web @web/`. A file is a node, and a directory is a node with children. Git's .git is
-/// neither copied nor deleted. A symbolic link is read only if it leads to a file in the directory,
-/// and is never written. Other files, such as .gitignore, are nodes unless they are excluded. Bytes are
-/// kept as they are, also a final newline. New files get your usual permissions, whatever their ACLs. Null data becomes
-/// empty data. A file may have up to 64 MiB, though servers take only 1 MiB by default.
+/// neither copied nor deleted. Other files, such as .gitignore, are nodes unless they are excluded.
+/// A symbolic link is read only if it leads to a file in the directory, and is never written. Bytes
+/// are kept as they are, also a final newline, and null data becomes empty data. New files get your
+/// usual permissions, whatever their ACLs. A file may have 64 MiB, and its name 255 bytes.
 ///
-/// What else a node has is in files of its directory. zknode.data has its data, as with Solr;
-/// without that file, cp leaves the data of an existing node, and mirror empties it. zknode.acl has
-/// its ACL, which also holds below it; without any, existing nodes keep theirs. zknode.counter has
-/// a sequence counter, and zknode.exclude the patterns that the copy has left out.
-/// zknode.incomplete is there until a copy is whole. A node with one of these names, or .git, gets
-/// a % in front.
+/// What else a node has is in files of its directory. A node with one of their names, or .git, gets
+/// a % in front. zknode.data has its data, as with Solr; without that file, cp leaves the data of
+/// an existing node, and mirror empties it. zknode.counter has a sequence counter.
+/// zknode.incomplete is there until a copy is whole.
+///
+/// zknode.acl has the node's ACL, which also holds below it, except for a child with a line such as
+/// "NAME": ACL. Without any such file, existing nodes keep their ACLs.
+///
+/// zknode.exclude collects the patterns that copies to the directory have left out, up to 10,000.
+/// They hold for each later copy from or to any part of it, until you delete their lines. Write
+/// :(glob) before a pattern there that has **, [^ or a backslash.
 #[derive(Args, Debug)]
 pub(crate) struct Cp {
     /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY
@@ -49,6 +55,11 @@ pub(crate) struct Cp {
     #[arg(short, long)]
     force: bool,
 
+    /// Take a file as it is: a line without data or acl erases the data or opens the ACL, as in
+    /// exports without a format. ACLs are not checked for passwords in place of hashes
+    #[arg(long)]
+    exact: bool,
+
     #[command(flatten)]
     selection: SelectionArgs,
 
@@ -58,9 +69,14 @@ pub(crate) struct Cp {
 
 impl Cp {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let different = if self.force { Different::Overwrite } else { Different::Fail };
-        let rules = Rules { different, other: Other::Keep, args: self.args };
-        let (source, mut target) = Location::sides(context, &self.from, &self.to, rules)?;
-        copy(context, &*source, &mut *target, Selection::new(self.selection, self.recursive), rules)
+        let rules = CopyRules {
+            recursive: self.recursive,
+            on_conflict: if self.force { OnConflict::Overwrite } else { OnConflict::Fail },
+            on_surplus: OnSurplus::Keep,
+            args: self.args,
+        };
+        let purpose = if self.exact { Purpose::Exact } else { Purpose::Copy };
+        let (source, target) = Location::sides(context, &self.from, &self.to, purpose)?;
+        copy(context, &*source, &*target, self.selection, rules).map(drop)
     }
 }

@@ -2,14 +2,17 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::transfer::{Location, Selection, SelectionArgs, compare, print};
+use crate::transfer::{Location, Purpose, SelectionArgs, diff};
 
 /// Print how two subtrees differ, and exit with 1 if they do
 ///
 /// FIRST and SECOND are as for `cp`, so that an ensemble can be compared with another one, an
 /// export or a directory. Nodes with - are only in the first, those with + only in the second, and
-/// those with ~ differ. Ephemeral nodes and sequence counters are not compared. To see what `cp` or
-/// `mirror` would do, use --dry-run with them: there + means create, and - means delete.
+/// those with ~ differ. They are the nodes that `mirror --exact FIRST SECOND` would change; its
+/// --dry-run prints + for create, and - for delete.
+///
+/// So these are not compared: ephemeral nodes and sequence counters, ACLs of which FIRST knows
+/// nothing (as a directory without zknode.acl), and parents that SECOND needs for what is left out.
 #[derive(Args, Debug)]
 pub(crate) struct Diff {
     /// /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY
@@ -28,16 +31,8 @@ pub(crate) struct Diff {
 
 impl Diff {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let (first, second) = (self.first.source(context)?, self.second.source(context)?);
-        let selection =
-            Selection::new(self.selection, true).with_source(&*first).with_source(&*second);
-        let mut is_different = false;
-        for change in compare(selection.read(context, &*first)?, selection.read(context, &*second)?)
-        {
-            let change = change?;
-            is_different |= change.is_difference();
-            print(context, first.root(), &change, self.data)?;
-        }
-        if is_different { Err(Failure::No) } else { Ok(()) }
+        let first = self.first.source(context, Purpose::Exact)?;
+        let second = self.second.source(context, Purpose::Exact)?;
+        diff(context, &*first, &*second, self.selection, self.data)
     }
 }

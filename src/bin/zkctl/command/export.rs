@@ -2,13 +2,13 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::transfer::{Location, Selection, SelectionArgs, export};
+use crate::transfer::{Location, Purpose, SelectionArgs, export};
 
 /// Write a subtree to stdout, from which `import` creates it again
 ///
 /// Each line is a node as a JSON object: its path, its data as text (data) or base64 (data_b64),
 /// its ACL unless everybody may do everything, and the number of its next sequential child
-/// (counter).
+/// (counter). An ACL with a password in place of its hash is marked (unchecked_acl).
 ///
 /// The first line also has the version of the format, whether ACLs are in the file (has_acls), and
 /// the patterns of --exclude (excluded). The last line has the count of the nodes, but only if all
@@ -29,7 +29,7 @@ pub(crate) struct Export {
 
 impl Export {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let source = Location::Here(self.path).source(context)?;
-        export(context, &*source, Selection::new(self.selection, true))
+        let source = Location::Here(self.path).source(context, Purpose::Copy)?;
+        export(context, &*source, self.selection)
     }
 }

@@ -3,7 +3,7 @@ use clap::Args;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::transfer::{
-    CopyArgs, Different, Location, Other, Rules, Selection, SelectionArgs, copy,
+    CopyArgs, CopyRules, Location, OnConflict, OnSurplus, Purpose, SelectionArgs, copy,
 };
 
 /// Create the nodes of an export
@@ -15,9 +15,12 @@ use crate::transfer::{
 /// `zkctl cp --help`.
 ///
 /// The file may be written by hand, with the fields of `export`, and with container (true) or
-/// ttl_ms. Other fields are refused. Where a line has no data or no acl, an existing node keeps its
-/// own, and a new one gets no data and an open ACL, as do parents that have no line. Only in an
-/// export with has_acls does a line without acl mean an open ACL. "data":null erases the data.
+/// ttl_ms. Other fields are ignored, unless they look like a misspelt one of these. Lines may be
+/// added to an export, and several exports may follow a line for a node above them all.
+///
+/// Where a line has no data or no acl, a new node gets no data and an open ACL, as do parents that
+/// have no line. An existing node keeps its own, and is named; --exact changes it. In an export
+/// with has_acls, a line without acl always means an open ACL. "data":null erases the data.
 ///
 /// The lines may be in any order, with empty lines and # comments, in UTF-8 or UTF-16, and
 /// compressed with gzip. A line may have 128 MiB, a path 10,000 names, and a pipe 16 GiB. Lines in
@@ -34,6 +37,11 @@ pub(crate) struct Import {
     #[arg(short, long)]
     force: bool,
 
+    /// Take a file as it is: a line without data or acl erases the data or opens the ACL, as in
+    /// exports without a format. ACLs are not checked for passwords in place of hashes
+    #[arg(long)]
+    exact: bool,
+
     #[command(flatten)]
     selection: SelectionArgs,
 
@@ -43,11 +51,16 @@ pub(crate) struct Import {
 
 impl Import {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let different = if self.force { Different::Overwrite } else { Different::Fail };
-        let rules = Rules { different, other: Other::Keep, args: self.args };
-        let source = Location::File(self.file).source(context)?;
+        let rules = CopyRules {
+            recursive: true,
+            on_conflict: if self.force { OnConflict::Overwrite } else { OnConflict::Fail },
+            on_surplus: OnSurplus::Keep,
+            args: self.args,
+        };
+        let purpose = if self.exact { Purpose::Exact } else { Purpose::Copy };
+        let source = Location::File(self.file).source(context, purpose)?;
         let root = self.path.unwrap_or_else(|| source.root().to_owned());
-        let mut target = Location::Here(root).target(context)?;
-        copy(context, &*source, &mut *target, Selection::new(self.selection, true), rules)
+        let target = Location::Here(root).target(context)?;
+        copy(context, &*source, &*target, self.selection, rules).map(drop)
     }
 }

@@ -8,7 +8,8 @@ use crate::transfer::{CopyArgs, Location, move_subtree};
 ///
 /// TO is the new path itself, not that of its parent. Missing parents are created. Data, ACLs and
 /// the counters of sequential nodes are kept, but not what `cp` leaves out. A subtree with an
-/// ephemeral or unreadable node is not moved.
+/// ephemeral or unreadable node is not moved. If the copy lacks a node or a counter, nothing is
+/// deleted.
 ///
 /// From /PATH to /PATH, a move of up to about 900 KiB is one transaction: it happens whole or not
 /// at all. Any other move copies first, and then deletes the nodes if they have not changed. The

@@ -1,23 +1,26 @@
-//! Copies or mirrors a source to a target: what is written, what is refused, and what is asked.
+//! Runs the plan of a copy or a mirror: what is refused, what is asked, and what is written.
 
 use clap::Args;
 
-use super::record::{is_below, order};
-use super::selection::{told, without_ephemeral};
-use super::{Change, Record, Selection, Source, Summary, Target, compare, place, print};
+use super::listing::{Listing, ListingStyle};
+use super::plan::{Goal, Plan};
+use super::record::{Record, place};
+use super::report::SkipReport;
+use super::selection::{Selection, SelectionArgs};
+use super::side::{Completeness, EmptySide, Ending, Side, Target};
+use super::step::{Role, SkipReason, Step, Update};
+use super::summary::Summary;
 use crate::context::Context;
 use crate::failure::{EXISTS, Failure};
 use crate::output::counted;
 use crate::progress::Progress;
 
-/// What happens to nodes that are there already.
-///
-/// Those that are equal stay as they are, so a copy that was interrupted continues when it is
-/// started again.
+/// Nodes that are equal stay as they are, so an interrupted copy continues when it is started again.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Rules {
-    pub(crate) different: Different,
-    pub(crate) other: Other,
+pub(crate) struct CopyRules {
+    pub(crate) recursive: bool,
+    pub(crate) on_conflict: OnConflict,
+    pub(crate) on_surplus: OnSurplus,
     pub(crate) args: CopyArgs,
 }
 
@@ -33,21 +36,21 @@ pub(crate) struct CopyArgs {
     counter_steps: u64,
 }
 
-/// Nodes that differ.
+/// What happens to a node that differs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Different {
+pub(crate) enum OnConflict {
     Fail,
     Overwrite,
 }
 
-/// Nodes that are only at the target.
+/// What happens to a node that only the target has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Other {
+pub(crate) enum OnSurplus {
     Keep,
     Delete {
-        /// The user must agree before anything is overwritten or deleted.
+        /// The user must confirm before the first write, if any node would be deleted.
         ask: bool,
-        /// Also by a source that is known to lack nodes.
+        /// Also if the source is known to lack nodes.
         if_incomplete: bool,
     },
 }
@@ -55,245 +58,254 @@ pub(crate) enum Other {
 /// Copies the selected nodes of `source` to `target`, and says what was done.
 pub(crate) fn copy(
     context: &Context,
-    source: &dyn Source,
-    target: &mut dyn Target,
-    selection: Selection,
-    rules: Rules,
-) -> Result<(), Failure> {
-    let root = target.root().to_owned();
-    let selection = &selection.with_source(source).with_side(&root, target.has_acls());
-    let mut copy = Copy { context, source, target, selection, root: &root, rules };
-    let most = copy.agree()?;
-    let summary = match rules.args.dry_run {
-        true => copy.run(Pass::Print)?,
-        false => copy.write(most)?,
-    };
-    if selection.has_left_children() {
-        context.note(format_args!("{root}: without the children (-r copies them too)"))?;
-    }
-    if selection.scope.recursive {
+    source: &dyn Side,
+    target: &dyn Target,
+    selection: SelectionArgs,
+    rules: CopyRules,
+) -> Result<Summary, Failure> {
+    let selection = Selection::new(context, selection, rules.recursive, source, target.side())?;
+    let is_source_complete = rules.recursive && is_complete(context, source, &selection)?;
+    let root = target.side().root();
+    let job = CopyJob { context, source, target, root, selection, rules, is_source_complete };
+    let max_deletions = job.confirm_deletions()?;
+    let summary = if rules.args.dry_run { job.list()? } else { job.write(max_deletions)? };
+    if rules.recursive {
+        job.selection.note_unmatched(context)?;
         source.note_losses(context)?;
     }
-    context.note(format_args!("{root}: {}", summary.line(rules.args.dry_run)))
+    context.note(format_args!("{root}: {}", summary.line(rules.args.dry_run)))?;
+    Ok(summary)
 }
 
-struct Copy<'a> {
-    context: &'a Context,
-    source: &'a dyn Source,
-    target: &'a mut dyn Target,
-    selection: &'a Selection,
-    root: &'a str,
-    rules: Rules,
-}
-
-/// What is done with the changes.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Pass {
-    Count,
-    Print,
-    Write(Most),
-}
-
-/// How many nodes may be overwritten and deleted.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Most {
-    changed: usize,
-    deleted: usize,
-}
-
-impl Copy<'_> {
-    /// Compares without writing, and refuses or asks if something would be lost.
-    fn agree(&mut self) -> Result<Most, Failure> {
-        let all = Most { changed: usize::MAX, deleted: usize::MAX };
-        let Other::Delete { ask, if_incomplete } = self.rules.other else { return Ok(all) };
-        let (ask, may_delete) =
-            (ask && !self.rules.args.dry_run, if_incomplete || self.source.is_complete());
-        if may_delete && !ask {
-            return Ok(all);
+/// Whether the absence of a node from the source is a reason to delete it.
+fn is_complete(
+    context: &Context,
+    source: &dyn Side,
+    selection: &Selection,
+) -> Result<bool, Failure> {
+    match source.completeness() {
+        Completeness::Complete => Ok(true),
+        Completeness::Incomplete => Ok(false),
+        Completeness::CompleteUnlessEmpty => {
+            for step in Plan::new(context, source, &EmptySide, selection, Goal::Merge)? {
+                if matches!(step?, Step::Create(new) if is_content(&new)) {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
         }
-        let is_empty = self.target.read(self.context, self.selection.scope)?.next().is_none();
-        let Summary { changed, deleted, .. } =
-            if is_empty { Summary::default() } else { self.run(Pass::Count)? };
-        let [overwrite, delete] = [changed, deleted].map(|count| counted(count, "node"));
-        if deleted > 0 && !may_delete {
+    }
+}
+
+/// Whether a selected node shows that its directory is not empty.
+fn is_content(record: &Record) -> bool {
+    // A new file system has this directory.
+    record.path.split('/').nth(1).is_some_and(|name| name != "lost+found")
+}
+
+struct CopyJob<'a> {
+    context: &'a Context,
+    source: &'a dyn Side,
+    target: &'a dyn Target,
+    /// The root of the target.
+    root: &'a str,
+    selection: Selection,
+    rules: CopyRules,
+    is_source_complete: bool,
+}
+
+impl CopyJob<'_> {
+    /// Refuses or asks if nodes would be deleted. Returns how many nodes may be deleted.
+    fn confirm_deletions(&self) -> Result<usize, Failure> {
+        let OnSurplus::Delete { ask, if_incomplete } = self.rules.on_surplus else { return Ok(0) };
+        let must_ask = ask && !self.rules.args.dry_run;
+        let may_delete = if_incomplete || self.is_source_complete;
+        if may_delete && !must_ask {
+            return Ok(usize::MAX);
+        }
+        let Summary { changed, deleted, .. } = self.count()?;
+        if deleted == 0 {
+            return Ok(0);
+        }
+        let root = self.root;
+        let to_delete = counted(deleted, "node");
+        if !may_delete {
             return Err(Failure::usage(format!(
-                "this would delete {delete} of {} by an incomplete source; --allow-incomplete does it, and `cp -rf` copies without deleting",
-                self.root
+                "this would delete {to_delete} of {root} by an incomplete source; --allow-incomplete does it, and `cp -rf` copies without deleting"
             )));
         }
-        let what = format!("overwrite {overwrite} and delete {delete} of {}", self.root);
-        match (ask, changed, deleted) {
-            (false, ..) => {}
-            // Scripts have never needed --yes for that.
-            (true, _, 0) if !self.context.can_ask() => {}
-            (true, 0, 0) => return Ok(Most { changed, deleted }),
-            _ => self.context.confirm(&what)?,
+        let to_change = counted(changed, "node");
+        self.context.confirm(&format!("overwrite {to_change} and delete {to_delete} of {root}"))?;
+        Ok(deleted)
+    }
+
+    /// Counts the steps, and reports nothing: the pass that follows does.
+    fn count(&self) -> Result<Summary, Failure> {
+        let mut summary = Summary::default();
+        if self.target.side().read(self.context, self.selection.scope)?.next().is_none() {
+            return Ok(summary);
         }
-        // The data of a source in use goes on changing.
-        Ok(Most { deleted, ..all })
+        let progress = Progress::new(self.context, format!("comparing {}", self.root));
+        self.for_each_step(&progress, |step| {
+            summary.add(&step);
+            Ok(())
+        })?;
+        Ok(summary)
     }
 
-    fn write(&mut self, most: Most) -> Result<Summary, Failure> {
-        self.target.describe_source(self.source, self.selection);
-        self.target.start(self.context, self.rules.args.counter_steps)?;
-        let mut copied = self.run(Pass::Write(most));
-        let (is_whole, mut unused) = (copied.is_ok(), Summary::default());
-        let summary = copied.as_mut().unwrap_or(&mut unused);
-        let finished = self.target.finish(self.context, is_whole, summary);
-        copied.and_then(|summary| finished.map(|()| summary))
-    }
-
-    fn run(&mut self, pass: Pass) -> Result<Summary, Failure> {
-        let Self { context, selection, root, .. } = *self;
-        let progress = match pass {
-            Pass::Count => Progress::new(context, format!("comparing {root}")),
-            Pass::Print => Progress::beside_records(context, format!("comparing {root}")),
-            Pass::Write(_) => Progress::new(context, format!("writing {root}")),
-        };
-        let existing = selection.apply(self.target.read(context, selection.scope)?);
-        let (existing, new) = match pass {
-            // The pass that follows tells the user what is left out.
-            Pass::Count => {
-                let new = selection.apply(self.source.read(context, selection.scope)?);
-                (existing, without_ephemeral(new))
+    fn list(&self) -> Result<Summary, Failure> {
+        let progress = Progress::beside_records(self.context, format!("comparing {}", self.root));
+        let mut listing = Listing::new(self.context, self.root, ListingStyle::DryRun);
+        let mut report = CopyReport::new(self);
+        self.for_each_step(&progress, |step| {
+            report.add(&step)?;
+            listing.add(&step)?;
+            match self.conflict(&step)? {
+                // The copy would end there.
+                Some(conflict) => self.context.report(&conflict),
+                None => Ok(()),
             }
-            _ => (told(context, root, existing), selection.read(context, self.source)?),
+        })?;
+        report.end()
+    }
+
+    fn write(&self, max_deletions: usize) -> Result<Summary, Failure> {
+        let mut writer = self.target.writer(self.context, self.rules.args.counter_steps)?;
+        let progress = Progress::new(self.context, format!("writing {}", self.root));
+        let mut report = CopyReport::new(self);
+        let applied = self.for_each_step(&progress, |step| {
+            if let Some(conflict) = self.conflict(&step)? {
+                return Err(conflict);
+            }
+            report.add(&step)?;
+            if report.summary.deleted > max_deletions {
+                let path = place(self.root, step.path());
+                return Err(Failure::usage(format!(
+                    "{path}: the subtrees have changed since they were compared, and more would be lost; run the command again"
+                )));
+            }
+            writer.apply(step)
+        });
+        let mut summary = match applied.and_then(|()| report.end()) {
+            Ok(summary) => summary,
+            Err(failure) => {
+                // The first failure is the cause.
+                let _ = writer.finish(self.context, Ending::Failed, &mut Summary::default());
+                return Err(failure);
+            }
         };
-        let mut run = Run {
-            copy: self,
-            pass,
-            summary: Summary::default(),
-            doomed: Vec::new(),
-            listed: Vec::new(),
-            unsaid: 0,
+        let ending = if self.is_source_complete { Ending::Complete } else { Ending::Partial };
+        writer.finish(self.context, ending, &mut summary)?;
+        Ok(summary)
+    }
+
+    fn for_each_step(
+        &self,
+        progress: &Progress,
+        mut take: impl FnMut(Step) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let goal = match self.rules.on_surplus {
+            OnSurplus::Keep => Goal::Merge,
+            OnSurplus::Delete { .. } => Goal::Mirror,
         };
-        let ended = compare(existing, new).try_for_each(|change| {
-            progress.add(1);
-            run.take(change?)
+        let plan = Plan::new(self.context, self.source, self.target.side(), &self.selection, goal);
+        let ended = plan.and_then(|mut plan| {
+            plan.try_for_each(|step| {
+                let step = step?;
+                if !matches!(step, Step::Delete(_) | Step::Spare(_)) {
+                    progress.add(1);
+                }
+                take(step)
+            })
         });
         progress.end();
-        ended.and_then(|()| run.end())
-    }
-}
-
-/// One pass over the changes.
-struct Run<'c, 'a> {
-    copy: &'c mut Copy<'a>,
-    pass: Pass,
-    summary: Summary,
-    /// The nodes above the current one that are deleted once their children are.
-    doomed: Vec<Record>,
-    /// What a dry run would delete below them. It is printed with the parents first.
-    listed: Vec<String>,
-    /// How many nodes keep data or an ACL of which the source says nothing.
-    unsaid: usize,
-}
-
-impl Run<'_, '_> {
-    fn take(&mut self, change: Change) -> Result<(), Failure> {
-        self.delete_before(Some(change.path()))?;
-        if let Pass::Write(_) = self.pass {
-            self.copy.target.reach(change.path())?;
-        }
-        match change {
-            Change::OnlySecond(new) => {
-                self.summary.created += 1;
-                self.perform(Change::OnlySecond(new))
-            }
-            Change::Both(old, new) => self.update(old, new),
-            Change::OnlyFirst(_) if self.copy.rules.other == Other::Keep => Ok(()),
-            Change::OnlyFirst(old) => {
-                self.doomed.push(Record { data: None, ..old });
-                Ok(())
-            }
-            Change::LeftOut(_) => {
-                // What stays needs its parents.
-                self.doomed.clear();
-                Ok(())
-            }
-            Change::Occupied(_) if self.pass == Pass::Count => Ok(()),
-            Change::Occupied(path) => {
-                self.copy.context.report(&self.exists(&path, "an ephemeral node is in the way"))
-            }
-        }
+        ended
     }
 
-    fn update(&mut self, old: Record, mut new: Record) -> Result<(), Failure> {
-        let has_unsaid =
-            (!new.has_data && !old.bytes().is_empty()) || (!new.has_acl && old.acl != new.acl);
-        self.unsaid += usize::from(has_unsaid);
-        new.fill_from(&old);
-        if old.is_like(&new) {
-            return self.perform(Change::Both(old, new));
-        }
-        self.summary.changed += 1;
-        if self.copy.rules.different == Different::Overwrite
-            || self.copy.target.is_unfinished(&old, &new)?
+    /// Returns the failure for a step that would overwrite a node without `--force`.
+    fn conflict(&self, step: &Step) -> Result<Option<Failure>, Failure> {
+        let Step::Update(update) = step else { return Ok(None) };
+        if !update.changed.any()
+            || self.rules.on_conflict == OnConflict::Overwrite
+            || self.target.is_unfinished(update)?
         {
-            return self.perform(Change::Both(old, new));
+            return Ok(None);
         }
-        let failure = self.exists(&new.path, "the node exists, but differs (-f overwrites it)");
-        if self.pass != Pass::Print {
-            return Err(failure);
-        }
-        // The copy would end there.
-        self.perform(Change::Both(old, new))?;
-        self.copy.context.report(&failure)
+        Ok(Some(self.exists(step.path(), "the node exists, but differs (-f overwrites it)")))
     }
 
-    /// Deletes the nodes that `next` is not below.
-    fn delete_before(&mut self, next: Option<&str>) -> Result<(), Failure> {
-        let above = |old: &&Record| next.is_some_and(|next| is_below(next, &old.path));
-        let above = self.doomed.iter().rposition(|old| above(&old)).map_or(0, |last| last + 1);
-        for old in self.doomed.split_off(above).into_iter().rev() {
-            self.summary.deleted += 1;
-            match self.pass {
-                Pass::Print => self.listed.push(old.path),
-                _ => self.perform(Change::OnlyFirst(old))?,
-            }
+    fn exists(&self, path: &str, why: &str) -> Failure {
+        Failure::Refused { code: EXISTS, why: format!("{}: {why}", place(self.root, path)) }
+    }
+}
+
+/// Counts the steps of a copy, and tells the user where the target stays different.
+struct CopyReport<'a> {
+    job: &'a CopyJob<'a>,
+    skips: SkipReport<'a>,
+    summary: Summary,
+    /// How many nodes keep a field that the source omits.
+    kept: usize,
+    /// How many nodes of the source are left out only by patterns that the target stores.
+    excluded_by_target: usize,
+    has_left_children: bool,
+}
+
+impl<'a> CopyReport<'a> {
+    fn new(job: &'a CopyJob<'a>) -> Self {
+        Self {
+            job,
+            skips: SkipReport::new(job.context),
+            summary: Summary::default(),
+            kept: 0,
+            excluded_by_target: 0,
+            has_left_children: false,
         }
-        if self.doomed.is_empty() {
-            self.listed.sort_by(|one, other| order(one, other));
-            for path in std::mem::take(&mut self.listed) {
-                self.perform(Change::OnlyFirst(Record::new(path)))?;
+    }
+
+    fn add(&mut self, step: &Step) -> Result<(), Failure> {
+        let CopyJob { context, root, rules, .. } = self.job;
+        self.skips.add(step)?;
+        self.summary.add(step);
+        if let Step::Create(new) | Step::Update(Update { new, .. }) = step {
+            self.has_left_children |= new.has_children && !rules.recursive;
+        }
+        match step {
+            Step::Update(Update { new, kept, .. }) if kept.any() => {
+                self.kept += 1;
+                let path = place(root, &new.path);
+                context
+                    .note(format_args!("{path}: stays different ({})", kept.names().join(", ")))?;
             }
+            Step::Skip { path, reason: SkipReason::Occupied, .. } => {
+                context.report(&self.job.exists(path, "an ephemeral node is in the way"))?;
+            }
+            Step::Skip {
+                reason: SkipReason::ExcludedBy(Role::Target), is_in_source: true, ..
+            } => {
+                self.excluded_by_target += 1;
+            }
+            _ => {}
         }
         Ok(())
     }
 
-    fn perform(&mut self, change: Change) -> Result<(), Failure> {
-        let Copy { context, root, ref mut target, .. } = *self.copy;
-        let most = match self.pass {
-            Pass::Count => return Ok(()),
-            Pass::Print => return print(context, root, &change, false),
-            Pass::Write(most) => most,
-        };
-        if self.summary.changed > most.changed || self.summary.deleted > most.deleted {
-            let path = place(root, change.path());
-            return Err(Failure::usage(format!(
-                "{path}: the subtrees have changed since they were compared, and more would be lost; run the command again"
-            )));
+    fn end(self) -> Result<Summary, Failure> {
+        let CopyJob { context, source, root, .. } = self.job;
+        self.skips.end(source.root(), root)?;
+        if self.kept > 0 {
+            let nodes = counted(self.kept, "node");
+            context.note(format_args!(
+                "{root}: data or an ACL that the source does not give is left as it is, in {nodes}; --exact erases such data, and opens such an ACL"
+            ))?;
         }
-        match change {
-            Change::OnlySecond(new) => target.create(new),
-            Change::Both(old, new) if old.is_like(&new) => target.keep(old, new),
-            Change::Both(old, new) => target.overwrite(old, new),
-            Change::OnlyFirst(old) => target.delete(old),
-            Change::LeftOut(_) | Change::Occupied(_) => Ok(()),
+        if self.excluded_by_target > 0 {
+            let nodes = counted(self.excluded_by_target, "node");
+            context.note(format_args!("{root}: {nodes} left out by zknode.exclude"))?;
         }
-    }
-
-    fn end(mut self) -> Result<Summary, Failure> {
-        self.delete_before(None)?;
-        if self.unsaid > 0 && self.pass != Pass::Count {
-            let (root, nodes) = (self.copy.root, counted(self.unsaid, "node"));
-            let note = "data or an ACL that the source does not give is left as it is";
-            self.copy.context.note(format_args!("{root}: {note}, in {nodes}"))?;
+        if self.has_left_children {
+            context.note(format_args!("{root}: without the children (-r copies them too)"))?;
         }
         Ok(self.summary)
-    }
-
-    fn exists(&self, path: &str, why: &str) -> Failure {
-        Failure::Refused { code: EXISTS, why: format!("{}: {why}", place(self.copy.root, path)) }
     }
 }

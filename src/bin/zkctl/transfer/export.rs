@@ -1,7 +1,12 @@
-//! Writes a source as the lines of an export.
+//! Prints the plan of a copy to an empty target as the lines of an export.
 
-use super::line::Line;
-use super::{Entry, Record, Selection, Source, Why};
+use super::export_file::Line;
+use super::plan::{Goal, Plan};
+use super::record::Record;
+use super::report::SkipReport;
+use super::selection::{Selection, SelectionArgs};
+use super::side::{EmptySide, Side};
+use super::step::{SkipReason, Step};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::progress::Progress;
@@ -9,35 +14,47 @@ use crate::progress::Progress;
 /// Prints the selected nodes. The last line has their count only if all of them could be read.
 pub(crate) fn export(
     context: &Context,
-    source: &dyn Source,
-    selection: Selection,
+    source: &dyn Side,
+    selection: SelectionArgs,
 ) -> Result<(), Failure> {
-    let (root, selection) = (source.root(), selection.with_source(source));
+    let root = source.root();
+    let selection = Selection::new(context, selection, true, source, &EmptySide)?;
     let progress = Progress::beside_records(context, format!("exporting {root}"));
     let print = |record: &Record, count: Option<u64>| {
         let mut line = Line::new(root, record);
         if record.path.is_empty() {
-            line.begin(selection.scope.acl, selection.excludes());
+            line.begin(selection.scope.acl, selection.arguments());
         }
         line.count = count;
         progress.add(1);
         context.output.json(&line)
     };
-    // A node is printed when it is known whether it is the last one.
-    let (mut last, mut count, mut is_whole) = (None, 0, true);
-    let read = selection.read(context, source)?.try_for_each(|entry| {
-        match entry? {
-            Entry::Node(record) => {
-                count += 1;
-                last.replace(record).map_or(Ok(()), |before| print(&before, None))?;
+    let mut report = SkipReport::new(context);
+    // A node is printed when it is known whether it is the last node.
+    let mut last = None;
+    let mut count = 0;
+    let mut is_whole = true;
+    let read =
+        Plan::new(context, source, &EmptySide, &selection, Goal::Merge)?.try_for_each(|step| {
+            let step = step?;
+            report.add(&step)?;
+            match step {
+                Step::Create(record) => {
+                    count += 1;
+                    if let Some(previous) = last.replace(record) {
+                        print(&previous, None)?;
+                    }
+                }
+                Step::Skip { reason: SkipReason::Failed(_), .. } => is_whole = false,
+                _ => {}
             }
-            Entry::LeftOut { why, .. } => is_whole &= !matches!(why, Why::Unreadable(_)),
-        }
-        Ok(())
-    });
-    let count = (is_whole && read.is_ok()).then_some(count);
+            Ok(())
+        });
+    let count = if is_whole && read.is_ok() { Some(count) } else { None };
     let printed = last.map_or(Ok(()), |last| print(&last, count));
     progress.end();
     read.and(printed)?;
+    report.end(root, "")?;
+    selection.note_unmatched(context)?;
     source.note_losses(context)
 }

@@ -2,17 +2,16 @@
 
 use std::str::FromStr;
 
-use super::directory::{Directory, DirectorySource, DirectoryTarget};
-use super::ensemble::{Ensemble, Subtree};
-use super::file::Export;
-use super::overlap::overlap;
-use super::tree_target::TreeTarget;
-use super::{Other, Rules, Source, Target};
-use crate::context::{Context, absolute_path, split_servers};
+use super::directory::{Directory, DirectorySide};
+use super::ensemble::{Ensemble, Subtree, overlap};
+use super::export_file::ExportFile;
+use super::side::{Purpose, Side, Target};
+use crate::connect_string::split_servers;
+use crate::context::{Context, absolute_path};
 use crate::failure::Failure;
 use crate::text_file;
 
-/// `/path`, `zk://servers/path`, `host:port/path`, `profile:/path`, `@file` or `@directory/`.
+/// `/path`, `zk:/path`, `zk://servers/path`, `host:port/path`, `profile:/path`, `@file` or `@directory/`.
 #[derive(Clone, Debug)]
 pub(crate) enum Location {
     Here(String),
@@ -46,7 +45,15 @@ impl FromStr for Location {
             }
             (Some(file), _) => Self::File(file.to_owned()),
             _ if text == "-" => Self::File(text.to_owned()),
-            (None, Some(("zk" | "zks", _))) => Self::Servers(text.to_owned()),
+            (None, Some(("zk" | "zks", path))) if path.starts_with('/') => {
+                Self::Servers(text.to_owned())
+            }
+            // As Solr's tools write it.
+            (None, Some(("zk", path))) => Self::Here(format!("/{path}")),
+            (None, Some(("zks", _))) => return Err("write zks://SERVERS/PATH".into()),
+            (None, Some(("file", path))) if path.starts_with("//") => {
+                return Err(format!("write @/{} for a local path", path.trim_start_matches('/')));
+            }
             (None, Some((name, path))) => {
                 Self::Profile { name: name.to_owned(), path: format!("/{path}") }
             }
@@ -71,6 +78,8 @@ fn names_servers(text: &str) -> bool {
 fn other_meaning(text: &str) -> Option<String> {
     let (first, rest) = text.split_once('/').unwrap_or((text, ""));
     match (first, text.split_once(':')) {
+        // The working directory, which is the chroot on a command line.
+        (".", _) if text == "." => None,
         // The way to write a node that looks like servers.
         (".", _) if names_servers(rest) => None,
         ("." | ".." | "~", _) => {
@@ -84,23 +93,27 @@ fn other_meaning(text: &str) -> Option<String> {
 }
 
 /// The source and the target of a copy.
-type Sides = (Box<dyn Source>, Box<dyn Target>);
+type Sides = (Box<dyn Side>, Box<dyn Target>);
 
 impl Location {
     /// Opens the subtree for reading.
-    pub(crate) fn source(&self, context: &Context) -> Result<Box<dyn Source>, Failure> {
+    pub(crate) fn source(
+        &self,
+        context: &Context,
+        purpose: Purpose,
+    ) -> Result<Box<dyn Side>, Failure> {
         Ok(match self {
-            Self::File(name) => Box::new(Export::open(context, name)?),
-            Self::Directory(name) => Box::new(DirectorySource::open(Directory::new(name), true)?),
-            _ => Box::new(self.source_subtree(context)?),
+            Self::File(name) => Box::new(ExportFile::open(context, name, purpose)?),
+            Self::Directory(name) => Box::new(DirectorySide::new(name, purpose)),
+            _ => Box::new(self.subtree(context, purpose)?),
         })
     }
 
     /// Opens the subtree for writing. Nothing is written yet.
     pub(crate) fn target(&self, context: &Context) -> Result<Box<dyn Target>, Failure> {
         Ok(match self {
-            Self::Directory(name) => Box::new(DirectoryTarget::new(Directory::new(name))?),
-            _ => Box::new(TreeTarget::new(self.subtree(context)?)),
+            Self::Directory(name) => Box::new(DirectorySide::new(name, Purpose::Target)),
+            _ => Box::new(self.subtree(context, Purpose::Target)?),
         })
     }
 
@@ -110,12 +123,12 @@ impl Location {
         context: &Context,
         from: &Self,
         to: &Self,
-        rules: Rules,
+        purpose: Purpose,
     ) -> Result<Sides, Failure> {
         match (from, to) {
             (Self::File(one) | Self::Directory(one), Self::Directory(other)) => {
-                let [one, other] = [one, other].map(|name| Directory::new(name).real_path());
-                let (one, other) = (one?, other?);
+                let one = Directory::new(one).real_path()?;
+                let other = Directory::new(other).real_path()?;
                 let is_stdin = matches!(from, Self::File(name) if name == "-");
                 if !is_stdin && (one.starts_with(&other) || other.starts_with(&one)) {
                     return Err(Failure::usage(OVERLAP));
@@ -124,15 +137,15 @@ impl Location {
             (Self::File(_) | Self::Directory(_), _) | (_, Self::Directory(_)) => {}
             _ => {
                 let (from, to) = Self::subtrees(context, from, to)?;
-                return Ok((Box::new(from), Box::new(TreeTarget::new(to))));
+                return Ok((Box::new(from), Box::new(to)));
             }
         }
-        let source = match (from, rules.other) {
-            (Self::Directory(name), Other::Keep) => {
-                Box::new(DirectorySource::open(Directory::new(name), false)?)
-            }
-            _ => from.source(context)?,
-        };
+        let source = from.source(context, purpose).map_err(|failure| match (failure, from) {
+            (Failure::Usage(why), Self::File(name)) if name != "-" => Failure::usage(format!(
+                "{why} (this must be an export; `zkctl set -c PATH @{name}` stores a file as data)"
+            )),
+            (failure, _) => failure,
+        })?;
         Ok((source, to.target(context)?))
     }
 
@@ -142,35 +155,29 @@ impl Location {
         from: &Self,
         to: &Self,
     ) -> Result<(Subtree, Subtree), Failure> {
-        let (from, to) = (from.source_subtree(context)?, to.subtree(context)?);
+        let from = from.subtree(context, Purpose::Copy)?;
+        let to = to.subtree(context, Purpose::Target)?;
         if overlap(context, &from, &to)? { Err(Failure::usage(OVERLAP)) } else { Ok((from, to)) }
     }
 
-    /// An unclear source does no harm unless there is such a directory: a missing node is an error.
-    fn source_subtree(&self, context: &Context) -> Result<Subtree, Failure> {
-        match self {
-            Self::Unclear(path) if !text_file::expand(path).is_dir() => {
-                Self::Here(path.clone()).subtree(context)
-            }
-            _ => self.subtree(context),
-        }
-    }
-
     /// Connects to the ensemble.
-    fn subtree(&self, context: &Context) -> Result<Subtree, Failure> {
+    fn subtree(&self, context: &Context, purpose: Purpose) -> Result<Subtree, Failure> {
         let (connection, path) = match self {
-            Self::Unclear(text) if !context.is_line => {
-                let (other, node) = (other_meaning(text).unwrap_or_default(), context.path(text));
+            // A source does no harm unless there is such a directory: a missing node is an error.
+            Self::Unclear(text)
+                if !context.is_line
+                    && (purpose == Purpose::Target || text_file::expand(text).is_dir()) =>
+            {
+                let other = other_meaning(text).unwrap_or_default();
+                let node = context.path(text);
                 return Err(Failure::usage(format!(
                     "{text}: write {other}, or {node} for the node"
                 )));
             }
             Self::Here(path) | Self::Unclear(path) => {
-                let (client, connection) = (context.client()?.clone(), context.connection.clone());
-                return Ok(Subtree {
-                    ensemble: Ensemble { client, connection },
-                    root: context.path(path),
-                });
+                let client = context.client()?.clone();
+                let ensemble = Ensemble { client, connection: context.connection.clone() };
+                return Ok(Subtree::new(ensemble, context.path(path), purpose));
             }
             Self::Directory(name) => {
                 let why = "only cp, mirror and diff take a directory";
@@ -189,7 +196,7 @@ impl Location {
         };
         let client = connection.builder(connection.servers())?.connect()?;
         context.signals.close_at_exit(&client);
-        Ok(Subtree { ensemble: Ensemble { client, connection }, root: absolute_path("", path) })
+        Ok(Subtree::new(Ensemble { client, connection }, absolute_path("", path), purpose))
     }
 }
 
@@ -215,13 +222,15 @@ mod tests {
             ("-", r#"File("-")"#),
             ("@new/", r#"Directory("new/")"#),
             ("@.", r#"Directory(".")"#),
+            (".", r#"Here(".")"#),
+            ("zk:/configs/a", r#"Here("/configs/a")"#),
             ("./a", r#"Unclear("./a")"#),
             ("staging:a/b", r#"Unclear("staging:a/b")"#),
             ("a/b:c", r#"Here("a/b:c")"#),
         ] {
             assert_eq!(format!("{:?}", text.parse::<Location>().expect("any text")), expected);
         }
-        for wrong in ["", "@", "@/", "@//"] {
+        for wrong in ["", "@", "@/", "@//", "zks:/a", "file:///a"] {
             assert!(wrong.parse::<Location>().is_err(), "{wrong}");
         }
     }

@@ -1,47 +1,47 @@
 //! Transfers of subtrees: `export`, `import`, `cp`, `mirror`, `diff` and `mv`.
 //!
 //! ```text
-//! source ─► selection ─┬─► lines of an export
-//!                      ▼
-//! target ─► selection ─► compare ─┬─► copy ─► target
-//!                                 └─► lines of a difference
+//! source ─► entries ─┐                      ┌─► listing     diff, --dry-run
+//!                    ├─► plan ─► steps ─────┼─► writer      import, cp, mirror, mv
+//! target ─► entries ─┘    ▲                 └─► lines       export
+//!                     selection
 //! ```
 //!
-//! All of them stream: only a few thousand nodes are in memory.
+//! Only the plan decides what is selected and what is equal. A writer gets the steps, and changes
+//! only the nodes that they name. All of it is a stream: a few thousand nodes are in memory.
+//!
+//! | question | file |
+//! |---|---|
+//! | What is a node, on any side? | [`record`] |
+//! | What must a kind of location provide? | [`side`]; implemented in [`ensemble`], [`export_file`] and [`directory`] |
+//! | Which nodes take part? | [`selection`], [`exclude`] |
+//! | What differs, and what is to be done? | [`plan`], [`step`] |
+//! | What is refused, and what is asked? | [`copy`], [`moves`] |
+//! | What does the user see? | [`listing`], [`report`], [`summary`] |
 
-mod access;
-mod acl_reader;
-mod compare;
 mod copy;
-mod counters;
-mod difference;
+mod diff;
 mod directory;
 mod ensemble;
+mod exclude;
 mod export;
-mod file;
-mod file_check;
-mod line;
+mod export_file;
+mod listing;
 mod location;
 mod moves;
-mod overlap;
+mod plan;
 mod record;
-mod retry;
+mod report;
 mod selection;
-mod sides;
+mod side;
 mod spool;
+mod step;
 mod summary;
-mod tree;
-mod tree_target;
-mod widened;
-mod writer;
 
-pub(crate) use compare::{Change, compare};
-pub(crate) use copy::{CopyArgs, Different, Other, Rules, copy};
-pub(crate) use difference::print;
+pub(crate) use copy::{CopyArgs, CopyRules, OnConflict, OnSurplus, copy};
+pub(crate) use diff::diff;
 pub(crate) use export::export;
 pub(crate) use location::Location;
 pub(crate) use moves::move_subtree;
-pub(crate) use record::{Entry, Record, Why, place};
-pub(crate) use selection::{Selection, SelectionArgs};
-pub(crate) use sides::{Entries, Scope, Source, Target};
-pub(crate) use summary::Summary;
+pub(crate) use selection::SelectionArgs;
+pub(crate) use side::Purpose;

@@ -2,10 +2,14 @@
 
 use zookeeper_blocking::{Client, Stat, Transaction, Version, op, path};
 
+use super::copy::{CopyArgs, CopyRules, OnConflict, OnSurplus, copy};
 use super::ensemble::Subtree;
-use super::tree_target::TreeTarget;
-use super::{CopyArgs, Different, Entry, Location, Other, Rules, Selection, SelectionArgs};
-use super::{Source, Why, copy, place};
+use super::location::Location;
+use super::plan::{Goal, Plan};
+use super::record::place;
+use super::selection::{Selection, SelectionArgs};
+use super::side::{EmptySide, Side};
+use super::step::{SkipReason, Step};
 use crate::context::Context;
 use crate::existence::is_private;
 use crate::failure::{EXISTS, Failure};
@@ -14,7 +18,7 @@ use crate::output::counted;
 /// A request may have 1 MiB. The rest is for what the estimate lacks.
 const MAX_TRANSACTION: usize = 900 << 10;
 /// An operation's bytes beside its path, data and ACL.
-const OPERATION: usize = 32;
+const OPERATION_BYTES: usize = 32;
 
 /// Moves `from` to `to`, which may exist only with `force`.
 pub(crate) fn move_subtree(
@@ -47,8 +51,13 @@ pub(crate) fn move_subtree(
     if from.ensemble.connection.forbids_writes() && !args.dry_run {
         return Err(Failure::usage(format!("{}: writes are forbidden there", from.root)));
     }
-    let rules = Rules { different: Different::Overwrite, other: Other::Keep, args };
-    copy(context, &from, &mut TreeTarget::new(to), everything(), rules)?;
+    let rules = CopyRules {
+        recursive: true,
+        on_conflict: OnConflict::Overwrite,
+        on_surplus: OnSurplus::Keep,
+        args,
+    };
+    let summary = copy(context, &from, &to, SelectionArgs::default(), rules)?;
     if args.dry_run {
         return context.note(format_args!("{}: {count} to delete", from.root));
     }
@@ -57,6 +66,9 @@ pub(crate) fn move_subtree(
     };
     if context.has_reported() {
         return context.report(&stays("the copy is incomplete"));
+    }
+    if summary.counters_behind > 0 {
+        return Err(stays("the copy lacks a sequence counter"));
     }
     if list(&from)? != nodes {
         return Err(stays("it has changed during the copy"));
@@ -73,16 +85,11 @@ pub(crate) fn move_subtree(
         .note(format_args!("{}: {count} deleted after the copy, not in one transaction", from.root))
 }
 
-fn everything() -> Selection {
-    Selection::new(SelectionArgs::default(), true)
-}
-
 /// Returns the nodes, parents first. Fails if one of them cannot be moved.
 fn list(subtree: &Subtree) -> Result<Vec<(String, Stat)>, Failure> {
     let nodes = subtree.ensemble.client.walk(&subtree.root).into_iter();
-    let movable = |(path, _, stat): (String, Vec<u8>, Stat)| match stat.is_ephemeral() {
-        true => Err(ephemeral(&path)),
-        false => Ok((path, stat)),
+    let movable = |(path, _, stat): (String, Vec<u8>, Stat)| {
+        if stat.is_ephemeral() { Err(ephemeral(&path)) } else { Ok((path, stat)) }
     };
     nodes.map(|node| movable(node?)).collect()
 }
@@ -111,7 +118,7 @@ fn transaction(
     nodes: &[(String, Stat)],
 ) -> Result<Option<Transaction<'static>>, Failure> {
     let client = &from.ensemble.client;
-    let size = |path: &str| client.chroot().len() + path.len() + OPERATION;
+    let size = |path: &str| client.chroot().len() + path.len() + OPERATION_BYTES;
     let mut bytes: usize = nodes.iter().map(|(path, _)| size(path)).sum();
     let mut all = Transaction::new();
     let parents: Vec<_> = std::iter::successors(path::parent(to), |at| path::parent(at)).collect();
@@ -122,11 +129,12 @@ fn transaction(
     }
     let child = format!("zkctl-{:08x}", fastrand::u32(..));
     let mut listed = nodes.iter();
-    for entry in from.read(context, everything().scope)? {
-        let record = match entry? {
-            Entry::Node(record) => record,
-            Entry::LeftOut { why: Why::Unreadable(failure), .. } => return Err(failure),
-            Entry::LeftOut { path, .. } => return Err(ephemeral(&place(&from.root, &path))),
+    let everything = Selection::new(context, SelectionArgs::default(), true, from, &EmptySide)?;
+    for step in Plan::new(context, from, &EmptySide, &everything, Goal::Merge)? {
+        let record = match step? {
+            Step::Create(record) => record,
+            Step::Skip { reason: SkipReason::Failed(failure), .. } => return Err(failure),
+            step => return Err(ephemeral(&place(&from.root, step.path()))),
         };
         let old = place(&from.root, &record.path);
         let Some((_, stat)) = listed.next().filter(|(path, _)| *path == old) else {
@@ -140,7 +148,7 @@ fn transaction(
         let step = path::join(&new, &child);
         let acl: usize = record.acl.iter().map(|acl| acl.scheme.len() + acl.id.len() + 12).sum();
         bytes += size(&new) + record.bytes().len() + acl;
-        bytes = bytes.saturating_add(steps.saturating_mul(2 * size(&step) + OPERATION));
+        bytes = bytes.saturating_add(steps.saturating_mul(2 * size(&step) + OPERATION_BYTES));
         if bytes > MAX_TRANSACTION {
             return Ok(None);
         }

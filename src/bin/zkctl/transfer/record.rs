@@ -1,64 +1,71 @@
-//! A node with all that is needed to create it again.
+//! The one form into which every source and target is read.
 
 use std::cmp::Ordering;
 use std::time::Duration;
 
 use zookeeper_blocking::{Acl, CreateMode, op};
 
+use super::exclude::Exclude;
 use crate::failure::Failure;
 
 /// What a subtree has at a path.
 #[derive(Debug)]
 pub(crate) enum Entry {
     Node(Record),
-    /// There is a node, but it is not transferred, and neither is anything below it. That is not
-    /// the same as no node: the other side is left as it is there.
-    LeftOut {
-        path: String,
-        why: Why,
-    },
-}
-
-/// Why a node is left out.
-#[derive(Debug)]
-pub(crate) enum Why {
-    /// It belongs to the session that created it.
-    Ephemeral,
-    Excluded,
-    Unreadable(Failure),
+    /// A node that belongs to the session that created it.
+    Ephemeral(String),
+    /// Something that is no node, and must stay: git's own files.
+    Foreign(String),
+    /// A node that cannot be read is not absent: the other side stays as it is there.
+    Unreadable(String, Failure),
 }
 
 impl Entry {
     /// The path below the root of the subtree.
     pub(crate) fn path(&self) -> &str {
         match self {
-            Self::Node(Record { path, .. }) | Self::LeftOut { path, .. } => path,
+            Self::Node(Record { path, .. })
+            | Self::Ephemeral(path)
+            | Self::Foreign(path)
+            | Self::Unreadable(path, _) => path,
         }
     }
 }
 
-/// A node of a subtree.
+/// A node with all that is needed to create it again.
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
     /// The path below the root of the subtree, such as `/a/b`. It is empty for the root itself.
     pub(crate) path: String,
-    /// Nodes without data differ from those with empty data, though only Java programs see that.
+    /// Null data differs from empty data, though only Java programs see that.
     pub(crate) data: Option<Vec<u8>>,
+    pub(crate) data_origin: Origin,
     pub(crate) acl: Vec<Acl>,
-    pub(crate) kind: Kind,
+    pub(crate) acl_origin: Origin,
+    pub(crate) kind: NodeKind,
     pub(crate) has_children: bool,
     /// The number that the next sequential child gets.
     pub(crate) counter: u32,
-    /// Whether the source says what the data is. If not, an existing node keeps its own.
-    pub(crate) has_data: bool,
-    /// The same for the ACL.
-    pub(crate) has_acl: bool,
+    /// The patterns that a copy has left out below this node.
+    pub(crate) excludes: Vec<Exclude>,
+}
+
+/// Where the value of a field comes from. A new node gets the value in each case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// The side states the value.
+    Stated,
+    /// The side omits the field, which may mean the default value or "keep". An existing node keeps
+    /// its value, and is named if that differs.
+    Omitted,
+    /// The side knows nothing about the field, so it is not compared.
+    Unknown,
 }
 
 /// Servers do not report which nodes are containers or have a TTL, so an export never has these
 /// kinds. A file that was written by hand may.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum NodeKind {
     Persistent,
     Container,
     Ttl(Duration),
@@ -70,33 +77,24 @@ impl Record {
         Self {
             path,
             data: None,
+            data_origin: Origin::Unknown,
             acl: vec![Acl::open()],
-            kind: Kind::Persistent,
+            acl_origin: Origin::Unknown,
+            kind: NodeKind::Persistent,
             has_children: false,
             counter: 0,
-            has_data: false,
-            has_acl: false,
+            excludes: Vec::new(),
         }
     }
 
-    /// Whether the data and the ACL are the same.
-    pub(crate) fn is_like(&self, other: &Self) -> bool {
-        self.bytes() == other.bytes() && self.acl == other.acl
-    }
-
-    /// Takes from an existing node what the source does not say.
-    pub(crate) fn fill_from(&mut self, old: &Self) {
-        if !self.has_data {
-            self.data.clone_from(&old.data);
-        }
-        if !self.has_acl {
-            self.acl.clone_from(&old.acl);
-        }
-    }
-
-    /// Returns the data. None and empty data are the same here, as they are for most users.
+    /// Returns the data. Null and empty data are the same here, as they are for most users.
     pub(crate) fn bytes(&self) -> &[u8] {
         self.data.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the ACL, if the side states one.
+    pub(crate) fn stated_acl(&self) -> Option<&[Acl]> {
+        if self.acl_origin == Origin::Stated { Some(&self.acl) } else { None }
     }
 
     /// Creates the node below another root.
@@ -107,11 +105,17 @@ impl Record {
             None => create.null_data(),
         };
         match self.kind {
-            Kind::Persistent => create,
-            Kind::Container => create.mode(CreateMode::Container),
-            Kind::Ttl(ttl) => create.ttl(ttl),
+            NodeKind::Persistent => create,
+            NodeKind::Container => create.mode(CreateMode::Container),
+            NodeKind::Ttl(ttl) => create.ttl(ttl),
         }
     }
+}
+
+/// Whether two ACLs have the same entries. The order means nothing, and servers drop duplicates.
+pub(crate) fn same_entries(one: &[Acl], other: &[Acl]) -> bool {
+    let includes = |all: &[Acl], some: &[Acl]| some.iter().all(|entry| all.contains(entry));
+    one == other || (includes(one, other) && includes(other, one))
 }
 
 /// The order of a walk: a node, everything below it, and then its next sibling.

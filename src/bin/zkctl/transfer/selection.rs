@@ -1,26 +1,27 @@
 //! Which nodes, and which of their fields, a transfer is about.
+//!
+//! The patterns of the command line and the patterns that either side stores all apply to both
+//! sides. So what a copy has left out stays left out, in both directions.
 
-use std::cell::Cell;
-use std::iter;
-use std::str::FromStr;
+use std::collections::HashSet;
 
 use clap::Args;
-use zookeeper_blocking::{Acl, path};
 
-use super::record::is_below;
-use super::{Entries, Entry, Scope, Source, Why, place};
+use super::exclude::{Certainty, Exclude};
+use super::record::{is_below, place};
+use super::side::{OuterExcludes, Scope, Side};
+use super::step::{Role, SkipReason};
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::glob::Glob;
-use crate::output::counted;
+use crate::pattern::{Pattern, Patterns};
 
 #[derive(Args, Debug, Default)]
 pub(crate) struct SelectionArgs {
     /// Leave out these nodes and all below them: a name such as 'lock-*' at any depth, or a path
-    /// such as 'web/tmp' from the root of the subtree, or a whole path. One pattern each time; may
-    /// be repeated
+    /// such as 'web/tmp' from the root of the subtree, or a whole path. The wildcards are git's: *,
+    /// ?, [a-z], [^a-z], and ** for any levels. One pattern each time; may be repeated
     #[arg(long, value_name = "PATTERN")]
-    exclude: Vec<Exclude>,
+    exclude: Vec<Pattern>,
 
     /// Leave the ACLs out, which is faster. Everybody may do everything with new copies, and
     /// existing nodes keep their ACLs
@@ -28,180 +29,148 @@ pub(crate) struct SelectionArgs {
     no_acl: bool,
 }
 
-/// A pattern of `--exclude`. Its wildcards never match a slash.
-#[derive(Clone, Debug)]
-pub(crate) struct Exclude {
-    pub(super) text: String,
-    names: Vec<Glob>,
-    /// Whether it is a path, and not a name at any depth.
-    is_path: bool,
+pub(super) struct Selection {
+    pub(super) scope: Scope,
+    arguments: Patterns,
+    /// The root of the source, and the root of the target.
+    roots: [String; 2],
+    outer_rules: Vec<Rule>,
 }
 
-impl FromStr for Exclude {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let names = text.split('/').filter(|name| !matches!(*name, "" | "."));
-        let names: Vec<Glob> = names.map(str::parse).collect::<Result<_, _>>()?;
-        if names.is_empty() {
-            return Err("the pattern has no name in it".into());
-        }
-        Ok(Self { text: text.into(), names, is_path: text.trim_end_matches('/').contains('/') })
-    }
+/// A stored pattern that is in force below a node.
+#[derive(Clone)]
+struct Rule {
+    node: String,
+    stored_by: Role,
+    exclude: Exclude,
 }
 
-impl Exclude {
-    /// `below` is a path below the `roots` of both sides, so that they leave out the same nodes.
-    fn matches(&self, roots: &[String], below: &str) -> bool {
-        if !self.is_path {
-            return self.names.iter().all(|glob| glob.matches(path::name(below)));
-        }
-        let matches = |path: &str| {
-            let mut names = path.split('/').skip(1);
-            self.names.iter().all(|glob| names.next().is_some_and(|name| glob.matches(name)))
-                && names.next().is_none()
-        };
-        let is_whole = self.text.starts_with('/');
-        matches(below) || (is_whole && roots.iter().any(|root| matches(&place(root, below))))
-    }
-}
-
-/// What is read of both sides.
-pub(crate) struct Selection {
-    pub(crate) scope: Scope,
-    excludes: Vec<Exclude>,
-    roots: Vec<String>,
-    /// Whether the root of the source has children that the scope leaves out.
-    has_left_children: Cell<bool>,
+/// Which sides have something at a path.
+#[derive(Clone, Copy)]
+pub(super) struct Presence {
+    pub(super) source: bool,
+    pub(super) target: bool,
 }
 
 impl Selection {
-    pub(crate) fn new(args: SelectionArgs, recursive: bool) -> Self {
-        Self {
-            scope: Scope { recursive, acl: !args.no_acl },
-            excludes: args.exclude,
-            roots: Vec::new(),
-            has_left_children: Cell::new(false),
-        }
-    }
-
-    /// Narrows the selection to what a source has.
-    pub(crate) fn with_source(mut self, source: &dyn Source) -> Self {
-        self.excludes.extend_from_slice(source.excludes());
-        self.with_side(source.root(), source.has_acls())
-    }
-
-    pub(super) fn with_side(mut self, root: &str, has_acls: bool) -> Self {
-        self.roots.push(root.to_owned());
-        self.scope.acl &= has_acls;
-        self
-    }
-
-    /// The patterns as they were typed.
-    pub(crate) fn excludes(&self) -> Vec<String> {
-        self.excludes.iter().map(|exclude| exclude.text.clone()).collect()
-    }
-
-    pub(super) fn has_left_children(&self) -> bool {
-        self.has_left_children.get()
-    }
-
-    /// Reads a source without its ephemeral nodes, and reports what is left out.
-    pub(crate) fn read<'a>(
-        &'a self,
-        context: &'a Context,
-        source: &dyn Source,
-    ) -> Result<Entries<'a>, Failure> {
-        let entries = self.apply(source.read(context, self.scope)?).inspect(|entry| {
-            if let (Ok(Entry::Node(root)), false) = (entry, self.scope.recursive) {
-                self.has_left_children.set(root.has_children);
-            }
-        });
-        Ok(without_ephemeral(told(context, source.root(), Box::new(entries))))
-    }
-
-    /// Leaves out what is not selected.
-    pub(super) fn apply<'a>(&'a self, entries: Entries<'a>) -> Entries<'a> {
-        let mut excluded: Option<String> = None;
-        let most = if self.scope.recursive { usize::MAX } else { 1 };
-        Box::new(entries.take(most).filter_map(move |entry| {
-            let Ok(mut entry) = entry else { return Some(entry) };
-            let path = entry.path();
-            if excluded.as_ref().is_some_and(|excluded| is_below(path, excluded)) {
-                return None;
-            }
-            let matches = |exclude: &Exclude| exclude.matches(&self.roots, path);
-            if !path.is_empty() && self.excludes.iter().any(matches) {
-                excluded = Some(path.to_owned());
-                return Some(Ok(Entry::LeftOut { path: path.to_owned(), why: Why::Excluded }));
-            }
-            if let Entry::Node(record) = &mut entry {
-                if !self.scope.acl && std::mem::take(&mut record.has_acl) {
-                    record.acl = vec![Acl::open()];
+    pub(super) fn new(
+        context: &Context,
+        args: SelectionArgs,
+        recursive: bool,
+        source: &dyn Side,
+        target: &dyn Side,
+    ) -> Result<Self, Failure> {
+        let roots = [source.root(), target.root()];
+        let mut outer_rules = Vec::new();
+        for (stored_by, side) in [(Role::Source, source), (Role::Target, target)] {
+            for OuterExcludes { file, path_to_root, excludes } in side.outer_excludes()? {
+                if excludes.iter().any(|exclude| exclude.pattern.matches(&path_to_root)) {
+                    let root = side.root();
+                    context.note(format_args!("{root}: used as named, though {file} has it"))?;
                 }
-                if !self.scope.recursive {
-                    record.counter = 0;
-                }
+                let excludes = excludes.iter().flat_map(|it| it.for_subtree(&path_to_root, &roots));
+                let rule = |exclude| Rule { node: String::new(), stored_by, exclude };
+                outer_rules.extend(excludes.map(rule));
             }
-            Some(Ok(entry))
-        }))
+        }
+        Ok(Self {
+            scope: Scope { recursive, acl: !args.no_acl && source.has_acls() && target.has_acls() },
+            arguments: Patterns::new(args.exclude, &roots),
+            roots: roots.map(str::to_owned),
+            outer_rules,
+        })
+    }
+
+    /// Returns the patterns of the command line.
+    pub(super) fn arguments(&self) -> impl Iterator<Item = Exclude> {
+        self.arguments.iter().cloned().map(Exclude::new)
+    }
+
+    /// Names the patterns of the command line that have left out nothing. Comes after a plan.
+    pub(super) fn note_unmatched(&self, context: &Context) -> Result<(), Failure> {
+        for text in self.arguments.unmatched() {
+            context.note(format_args!("--exclude '{text}' matches no node"))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn filter(&self) -> Filter<'_> {
+        Filter { selection: self, rules: self.outer_rules.clone() }
     }
 }
 
-/// Reports each node that cannot be read, and at the end how many ephemeral ones there were.
-pub(super) fn told<'a>(context: &'a Context, root: &str, mut entries: Entries<'a>) -> Entries<'a> {
-    let (root, mut ephemeral) = (root.to_owned(), 0);
-    let mut next = move || {
-        let entry = entries.next().transpose()?;
-        match &entry {
-            Some(Entry::LeftOut { why: Why::Unreadable(failure), .. }) => {
-                context.report(failure)?
-            }
-            Some(Entry::LeftOut { why: Why::Ephemeral, .. }) => ephemeral += 1,
-            None if ephemeral > 0 => {
-                let count = counted(std::mem::take(&mut ephemeral), "ephemeral node");
-                context.note(format_args!("{root}: {count} left out"))?;
-            }
-            _ => {}
-        }
-        Ok(entry)
-    };
-    Box::new(iter::from_fn(move || next().transpose()))
+/// A selection during one walk over both sides.
+pub(super) struct Filter<'a> {
+    selection: &'a Selection,
+    /// The rules of the current node's ancestors, the innermost last.
+    rules: Vec<Rule>,
 }
 
-/// An ephemeral node of a source is like none: a persistent one of the same name is not its copy.
-pub(super) fn without_ephemeral(entries: Entries<'_>) -> Entries<'_> {
-    Box::new(
-        entries.filter(|entry| !matches!(entry, Ok(Entry::LeftOut { why: Why::Ephemeral, .. }))),
-    )
+impl Filter<'_> {
+    /// Returns why the next path of the walk is left out, if it is. The root never is.
+    pub(super) fn excludes(&mut self, path: &str, presence: Presence) -> Option<SkipReason> {
+        if path.is_empty() {
+            return None;
+        }
+        while self.rules.last().is_some_and(|rule| !is_below(path, &rule.node)) {
+            self.rules.pop();
+        }
+        if self.selection.arguments.excludes(path) {
+            return Some(SkipReason::Excluded);
+        }
+        let matching = self.rules.iter().filter(|rule| rule.matches(path, presence));
+        let rule = matching.min_by_key(|rule| rule.stored_by == Role::Target)?;
+        Some(SkipReason::ExcludedBy(rule.stored_by))
+    }
+
+    /// Takes the patterns that the sides store at a selected node. Returns the patterns that the
+    /// target must add there, because it will lack the nodes that they match.
+    pub(super) fn enter(
+        &mut self,
+        path: &str,
+        of_source: &[Exclude],
+        of_target: &[Exclude],
+    ) -> Vec<Exclude> {
+        if !path.is_empty() && of_source.is_empty() && of_target.is_empty() {
+            return Vec::new();
+        }
+        let roots = self.selection.roots.each_ref().map(|root| place(root, path));
+        let roots = roots.each_ref().map(String::as_str);
+        for (stored_by, excludes) in [(Role::Source, of_source), (Role::Target, of_target)] {
+            let excludes = excludes.iter().flat_map(|exclude| exclude.for_subtree("", &roots));
+            let rule = |exclude| Rule { node: path.to_owned(), stored_by, exclude };
+            self.rules.extend(excludes.map(rule));
+        }
+        if !self.selection.scope.recursive {
+            return Vec::new();
+        }
+        let mut missing: Vec<Exclude> = self.stored_at(path, Role::Source).cloned().collect();
+        if path.is_empty() {
+            let arguments = self.selection.arguments();
+            missing.extend(arguments.flat_map(|exclude| exclude.for_subtree("", &roots)));
+        }
+        let stored = self.stored_at(path, Role::Target).filter_map(Exclude::text);
+        let mut known: HashSet<String> = stored.map(str::to_owned).collect();
+        missing.retain(|exclude| exclude.text().is_some_and(|text| known.insert(text.to_owned())));
+        missing
+    }
+
+    fn stored_at(&self, path: &str, role: Role) -> impl Iterator<Item = &Exclude> {
+        let rules = self.rules.iter();
+        let rules = rules.filter(move |rule| rule.node == path && rule.stored_by == role);
+        rules.map(|rule| &rule.exclude)
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::Exclude;
-
-    #[test]
-    fn patterns_are_names_or_paths() {
-        let roots = ["/app".to_owned(), "/copy".to_owned()];
-        for (pattern, path, expected) in [
-            ("tmp", "/a/tmp", true),
-            ("tmp/", "/a/tmp", true),
-            ("t*", "/a/tmp", true),
-            ("tmp", "/a/tmp2", false),
-            ("a/tmp", "/a/tmp", true),
-            ("a/tmp", "/b/a/tmp", false),
-            ("*/tmp", "/b/a/tmp", false),
-            ("./tmp", "/a/tmp", false),
-            ("/tmp", "/tmp", true),
-            ("/app/tmp", "/tmp", true),
-            ("/copy/tmp", "/tmp", true),
-            ("app/tmp", "/tmp", false),
-        ] {
-            let exclude: Exclude = pattern.parse().expect("a pattern");
-            assert_eq!(exclude.matches(&roots, path), expected, "{pattern} {path}");
+impl Rule {
+    fn matches(&self, path: &str, presence: Presence) -> bool {
+        let is_on_own_side = match self.stored_by {
+            Role::Source => presence.source,
+            Role::Target => presence.target,
+        };
+        if self.exclude.certainty == Certainty::Guessed && is_on_own_side {
+            return false;
         }
-        for wrong in ["", "/", ".", "a/[b"] {
-            assert!(wrong.parse::<Exclude>().is_err(), "{wrong}");
-        }
+        path.strip_prefix(&self.node).is_some_and(|below| self.exclude.pattern.matches(below))
     }
 }

@@ -1,4 +1,4 @@
-//! Keeps the lines of a pipe, so that they can be read again.
+//! Keeps any number of lines, such as the lines of a pipe, so that they can be read again.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -24,7 +24,7 @@ impl Spool {
         if self.bytes > MAX_BYTES {
             return Err(Failure::usage("a pipe may have at most 16 GiB; save it as a file"));
         }
-        if self.rest.len() >= IN_MEMORY {
+        if self.rest.len() >= MAX_IN_MEMORY {
             self.spill().map_err(failure)?;
         }
         Ok(())
@@ -40,7 +40,8 @@ impl Spool {
 
     /// Returns the lines from the start, with their numbers.
     pub(super) fn lines(self: Rc<Self>) -> impl Iterator<Item = Result<(usize, String), Failure>> {
-        let lines = BufReader::with_capacity(1 << 16, Reader { spool: self, at: 0 }).lines();
+        let capacity = self.bytes.min(1 << 16) as usize + 1;
+        let lines = BufReader::with_capacity(capacity, Reader { spool: self, at: 0 }).lines();
         lines.zip(1..).map(|(line, number)| Ok((number, line.map_err(failure)?)))
     }
 }
@@ -75,5 +76,5 @@ impl Read for Reader {
     }
 }
 
-const IN_MEMORY: usize = 4 << 20;
+const MAX_IN_MEMORY: usize = 4 << 20;
 const MAX_BYTES: u64 = 16 << 30;

@@ -1,52 +1,51 @@
 //! The nodes that the files of a directory stand for.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use zookeeper_blocking::{Acl, path};
 
-use super::{COUNTER, DATA, Directory, GIT, at, invalid, meant, node_name, own_acl, own_file};
+use super::acl_file::DirectoryAcls;
+use super::exclude_file;
+use super::layout::{COUNTER, DATA, Directory, GIT, NODE_FILES};
+use super::layout::{at, content_lines, invalid, list, node_file, node_name};
 use crate::failure::Failure;
 use crate::input::MAX_DATA;
 use crate::text_file;
-use crate::transfer::{Entries, Entry, Record, Why};
-
-/// What a symbolic link is.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Links {
-    /// The file that it leads to, if that is inside the directory.
-    Follow,
-    Refuse,
-}
+use crate::transfer::record::{Entry, Origin, Record};
+use crate::transfer::side::{Entries, Purpose};
 
 /// Returns the entries. A directory is listed before its own entry is returned.
-pub(super) fn entries(directory: &Directory, links: Links) -> Result<Entries<'static>, Failure> {
+pub(super) fn entries(
+    directory: &Directory,
+    purpose: Purpose,
+) -> Result<Entries<'static>, Failure> {
     let root = &directory.path;
     let real_root = root.canonicalize().map_err(at(root))?;
-    let above = Level { acl: directory.acl_above()?, children: Vec::new() };
-    let mut walk = Walk { real_root, links, levels: vec![above] };
+    let above = Level { acls: DirectoryAcls::above(directory, purpose)?, children: Vec::new() };
+    let mut walk = DirectoryWalk { real_root, purpose, levels: vec![above] };
     let first = walk.directory(root, String::new())?;
     Ok(Box::new(std::iter::once(Entry::Node(first)).chain(walk).map(Ok)))
 }
 
-struct Walk {
+struct DirectoryWalk {
     real_root: PathBuf,
-    links: Links,
+    purpose: Purpose,
     /// The directories that the walk is in.
     levels: Vec<Level>,
 }
 
 struct Level {
-    acl: Option<Vec<Acl>>,
-    /// The paths of the remaining children with their files, the last one first.
+    acls: DirectoryAcls,
+    /// The paths of the remaining children with their files, the last child first.
     children: Vec<(String, PathBuf)>,
 }
 
-/// Ends the path of git's directory, so that it is that of no node.
+/// Ends the path of git's directory, so that no node has the same path.
 const NO_NODE: char = '\0';
 
-impl Walk {
+impl DirectoryWalk {
     fn node(&mut self, file: &Path, path: String) -> Result<Record, Failure> {
         if file.file_name().is_some_and(|name| name.to_str().is_none()) {
             return Err(invalid(file, "the name is not UTF-8"));
@@ -58,43 +57,54 @@ impl Walk {
         }
         if kind.is_symlink() {
             let is_inside = |real: PathBuf| real.starts_with(&self.real_root) && real.is_file();
-            if self.links == Links::Refuse {
-                return Err(invalid(file, "a symbolic link is neither changed nor deleted"));
-            } else if !file.canonicalize().is_ok_and(is_inside) {
+            if !file.canonicalize().is_ok_and(is_inside) {
                 return Err(invalid(file, "the symbolic link leads to no file in the directory"));
             }
         } else if !kind.is_file() {
             return Err(invalid(file, "this is neither a regular file nor a directory"));
         }
-        Ok(record(path, Some(data(file)?), self.acl()))
+        let acl = self.inherited_acl(&path);
+        Ok(self.record(path, Some(data(file)?), acl))
     }
 
     fn directory(&mut self, directory: &Path, path: String) -> Result<Record, Failure> {
-        let mut children = Vec::new();
-        for file in fs::read_dir(directory).map_err(at(directory))? {
-            let file = file.map_err(at(directory))?;
-            let name = file.file_name().to_string_lossy().into_owned();
-            match node_name(&name) {
-                Some(name) => children.push((format!("{path}/{name}"), file.path())),
-                None if name == GIT => children.push((format!("{path}/{NO_NODE}"), file.path())),
-                None => {}
-            }
+        let children = children(directory, &path)?;
+        let acls = match DirectoryAcls::read(directory, self.purpose)? {
+            Some(acls) => acls,
+            None => DirectoryAcls::new(self.inherited_acl(&path)),
+        };
+        let data = node_file(directory, DATA)?.map(|file| data(&file)).transpose()?;
+        let mut record = self.record(path, data, acls.own.clone());
+        record.has_children = children.iter().any(|(path, _)| !path.ends_with(NO_NODE));
+        if let Some(file) = node_file(directory, COUNTER)? {
+            record.counter = counter(&file)?;
         }
-        children.sort_unstable_by(|one, other| other.cmp(one));
-        let acl = own_acl(directory)?.or_else(|| self.acl());
-        let data = own_file(directory, DATA)?.map(|file| data(&file)).transpose()?;
-        let counter = own_file(directory, COUNTER)?.map_or(Ok(0), |file| counter(&file))?;
-        let has_children = children.iter().any(|(path, _)| !path.ends_with(NO_NODE));
-        self.levels.push(Level { acl: acl.clone(), children });
-        Ok(Record { has_children, counter, ..record(path, data, acl) })
+        // The patterns of the root are among the side's outer patterns.
+        if !record.path.is_empty() {
+            record.excludes = exclude_file::read(directory)?;
+        }
+        self.levels.push(Level { acls, children });
+        Ok(record)
     }
 
-    fn acl(&self) -> Option<Vec<Acl>> {
-        self.levels.last()?.acl.clone()
+    fn inherited_acl(&self, path: &str) -> Option<Vec<Acl>> {
+        self.levels.last()?.acls.of_child(path::name(path)).map(<[Acl]>::to_vec)
+    }
+
+    fn record(&self, path: String, data: Option<Vec<u8>>, acl: Option<Vec<Acl>>) -> Record {
+        let mut record = Record::new(path);
+        let is_omitted = data.is_none() && self.purpose == Purpose::Copy;
+        record.data_origin = if is_omitted { Origin::Omitted } else { Origin::Stated };
+        record.data = Some(data.unwrap_or_default());
+        if let Some(acl) = acl {
+            record.acl = acl;
+            record.acl_origin = Origin::Stated;
+        }
+        record
     }
 }
 
-impl Iterator for Walk {
+impl Iterator for DirectoryWalk {
     type Item = Entry;
 
     fn next(&mut self) -> Option<Entry> {
@@ -105,37 +115,54 @@ impl Iterator for Walk {
             };
         };
         if path.ends_with(NO_NODE) {
-            return Some(Entry::LeftOut { path, why: Why::Excluded });
+            return Some(Entry::Foreign(path));
         }
         Some(match self.node(&file, path.clone()) {
             Ok(record) => Entry::Node(record),
-            Err(failure) => Entry::LeftOut { path, why: Why::Unreadable(failure) },
+            Err(failure) => Entry::Unreadable(path, failure),
         })
     }
 }
 
-fn record(path: String, data: Option<Vec<u8>>, acl: Option<Vec<Acl>>) -> Record {
-    Record {
-        has_data: data.is_some(),
-        data: Some(data.unwrap_or_default()),
-        has_acl: acl.is_some(),
-        acl: acl.unwrap_or_else(|| vec![Acl::open()]),
-        ..Record::new(path)
+/// Returns the paths of a directory's children with their files, the last child first.
+fn children(directory: &Path, path: &str) -> Result<Vec<(String, PathBuf)>, Failure> {
+    let files = list(directory)?;
+    let mut children = Vec::new();
+    for file in &files {
+        let file_name = file.file_name().to_string_lossy().into_owned();
+        if let Some(name) = node_name(&file_name) {
+            children.push((format!("{path}/{name}"), file.path()));
+        } else if file_name.eq_ignore_ascii_case(GIT) {
+            children.push((format!("{path}/{NO_NODE}"), file.path()));
+        } else if let Some(meant) = NODE_FILES.iter().find(|it| it.eq_ignore_ascii_case(&file_name))
+        {
+            // A file system that ignores the case finds the file under both names.
+            let is_found = *meant == file_name
+                || (directory.join(meant).exists()
+                    && files.iter().all(|file| file.file_name() != *meant));
+            if !is_found {
+                let why = format!("rename this to {meant}, or to %{file_name} for a node");
+                return Err(invalid(&file.path(), &why));
+            }
+        }
     }
+    children.sort_unstable_by(|one, other| other.cmp(one));
+    Ok(children)
 }
 
-fn data(path: &Path) -> Result<Vec<u8>, Failure> {
-    let (file, mut data) = (File::open(path).map_err(at(path))?, Vec::new());
+pub(super) fn data(path: &Path) -> Result<Vec<u8>, Failure> {
+    let file = File::open(path).map_err(at(path))?;
+    let mut data = Vec::new();
     file.take(MAX_DATA as u64 + 1).read_to_end(&mut data).map_err(at(path))?;
-    match data.len() > MAX_DATA {
-        true => Err(invalid(path, &format!("the file is larger than {} MiB", MAX_DATA >> 20))),
-        false => Ok(data),
+    if data.len() > MAX_DATA {
+        return Err(invalid(path, &format!("the file is larger than {} MiB", MAX_DATA >> 20)));
     }
+    Ok(data)
 }
 
 fn counter(path: &Path) -> Result<u32, Failure> {
     let text = text_file::read(path)?;
-    let lines: Vec<&str> = meant(&text).collect();
+    let lines: Vec<&str> = content_lines(&text).collect();
     let number = lines.join(" ").parse::<i32>().ok().and_then(|number| number.try_into().ok());
     number.ok_or_else(|| invalid(path, "this must be one number from 0 to 2147483647"))
 }

@@ -1,296 +1,339 @@
-//! A directory as the target of a copy. Each file appears whole, or not at all.
+//! Applies the steps of a plan to a directory.
+//!
+//! However the copy ends, each node has its new ACL, or its old ACL and its old data. ACLs are
+//! inherited, so a directory with a stated ACL gets another one only after its children.
 
-use std::fs;
-use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::PathBuf;
 
-use zookeeper_blocking::Acl;
+use zookeeper_blocking::{Acl, path};
 
-use super::read::{self, Links};
-use super::{ACL, COUNTER, DATA, Directory, EXCLUDE, INCOMPLETE, TEMPORARY};
-use super::{at, children, invalid, is_empty, own_acl, own_file};
-use crate::acl::AclList;
+use super::acl_file::{DirectoryAcls, same_acl};
+use super::files::Files;
+use super::layout::{ACL, COUNTER, DATA, Directory, EXCLUDE, child_names, invalid, node_file};
+use super::{exclude_file, read};
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::transfer::{Entries, Record, Scope, Selection, Source, Summary, Target};
+use crate::transfer::record::{Record, is_below};
+use crate::transfer::side::{Ending, Purpose, Writer};
+use crate::transfer::step::{SkipReason, Step, Update};
+use crate::transfer::summary::Summary;
 
-pub(in crate::transfer) struct DirectoryTarget {
-    directory: Directory,
-    /// Whether the source has all nodes, apart from those that `excludes` name.
-    is_complete: bool,
-    excludes: Vec<String>,
-    acl_above: Vec<Acl>,
-    is_marked: bool,
-    /// The nodes with a counter. It is stored at the end, if their children do not imply it.
-    counters: Vec<(PathBuf, u32)>,
-    /// The directories that may become files at the end.
-    emptied: Vec<PathBuf>,
+pub(super) const LINK_STAYS: &str = "a symbolic link is neither changed nor deleted";
+
+pub(super) struct DirectoryWriter<'a> {
+    directory: &'a Directory,
+    files: Files<'a>,
+    acls_above: DirectoryAcls,
+    /// The last node that was created or updated, and its ancestors; the root first.
+    open: Vec<OpenNode>,
+    /// The symbolic links among the nodes, each with the hash of the data that it is to have. A
+    /// link changes with its file, so it is compared at the end.
+    links: Vec<(PathBuf, u64)>,
+    /// Whether a node of the source could not be copied.
+    lacks_nodes: bool,
 }
 
-impl DirectoryTarget {
-    pub(in crate::transfer) fn new(directory: Directory) -> Result<Self, Failure> {
+/// A node whose children may still follow.
+struct OpenNode {
+    path: String,
+    place: PathBuf,
+    inherited: InheritedAcl,
+    /// What the node's own `zknode.acl` has now.
+    acl_file: Option<DirectoryAcls>,
+    /// The ACLs that hold in the node now, and those that are to hold.
+    acls: DirectoryAcls,
+    wanted_acls: DirectoryAcls,
+    /// New data, until the node has its new ACL.
+    pending_data: Option<Vec<u8>>,
+    old_counter: u32,
+    counter: u32,
+    copied_children: u32,
+    /// The children that need their `zknode.acl` only until this node has its new ACL.
+    heirs: Vec<PathBuf>,
+    /// Whether the node may have lost its last reason to be a directory.
+    may_become_file: bool,
+}
+
+/// The ACL that a node has without a file for it.
+struct InheritedAcl {
+    now: Option<Vec<Acl>>,
+    /// When the parent has its new ACL.
+    later: Option<Vec<Acl>>,
+}
+
+impl<'a> DirectoryWriter<'a> {
+    pub(super) fn new(directory: &'a Directory) -> Result<Self, Failure> {
         Ok(Self {
-            acl_above: directory.acl_above()?.unwrap_or_else(|| vec![Acl::open()]),
             directory,
-            is_complete: false,
-            excludes: Vec::new(),
-            is_marked: false,
-            counters: Vec::new(),
-            emptied: Vec::new(),
+            files: Files::new(&directory.path),
+            acls_above: DirectoryAcls::above(directory, Purpose::Target)?,
+            open: Vec::new(),
+            links: Vec::new(),
+            lacks_nodes: false,
         })
     }
 
-    /// Comes before each change.
-    fn mark(&mut self) -> Result<(), Failure> {
-        let root = &self.directory.path;
-        if !std::mem::replace(&mut self.is_marked, true) {
-            fs::create_dir_all(root).map_err(at(root))?;
-            replace(&root.join(INCOMPLETE), b"")?;
+    fn create(&mut self, new: &Record) -> Result<(), Failure> {
+        if let Some(parent) = self.open.last().filter(|parent| parent.copied_children == 0) {
+            self.files.make_directory(&parent.place)?;
         }
+        let mut node = self.enter(new);
+        node.want_acl(new.stated_acl());
+        node.acl_file = node.wanted_acl_file();
+        node.acls = node.wanted_acls.clone();
+
+        let acl_text = node.acl_file.as_ref().map(DirectoryAcls::to_text);
+        if acl_text.is_none() && !new.has_children && !new.path.is_empty() {
+            self.files.write_data(&node.place, new.bytes())?;
+        } else {
+            let mut node_files = Vec::new();
+            node_files.extend(acl_text.as_ref().map(|text| (ACL, text.as_bytes())));
+            if !new.bytes().is_empty() {
+                node_files.push((DATA, new.bytes()));
+            }
+            self.files.create_directory(&node.place, &node_files)?;
+        }
+        self.add_excludes(&node, new)?;
+        self.open.push(node);
         Ok(())
     }
 
-    /// Returns the ACL that a node has without a file for it.
-    fn inherited(&self, mut path: &str) -> Result<Vec<Acl>, Failure> {
-        while let Some((parent, _)) = path.rsplit_once('/') {
-            if let Some(acl) = own_acl(&self.directory.place(parent))? {
-                return Ok(acl);
-            }
-            path = parent;
+    fn update(&mut self, Update { old, new, changed, .. }: Update) -> Result<(), Failure> {
+        let mut node = self.enter(&new);
+        if !new.path.is_empty() && node.place.is_symlink() {
+            self.update_link(node, &new);
+            return Ok(());
         }
-        Ok(self.acl_above.clone())
-    }
-
-    fn set_acl(&mut self, place: &Path, new: &Record) -> Result<(), Failure> {
-        let (inherited, own) = (self.inherited(&new.path)?, own_acl(place)?);
-        let current = own.as_ref().unwrap_or(&inherited);
-        if *current != new.acl {
-            self.mark()?;
-            to_directory(place)?;
-            // The children keep their ACL until it is their turn, which may never come.
-            for child in children(place)? {
-                if !child.is_symlink() && own_file(&child, ACL)?.is_none() {
-                    to_directory(&child)?;
-                    write_acl(&child, current)?;
+        self.add_excludes(&node, &new)?;
+        node.acl_file = DirectoryAcls::read(&node.place, Purpose::Target)?;
+        if let Some(acls) = &node.acl_file {
+            node.acls = acls.clone();
+            node.wanted_acls = acls.clone();
+        }
+        node.want_acl(new.stated_acl());
+        node.old_counter = old.counter;
+        node.may_become_file = (old.has_children || old.counter > 0) && !new.has_children;
+        if changed.data {
+            node.pending_data = Some(new.data.unwrap_or_default());
+        }
+        match node.acls.own.clone() {
+            Some(old_acl) if old.has_children && node.acls.own != node.wanted_acls.own => {
+                // Each child keeps the old ACL, unless a step changes it.
+                for name in child_names(&node.place)? {
+                    node.wanted_acls.exceptions.entry(name).or_insert_with(|| old_acl.clone());
                 }
             }
-            write_acl(place, &new.acl)?;
+            _ => node.write_acl_and_data(&mut self.files)?,
         }
-        if new.acl == inherited && own.is_some() {
-            remove(&place.join(ACL))?;
-            self.emptied.push(place.to_owned());
-        }
+        self.open.push(node);
         Ok(())
     }
 
-    fn store_counters(&mut self) -> Result<(), Failure> {
-        for (place, counter) in std::mem::take(&mut self.counters) {
-            let (file, text) = (place.join(COUNTER), format!("{counter}\n"));
-            if place.is_dir() && children(&place)?.len() >= counter as usize {
-                remove(&file)?;
-            } else if fs::read(&file).ok().as_deref() != Some(text.as_bytes()) {
-                to_directory(&place)?;
-                replace(&file, text.as_bytes())?;
+    /// A link can have no file for its ACL, so its parent's file names it.
+    fn update_link(&mut self, mut link: OpenNode, new: &Record) {
+        link.want_acl(new.stated_acl());
+        let acl = link.wanted_acls.own;
+        if let Some(parent) = self.open.last_mut() {
+            if !same_acl(acl.as_deref(), link.inherited.later.as_deref()) {
+                let name = path::name(&new.path).to_owned();
+                parent
+                    .wanted_acls
+                    .exceptions
+                    .insert(name, acl.unwrap_or_else(|| vec![Acl::open()]));
+            }
+        }
+        self.links.push((link.place, hash(new.bytes())));
+    }
+
+    /// Begins with a node. If its ACL changes, it loses its exception in the parent's file.
+    fn enter(&mut self, new: &Record) -> OpenNode {
+        let inherited = match self.open.last_mut() {
+            Some(parent) => {
+                let name = path::name(&new.path);
+                parent.copied_children = parent.copied_children.saturating_add(1);
+                let acl = new.stated_acl();
+                if acl.is_some() && !same_acl(acl, parent.wanted_acls.of_child(name)) {
+                    parent.wanted_acls.exceptions.remove(name);
+                }
+                InheritedAcl {
+                    now: parent.acls.of_child(name).map(<[Acl]>::to_vec),
+                    later: parent.wanted_acls.of_child(name).map(<[Acl]>::to_vec),
+                }
+            }
+            None => {
+                let acl = &self.acls_above.own;
+                InheritedAcl { now: acl.clone(), later: acl.clone() }
+            }
+        };
+        OpenNode {
+            path: new.path.clone(),
+            place: self.directory.place(&new.path),
+            acl_file: None,
+            acls: DirectoryAcls::new(inherited.now.clone()),
+            wanted_acls: DirectoryAcls::new(inherited.now.clone()),
+            inherited,
+            pending_data: None,
+            old_counter: 0,
+            counter: new.counter,
+            copied_children: 0,
+            heirs: Vec::new(),
+            may_become_file: false,
+        }
+    }
+
+    fn add_excludes(&mut self, node: &OpenNode, new: &Record) -> Result<(), Failure> {
+        if new.excludes.is_empty() {
+            return Ok(());
+        }
+        let text = exclude_file::extended(&node.place, &new.excludes)?;
+        self.files.write_node_file(&node.place, EXCLUDE, &text)
+    }
+
+    /// Finishes the open nodes that the path `next` is not below.
+    fn leave(&mut self, next: Option<&str>) -> Result<(), Failure> {
+        while let Some(mut node) = self.open.pop() {
+            if next.is_some_and(|next| is_below(next, &node.path)) {
+                self.open.push(node);
+                break;
+            }
+            node.drop_needless_exceptions(self.directory)?;
+            node.write_acl_and_data(&mut self.files)?;
+            for heir in &node.heirs {
+                self.files.remove_node_file(heir, ACL)?;
+                self.files.make_file(heir)?;
+            }
+            node.write_counter(&mut self.files)?;
+            if node.may_become_file {
+                self.files.make_file(&node.place)?;
+            }
+            if node.inherited.changes() && node.could_inherit(node.inherited.later.as_deref()) {
+                if let Some(parent) = self.open.last_mut() {
+                    parent.heirs.push(node.place);
+                }
             }
         }
         Ok(())
     }
 }
 
-impl Target for DirectoryTarget {
-    fn root(&self) -> &str {
-        &self.directory.name
-    }
-
-    fn read<'a>(&self, _: &'a Context, _: Scope) -> Result<Entries<'a>, Failure> {
-        let root = &self.directory.path;
-        // An empty directory is no node that could differ.
-        let is_missing = !root.try_exists().map_err(at(root))?;
-        match is_missing || (is_empty(root)? && own_file(root, ACL)?.is_none()) {
-            true => Ok(Box::new(std::iter::empty())),
-            false => read::entries(&self.directory, Links::Refuse),
-        }
-    }
-
-    /// A copy that was killed may have made the root, but not its data.
-    fn is_unfinished(&mut self, old: &Record, _: &Record) -> Result<bool, Failure> {
-        let root = &self.directory.path;
-        Ok(old.path.is_empty() && is_empty(root)? && root.join(INCOMPLETE).exists())
-    }
-
-    fn describe_source(&mut self, source: &dyn Source, selection: &Selection) {
-        self.is_complete = selection.scope.recursive && source.is_complete();
-        self.excludes = selection.excludes();
-    }
-
-    fn create(&mut self, new: Record) -> Result<(), Failure> {
-        self.mark()?;
-        let place = self.directory.place(&new.path);
-        let needs_acl = new.has_acl && new.acl != self.inherited(&new.path)?;
-        let fill = |directory: &Path| {
-            if needs_acl {
-                write_acl(directory, &new.acl)?;
+impl Writer for DirectoryWriter<'_> {
+    fn apply(&mut self, step: Step) -> Result<(), Failure> {
+        self.leave(Some(step.path()))?;
+        match step {
+            Step::Create(new) => self.create(&new),
+            Step::Update(update) => self.update(update),
+            Step::Delete(path) => self.files.delete(&self.directory.place(&path)),
+            Step::Skip { reason: SkipReason::Failed(_), is_in_source: true, path } => {
+                self.lacks_nodes = true;
+                // Without its root, the source gives no reason to create the directory.
+                if path.is_empty() { Ok(()) } else { self.files.mark() }
             }
-            if new.bytes().is_empty() {
-                Ok(())
-            } else {
-                replace(&directory.join(DATA), new.bytes())
-            }
-        };
-        match place.parent().filter(|_| !new.path.is_empty()) {
-            None => fill(&place)?,
-            Some(parent) => {
-                to_directory(parent)?;
-                if place.symlink_metadata().is_ok() {
-                    let why = "this exists already, perhaps in another case or Unicode form";
-                    return Err(invalid(&place, why));
-                }
-                if needs_acl || new.has_children {
-                    let temporary = temporary(&place)?;
-                    fs::create_dir(&temporary).map_err(at(&place))?;
-                    fill(&temporary)?;
-                    rename(&temporary, &place)?;
-                } else {
-                    replace(&place, new.bytes())?;
-                }
-            }
+            Step::Surplus(_) | Step::Spare(_) | Step::Skip { .. } => Ok(()),
         }
-        self.counters.extend((new.counter > 0).then_some((place, new.counter)));
-        Ok(())
-    }
-
-    fn overwrite(&mut self, old: Record, new: Record) -> Result<(), Failure> {
-        let (place, data) = (self.directory.place(&new.path), new.data.clone().unwrap_or_default());
-        let is_same_data = old.bytes() == data;
-        // The ACL first, so that no new secret has the old one.
-        self.keep(old, new)?;
-        if is_same_data {
-            return Ok(());
-        }
-        self.mark()?;
-        // Also if it is empty: without the file, a node would keep its data.
-        replace(&if place.is_dir() { place.join(DATA) } else { place }, &data)
-    }
-
-    fn keep(&mut self, old: Record, new: Record) -> Result<(), Failure> {
-        let place = self.directory.place(&new.path);
-        if new.has_acl {
-            self.set_acl(&place, &new)?;
-        }
-        if (old.has_children || old.counter > 0) && !new.has_children {
-            self.emptied.push(place.clone());
-        }
-        // Also for a new counter of 0, which removes the old counter's file.
-        if old.counter > 0 || new.counter > 0 {
-            self.counters.push((place, new.counter));
-        }
-        Ok(())
-    }
-
-    fn delete(&mut self, old: Record) -> Result<(), Failure> {
-        self.mark()?;
-        let place = self.directory.place(&old.path);
-        if !place.is_dir() {
-            return remove(&place);
-        }
-        temporary(&place.join(DATA))?;
-        [DATA, COUNTER, EXCLUDE, INCOMPLETE, ACL]
-            .iter()
-            .try_for_each(|own| remove(&place.join(own)))?;
-        fs::remove_dir(&place).map_err(at(&place))
     }
 
     fn finish(
-        &mut self,
+        mut self: Box<Self>,
         context: &Context,
-        is_whole: bool,
+        ending: Ending,
         _: &mut Summary,
     ) -> Result<(), Failure> {
-        if !is_whole {
+        if ending == Ending::Failed {
             return Ok(());
         }
-        self.store_counters()?;
-        let root = &self.directory.path;
-        self.emptied.iter().filter(|place| *place != root).try_for_each(|place| to_file(place))?;
-        if !self.is_complete || context.has_reported() {
-            return Ok(());
+        self.leave(None)?;
+        for (link, wanted) in &self.links {
+            if !read::data(link).is_ok_and(|data| hash(&data) == *wanted) {
+                let why = format!("this differs from its node, but {LINK_STAYS}");
+                context.report(&invalid(link, &why))?;
+            }
         }
-        let patterns: String = self.excludes.iter().map(|pattern| format!("{pattern}\n")).collect();
-        match patterns.is_empty() {
-            true => remove(&root.join(EXCLUDE))?,
-            false => replace(&root.join(EXCLUDE), patterns.as_bytes())?,
+        if ending == Ending::Complete && !self.lacks_nodes {
+            self.files.unmark()?;
         }
-        remove(&root.join(INCOMPLETE))
+        Ok(())
     }
 }
 
-/// Turns a file into a directory with that data.
-fn to_directory(place: &Path) -> Result<(), Failure> {
-    let file = place.metadata().map_err(at(place))?;
-    if file.is_dir() {
-        return Ok(());
-    }
-    let temporary = temporary(place)?;
-    fs::create_dir(&temporary).map_err(at(place))?;
-    if file.len() > 0 {
-        rename(place, &temporary.join(DATA))?
-    } else {
-        remove(place)?
-    }
-    rename(&temporary, place)
-}
-
-/// Turns a directory into a file, if it has nothing but data.
-fn to_file(place: &Path) -> Result<(), Failure> {
-    let is_data = |file: io::Result<fs::DirEntry>| file.is_ok_and(|file| file.file_name() == DATA);
-    if !place.read_dir().is_ok_and(|mut files| files.all(is_data)) {
-        return Ok(());
-    }
-    let temporary = temporary(place)?;
-    match own_file(place, DATA)? {
-        Some(data) => rename(&data, &temporary)?,
-        None => fs::write(&temporary, b"").map_err(at(place))?,
-    }
-    fs::remove_dir(place).map_err(at(place))?;
-    rename(&temporary, place)
-}
-
-fn write_acl(directory: &Path, acl: &[Acl]) -> Result<(), Failure> {
-    replace(&directory.join(ACL), format!("{}\n", AclList::text(acl)).as_bytes())
-}
-
-/// Writes a file in one step. An existing one keeps its permissions.
-fn replace(file: &Path, data: &[u8]) -> Result<(), Failure> {
-    let temporary = temporary(file)?;
-    let write = || {
-        let mut new = fs::File::create_new(&temporary)?;
-        if let Ok(old) = file.metadata() {
-            new.set_permissions(old.permissions())?;
+impl OpenNode {
+    fn want_acl(&mut self, acl: Option<&[Acl]>) {
+        if acl.is_some() && !same_acl(acl, self.acls.own.as_deref()) {
+            self.wanted_acls.own = acl.map(<[Acl]>::to_vec);
         }
-        io::Write::write_all(&mut new, data)
-    };
-    write().map_err(at(file))?;
-    rename(&temporary, file)
-}
-
-/// Returns a free path beside a file. Removes what a copy that was killed has left there.
-fn temporary(beside: &Path) -> Result<PathBuf, Failure> {
-    let path = beside.with_file_name(TEMPORARY);
-    match path.symlink_metadata() {
-        Ok(left) if left.is_dir() => fs::remove_dir_all(&path).map_err(at(&path))?,
-        Ok(_) => remove(&path)?,
-        Err(_) => {}
     }
-    Ok(path)
-}
 
-fn rename(from: &Path, to: &Path) -> Result<(), Failure> {
-    fs::rename(from, to).map_err(at(to))
-}
-
-fn remove(file: &Path) -> Result<(), Failure> {
-    match fs::remove_file(file) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(at(file)(error)),
-        _ => Ok(()),
+    /// Whether the node needs no `zknode.acl` below a parent with this ACL.
+    fn could_inherit(&self, acl: Option<&[Acl]>) -> bool {
+        self.wanted_acls.exceptions.is_empty() && same_acl(self.wanted_acls.own.as_deref(), acl)
     }
+
+    fn wanted_acl_file(&self) -> Option<DirectoryAcls> {
+        let InheritedAcl { now, later } = &self.inherited;
+        if self.could_inherit(now.as_deref()) && self.could_inherit(later.as_deref()) {
+            return None;
+        }
+        Some(self.wanted_acls.clone())
+    }
+
+    /// Drops the exceptions for children that are gone or have the same ACL without one.
+    fn drop_needless_exceptions(&mut self, directory: &Directory) -> Result<(), Failure> {
+        for (name, acl) in std::mem::take(&mut self.wanted_acls.exceptions) {
+            let path = format!("{}/{name}", self.path);
+            if path::validate(&path).is_err() || name.contains('/') {
+                continue;
+            }
+            let place = directory.place(&path);
+            let has_own_file = matches!(node_file(&place, ACL), Ok(Some(_)));
+            let is_inherited = same_acl(Some(&acl), self.wanted_acls.own.as_deref());
+            if place.symlink_metadata().is_ok() && !has_own_file && !is_inherited {
+                self.wanted_acls.exceptions.insert(name, acl);
+            }
+        }
+        Ok(())
+    }
+
+    /// The ACL comes first, so that no new secret has the old ACL.
+    fn write_acl_and_data(&mut self, files: &mut Files<'_>) -> Result<(), Failure> {
+        if self.acls != self.wanted_acls || self.inherited.changes() {
+            let wanted = self.wanted_acl_file();
+            match &wanted {
+                _ if wanted == self.acl_file => {}
+                Some(acls) => files.write_node_file(&self.place, ACL, &acls.to_text())?,
+                None => {
+                    files.remove_node_file(&self.place, ACL)?;
+                    self.may_become_file = true;
+                }
+            }
+            self.acl_file = wanted;
+            self.acls = self.wanted_acls.clone();
+        }
+        match self.pending_data.take() {
+            Some(data) => files.write_data(&self.place, &data),
+            None => Ok(()),
+        }
+    }
+
+    /// Without a file, the counter is the number of children that a copy creates.
+    fn write_counter(&self, files: &mut Files<'_>) -> Result<(), Failure> {
+        let needs_file = self.counter > self.copied_children;
+        if needs_file && self.counter != self.old_counter {
+            files.write_node_file(&self.place, COUNTER, &format!("{}\n", self.counter))?;
+        } else if !needs_file && self.old_counter > 0 {
+            files.remove_node_file(&self.place, COUNTER)?;
+        }
+        Ok(())
+    }
+}
+
+impl InheritedAcl {
+    fn changes(&self) -> bool {
+        !same_acl(self.now.as_deref(), self.later.as_deref())
+    }
+}
+
+fn hash(data: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    data.hash(&mut hasher);
+    hasher.finish()
 }

@@ -12,31 +12,31 @@ use parking_lot::{Mutex, MutexGuard};
 use zookeeper_blocking::{Acl, Client, Code, Error};
 
 use super::access::is_sealed;
-use super::ensemble::Ensemble;
 use super::retry::{NodeAcl, set_acls};
+use super::servers::Ensemble;
 use crate::acl::AclList;
 use crate::failure::Failure;
 
 /// Shared by the command, the writer and the thread that handles a signal.
-pub(super) struct Widened {
+pub(super) struct WidenedNodes {
     /// With a short timeout, for the clean-up.
     client: Client,
     /// The ACL that each node is to get.
     nodes: Mutex<BTreeMap<String, Vec<Acl>>>,
     /// Held while nodes are written.
-    turn: Mutex<()>,
+    writing: Mutex<()>,
     /// A signal has arrived: the copy ends as soon as a later run can continue it.
     is_stopping: AtomicBool,
     /// The clean-up has begun: nothing more is written.
     is_over: AtomicBool,
 }
 
-impl Widened {
+impl WidenedNodes {
     pub(super) fn new(ensemble: &Ensemble) -> Self {
         Self {
-            client: ensemble.client.with_timeout(ensemble.connection.timeout().min(PATIENCE)),
+            client: ensemble.client.with_timeout(ensemble.connection.timeout().min(REPLY_TIMEOUT)),
             nodes: Mutex::default(),
-            turn: Mutex::default(),
+            writing: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             is_over: AtomicBool::new(false),
         }
@@ -59,13 +59,13 @@ impl Widened {
     /// Notes the nodes that are about to be widened, and holds the clean-up back while the result
     /// lives. Returns `None` if nothing may be written any more.
     pub(super) fn begin(&self, nodes: Vec<NodeAcl>) -> Option<MutexGuard<'_, ()>> {
-        let turn = self.turn.lock();
+        let writing = self.writing.lock();
         let mut all = self.nodes.lock();
         if self.must_stop_with(&all) {
             return None;
         }
         all.extend(nodes);
-        Some(turn)
+        Some(writing)
     }
 
     /// For a node that somebody else has created first.
@@ -103,7 +103,7 @@ impl Widened {
     pub(super) fn clean_up(&self) {
         self.is_over.store(true, Ordering::Release);
         // A writer that takes longer waits for servers that do not answer.
-        let _turn = self.turn.try_lock_for(3 * PATIENCE);
+        let _writing = self.writing.try_lock_for(3 * REPLY_TIMEOUT);
         let paths: Vec<String> = self.nodes.lock().keys().cloned().collect();
         let narrowed = self.narrow(&self.client, &paths, |path, acl| {
             if is_sealed(acl) {
@@ -126,7 +126,7 @@ impl Widened {
         if self.nodes.lock().is_empty() {
             return;
         }
-        if ended.recv_timeout(GRACE).is_err_and(|error| error.is_timeout()) {
+        if ended.recv_timeout(GRACE_PERIOD).is_err_and(|error| error.is_timeout()) {
             Failure::usage("restoring ACLs; another signal would leave them open to this machine")
                 .report();
             self.clean_up();
@@ -139,12 +139,13 @@ fn warn(path: &str, what: &str, acl: &[Acl]) {
     Failure::usage(format!("{path}: {what} its ACL {}", AclList::text(acl))).report();
 }
 
-/// Whether a refusal shows that the node does not grant everything to this machine.
+/// Whether a refusal shows that the node does not grant everything to this machine. If its ACL
+/// is invalid, the wider ACL was refused too.
 fn is_narrow(error: &Error) -> bool {
-    matches!(error.code(), Some(Code::NoAuth | Code::NoNode))
+    matches!(error.code(), Some(Code::NoAuth | Code::NoNode | Code::InvalidAcl))
 }
 
 /// How long a copy may go on after a signal, to finish a node that nobody could finish later.
-const GRACE: Duration = Duration::from_secs(2);
+const GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// The longest wait of the clean-up for one reply.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(3);

@@ -8,18 +8,18 @@ use std::time::{Duration, Instant};
 
 use zookeeper_blocking::{Acl, Client, Error, PendingAll, Stat, op};
 
-use super::ensemble::Ensemble;
+use super::servers::Ensemble;
 use crate::context::Context;
 
 /// A node as the walk has read it.
-pub(super) type Node = (String, Vec<u8>, Stat);
+pub(super) type WalkedNode = (String, Vec<u8>, Stat);
 pub(super) type PendingAcls = PendingAll<(Vec<Acl>, Stat)>;
-pub(super) type Answer = Result<(Vec<Acl>, Stat), Error>;
+pub(super) type AclReply = Result<(Vec<Acl>, Stat), Error>;
 
 pub(super) struct AclReader<'a> {
     context: &'a Context,
     ensemble: Ensemble,
-    /// How many ACLs were asked for.
+    /// How many ACLs were requested.
     count: usize,
     helpers: Vec<Client>,
     /// When the helpers began to connect.
@@ -33,9 +33,9 @@ impl<'a> AclReader<'a> {
 
     /// Requests the ACLs of these nodes, one part from each helper. If there are helpers, the first
     /// client is left to the walk.
-    pub(super) fn send(&mut self, nodes: &[Node]) -> Result<Vec<PendingAcls>, Error> {
+    pub(super) fn send(&mut self, nodes: &[WalkedNode]) -> Result<Vec<PendingAcls>, Error> {
         self.count += nodes.len();
-        if self.count > MANY {
+        if self.count > MIN_NODES_FOR_HELPERS {
             self.open_helpers();
         }
         let first = &self.ensemble.client;
@@ -55,14 +55,14 @@ impl<'a> AclReader<'a> {
     /// again from the first client.
     pub(super) fn receive(
         &self,
-        nodes: &[Node],
+        nodes: &[WalkedNode],
         parts: Vec<PendingAcls>,
-    ) -> Result<Vec<Answer>, Error> {
-        let mut answers: Vec<Answer> = parts.into_iter().flatten().collect();
-        let (again, old): (Vec<&Node>, Vec<&mut Answer>) = nodes
+    ) -> Result<Vec<AclReply>, Error> {
+        let mut answers: Vec<AclReply> = parts.into_iter().flatten().collect();
+        let (again, old): (Vec<&WalkedNode>, Vec<&mut AclReply>) = nodes
             .iter()
             .zip(&mut answers)
-            .filter(|((.., walked), answer)| !counts(answer, walked))
+            .filter(|((.., walked), answer)| !is_current(answer, walked))
             .unzip();
         let new = self.ensemble.client.submit_all(requests(again))?;
         old.into_iter().zip(new).for_each(|(old, new)| *old = new);
@@ -86,13 +86,15 @@ impl<'a> AclReader<'a> {
     }
 }
 
-fn requests<'n>(nodes: impl IntoIterator<Item = &'n Node>) -> impl Iterator<Item = op::GetAcl<'n>> {
+fn requests<'n>(
+    nodes: impl IntoIterator<Item = &'n WalkedNode>,
+) -> impl Iterator<Item = op::GetAcl<'n>> {
     nodes.into_iter().map(|(path, ..)| op::GetAcl::new(path))
 }
 
 /// Whether the answer is not older than what the walk saw: a helper's server may lag behind. A
 /// helper may also have fewer credentials, after `addauth` in the shell.
-fn counts(answer: &Answer, walked: &Stat) -> bool {
+fn is_current(answer: &AclReply, walked: &Stat) -> bool {
     answer.as_ref().is_ok_and(|(acl, stat)| {
         stat.czxid == walked.czxid && stat.aversion >= walked.aversion && !has_hidden_hash(acl)
     })
@@ -105,7 +107,7 @@ pub(super) fn has_hidden_hash(acl: &[Acl]) -> bool {
 }
 
 /// With more nodes than this, more connections are worth their cost.
-const MANY: usize = 3_000;
+const MIN_NODES_FOR_HELPERS: usize = 3_000;
 /// How many connections are opened. With twice as many, a server is hardly faster.
 const HELPERS: usize = 8;
 /// How long a helper may take to connect.
@@ -115,22 +117,22 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 mod tests {
     use zookeeper_blocking::{Acl, Client, Stat};
 
-    use super::counts;
+    use super::is_current;
 
     #[test]
-    fn only_answers_as_new_as_the_walk_count() {
+    fn only_replies_as_new_as_the_walk_are_current() {
         let stat = |czxid, aversion| Stat { czxid, aversion, ..Stat::default() };
         let walked = stat(7, 2);
         let answer = |czxid, aversion| Ok((vec![Acl::open()], stat(czxid, aversion)));
-        assert!(counts(&answer(7, 2), &walked));
-        assert!(counts(&answer(7, 3), &walked), "changed since");
-        assert!(!counts(&answer(7, 1), &walked), "from before the last change");
-        assert!(!counts(&answer(6, 2), &walked), "of the node that was there before");
-        assert!(!counts(&answer(8, 2), &walked), "of the node that is there now");
+        assert!(is_current(&answer(7, 2), &walked));
+        assert!(is_current(&answer(7, 3), &walked), "changed since");
+        assert!(!is_current(&answer(7, 1), &walked), "from before the last change");
+        assert!(!is_current(&answer(6, 2), &walked), "of the node that was there before");
+        assert!(!is_current(&answer(8, 2), &walked), "of the node that is there now");
 
         let hidden: Acl = "digest:bob:x:r".parse().expect("an ACL");
-        assert!(!counts(&Ok((vec![hidden], walked)), &walked), "without the hash");
+        assert!(!is_current(&Ok((vec![hidden], walked)), &walked), "without the hash");
         let error = Client::connect("").expect_err("no servers");
-        assert!(!counts(&Err(error), &walked));
+        assert!(!is_current(&Err(error), &walked));
     }
 }

@@ -4,30 +4,30 @@ use std::collections::VecDeque;
 
 use zookeeper_blocking::{Acl, Client, Error, PendingAll, Stat, WalkNodes, op};
 
-use super::acl_reader::{AclReader, Node, PendingAcls, has_hidden_hash};
+use super::acl_reader::{AclReader, PendingAcls, WalkedNode, has_hidden_hash};
 use super::counters;
-use super::ensemble::Ensemble;
-use super::record::{Entry, Kind, Record, Why, is_below};
-use super::{Entries, Scope};
+use super::servers::Ensemble;
 use crate::context::Context;
 use crate::failure::{Failure, NOT_ALLOWED};
+use crate::transfer::record::{Entry, NodeKind, Origin, Record, is_below};
+use crate::transfer::side::{Entries, Purpose, Scope};
 use crate::walk::refused_path;
 
-/// Returns the nodes of a subtree. Without a root there are none, if `may_be_missing`.
-pub(super) fn read<'a>(
+/// Returns the nodes of a subtree. A target without a root has none.
+pub(super) fn entries<'a>(
     context: &'a Context,
     ensemble: &Ensemble,
     root: &str,
     scope: Scope,
-    may_be_missing: bool,
+    purpose: Purpose,
 ) -> Entries<'a> {
     let client = &ensemble.client;
     let levels = if scope.recursive { usize::MAX } else { 0 };
-    Box::new(Tree {
+    Box::new(TreeReader {
         client: client.clone(),
-        acls: scope.acl.then(|| AclReader::new(context, ensemble.clone())),
+        acls: if scope.acl { Some(AclReader::new(context, ensemble.clone())) } else { None },
         root: root.to_owned(),
-        may_be_missing,
+        may_be_missing: purpose == Purpose::Target,
         nodes: client.walk(root).max_depth(levels).into_iter(),
         in_flight: VecDeque::new(),
         ready: VecDeque::new(),
@@ -36,7 +36,7 @@ pub(super) fn read<'a>(
     })
 }
 
-struct Tree<'a> {
+struct TreeReader<'a> {
     client: Client,
     /// Nothing if the ACLs are left out.
     acls: Option<AclReader<'a>>,
@@ -44,7 +44,7 @@ struct Tree<'a> {
     may_be_missing: bool,
     nodes: WalkNodes,
     /// The oldest first.
-    in_flight: VecDeque<Batch>,
+    in_flight: VecDeque<ReadBatch>,
     ready: VecDeque<Entry>,
     /// The last node that was deleted meanwhile or left out. That goes for all below it too.
     gone: Option<String>,
@@ -52,25 +52,33 @@ struct Tree<'a> {
 }
 
 /// Nodes, and the pending requests for what the walk does not return.
-struct Batch {
-    nodes: Vec<Node>,
+struct ReadBatch {
+    nodes: Vec<WalkedNode>,
     /// The paths that are left out, each with the number of `nodes` before it.
-    left_out: VecDeque<(usize, String, Why)>,
+    left_out: VecDeque<(usize, String, Unavailable)>,
     /// One entry for each part of the nodes, in order.
     acls: Vec<PendingAcls>,
     /// Whether the nodes without bytes have empty data or null data.
     empty: PendingAll<(Option<Vec<u8>>, Stat)>,
 }
 
-impl Tree<'_> {
+/// Why a node has no record.
+enum Unavailable {
+    Ephemeral,
+    Unreadable(Failure),
+}
+
+impl TreeReader<'_> {
     /// Takes the next nodes from the walk, and requests the rest of their fields.
     fn send(&mut self) -> Result<(), Failure> {
-        let (mut nodes, mut left_out, mut bytes) = (Vec::new(), VecDeque::new(), 0);
-        while nodes.len() + left_out.len() < MAX_NODES && bytes < ENOUGH_BYTES {
+        let mut nodes = Vec::new();
+        let mut left_out = VecDeque::new();
+        let mut bytes = 0;
+        while nodes.len() + left_out.len() < MAX_NODES && bytes < MAX_BYTES {
             match self.nodes.next() {
                 Some(Ok((path, ..))) if self.is_system(&path) => {}
                 Some(Ok((path, _, stat))) if stat.is_ephemeral() => {
-                    left_out.push_back((nodes.len(), path, Why::Ephemeral));
+                    left_out.push_back((nodes.len(), path, Unavailable::Ephemeral));
                 }
                 Some(Ok(node)) => {
                     bytes += node.1.len();
@@ -79,7 +87,11 @@ impl Tree<'_> {
                 Some(Err(error)) => match refused_path(&error).map(str::to_owned) {
                     Some(path) if self.is_system(&path) => {}
                     Some(path) => {
-                        left_out.push_back((nodes.len(), path, Why::Unreadable(error.into())));
+                        left_out.push_back((
+                            nodes.len(),
+                            path,
+                            Unavailable::Unreadable(error.into()),
+                        ));
                     }
                     None if error.is_no_node() && self.may_be_missing => {}
                     None => return Err(error.into()),
@@ -97,11 +109,11 @@ impl Tree<'_> {
         let empty = nodes.iter().filter(|(_, data, _)| data.is_empty());
         let empty = empty.map(|(path, ..)| op::GetDataOrNull::new(path));
         let empty = self.client.submit_all(empty)?;
-        self.in_flight.push_back(Batch { nodes, left_out, acls, empty });
+        self.in_flight.push_back(ReadBatch { nodes, left_out, acls, empty });
         Ok(())
     }
 
-    fn receive(&mut self, mut batch: Batch) -> Result<(), Failure> {
+    fn receive(&mut self, mut batch: ReadBatch) -> Result<(), Failure> {
         let acls = match &self.acls {
             Some(reader) => reader.receive(&batch.nodes, batch.acls)?,
             None => Vec::new(),
@@ -117,33 +129,33 @@ impl Tree<'_> {
                 Some(_) => self.answer(&path, acls.next(), |client| client.get_acl(&path)),
                 None => Ok(Some((vec![Acl::open()], stat))),
             };
-            let data = match data.is_empty() {
-                true => {
-                    let again = |client: &Client| client.call(op::GetDataOrNull::new(&path));
-                    let answer = self.answer(&path, batch.empty.next(), again);
-                    answer.map(|answer| answer.map(|(data, _)| data))
-                }
-                false => Ok(Some(Some(data))),
+            let data = if data.is_empty() {
+                let again = |client: &Client| client.call(op::GetDataOrNull::new(&path));
+                let answer = self.answer(&path, batch.empty.next(), again);
+                answer.map(|answer| answer.map(|(data, _)| data))
+            } else {
+                Ok(Some(Some(data)))
             };
             match (acl, data) {
                 _ if self.is_gone(&path) => {}
                 (Err(error), _) | (_, Err(error)) if refused_path(&error).is_some() => {
-                    self.leave_out(path, Why::Unreadable(error.into()));
+                    self.leave_out(path, Unavailable::Unreadable(error.into()));
                 }
                 (Err(error), _) | (_, Err(error)) => return Err(error.into()),
                 (Ok(Some((acl, _))), _) if has_hidden_hash(&acl) => {
-                    let why = Why::Unreadable(hidden_hashes(&path));
+                    let why = Unavailable::Unreadable(hidden_hashes(&path));
                     self.leave_out(path, why);
                 }
                 (Ok(Some((acl, _))), Ok(Some(data))) => self.ready.push_back(Entry::Node(Record {
                     path: self.below_root(path),
                     data,
                     acl,
-                    kind: Kind::Persistent,
+                    kind: NodeKind::Persistent,
                     has_children: stat.num_children > 0,
                     counter: counters::of(&stat),
-                    has_data: true,
-                    has_acl: self.acls.is_some(),
+                    data_origin: Origin::Stated,
+                    acl_origin: if self.acls.is_some() { Origin::Stated } else { Origin::Unknown },
+                    excludes: Vec::new(),
                 })),
                 _ => self.gone = Some(path),
             }
@@ -152,10 +164,14 @@ impl Tree<'_> {
         Ok(())
     }
 
-    fn leave_out(&mut self, path: String, why: Why) {
+    fn leave_out(&mut self, path: String, why: Unavailable) {
         if !self.is_gone(&path) {
             self.gone = Some(path.clone());
-            self.ready.push_back(Entry::LeftOut { path: self.below_root(path), why });
+            let path = self.below_root(path);
+            self.ready.push_back(match why {
+                Unavailable::Ephemeral => Entry::Ephemeral(path),
+                Unavailable::Unreadable(failure) => Entry::Unreadable(path, failure),
+            });
         }
     }
 
@@ -206,7 +222,7 @@ fn hidden_hashes(path: &str) -> Failure {
     Failure::Refused { code: NOT_ALLOWED, why }
 }
 
-impl Iterator for Tree<'_> {
+impl Iterator for TreeReader<'_> {
     type Item = Result<Entry, Failure>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -214,12 +230,11 @@ impl Iterator for Tree<'_> {
             if let Some(entry) = self.ready.pop_front() {
                 return Some(Ok(entry));
             }
-            let read = match self.is_over {
-                false if self.in_flight.len() < BATCHES => self.send(),
-                _ => {
-                    let batch = self.in_flight.pop_front()?;
-                    self.receive(batch)
-                }
+            let read = if !self.is_over && self.in_flight.len() < MAX_IN_FLIGHT {
+                self.send()
+            } else {
+                let batch = self.in_flight.pop_front()?;
+                self.receive(batch)
             };
             if let Err(failure) = read {
                 self.is_over = true;
@@ -236,6 +251,6 @@ const SYSTEM: &str = "/zookeeper";
 /// The most nodes in a batch.
 const MAX_NODES: usize = 1_000;
 /// A batch stops growing at this number of bytes.
-const ENOUGH_BYTES: usize = 4 << 20;
+const MAX_BYTES: usize = 4 << 20;
 /// How many batches are in flight, so that the server always has something to do.
-const BATCHES: usize = 3;
+const MAX_IN_FLIGHT: usize = 3;

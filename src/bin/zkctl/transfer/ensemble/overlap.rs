@@ -2,13 +2,17 @@
 
 use zookeeper_blocking::{Client, Code};
 
-use super::ensemble::Subtree;
-use super::record::is_below;
+use super::subtree::Subtree;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::transfer::record::is_below;
 
-pub(super) fn overlap(context: &Context, one: &Subtree, other: &Subtree) -> Result<bool, Failure> {
-    let [path, other_path] = [one, other].map(|Subtree { ensemble, root }| {
+pub(in crate::transfer) fn overlap(
+    context: &Context,
+    one: &Subtree,
+    other: &Subtree,
+) -> Result<bool, Failure> {
+    let [path, other_path] = [one, other].map(|Subtree { ensemble, root, .. }| {
         let names = [ensemble.client.chroot(), root];
         names.map(|names| names.trim_end_matches('/')).concat()
     });
@@ -20,7 +24,8 @@ pub(super) fn overlap(context: &Context, one: &Subtree, other: &Subtree) -> Resu
 /// Names and addresses prove nothing, and neither do the nodes, since ensembles are cloned. But the
 /// servers of one ensemble count the same transactions, and a new session is one.
 fn is_one_ensemble(context: &Context, one: &Subtree, other: &Subtree) -> Result<bool, Failure> {
-    let (client, other) = (&one.ensemble.client, &other.ensemble.client);
+    let client = &one.ensemble.client;
+    let other = &other.ensemble.client;
     for round in 0..3 {
         if round > 0 {
             let connection = &one.ensemble.connection;

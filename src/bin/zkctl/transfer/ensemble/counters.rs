@@ -19,34 +19,38 @@ pub(super) fn of(stat: &Stat) -> u32 {
     stat.cversion.wrapping_add(stat.num_children) as u32 / 2
 }
 
-/// A counter that is behind that of the source.
+/// A counter that is behind the source's counter.
 #[derive(Debug)]
-pub(super) struct Behind {
+pub(super) struct CounterGap {
     pub(super) path: String,
-    pub(super) is: u32,
+    pub(super) current: u32,
     pub(super) wanted: u32,
 }
 
 /// What became of the counters of a copy.
 #[derive(Default)]
-pub(super) struct Outcome {
+pub(super) struct CounterReport {
     pub(super) advanced: usize,
     /// The first few that stay behind, each as a message.
     named: Vec<String>,
-    missed: usize,
+    pub(super) missed: usize,
 }
 
-impl Outcome {
-    pub(super) fn miss(&mut self, Behind { path, is, wanted }: &Behind, why: impl Display) {
+impl CounterReport {
+    pub(super) fn miss(
+        &mut self,
+        CounterGap { path, current, wanted }: &CounterGap,
+        why: impl Display,
+    ) {
         self.missed += 1;
         if self.named.len() < MAX_NAMED {
             self.named.push(format!(
-                "{path}: the next sequential child gets the number {is}, not {wanted} as in the source: {why}"
+                "{path}: the next sequential child gets the number {current}, not {wanted} as in the source: {why}"
             ));
         }
     }
 
-    pub(super) fn tell(&self, context: &Context) -> Result<(), Failure> {
+    pub(super) fn print(&self, context: &Context) -> Result<(), Failure> {
         self.named.iter().try_for_each(|message| context.note(message))?;
         match self.missed - self.named.len() {
             0 => Ok(()),
@@ -60,23 +64,24 @@ impl Outcome {
 /// Each round reads them anew, so a transaction whose answer was lost is not performed twice.
 pub(super) fn advance(
     client: &Client,
-    mut counters: Vec<Behind>,
-    outcome: &mut Outcome,
+    mut counters: Vec<CounterGap>,
+    report: &mut CounterReport,
     must_stop: impl Fn() -> bool,
 ) -> Result<bool, Error> {
     let child = format!("zkctl-{:016x}", fastrand::u64(..));
     // A node that others create again and again must not make this endless.
-    let mut rounds = counters.iter().map(|one| one.wanted as usize).sum::<usize>() / ROUND + 2;
+    let mut rounds =
+        counters.iter().map(|one| one.wanted as usize).sum::<usize>() / STEPS_PER_ROUND + 2;
     while !counters.is_empty() && rounds > 0 {
         counters = repeated(|| round(client, &counters, &child))?
             .into_iter()
             .zip(counters)
             .filter_map(|(step, counter)| {
                 match step {
-                    Step::Reached => outcome.advanced += 1,
-                    Step::Gone => {}
-                    Step::Refused(code) => outcome.miss(&counter, code),
-                    Step::Behind => return Some(counter),
+                    CounterState::Reached => report.advanced += 1,
+                    CounterState::Gone => {}
+                    CounterState::Refused(code) => report.miss(&counter, code),
+                    CounterState::Behind => return Some(counter),
                 }
                 None
             })
@@ -86,66 +91,74 @@ pub(super) fn advance(
             return Ok(false);
         }
     }
-    counters.iter().for_each(|counter| outcome.miss(counter, "the node keeps changing"));
+    counters.iter().for_each(|counter| report.miss(counter, "the node keeps changing"));
     Ok(true)
 }
 
 /// Where a counter is after a round.
-enum Step {
+enum CounterState {
     Reached,
     Behind,
     Gone,
     Refused(Code),
 }
 
-/// Takes up to [`ROUND`] steps. A child is created and deleted in one transaction, so no client
+/// Takes up to [`STEPS_PER_ROUND`] steps. A child is created and deleted in one transaction, so no client
 /// sees it, and none stays behind.
-fn round(client: &Client, counters: &[Behind], child: &str) -> Result<Vec<Step>, Error> {
+fn round(
+    client: &Client,
+    counters: &[CounterGap],
+    child: &str,
+) -> Result<Vec<CounterState>, Error> {
     // The server may lag behind a transaction whose answer was lost.
     client.sync("/")?;
     let stats = client.submit_all(counters.iter().map(|counter| op::Exists::new(&counter.path)))?;
-    let (mut steps, mut sent, mut room) = (Vec::new(), Vec::new(), ROUND);
+    let mut states = Vec::new();
+    let mut sent = Vec::new();
+    let mut budget = STEPS_PER_ROUND;
     for (counter, stat) in counters.iter().zip(stats) {
         let mut gap = match stat {
             Ok(Some(stat)) => counter.wanted.saturating_sub(of(&stat)) as usize,
             other => {
-                steps.push(other.map_or_else(refusal, |_| Ok(Step::Gone))?);
+                states.push(other.map_or_else(refusal, |_| Ok(CounterState::Gone))?);
                 continue;
             }
         };
         let path = path::join(&counter.path, child);
-        let at_once = (TRANSACTION_BYTES / (2 * (client.chroot().len() + path.len()) + 80)).max(1);
-        while gap > 0 && room > 0 {
-            let count = gap.min(room).min(at_once);
+        let per_transaction =
+            (TRANSACTION_BYTES / (2 * (client.chroot().len() + path.len()) + 80)).max(1);
+        while gap > 0 && budget > 0 {
+            let count = gap.min(budget).min(per_transaction);
             let step = |all: Transaction<'static>, _| {
                 all.create(path.clone(), "").delete(path.clone(), Version::Any)
             };
-            sent.push((steps.len(), client.submit((0..count).fold(Transaction::new(), step))?));
-            (gap, room) = (gap - count, room - count);
+            sent.push((states.len(), client.submit((0..count).fold(Transaction::new(), step))?));
+            gap -= count;
+            budget -= count;
         }
-        steps.push(if gap == 0 { Step::Reached } else { Step::Behind });
+        states.push(if gap == 0 { CounterState::Reached } else { CounterState::Behind });
     }
     // All are awaited before an error is returned: the next round must see their effects.
     let results: Vec<_> = sent.into_iter().map(|(index, sent)| (index, sent.wait())).collect();
     for (index, result) in results {
-        if let (Err(error), Some(step)) = (result, steps.get_mut(index)) {
+        if let (Err(error), Some(step)) = (result, states.get_mut(index)) {
             *step = refusal(error)?;
         }
     }
-    Ok(steps)
+    Ok(states)
 }
 
 /// A counter that this user may not advance does not end the copy.
-fn refusal(error: Error) -> Result<Step, Error> {
+fn refusal(error: Error) -> Result<CounterState, Error> {
     match error.code() {
-        Some(Code::NoNode) => Ok(Step::Gone),
-        Some(code @ (Code::NoAuth | Code::QuotaExceeded)) => Ok(Step::Refused(code)),
+        Some(Code::NoNode) => Ok(CounterState::Gone),
+        Some(code @ (Code::NoAuth | Code::QuotaExceeded)) => Ok(CounterState::Refused(code)),
         _ => Err(error),
     }
 }
 
-/// The most steps between two looks for a signal.
-const ROUND: usize = 10_000;
+/// The most steps between two checks for a signal.
+const STEPS_PER_ROUND: usize = 10_000;
 /// A server keeps all other clients waiting while it performs a transaction.
 const TRANSACTION_BYTES: usize = 64 << 10;
 const MAX_NAMED: usize = 10;

@@ -29,7 +29,8 @@ pub(super) fn set_acls(
     client: &Client,
     mut left: Vec<NodeAcl>,
 ) -> Vec<(NodeAcl, Result<(), Error>)> {
-    let (mut done, mut tries) = (Vec::new(), 0);
+    let mut done = Vec::new();
+    let mut tries = 0;
     while !left.is_empty() {
         tries += 1;
         let sets = left.iter().map(|(path, acl)| op::SetAcl::new(path, acl.clone()));

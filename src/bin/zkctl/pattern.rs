@@ -1,0 +1,248 @@
+//! The patterns of `--exclude`: names and paths with wildcards, as in `.gitignore`.
+
+use std::cell::Cell;
+use std::str::FromStr;
+
+use crate::glob::Glob;
+
+/// A name at any depth, or a path from the root of a subtree. Only `**` matches a slash.
+#[derive(Clone, Debug)]
+pub(crate) struct Pattern {
+    text: String,
+    /// Never empty, and the last segment is a name.
+    segments: Vec<Segment>,
+}
+
+#[derive(Clone, Debug)]
+enum Segment {
+    /// Any number of names, also none.
+    AnyDepth,
+    Name {
+        text: String,
+        glob: Glob,
+    },
+}
+
+impl FromStr for Pattern {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text.len() > MAX_LEN {
+            return Err(format!("a pattern may have at most {MAX_LEN} bytes"));
+        }
+        let mut names: Vec<&str> =
+            text.split('/').filter(|name| !matches!(*name, "" | ".")).collect();
+        match names.last_mut() {
+            None => return Err("the pattern has no name in it".into()),
+            // What is below a match is left out too, so `a/**` needs to match only the children.
+            Some(last) if *last == "**" => *last = "*",
+            Some(_) => {}
+        }
+        if !text.trim_end_matches('/').contains('/') {
+            names.insert(0, "**");
+        }
+        let segment = |name: &str| match name {
+            "**" => Ok(Segment::AnyDepth),
+            name => name.parse().map(|glob| Segment::Name { text: name.to_owned(), glob }),
+        };
+        let segments = names.into_iter().map(segment).collect::<Result<_, _>>()?;
+        Ok(Self { text: text.to_owned(), segments })
+    }
+}
+
+impl Pattern {
+    pub(crate) fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Whether the pattern matches this path below its root, such as `/a/b`, or a node above it.
+    pub(crate) fn matches(&self, path: &str) -> bool {
+        if let [Segment::AnyDepth, Segment::Name { glob, .. }] = self.segments.as_slice() {
+            return names(path).any(|name| glob.matches(name));
+        }
+        let mut positions = self.start();
+        names(path).any(|name| {
+            positions = self.advance(&positions, name);
+            positions.contains(&self.segments.len())
+        })
+    }
+
+    /// Returns the patterns that match the same nodes below `path`, with that node as their root.
+    pub(crate) fn below(&self, path: &str) -> Vec<Self> {
+        let positions = names(path).fold(self.start(), |from, name| self.advance(&from, name));
+        // The pattern that begins at a `**` includes the pattern that begins after it.
+        let follows_any_depth = |position: usize| {
+            matches!(self.segments.get(..position), Some([.., Segment::AnyDepth]))
+        };
+        let positions = positions.into_iter().filter(|position| !follows_any_depth(*position));
+        positions.filter_map(|position| self.suffix(position)).collect()
+    }
+
+    /// A pattern that begins with a slash may also be the whole path of a node. Returns what it
+    /// then means in subtrees with these roots.
+    pub(crate) fn as_whole_path(&self, roots: &[&str]) -> Vec<Self> {
+        if !self.text.starts_with('/') {
+            return Vec::new();
+        }
+        let roots = roots.iter().filter(|root| root.starts_with('/') && **root != "/");
+        roots.flat_map(|root| self.below(root)).collect()
+    }
+
+    fn suffix(&self, position: usize) -> Option<Self> {
+        if position == 0 && !self.text.starts_with('/') {
+            return Some(self.clone());
+        }
+        let segments = self.segments.get(position..).filter(|rest| !rest.is_empty())?;
+        let mut text = String::from(".");
+        for segment in segments {
+            text.push('/');
+            text.push_str(match segment {
+                Segment::AnyDepth => "**",
+                Segment::Name { text, .. } => text,
+            });
+        }
+        Some(Self { text, segments: segments.to_vec() })
+    }
+
+    /// Returns the positions of the segments that may match the first name.
+    fn start(&self) -> Vec<usize> {
+        let mut positions = Vec::new();
+        self.add_position(&mut positions, 0);
+        positions
+    }
+
+    /// Returns the positions of the segments that may match the name after `name`.
+    fn advance(&self, positions: &[usize], name: &str) -> Vec<usize> {
+        let mut next = Vec::new();
+        for &position in positions {
+            match self.segments.get(position) {
+                Some(Segment::AnyDepth) => self.add_position(&mut next, position),
+                Some(Segment::Name { glob, .. }) if glob.matches(name) => {
+                    self.add_position(&mut next, position + 1);
+                }
+                _ => {}
+            }
+        }
+        next
+    }
+
+    /// Keeps `positions` sorted and free of duplicates, if positions are added in their order.
+    fn add_position(&self, positions: &mut Vec<usize>, mut position: usize) {
+        while positions.last().is_none_or(|last| *last < position) {
+            positions.push(position);
+            if let Some(Segment::AnyDepth) = self.segments.get(position) {
+                position += 1;
+            }
+        }
+    }
+}
+
+fn names(path: &str) -> impl Iterator<Item = &str> {
+    path.split('/').filter(|name| !name.is_empty())
+}
+
+/// The patterns of one command line, and which of them have matched a node.
+pub(crate) struct Patterns(Vec<Argument>);
+
+struct Argument {
+    pattern: Pattern,
+    whole_paths: Vec<Pattern>,
+    has_matched: Cell<bool>,
+}
+
+impl Patterns {
+    /// `roots` are the paths of the subtrees, for patterns that are whole paths.
+    pub(crate) fn new(patterns: Vec<Pattern>, roots: &[&str]) -> Self {
+        let argument = |pattern: Pattern| Argument {
+            whole_paths: pattern.as_whole_path(roots),
+            pattern,
+            has_matched: Cell::new(false),
+        };
+        Self(patterns.into_iter().map(argument).collect())
+    }
+
+    /// Whether a pattern matches this path below the roots, such as `/a/b`, or a node above it.
+    pub(crate) fn excludes(&self, path: &str) -> bool {
+        let mut is_excluded = false;
+        for Argument { pattern, whole_paths, has_matched } in &self.0 {
+            if pattern.matches(path) || whole_paths.iter().any(|whole| whole.matches(path)) {
+                has_matched.set(true);
+                is_excluded = true;
+            }
+        }
+        is_excluded
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Pattern> {
+        self.0.iter().map(|argument| &argument.pattern)
+    }
+
+    /// Returns the texts of the patterns that have matched no path.
+    pub(crate) fn unmatched(&self) -> Vec<&str> {
+        let unmatched = self.0.iter().filter(|argument| !argument.has_matched.get());
+        unmatched.map(|argument| argument.pattern.text()).collect()
+    }
+}
+
+const MAX_LEN: usize = 4096;
+
+#[cfg(test)]
+mod tests {
+    use super::{Pattern, Patterns};
+
+    #[test]
+    fn patterns_are_names_or_paths() {
+        for (pattern, path, expected) in [
+            ("tmp", "/a/tmp", true),
+            ("tmp", "/a/tmp/below", true),
+            ("tmp/", "/a/tmp", true),
+            ("t*", "/a/tmp", true),
+            ("tmp", "/a/tmp2", false),
+            ("*", "", false),
+            ("a/tmp", "/a/tmp", true),
+            ("a/tmp", "/b/a/tmp", false),
+            ("*/tmp", "/b/a/tmp", false),
+            ("./tmp", "/a/tmp", false),
+            ("/tmp", "/tmp", true),
+            ("/app/tmp", "/tmp", true),
+            ("/copy/tmp", "/tmp", true),
+            ("/*/tmp", "/tmp", true),
+            ("/app", "/tmp", false),
+            ("app/tmp", "/tmp", false),
+            ("**/tmp", "/tmp", true),
+            ("**/tmp", "/a/b/tmp", true),
+            ("a/**/tmp", "/a/tmp", true),
+            ("a/**/tmp", "/a/b/c/tmp", true),
+            ("a/**/tmp", "/b/a/tmp", false),
+            ("**/a/**/**/b", "/a/a/x/b", true),
+            ("a/**", "/a", false),
+            ("a/**", "/a/b/c", true),
+            ("/app/**/tmp", "/a/b/tmp", true),
+        ] {
+            let patterns = Patterns::new(vec![pattern.parse().unwrap()], &["/app", "/copy"]);
+            assert_eq!(patterns.excludes(path), expected, "{pattern} {path}");
+            assert_eq!(patterns.unmatched().is_empty(), expected);
+        }
+        for wrong in ["", "/", ".", "a/[b", &"a".repeat(4097)] {
+            assert!(wrong.parse::<Pattern>().is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn pattern_matches_the_same_nodes_from_a_lower_root() {
+        let paths = ["/a", "/b", "/a/a", "/a/b", "/b/a", "/b/b", "/a/b/a", "/b/a/b"];
+        for text in ["a", "./a", "/a/b", "a/b", "*/a", "**/a/b", "a/**/b", "a/**", "**/a/**/a/b"] {
+            let pattern: Pattern = text.parse().unwrap();
+            for root in paths.into_iter().filter(|root| !pattern.matches(root)) {
+                let lower = pattern.below(root);
+                let lower: Vec<Pattern> =
+                    lower.iter().map(|one| one.text.parse().unwrap()).collect();
+                for path in paths {
+                    let expected = pattern.matches(&format!("{root}{path}"));
+                    let found = lower.iter().any(|lower| lower.matches(path));
+                    assert_eq!(found, expected, "{text} {root} {path}");
+                }
+            }
+        }
+    }
+}

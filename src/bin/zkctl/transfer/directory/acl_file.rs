@@ -1,0 +1,101 @@
+//! `zknode.acl`: the ACL of a directory's node, which its children inherit.
+//!
+//! A copy that changes this ACL must neither open nor touch the children that it does not copy.
+//! So the file names each such child with the ACL that it keeps:
+//!
+//! ```text
+//! world:anyone:cdrwa
+//! "only-here": world:anyone:r
+//! ```
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use zookeeper_blocking::Acl;
+
+use super::layout::{ACL, Directory, content_lines, invalid, node_file};
+use crate::acl::{AclList, check_hashes};
+use crate::failure::Failure;
+use crate::text_file;
+use crate::transfer::record::same_entries;
+use crate::transfer::side::Purpose;
+
+/// The ACLs that hold in a directory. `None` means that no file states one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct DirectoryAcls {
+    pub(super) own: Option<Vec<Acl>>,
+    /// The children that do not inherit `own`, by their names. A child's own file comes first.
+    pub(super) exceptions: BTreeMap<String, Vec<Acl>>,
+}
+
+impl DirectoryAcls {
+    pub(super) fn new(own: Option<Vec<Acl>>) -> Self {
+        Self { own, exceptions: BTreeMap::new() }
+    }
+
+    /// Reads the file of this node, if it has one.
+    pub(super) fn read(place: &Path, purpose: Purpose) -> Result<Option<Self>, Failure> {
+        let Some(file) = node_file(place, ACL)? else { return Ok(None) };
+        let acls = Self::parse(&text_file::read(&file)?, purpose);
+        acls.map(Some).map_err(|why| invalid(&file, &why))
+    }
+
+    /// Returns what the root inherits from the directories around it.
+    pub(super) fn above(directory: &Directory, purpose: Purpose) -> Result<Self, Failure> {
+        let files = directory.files_above(ACL)?;
+        let Some(nearest) = files.first() else { return Ok(Self::default()) };
+        let acls = Self::read(&nearest.directory, purpose)?.unwrap_or_default();
+        let child = nearest.path_to_root.split('/').nth(1).unwrap_or_default();
+        Ok(Self::new(acls.of_child(child).map(<[Acl]>::to_vec)))
+    }
+
+    /// Returns the ACL of a child that has no file for it.
+    pub(super) fn of_child(&self, name: &str) -> Option<&[Acl]> {
+        self.exceptions.get(name).or(self.own.as_ref()).map(Vec::as_slice)
+    }
+
+    pub(super) fn to_text(&self) -> String {
+        let mut text = AclList::text(self.own.as_deref().unwrap_or(&[Acl::open()])) + "\n";
+        for (name, acl) in &self.exceptions {
+            text += &format!("{}: {}\n", serde_json::Value::from(&**name), AclList::text(acl));
+        }
+        text
+    }
+
+    fn parse(text: &str, purpose: Purpose) -> Result<Self, String> {
+        let parse_acl = |text: &str| {
+            let acl = text.parse::<AclList>()?.into_entries();
+            if matches!(purpose, Purpose::Copy | Purpose::Mirror) {
+                check_hashes(&acl).map_err(|why| format!("{why}; --exact takes it as it is"))?;
+            }
+            Ok::<_, String>(acl)
+        };
+        let mut own = Vec::new();
+        let mut exceptions = BTreeMap::new();
+        for line in content_lines(text) {
+            if line.starts_with('"') {
+                let (name, acl) = split_exception(line).ok_or(r#"expected "NAME": ACL"#)?;
+                exceptions.insert(name, parse_acl(acl)?);
+            } else {
+                own.push(line);
+            }
+        }
+        Ok(Self { own: Some(parse_acl(&own.join(","))?), exceptions })
+    }
+}
+
+fn split_exception(line: &str) -> Option<(String, &str)> {
+    let mut strings = serde_json::Deserializer::from_str(line).into_iter::<String>();
+    let name = strings.next()?.ok()?;
+    let acl = line.get(strings.byte_offset()..)?.trim_start().strip_prefix(':')?;
+    Some((name, acl.trim_start()))
+}
+
+/// Whether two nodes get the same ACL. A node without a stated ACL is created open.
+pub(super) fn same_acl(one: Option<&[Acl]>, other: Option<&[Acl]>) -> bool {
+    match (one, other) {
+        (None, None) => true,
+        (Some(one), Some(other)) => same_entries(one, other),
+        (Some(acl), None) | (None, Some(acl)) => same_entries(acl, &[Acl::open()]),
+    }
+}

@@ -1,0 +1,175 @@
+//! All changes that a copy makes in a directory.
+//!
+//! Each method changes the file or the directory of one node, and none of its children. Each file
+//! appears whole or not at all. The root is marked as incomplete before the first change.
+
+use std::fs;
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+use super::layout::{DATA, INCOMPLETE, NODE_FILES, TEMPORARY, at, invalid, node_file};
+use crate::failure::Failure;
+
+pub(super) struct Files<'a> {
+    root: &'a Path,
+    is_marked: bool,
+}
+
+impl<'a> Files<'a> {
+    pub(super) fn new(root: &'a Path) -> Self {
+        Self { root, is_marked: false }
+    }
+
+    /// Creates the root if it is missing, and marks it as incomplete.
+    pub(super) fn mark(&mut self) -> Result<(), Failure> {
+        if !self.is_marked {
+            fs::create_dir_all(self.root).map_err(at(self.root))?;
+            replace(&self.root.join(INCOMPLETE), b"")?;
+            self.is_marked = true;
+        }
+        Ok(())
+    }
+
+    pub(super) fn unmark(self) -> Result<(), Failure> {
+        remove(&self.root.join(INCOMPLETE))
+    }
+
+    /// Creates a node as a directory with these files of its own. The root may exist.
+    pub(super) fn create_directory(
+        &mut self,
+        place: &Path,
+        node_files: &[(&str, &[u8])],
+    ) -> Result<(), Failure> {
+        let fill = |directory: &Path| {
+            node_files
+                .iter()
+                .try_for_each(|(name, content)| replace(&directory.join(name), content))
+        };
+        self.mark()?;
+        if place == self.root {
+            return fill(place);
+        }
+        let temporary = temporary_beside(place)?;
+        fs::create_dir(&temporary).map_err(at(place))?;
+        fill(&temporary)?;
+        rename(&temporary, place)
+    }
+
+    /// Writes the data of a node. A missing node is created as a file.
+    pub(super) fn write_data(&mut self, place: &Path, data: &[u8]) -> Result<(), Failure> {
+        self.mark()?;
+        if place.is_dir() {
+            // Also if it is empty: without the file, `cp` would leave a node's data.
+            replace(&place.join(DATA), data)
+        } else {
+            replace(place, data)
+        }
+    }
+
+    pub(super) fn write_node_file(
+        &mut self,
+        place: &Path,
+        name: &str,
+        content: &str,
+    ) -> Result<(), Failure> {
+        self.make_directory(place)?;
+        self.mark()?;
+        replace(&place.join(name), content.as_bytes())
+    }
+
+    pub(super) fn remove_node_file(&mut self, place: &Path, name: &str) -> Result<(), Failure> {
+        let Some(file) = node_file(place, name)? else { return Ok(()) };
+        self.mark()?;
+        remove(&file)
+    }
+
+    /// Deletes a node that has no children.
+    pub(super) fn delete(&mut self, place: &Path) -> Result<(), Failure> {
+        self.mark()?;
+        if !place.is_dir() {
+            return remove(place);
+        }
+        temporary_beside(&place.join(DATA))?;
+        NODE_FILES.iter().try_for_each(|name| remove(&place.join(name)))?;
+        fs::remove_dir(place).map_err(at(place))
+    }
+
+    /// Turns a file into a directory with that data.
+    pub(super) fn make_directory(&mut self, place: &Path) -> Result<(), Failure> {
+        if place == self.root {
+            return Ok(());
+        }
+        let file = place.symlink_metadata().map_err(at(place))?;
+        if file.is_dir() {
+            return Ok(());
+        }
+        if !file.is_file() {
+            return Err(invalid(place, "this is neither a regular file nor a directory"));
+        }
+        self.mark()?;
+        let temporary = temporary_beside(place)?;
+        fs::create_dir(&temporary).map_err(at(place))?;
+        if file.len() > 0 {
+            rename(place, &temporary.join(DATA))?;
+        } else {
+            remove(place)?;
+        }
+        rename(&temporary, place)
+    }
+
+    /// Turns a directory other than the root into a file, if it has nothing but data.
+    pub(super) fn make_file(&mut self, place: &Path) -> Result<(), Failure> {
+        let is_data = |file: io::Result<fs::DirEntry>| file.is_ok_and(|it| it.file_name() == DATA);
+        if place == self.root || !place.read_dir().is_ok_and(|mut files| files.all(is_data)) {
+            return Ok(());
+        }
+        self.mark()?;
+        let temporary = temporary_beside(place)?;
+        match node_file(place, DATA)? {
+            Some(data) => rename(&data, &temporary)?,
+            None => fs::write(&temporary, b"").map_err(at(place))?,
+        }
+        fs::remove_dir(place).map_err(at(place))?;
+        rename(&temporary, place)
+    }
+}
+
+/// Writes a file in one step. An existing file keeps its permissions.
+fn replace(file: &Path, data: &[u8]) -> Result<(), Failure> {
+    let temporary = temporary_beside(file)?;
+    let write = || {
+        let mut new = fs::File::create_new(&temporary)?;
+        if let Ok(old) = file.metadata() {
+            new.set_permissions(old.permissions())?;
+        }
+        new.write_all(data)?;
+        fs::rename(&temporary, file)
+    };
+    write().map_err(|error| {
+        // The next copy removes it if this fails too.
+        let _ = fs::remove_file(&temporary);
+        at(file)(error)
+    })
+}
+
+/// Returns a free path beside a file. Removes what a copy that was killed has left there.
+fn temporary_beside(file: &Path) -> Result<PathBuf, Failure> {
+    let path = file.with_file_name(TEMPORARY);
+    match path.symlink_metadata() {
+        Ok(left) if left.is_dir() => fs::remove_dir_all(&path).map_err(at(&path))?,
+        Ok(_) => remove(&path)?,
+        Err(_) => {}
+    }
+    Ok(path)
+}
+
+fn rename(from: &Path, to: &Path) -> Result<(), Failure> {
+    fs::rename(from, to).map_err(at(to))
+}
+
+fn remove(file: &Path) -> Result<(), Failure> {
+    match fs::remove_file(file) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(at(file)(error)),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,134 @@
+//! Which file stands for which node.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use crate::failure::Failure;
+use crate::text_file;
+
+pub(super) const DATA: &str = "zknode.data";
+pub(super) const ACL: &str = "zknode.acl";
+pub(super) const COUNTER: &str = "zknode.counter";
+pub(super) const INCOMPLETE: &str = "zknode.incomplete";
+pub(super) const EXCLUDE: &str = "zknode.exclude";
+/// The files that describe the node of their directory.
+pub(super) const NODE_FILES: [&str; 5] = [DATA, COUNTER, EXCLUDE, INCOMPLETE, ACL];
+/// What is written here is renamed when it is whole.
+pub(super) const TEMPORARY: &str = "zknode.tmp";
+/// Git's own files are neither copied nor deleted, and no node may become one: git runs some.
+pub(super) const GIT: &str = ".git";
+
+pub(in crate::transfer) struct Directory {
+    /// As it was typed, without a slash at the end.
+    pub(super) name: String,
+    pub(super) path: PathBuf,
+}
+
+/// One of the [`NODE_FILES`] in a directory above the root.
+pub(super) struct FileAbove {
+    pub(super) directory: PathBuf,
+    /// The path of nodes from that directory to the root.
+    pub(super) path_to_root: String,
+}
+
+impl Directory {
+    pub(in crate::transfer) fn new(name: &str) -> Self {
+        let name = name.trim_end_matches('/').to_owned();
+        Self { path: text_file::expand(&name), name }
+    }
+
+    /// Returns the path without symbolic links, also if its end does not exist yet.
+    pub(in crate::transfer) fn real_path(&self) -> Result<PathBuf, Failure> {
+        let path = std::path::absolute(&self.path).map_err(at(&self.path))?;
+        let real = path.ancestors().find_map(|start| {
+            Some(start.canonicalize().ok()?.join(path.strip_prefix(start).ok()?))
+        });
+        Ok(real.unwrap_or(path))
+    }
+
+    /// Returns the files with this name above the root, the nearest first. Files and directories of
+    /// other users, such as /tmp, do not count.
+    pub(super) fn files_above(&self, name: &str) -> Result<Vec<FileAbove>, Failure> {
+        let root = self.real_path()?;
+        let mut owner = None;
+        let mut path_to_root = String::new();
+        let mut files = Vec::new();
+        for directory in root.ancestors() {
+            if let Ok(uid) = directory.metadata().map(|metadata| metadata.uid()) {
+                if *owner.get_or_insert(uid) != uid {
+                    break;
+                }
+                let is_owned = directory.join(name).metadata().is_ok_and(|file| file.uid() == uid);
+                if is_owned && directory != root {
+                    let path_to_root = path_to_root.clone();
+                    files.push(FileAbove { directory: directory.to_owned(), path_to_root });
+                }
+            }
+            let file_name = directory.file_name().unwrap_or_default().to_string_lossy();
+            path_to_root = format!("/{}{path_to_root}", node_name(&file_name).unwrap_or(GIT));
+        }
+        Ok(files)
+    }
+
+    /// Returns the file or directory of a node.
+    pub(super) fn place(&self, path: &str) -> PathBuf {
+        let mut place = self.path.clone();
+        for name in path.split('/').skip(1) {
+            if is_reserved(name) {
+                place.push(format!("%{name}"));
+            } else {
+                place.push(name);
+            }
+        }
+        place
+    }
+}
+
+pub(super) fn list(directory: &Path) -> Result<Vec<fs::DirEntry>, Failure> {
+    directory.read_dir().and_then(Iterator::collect::<io::Result<_>>).map_err(at(directory))
+}
+
+/// Returns the names of the nodes in a directory.
+pub(super) fn child_names(directory: &Path) -> Result<Vec<String>, Failure> {
+    let name = |file: fs::DirEntry| node_name(&file.file_name().to_string_lossy()).map(Into::into);
+    Ok(list(directory)?.into_iter().filter_map(name).collect())
+}
+
+/// Whether the file of a node with this name gets one more `%` in front. Some file systems ignore
+/// the case.
+fn is_reserved(name: &str) -> bool {
+    let name = name.trim_start_matches('%');
+    NODE_FILES.iter().chain(&[TEMPORARY, GIT]).any(|reserved| reserved.eq_ignore_ascii_case(name))
+}
+
+/// Returns the name of the node that a file stands for, if it stands for one.
+pub(super) fn node_name(file: &str) -> Option<&str> {
+    if is_reserved(file) { file.strip_prefix('%') } else { Some(file) }
+}
+
+/// Returns the path of one of the [`NODE_FILES`], if the node has it.
+pub(super) fn node_file(place: &Path, name: &str) -> Result<Option<PathBuf>, Failure> {
+    use io::ErrorKind::{NotADirectory, NotFound};
+    let path = place.join(name);
+    match path.symlink_metadata() {
+        Ok(file) if file.is_file() => Ok(Some(path)),
+        Ok(_) => Err(invalid(&path, "this must be a regular file")),
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(None),
+        Err(error) => Err(at(&path)(error)),
+    }
+}
+
+/// Returns the trimmed lines that are neither empty nor comments.
+pub(super) fn content_lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+pub(super) fn at(path: &Path) -> impl Fn(io::Error) -> Failure {
+    move |error| Failure::io(path.display(), error)
+}
+
+pub(super) fn invalid(path: &Path, why: &str) -> Failure {
+    Failure::usage(format!("{}: {why}", path.display()))
+}

@@ -1,0 +1,147 @@
+//! A directory as the source or the target of a copy.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use super::layout::{ACL, DATA, Directory, EXCLUDE, FileAbove, INCOMPLETE, TEMPORARY};
+use super::layout::{at, child_names, invalid, list, node_file, node_name};
+use super::write::{DirectoryWriter, LINK_STAYS};
+use super::{exclude_file, read};
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::transfer::record::Record;
+use crate::transfer::side::{Completeness, Entries, OuterExcludes, Purpose, Scope};
+use crate::transfer::side::{Side, Target, Writer};
+use crate::transfer::step::Update;
+
+pub(in crate::transfer) struct DirectorySide {
+    directory: Directory,
+    purpose: Purpose,
+}
+
+impl DirectorySide {
+    pub(in crate::transfer) fn new(name: &str, purpose: Purpose) -> Self {
+        Self { directory: Directory::new(name), purpose }
+    }
+}
+
+impl Side for DirectorySide {
+    fn root(&self) -> &str {
+        &self.directory.name
+    }
+
+    fn read<'a>(&self, _: &'a Context, _: Scope) -> Result<Entries<'a>, Failure> {
+        let root = &self.directory.path;
+        if self.purpose == Purpose::Target {
+            let is_missing = !root.try_exists().map_err(at(root))?;
+            // An empty directory is no node that could differ.
+            if is_missing || (is_empty(root)? && node_file(root, ACL)?.is_none()) {
+                return Ok(Box::new(std::iter::empty()));
+            }
+        }
+        read::entries(&self.directory, self.purpose)
+    }
+
+    fn completeness(&self) -> Completeness {
+        let Ok(root) = self.directory.real_path() else { return Completeness::Incomplete };
+        let is_marked = |directory: &Path| directory.join(INCOMPLETE).exists();
+        if root.ancestors().any(is_marked) {
+            return Completeness::Incomplete;
+        }
+        let mut directories = vec![root.clone()];
+        while let Some(directory) = directories.pop() {
+            if is_marked(&directory) {
+                return Completeness::Incomplete;
+            }
+            // The plan skips a directory that cannot be listed.
+            for file in list(&directory).unwrap_or_default() {
+                let is_node = node_name(&file.file_name().to_string_lossy()).is_some();
+                if is_node && file.file_type().is_ok_and(|kind| kind.is_dir()) {
+                    directories.push(file.path());
+                }
+            }
+        }
+        if root.join(DATA).exists() {
+            Completeness::Complete
+        } else {
+            Completeness::CompleteUnlessEmpty
+        }
+    }
+
+    fn outer_excludes(&self) -> Result<Vec<OuterExcludes>, Failure> {
+        let mut files = self.directory.files_above(EXCLUDE)?;
+        files.push(FileAbove {
+            directory: self.directory.path.clone(),
+            path_to_root: String::new(),
+        });
+        let read = |FileAbove { directory, path_to_root }| {
+            let file = directory.join(EXCLUDE).display().to_string();
+            Ok(OuterExcludes { file, path_to_root, excludes: exclude_file::read(&directory)? })
+        };
+        files.into_iter().map(read).collect()
+    }
+
+    fn check_create(&self, new: &Record) -> Result<(), Failure> {
+        let Some((parent, _)) = new.path.rsplit_once('/') else { return Ok(()) };
+        if self.purpose != Purpose::Target {
+            return Ok(());
+        }
+        let place = self.directory.place(&new.path);
+        if place.file_name().is_some_and(|name| name.len() > MAX_NAME_LEN) {
+            let why = format!("the name of a file may have at most {MAX_NAME_LEN} bytes");
+            return Err(invalid(&place, &why));
+        }
+        if place.as_os_str().len() > MAX_PATH_LEN {
+            let why = format!("the path of a file may have at most {MAX_PATH_LEN} bytes");
+            return Err(invalid(&place, &why));
+        }
+        if !parent.is_empty() && self.directory.place(parent).is_symlink() {
+            return Err(invalid(&place, LINK_STAYS));
+        }
+        match place.symlink_metadata() {
+            Ok(_) => {
+                Err(invalid(&place, "this exists already, perhaps in another case or Unicode form"))
+            }
+            Err(error)
+                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
+            {
+                Ok(())
+            }
+            Err(error) => Err(at(&place)(error)),
+        }
+    }
+
+    fn check_delete(&self, path: &str) -> Result<(), Failure> {
+        let place = self.directory.place(path);
+        if self.purpose == Purpose::Target && place.is_symlink() {
+            return Err(invalid(&place, LINK_STAYS));
+        }
+        Ok(())
+    }
+}
+
+impl Target for DirectorySide {
+    fn side(&self) -> &dyn Side {
+        self
+    }
+
+    /// A copy that was killed may have made the root, but not its data.
+    fn is_unfinished(&self, update: &Update) -> Result<bool, Failure> {
+        let root = &self.directory.path;
+        Ok(update.old.path.is_empty() && is_empty(root)? && root.join(INCOMPLETE).exists())
+    }
+
+    fn writer(&self, _: &Context, _: u64) -> Result<Box<dyn Writer + '_>, Failure> {
+        Ok(Box::new(DirectoryWriter::new(&self.directory)?))
+    }
+}
+
+/// Whether a directory has neither children nor data.
+fn is_empty(directory: &Path) -> Result<bool, Failure> {
+    Ok(child_names(directory)?.is_empty() && node_file(directory, DATA)?.is_none())
+}
+
+/// The limit of Linux and of most file systems.
+const MAX_NAME_LEN: usize = 255;
+/// Linux's limit, less the longest path of a file that is written for a node.
+const MAX_PATH_LEN: usize = 4095 - 2 - TEMPORARY.len() - INCOMPLETE.len();

@@ -1,0 +1,17 @@
+//! A subtree of an ensemble as the source or the target of a copy.
+
+mod access;
+mod acl_reader;
+mod counters;
+mod overlap;
+mod read;
+mod retry;
+mod sender;
+mod servers;
+mod subtree;
+mod widened;
+mod write;
+
+pub(super) use overlap::overlap;
+pub(super) use servers::Ensemble;
+pub(super) use subtree::Subtree;

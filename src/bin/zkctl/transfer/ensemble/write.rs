@@ -1,0 +1,276 @@
+//! Turns the steps of a plan into requests for a subtree of an ensemble.
+
+use std::sync::Arc;
+
+use crossbeam_channel::bounded;
+use zookeeper_blocking::{Acl, Client, Permissions, op, path};
+
+use super::access::{Access, is_sealed};
+use super::counters::{CounterGap, CounterReport};
+use super::retry::repeated;
+use super::sender::{BatchSender, interrupted};
+use super::servers::Ensemble;
+use super::widened::WidenedNodes;
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::output::counted;
+use crate::signals::CleanUp;
+use crate::transfer::record::{Record, is_below, place};
+use crate::transfer::side::{Ending, Writer};
+use crate::transfer::step::{Step, Update};
+use crate::transfer::summary::Summary;
+
+pub(super) struct TreeWriter<'a> {
+    client: &'a Client,
+    root: &'a str,
+    access: &'a Access,
+    widened: Arc<WidenedNodes>,
+    sender: BatchSender,
+    /// The last node that was created or updated, and its ancestors; the root first.
+    open: Vec<OpenNode>,
+    /// How many steps the counters may still be advanced.
+    counter_steps: u64,
+    /// The counters that need more steps than that.
+    too_far: CounterReport,
+    signal_guard: SignalGuard,
+}
+
+/// While it exists, a signal waits until the ACLs are restored.
+struct SignalGuard {
+    _handler: CleanUp,
+    /// Its drop tells the handler that all is cleaned up.
+    _ended: crossbeam_channel::Sender<()>,
+}
+
+/// A node whose children may still follow.
+struct OpenNode {
+    /// Below the root.
+    path: String,
+    /// The final ACL. `None` if it is open, or if the copy leaves it alone.
+    acl: Option<Vec<Acl>>,
+    is_widened: bool,
+    /// The counter, with the children that were created so far.
+    counter: u32,
+    wanted_counter: u32,
+}
+
+/// What advancing a counter needs.
+const TO_COUNT: [Permissions; 3] = [Permissions::READ, Permissions::CREATE, Permissions::DELETE];
+
+impl<'a> TreeWriter<'a> {
+    pub(super) fn start(
+        context: &Context,
+        ensemble: &'a Ensemble,
+        root: &'a str,
+        access: &'a Access,
+        counter_steps: u64,
+    ) -> Result<Self, Failure> {
+        let widened = Arc::new(WidenedNodes::new(ensemble));
+        let (_ended, has_ended) = bounded(0);
+        let on_signal = Arc::clone(&widened);
+        let _handler = context.signals.before_closing(move || on_signal.interrupt(&has_ended));
+        Ok(Self {
+            client: &ensemble.client,
+            root,
+            access,
+            sender: BatchSender::start(ensemble, &widened)?,
+            widened,
+            open: Vec::new(),
+            counter_steps,
+            too_far: CounterReport::default(),
+            signal_guard: SignalGuard { _handler, _ended },
+        })
+    }
+
+    fn create(&mut self, mut new: Record) -> Result<(), Failure> {
+        if let ("", Some(parent)) = (new.path.as_str(), path::parent(self.root)) {
+            repeated(|| self.client.ensure_path(parent))?;
+        }
+        self.need(&[Permissions::CREATE])?;
+        if let Some(parent) = self.open.last_mut() {
+            parent.counter = parent.counter.saturating_add(1);
+        }
+        self.enter(&new, 0);
+        if let Some(wider) = self.widen(needed_below(&new))? {
+            new.acl = wider;
+        }
+        let batch = &mut self.sender.batch;
+        batch.bytes += new.path.len() + new.bytes().len();
+        batch.operations.push(new.create(self.root).into());
+        Ok(())
+    }
+
+    fn update(&mut self, Update { old, new, changed, .. }: Update) -> Result<(), Failure> {
+        self.enter(&new, old.counter);
+        let path = place(self.root, &new.path);
+        if changed.acl {
+            // The new ACL may forbid to widen it later.
+            let mut needed = needed_below(&new).to_vec();
+            if changed.data {
+                needed.push(Permissions::WRITE);
+            }
+            if old.has_children {
+                needed.extend([Permissions::READ, Permissions::DELETE]);
+            }
+            let acl = self.widen(&needed)?.unwrap_or(new.acl);
+            self.sender.batch.acls.push((path.clone(), acl));
+        } else if changed.data {
+            self.need(&[Permissions::WRITE])?;
+        }
+        if changed.data {
+            let batch = &mut self.sender.batch;
+            batch.bytes += path.len() + new.data.as_ref().map_or(0, Vec::len);
+            batch.data.push((path, new.data));
+        }
+        Ok(())
+    }
+
+    fn delete(&mut self, path: &str) -> Result<(), Failure> {
+        let parent = path.rsplit_once('/').map(|(parent, _)| parent);
+        if self.open.last().map(|innermost| innermost.path.as_str()) == parent {
+            self.need(&[Permissions::DELETE])?;
+        }
+        let batch = &mut self.sender.batch;
+        batch.bytes += path.len();
+        batch.operations.push(op::Delete::new(place(self.root, path)).into());
+        Ok(())
+    }
+
+    fn enter(&mut self, new: &Record, counter: u32) {
+        self.open.push(OpenNode {
+            path: new.path.clone(),
+            acl: new.stated_acl().filter(|acl| *acl != [Acl::open()]).map(<[Acl]>::to_vec),
+            is_widened: false,
+            counter,
+            wanted_counter: new.counter,
+        });
+    }
+
+    /// Returns a wider ACL for the innermost node, unless its own ACL allows what is needed.
+    fn widen(&mut self, needed: &[Permissions]) -> Result<Option<Vec<Acl>>, Failure> {
+        let Some(OpenNode { path, acl: Some(acl), is_widened, .. }) = self.open.last_mut() else {
+            return Ok(None);
+        };
+        if *is_widened || self.access.allows(acl, needed)? {
+            return Ok(None);
+        }
+        let wider = self.access.widened(acl)?;
+        if wider == *acl {
+            return Ok(None);
+        }
+        *is_widened = true;
+        self.sender.batch.widened.push((place(self.root, path), acl.clone()));
+        Ok(Some(wider))
+    }
+
+    /// Widens the ACL of the innermost node, which exists, if that is needed and allowed.
+    fn need(&mut self, needed: &[Permissions]) -> Result<(), Failure> {
+        let Some(OpenNode { path, acl: Some(acl), .. }) = self.open.last() else { return Ok(()) };
+        if self.access.may_allow(acl, needed)?
+            || !self.access.may_allow(acl, &[Permissions::ADMIN])?
+        {
+            return Ok(());
+        }
+        let path = place(self.root, path);
+        if let Some(wider) = self.widen(needed)? {
+            self.sender.batch.acls.push((path, wider));
+        }
+        Ok(())
+    }
+
+    /// Finishes the open nodes that the path `next` is not below.
+    fn leave(&mut self, next: Option<&str>) -> Result<(), Failure> {
+        while let Some(node) = self.open.last() {
+            if next.is_some_and(|next| is_below(next, &node.path)) {
+                break;
+            }
+            if node.counter < node.wanted_counter {
+                let path = place(self.root, &node.path);
+                self.advance(CounterGap {
+                    path,
+                    current: node.counter,
+                    wanted: node.wanted_counter,
+                })?;
+            }
+            if let Some(OpenNode { path, is_widened: true, .. }) = self.open.pop() {
+                self.sender.batch.finished.push(place(self.root, &path));
+            }
+        }
+        Ok(())
+    }
+
+    fn advance(&mut self, gap: CounterGap) -> Result<(), Failure> {
+        let steps = u64::from(gap.wanted - gap.current);
+        match self.counter_steps.checked_sub(steps) {
+            Some(left) => {
+                self.counter_steps = left;
+                self.need(&TO_COUNT)?;
+                self.sender.batch.counters.push(gap);
+            }
+            None => self.too_far.miss(&gap, format_args!("--counter-steps {steps} advances it")),
+        }
+        Ok(())
+    }
+
+    /// After a signal, the copy goes on only below a node that no later run could finish.
+    fn check_signal(&self) -> Result<(), Failure> {
+        let must_be_finished =
+            |node: &OpenNode| node.is_widened && node.acl.as_deref().is_some_and(is_sealed);
+        if self.widened.is_stopping() && !self.open.iter().any(must_be_finished) {
+            return Err(interrupted());
+        }
+        Ok(())
+    }
+}
+
+/// What the copy may have to do below a node.
+pub(super) fn needed_below(new: &Record) -> &'static [Permissions] {
+    match (new.counter, new.has_children) {
+        (0, false) => &[],
+        (0, true) => &[Permissions::CREATE],
+        _ => &TO_COUNT,
+    }
+}
+
+impl Writer for TreeWriter<'_> {
+    fn apply(&mut self, step: Step) -> Result<(), Failure> {
+        self.leave(Some(step.path()))?;
+        self.check_signal()?;
+        self.sender.send_if_full()?;
+        match step {
+            Step::Create(new) => self.create(new),
+            Step::Update(update) => self.update(update),
+            Step::Delete(path) => self.delete(&path),
+            Step::Surplus(_) | Step::Spare(_) | Step::Skip { .. } => Ok(()),
+        }
+    }
+
+    fn finish(
+        mut self: Box<Self>,
+        context: &Context,
+        ending: Ending,
+        summary: &mut Summary,
+    ) -> Result<(), Failure> {
+        let left = if ending == Ending::Failed { Ok(()) } else { self.leave(None) };
+        // What was read before a failure is written too.
+        let written = self.sender.finish();
+        self.widened.clean_up();
+        drop(self.signal_guard);
+        let outcome = left.and(written)?;
+        summary.created = summary.created.saturating_sub(outcome.not_created);
+        summary.changed = summary.changed.saturating_sub(outcome.not_changed);
+        summary.deleted = summary.deleted.saturating_sub(outcome.not_empty);
+        summary.counters_advanced = outcome.counters.advanced;
+        summary.counters_behind = outcome.counters.missed + self.too_far.missed;
+        if let Some(exit_code) = outcome.exit_code {
+            context.report(&Failure::Reported(exit_code))?;
+        }
+        if outcome.not_empty > 0 {
+            let root = self.root;
+            let nodes = counted(outcome.not_empty, "node");
+            context.note(format_args!("{root}: {nodes} not deleted, for children that are new"))?;
+        }
+        self.too_far.print(context)?;
+        outcome.counters.print(context)
+    }
+}

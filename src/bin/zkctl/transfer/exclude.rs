@@ -1,0 +1,126 @@
+//! A pattern of `--exclude`, as an export or a directory stores it.
+//!
+//! In version 1 of both formats, `**` is the same as `*`, and `[^` and the backslash are literal.
+//! So a pattern that has one of them is stored with the prefix `:(glob)`, as git writes it.
+
+use crate::pattern::Pattern;
+
+/// The most patterns that one node may have.
+pub(crate) const MAX_EXCLUDES: usize = 10_000;
+const GIT_SYNTAX: &str = ":(glob)";
+
+#[derive(Clone, Debug)]
+pub(crate) struct Exclude {
+    pub(super) pattern: Pattern,
+    pub(super) certainty: Certainty,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Certainty {
+    /// The pattern is what this stored text means.
+    StoredAs(String),
+    /// The pattern is what a text without the prefix means if a person has written it. It protects
+    /// the nodes that its side lacks, but hides none that its side has.
+    Guessed,
+}
+
+impl Exclude {
+    pub(super) fn new(pattern: Pattern) -> Self {
+        let typed = pattern.text();
+        let mut text = typed.to_owned();
+        if from_version_1(typed) != typed || typed.starts_with(GIT_SYNTAX) {
+            text.insert_str(0, GIT_SYNTAX);
+        }
+        Self { pattern, certainty: Certainty::StoredAs(text) }
+    }
+
+    /// Returns the meanings of a stored text.
+    pub(super) fn parse(text: &str) -> Result<Vec<Self>, String> {
+        let certainty = Certainty::StoredAs(text.to_owned());
+        if let Some(pattern) = text.strip_prefix(GIT_SYNTAX) {
+            return Ok(vec![Self { pattern: pattern.parse()?, certainty }]);
+        }
+        let translated = from_version_1(text);
+        let mut meanings = vec![Self { pattern: translated.parse()?, certainty }];
+        if translated != text {
+            let guess = text.parse().map(|pattern| Self { pattern, certainty: Certainty::Guessed });
+            meanings.extend(guess);
+        }
+        Ok(meanings)
+    }
+
+    /// Returns the text to store. A guess has none: the text of its other meaning includes it.
+    pub(super) fn text(&self) -> Option<&str> {
+        match &self.certainty {
+            Certainty::StoredAs(text) => Some(text),
+            Certainty::Guessed => None,
+        }
+    }
+
+    /// Returns the patterns for a subtree at `path` below this pattern's node. `roots` are the
+    /// whole paths of that subtree on both sides.
+    pub(super) fn for_subtree(&self, path: &str, roots: &[&str]) -> Vec<Self> {
+        let mut patterns = self.pattern.as_whole_path(roots);
+        let mut excludes = Vec::new();
+        if path.is_empty() {
+            excludes.push(self.clone());
+        } else {
+            patterns.extend(self.pattern.below(path));
+        }
+        excludes.extend(patterns.into_iter().map(|pattern| match self.certainty {
+            Certainty::StoredAs(_) => Self::new(pattern),
+            Certainty::Guessed => Self { pattern, certainty: Certainty::Guessed },
+        }));
+        excludes
+    }
+}
+
+/// Returns the pattern that matches what a text matches in version 1.
+fn from_version_1(text: &str) -> String {
+    let mut pattern = String::new();
+    let mut is_in_set = false;
+    let mut previous = None;
+    for ch in text.chars() {
+        match (previous, ch) {
+            (Some('*'), '*') if !is_in_set => continue,
+            (_, '\\') => pattern.push('\\'),
+            (Some('['), '^') | (_, '[') if is_in_set => pattern.push('\\'),
+            (_, '[') => is_in_set = true,
+            (_, ']') => is_in_set = false,
+            _ => {}
+        }
+        pattern.push(ch);
+        previous = Some(ch);
+    }
+    pattern
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Exclude;
+
+    #[test]
+    fn stored_pattern_keeps_its_meaning() {
+        for typed in ["a", "a/*", "**/a", "[^b]", r"\*", "[[:alpha:]]", ":(glob)a", "[]a]"] {
+            let stored = Exclude::new(typed.parse().unwrap());
+            let read = Exclude::parse(stored.text().unwrap()).unwrap();
+            let read: Vec<&str> = read.iter().map(|exclude| exclude.pattern.text()).collect();
+            assert_eq!(read, [typed]);
+        }
+    }
+
+    #[test]
+    fn text_without_the_prefix_means_what_it_means_in_version_1() {
+        for (text, path, expected) in [
+            ("**/a", "/b/a", [true, true]),
+            ("**/a", "/c/b/a", [false, true]),
+            ("[^a]*", "/ab", [true, false]),
+            ("[^a]*", "/b", [false, true]),
+            (r"a\*", r"/a\b", [true, false]),
+        ] {
+            let meanings = Exclude::parse(text).unwrap();
+            let found: Vec<bool> = meanings.iter().map(|one| one.pattern.matches(path)).collect();
+            assert_eq!(found, expected, "{text} {path}");
+        }
+    }
+}

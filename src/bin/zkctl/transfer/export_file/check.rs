@@ -1,0 +1,210 @@
+//! The first pass over an export: every line is checked before anything is written.
+
+use std::cmp::Ordering;
+
+use zookeeper_blocking::path;
+
+use super::line::Line;
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::output::counted;
+use crate::progress::Progress;
+use crate::text_file::Lines;
+use crate::transfer::record::{Origin, Record, is_below, order};
+use crate::transfer::side::Purpose;
+
+/// What is known of a file that has no errors.
+#[derive(Default)]
+pub(super) struct FileFacts {
+    /// The path of the topmost node, without a slash at its end.
+    pub(super) root: String,
+    pub(super) nodes: u64,
+    pub(super) is_out_of_order: bool,
+    has_any_acl: bool,
+    /// Whether any export in the file says that it has ACLs. `None` if none of them has the field.
+    has_acls: Option<bool>,
+    /// How many first lines and last lines of exports the file has.
+    first_lines: u64,
+    last_lines: u64,
+    /// The sum of the counts in the last lines.
+    counted: u64,
+    /// How many nodes the file had before the latest first line.
+    nodes_before_export: u64,
+    /// Whether an export has fewer lines between its first and its last line than it counts.
+    has_short_export: bool,
+}
+
+/// A line with a node.
+#[derive(Clone)]
+pub(super) struct NodeLine {
+    /// With the path as it is in the file.
+    pub(super) record: Record,
+    /// What the line says about the ACLs of its node and of all nodes below.
+    pub(super) has_acls: Option<bool>,
+}
+
+impl FileFacts {
+    pub(super) fn has_acls(&self) -> bool {
+        self.has_acls != Some(false) || self.has_any_acl
+    }
+
+    /// A file without marks cannot be checked.
+    pub(super) fn has_marks(&self) -> bool {
+        self.first_lines > 0 || self.last_lines > 0
+    }
+
+    /// Returns why the file is known to lack nodes. Added lines are no reason.
+    pub(super) fn incompleteness(&self) -> Option<String> {
+        let why = match self.first_lines.cmp(&self.last_lines) {
+            Ordering::Greater => "the export is incomplete: it has failed, or was cut off".into(),
+            Ordering::Less => "the export is incomplete: its first line is missing".into(),
+            Ordering::Equal if self.nodes < self.counted => format!(
+                "the export is incomplete or was edited: it has {}, but its count is {}",
+                counted(self.nodes as usize, "node"),
+                self.counted
+            ),
+            // The lines of a single export may be in any order.
+            Ordering::Equal if self.first_lines > 1 && self.has_short_export => {
+                "one of the exports is incomplete or was edited".into()
+            }
+            Ordering::Equal => return None,
+        };
+        Some(why)
+    }
+
+    /// Counts a line, and takes what it says about its export.
+    fn add(&mut self, line: &Line<'_>) {
+        if line.format.is_some() {
+            self.first_lines += 1;
+            self.nodes_before_export = self.nodes;
+        }
+        self.nodes += 1;
+        if let Some(has_acls) = line.has_acls {
+            *self.has_acls.get_or_insert(false) |= has_acls;
+        }
+        if let Some(count) = line.count {
+            self.last_lines += 1;
+            self.counted = self.counted.saturating_add(count);
+            self.has_short_export |= self.nodes - self.nodes_before_export < count;
+        }
+    }
+}
+
+/// Returns the node of a line, or `None` for an empty line or a comment.
+pub(super) fn parse(
+    text: &str,
+    purpose: Purpose,
+    inspect: impl FnOnce(&Line<'_>),
+) -> Result<Option<NodeLine>, String> {
+    let text = text.trim();
+    if text.is_empty() || text.starts_with('#') || text.starts_with("//") {
+        return Ok(None);
+    }
+    let line = Line::parse(text)?;
+    inspect(&line);
+    let has_acls = line.has_acls;
+    let mut record = line.into_record(purpose)?;
+    if record.path.is_empty() {
+        return Err("the path is empty".into());
+    }
+    // So the root is the empty path, as for the records of a subtree.
+    if record.path.ends_with('/') {
+        record.path.pop();
+    }
+    Ok(Some(NodeLine { record, has_acls }))
+}
+
+/// Reads all lines, and hands each to `keep`.
+pub(super) fn check(
+    context: &Context,
+    mut lines: Lines,
+    purpose: Purpose,
+    mut keep: impl FnMut(&str) -> Result<(), Failure>,
+) -> Result<FileFacts, Failure> {
+    let name = lines.name().to_owned();
+    let wrong = |number, why| Failure::usage(format!("{name}: line {number}: {why}"));
+    let progress = Progress::new(context, format!("checking {name}"));
+    let mut checker = Checker::default();
+    let read = lines.try_for_each(|line| {
+        let (number, text) = line?;
+        let is_node = checker.take(number, &text, purpose).map_err(|why| wrong(number, why))?;
+        progress.add(is_node.into());
+        keep(if is_node { &text } else { "" })
+    });
+    progress.end();
+    read?;
+    let Checker { facts, last: Some((number, last)), .. } = checker else {
+        return Err(Failure::usage(format!("{name}: there are no nodes in it")));
+    };
+    // All nodes between the two are below the root too.
+    if facts.nodes > 1 && last != facts.root && !is_below(&last, &facts.root) {
+        let why = format!("{last} is not below {}, and no line has a node above both", facts.root);
+        return Err(wrong(number, why));
+    }
+    Ok(facts)
+}
+
+#[derive(Default)]
+struct Checker {
+    facts: FileFacts,
+    /// The line and the path of the node that is the last one in the order of a walk.
+    last: Option<(usize, String)>,
+    /// About what the nodes would take in memory.
+    bytes: usize,
+    /// Empty lines and comments since the last node.
+    lines_without_node: usize,
+}
+
+impl Checker {
+    /// Returns whether the line is a node.
+    fn take(&mut self, number: usize, text: &str, purpose: Purpose) -> Result<bool, String> {
+        let Some(NodeLine { record, .. }) = parse(text, purpose, |line| self.facts.add(line))?
+        else {
+            self.lines_without_node += 1;
+            if self.lines_without_node > MAX_LINES_WITHOUT_NODE {
+                return Err(format!(
+                    "more than {MAX_LINES_WITHOUT_NODE} lines in a row have no node"
+                ));
+            }
+            return Ok(false);
+        };
+        check_path(&record.path)?;
+        self.lines_without_node = 0;
+        self.bytes = self.bytes.saturating_add(text.len() + NODE_BYTES);
+        self.facts.has_any_acl |= record.acl_origin == Origin::Stated;
+        if self.last.is_none() || order(&record.path, &self.facts.root).is_lt() {
+            self.facts.root.clone_from(&record.path);
+        }
+        match self.last.as_ref().map(|(first, last)| (first, order(last, &record.path))) {
+            Some((first, Ordering::Equal)) => {
+                return Err(format!("the same path is in line {first}"));
+            }
+            Some((_, Ordering::Greater)) => self.facts.is_out_of_order = true,
+            _ => self.last = Some((number, record.path)),
+        }
+        if self.facts.is_out_of_order && self.bytes > MAX_SORTED_BYTES {
+            return Err("the nodes are not in the order of `zkctl export`, and sorting them would take more than 512 MiB".into());
+        }
+        Ok(true)
+    }
+}
+
+/// A path without a slash at its start is below the working directory.
+fn check_path(text: &str) -> Result<(), String> {
+    if text.len() > MAX_DEPTH && text.matches('/').count() > MAX_DEPTH {
+        return Err(format!("a path may have at most {MAX_DEPTH} names"));
+    }
+    if !text.starts_with('/') {
+        return Ok(path::validate(&format!("/{text}"))?);
+    }
+    if text.ends_with('/') {
+        return Err("a name in the path is empty".into());
+    }
+    Ok(path::validate(text)?)
+}
+
+const MAX_DEPTH: usize = 10_000;
+const MAX_LINES_WITHOUT_NODE: usize = 1_000_000;
+const MAX_SORTED_BYTES: usize = 512 << 20;
+/// What a record takes beside its text.
+const NODE_BYTES: usize = 300;

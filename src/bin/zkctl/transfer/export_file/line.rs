@@ -1,0 +1,267 @@
+//! A node as a line of an export.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Deserializer, Serialize};
+use zookeeper_blocking::Acl;
+
+use crate::acl::{AclList, check_hashes};
+use crate::transfer::exclude::{Exclude, MAX_EXCLUDES};
+use crate::transfer::record::{NodeKind, Origin, Record, place};
+use crate::transfer::side::Purpose;
+
+/// The version of the format. Files of the first releases have none.
+const FORMAT: u32 = 1;
+
+/// A line of an export: `{"path":"/a","data":"x","acl":"world:anyone:r"}`.
+///
+/// Each line is a node. What is said about the whole export is in fields of its first and its last
+/// line. A file may have several exports below one root, and further fields, which are ignored.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::transfer) struct Line<'a> {
+    path: Cow<'a, str>,
+    /// `null` is a node without data.
+    #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    data: Option<Option<Cow<'a, str>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data_b64: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    acl: Option<String>,
+    /// The node really has this ACL, though a digest in it has no valid hash.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    unchecked_acl: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    container: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ttl_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    counter: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) format: Option<u32>,
+    /// If true, a line without `acl` is a node with which everybody may do everything.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) has_acls: Option<bool>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    excluded: Vec<String>,
+    /// The number of nodes in the file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::transfer) count: Option<u64>,
+}
+
+/// The fields of [`Line`].
+const FIELDS: [&str; 12] = [
+    "path",
+    "data",
+    "data_b64",
+    "acl",
+    "unchecked_acl",
+    "container",
+    "ttl_ms",
+    "counter",
+    "format",
+    "has_acls",
+    "excluded",
+    "count",
+];
+/// What people write for some of them, without capitals and underscores.
+const SYNONYMS: [(&str, &str); 3] = [("value", "data"), ("database64", "data"), ("ttl", "ttl_ms")];
+
+/// Distinguishes a field that is `null` from one that is missing.
+fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(from).map(Some)
+}
+
+impl<'a> Line<'a> {
+    /// Returns the line for a node whose subtree has this root.
+    pub(in crate::transfer) fn new(root: &str, record: &'a Record) -> Self {
+        let (data, data_b64) = match record.data.as_deref().map(std::str::from_utf8).transpose() {
+            Ok(text) => (Some(text.map(Cow::from)), None),
+            Err(_) => (None, Some(STANDARD.encode(record.bytes()))),
+        };
+        Self {
+            path: place(root, &record.path).into(),
+            data,
+            data_b64,
+            acl: if record.acl == [Acl::open()] { None } else { Some(AclList::text(&record.acl)) },
+            unchecked_acl: check_hashes(&record.acl).is_err(),
+            container: record.kind == NodeKind::Container,
+            ttl_ms: match record.kind {
+                NodeKind::Ttl(ttl) => ttl.as_millis().try_into().ok(),
+                _ => None,
+            },
+            counter: if record.counter == 0 { None } else { Some(record.counter) },
+            format: None,
+            has_acls: None,
+            excluded: Vec::new(),
+            count: None,
+        }
+    }
+
+    /// Marks the first line of an export.
+    pub(in crate::transfer) fn begin(
+        &mut self,
+        has_acls: bool,
+        excludes: impl Iterator<Item = Exclude>,
+    ) {
+        self.format = Some(FORMAT);
+        self.has_acls = Some(has_acls);
+        self.excluded = excludes.filter_map(|exclude| exclude.text().map(Into::into)).collect();
+    }
+
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        #[derive(Deserialize)]
+        struct Mark {
+            format: u32,
+        }
+        const ONE_A_LINE: &str = "each line must be one JSON object, as `jq -c` prints them";
+        if !text.trim_start().starts_with('{') {
+            return Err(ONE_A_LINE.into());
+        }
+        let parsed = match serde_json::from_str::<Self>(text) {
+            Err(error) if error.to_string().starts_with("unknown field") => {
+                Self::parse_known_fields(text)
+            }
+            parsed => parsed,
+        };
+        let format = match &parsed {
+            Ok(line) => line.format,
+            // A newer format may have other fields.
+            Err(_) => serde_json::from_str(text).ok().map(|Mark { format }| format),
+        };
+        if let Some(format) = format.filter(|format| *format != FORMAT) {
+            return Err(format!("this zkctl reads the format {FORMAT}, not {format}"));
+        }
+        match parsed {
+            Ok(line) => Ok(line),
+            Err(error) if error.is_eof() => {
+                Err(format!("the line is cut off, or continues on the next; {ONE_A_LINE}"))
+            }
+            Err(error) => Err(error.to_string().replace(" at line 1 column ", " at column ")),
+        }
+    }
+
+    /// The slow way, for a line with further fields. A misspelt field stays, and is refused.
+    fn parse_known_fields(text: &str) -> serde_json::Result<Self> {
+        let mut fields: serde_json::Map<_, _> = serde_json::from_str(text)?;
+        let has_data = fields.contains_key("data") || fields.contains_key("data_b64");
+        let has =
+            |field: &str| fields.contains_key(field) || (has_data && field.starts_with("data"));
+        let missing: Vec<&str> = FIELDS.into_iter().filter(|field| !has(field)).collect();
+        fields.retain(|name, _| {
+            FIELDS.contains(&name.as_str()) || missing.iter().any(|field| resembles(name, field))
+        });
+        serde_json::from_value(fields.into())
+    }
+
+    /// Returns the node, with its path as it is in the file. Without `acl`, the origin of its ACL
+    /// is unknown: it depends on the first line of its export.
+    pub(super) fn into_record(self, purpose: Purpose) -> Result<Record, String> {
+        let if_missing = if purpose == Purpose::Exact { Origin::Stated } else { Origin::Omitted };
+        let mut record = Record::new(self.path.into_owned());
+        let has_data = self.data.is_some() || self.data_b64.is_some();
+        record.data_origin = if has_data { Origin::Stated } else { if_missing };
+        record.data = match (self.data.flatten(), self.data_b64) {
+            (Some(data), None) => Some(data.into_owned().into_bytes()),
+            (None, Some(data)) => {
+                Some(STANDARD.decode(data).map_err(|error| format!("data_b64: {error}"))?)
+            }
+            (None, None) => None,
+            (Some(_), Some(_)) => return Err("there are both data and data_b64".into()),
+        };
+        if let Some(acl) = self.acl {
+            record.acl = acl.parse::<AclList>()?.into_entries();
+            record.acl_origin = Origin::Stated;
+        }
+        if !self.unchecked_acl && purpose != Purpose::Exact {
+            check_hashes(&record.acl).map_err(|why| format!("{why}; --exact takes it as it is"))?;
+        }
+        if self.excluded.len() > MAX_EXCLUDES {
+            return Err(format!("excluded: there may be at most {MAX_EXCLUDES} patterns"));
+        }
+        for text in &self.excluded {
+            record.excludes.extend(Exclude::parse(text).map_err(|why| format!("excluded: {why}"))?);
+        }
+        record.kind = match self.ttl_ms {
+            Some(ttl) => NodeKind::Ttl(Duration::from_millis(ttl)),
+            None if self.container => NodeKind::Container,
+            None => NodeKind::Persistent,
+        };
+        record.counter = self.counter.unwrap_or(0);
+        if i32::try_from(record.counter).is_err() {
+            return Err(format!("a counter is at most {}", i32::MAX));
+        }
+        Ok(record)
+    }
+}
+
+/// Whether a name is the name of a field but for one typo, its capitals and its underscores.
+fn resembles(name: &str, field: &str) -> bool {
+    let plain = |name: &str| name.to_lowercase().replace(['_', '-', ' '], "");
+    let name = plain(name);
+    SYNONYMS.contains(&(name.as_str(), field))
+        || (name.len() <= field.len() + 1 && strsim::osa_distance(&name, &plain(field)) <= 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use zookeeper_blocking::Permissions;
+
+    use super::*;
+
+    #[test]
+    fn nodes_come_back_from_their_lines() {
+        let two = vec![Acl::read_open(), Acl::ip("::1", Permissions::ALL)];
+        for (data, acl, kind, line) in [
+            (None, vec![Acl::open()], NodeKind::Persistent, r#"{"path":"/r/a","data":null}"#),
+            (
+                Some("".into()),
+                vec![Acl::open()],
+                NodeKind::Container,
+                r#"{"path":"/r/a","data":"","container":true}"#,
+            ),
+            (
+                Some(b"\xff\0".to_vec()),
+                two,
+                NodeKind::Ttl(Duration::from_secs(2)),
+                r#"{"path":"/r/a","data_b64":"/wA=","acl":"world:anyone:r,ip:::1:cdrwa","ttl_ms":2000}"#,
+            ),
+        ] {
+            let record = Record { data, acl, kind, ..Record::new("/a".into()) };
+            assert_eq!(serde_json::to_string(&Line::new("/r", &record)).unwrap(), line);
+            let read = Line::parse(line).unwrap().into_record(Purpose::Copy).unwrap();
+            assert_eq!((read.path.as_str(), read.data), ("/r/a", record.data));
+            assert_eq!((read.acl, read.kind), (record.acl, record.kind));
+            assert_eq!(read.data_origin, Origin::Stated);
+        }
+    }
+
+    #[test]
+    fn further_fields_are_ignored_unless_they_look_misspelt() {
+        for (fields, is_accepted) in [
+            (r#""comment":"x""#, true),
+            (r#""stat":{"version":1},"owner":"me""#, true),
+            (r#""data":"x","date":"today","value":1"#, true),
+            (r#""date":"x""#, false),
+            (r#""Data":"x""#, false),
+            (r#""value":"x""#, false),
+            (r#""dataB64":"eA==""#, false),
+            (r#""comment":"x","acls":"world:anyone:r""#, false),
+            (r#""ttl":1000"#, false),
+            (r#""contianer":true"#, false),
+        ] {
+            let line = Line::parse(&format!(r#"{{"path":"/a",{fields}}}"#));
+            assert_eq!(line.is_ok(), is_accepted, "{fields}");
+        }
+    }
+
+    #[test]
+    fn list_of_fields_is_complete() {
+        let error = serde_json::from_str::<Line<'_>>(r#"{"x":1}"#).err().unwrap().to_string();
+        let known: Vec<&str> = error.split('`').skip(3).step_by(2).collect();
+        assert_eq!(known, FIELDS);
+    }
+}

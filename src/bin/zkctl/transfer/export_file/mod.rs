@@ -1,0 +1,8 @@
+//! An export as the source of a copy, and the format of its lines.
+
+mod check;
+mod line;
+mod read;
+
+pub(super) use line::Line;
+pub(super) use read::ExportFile;

@@ -1,0 +1,214 @@
+//! An export as a source. The whole file is checked when it is opened, and then read again.
+
+use std::iter::{self, Peekable};
+use std::rc::Rc;
+
+use super::check::{FileFacts, NodeLine, check, parse};
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::text_file::{Lines, expand};
+use crate::transfer::record::{Entry, Origin, Record, is_below, order};
+use crate::transfer::side::{Completeness, Entries, Purpose, Scope, Side};
+use crate::transfer::spool::Spool;
+
+pub(in crate::transfer) struct ExportFile {
+    /// For messages.
+    name: String,
+    purpose: Purpose,
+    storage: Storage,
+    facts: FileFacts,
+}
+
+/// Where the nodes are read again.
+enum Storage {
+    File(String),
+    Pipe(Rc<Spool>),
+    /// For a file that is not in the order of a walk.
+    Sorted(Rc<Vec<(usize, NodeLine)>>),
+}
+
+/// Nodes with the numbers of their lines.
+type NumberedLines = Box<dyn Iterator<Item = Result<(usize, NodeLine), Failure>>>;
+
+impl ExportFile {
+    /// Opens an export, or reads it from stdin if the name is `-`. Warns unless it is whole.
+    pub(in crate::transfer) fn open(
+        context: &Context,
+        file: &str,
+        purpose: Purpose,
+    ) -> Result<Self, Failure> {
+        let is_file = file != "-"
+            && !file.starts_with("/dev/fd/")
+            && file != "/dev/stdin"
+            && expand(file).is_file();
+        let lines = Lines::open(file)?;
+        let name = lines.name().to_owned();
+        let mut spool = Spool::default();
+        let keep = |line: &str| if is_file { Ok(()) } else { spool.push(line) };
+        let facts = check(context, lines, purpose, keep)?;
+        let storage =
+            if is_file { Storage::File(file.into()) } else { Storage::Pipe(spool.into()) };
+        let mut export = Self { name, purpose, storage, facts };
+        if export.facts.is_out_of_order {
+            export.storage = Storage::Sorted(Rc::new(export.sorted()?));
+        }
+        let name = &export.name;
+        if let Some(why) = export.facts.incompleteness() {
+            context.note(format_args!("{name}: {why}"))?;
+        } else if !export.facts.has_marks() {
+            context.note(format_args!(
+                "{name}: it cannot be checked whether this file is complete: it was written by hand or by an older zkctl"
+            ))?;
+        }
+        Ok(export)
+    }
+
+    fn sorted(&self) -> Result<Vec<(usize, NodeLine)>, Failure> {
+        let mut lines = self.lines()?.collect::<Result<Vec<_>, _>>()?;
+        lines.sort_unstable_by(|(number, line), (other_number, other)| {
+            order(&line.record.path, &other.record.path).then(number.cmp(other_number))
+        });
+        for ((first, line), (number, next)) in lines.iter().zip(lines.iter().skip(1)) {
+            if line.record.path == next.record.path {
+                let name = &self.name;
+                let why = format!("{name}: line {number}: the same path is in line {first}");
+                return Err(Failure::usage(why));
+            }
+        }
+        Ok(lines)
+    }
+
+    fn lines(&self) -> Result<NumberedLines, Failure> {
+        let lines: Box<dyn Iterator<Item = _>> = match &self.storage {
+            Storage::File(file) => Box::new(Lines::open(file)?),
+            Storage::Pipe(spool) => Box::new(Rc::clone(spool).lines()),
+            Storage::Sorted(nodes) => {
+                let nodes = Rc::clone(nodes);
+                return Ok(Box::new((0..).map_while(move |at| nodes.get(at).cloned().map(Ok))));
+            }
+        };
+        let name = self.name.clone();
+        let purpose = self.purpose;
+        let node = move |(number, text): (usize, String)| {
+            let line = parse(&text, purpose, |_| {});
+            let line = line.map_err(|why| Failure::usage(format!("{name}: line {number}: {why}")));
+            Ok(line?.map(|line| (number, line)))
+        };
+        Ok(Box::new(lines.filter_map(move |line| line.and_then(&node).transpose())))
+    }
+}
+
+impl Side for ExportFile {
+    fn root(&self) -> &str {
+        match self.facts.root.as_str() {
+            "" => "/",
+            root => root,
+        }
+    }
+
+    fn read<'a>(&self, _: &'a Context, _: Scope) -> Result<Entries<'a>, Failure> {
+        let mut walk = FileWalk {
+            lines: self.lines()?.peekable(),
+            name: self.name.clone(),
+            root: self.facts.root.clone(),
+            purpose: self.purpose,
+            exports: Vec::new(),
+            remaining: self.facts.nodes,
+            last: None,
+        };
+        Ok(Box::new(iter::from_fn(move || {
+            walk.next().transpose().map(|node| node.map(Entry::Node))
+        })))
+    }
+
+    fn has_acls(&self) -> bool {
+        self.facts.has_acls()
+    }
+
+    /// A file without marks counts as complete.
+    fn completeness(&self) -> Completeness {
+        match self.facts.incompleteness() {
+            Some(_) => Completeness::Incomplete,
+            None => Completeness::Complete,
+        }
+    }
+}
+
+/// The nodes of a checked file, each after its parent.
+struct FileWalk {
+    lines: Peekable<NumberedLines>,
+    name: String,
+    root: String,
+    purpose: Purpose,
+    /// The roots of the exports that the walk is in, and whether each has ACLs.
+    exports: Vec<(String, bool)>,
+    /// How many more nodes the check has found.
+    remaining: u64,
+    /// The path of the last node, below the root.
+    last: Option<String>,
+}
+
+impl FileWalk {
+    fn next(&mut self) -> Result<Option<Record>, Failure> {
+        if let Some(parent) = self.missing_parent() {
+            self.last = Some(parent.clone());
+            return Ok(Some(Record { has_children: true, ..Record::new(parent) }));
+        }
+        let Some((_, NodeLine { mut record, has_acls })) = self.lines.next().transpose()? else {
+            return if self.remaining == 0 { Ok(None) } else { Err(self.changed()) };
+        };
+        let next = self.lines.peek().and_then(|next| next.as_ref().ok());
+        record.has_children =
+            next.is_some_and(|(_, next)| is_below(&next.record.path, &record.path));
+        let if_missing = self.origin_of_missing_acl(&record.path, has_acls);
+        if record.acl_origin == Origin::Unknown {
+            record.acl_origin = if_missing;
+        }
+        let is_expected = match (record.path.strip_prefix(&self.root), &self.last) {
+            (Some(below), Some(last)) => below.starts_with('/') && order(last, below).is_lt(),
+            (below, _) => below == Some(""),
+        };
+        if !is_expected || self.remaining == 0 {
+            return Err(self.changed());
+        }
+        self.remaining -= 1;
+        record.path.drain(..self.root.len());
+        self.last.get_or_insert_default().clone_from(&record.path);
+        Ok(Some(record))
+    }
+
+    /// Returns what a line without `acl` means at this path, by the first line of its export.
+    fn origin_of_missing_acl(&mut self, path: &str, has_acls: Option<bool>) -> Origin {
+        while self.exports.last().is_some_and(|(root, _)| !is_below(path, root)) {
+            self.exports.pop();
+        }
+        if let Some(has_acls) = has_acls {
+            self.exports.push((path.to_owned(), has_acls));
+        }
+        match self.exports.last() {
+            Some((_, true)) => Origin::Stated,
+            Some((_, false)) => Origin::Unknown,
+            None if self.purpose == Purpose::Exact => Origin::Stated,
+            None => Origin::Omitted,
+        }
+    }
+
+    /// Returns the topmost node above the next node that has no line.
+    fn missing_parent(&mut self) -> Option<String> {
+        let last = self.last.as_ref()?;
+        let (_, next) = self.lines.peek()?.as_ref().ok()?;
+        let next = next.record.path.strip_prefix(&self.root)?;
+        let is_known = |path: &str| path == last || is_below(last, path);
+        let (parent, _) = next.rsplit_once('/')?;
+        if is_known(parent) {
+            return None;
+        }
+        let mut ancestors = next.match_indices('/').filter_map(|(end, _)| next.get(..end));
+        let missing = ancestors.find(|path| !is_known(path))?;
+        if order(last, missing).is_lt() { Some(missing.to_owned()) } else { None }
+    }
+
+    fn changed(&self) -> Failure {
+        Failure::usage(format!("{}: the file has changed since it was checked", self.name))
+    }
+}

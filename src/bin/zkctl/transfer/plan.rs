@@ -1,0 +1,241 @@
+//! Walks over a source and a target together, and yields the steps that make the target like the
+//! source. Neither subtree is in memory.
+
+use std::cmp::Ordering;
+use std::collections::VecDeque;
+use std::iter::Peekable;
+
+use zookeeper_blocking::Acl;
+
+use super::record::{Entry, Origin, Record, is_below, order, same_entries};
+use super::selection::{Filter, Presence, Selection};
+use super::side::{Entries, Scope, Side};
+use super::step::{Fields, Role, SkipReason, Step, Update};
+use crate::context::Context;
+use crate::failure::Failure;
+
+/// Whether a plan only adds to the target, or also deletes what the source lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Goal {
+    Merge,
+    Mirror,
+}
+
+pub(super) struct Plan<'a> {
+    source: Cursor<'a>,
+    target: Cursor<'a>,
+    filter: Filter<'a>,
+    scope: Scope,
+    goal: Goal,
+    /// The surplus nodes above the current path, the innermost last.
+    surplus: Vec<SurplusNode>,
+    ready: VecDeque<Step>,
+}
+
+struct Cursor<'a> {
+    side: &'a dyn Side,
+    entries: Peekable<Entries<'a>>,
+}
+
+struct SurplusNode {
+    path: String,
+    is_spared: bool,
+}
+
+impl<'a> Plan<'a> {
+    pub(super) fn new(
+        context: &'a Context,
+        source: &'a dyn Side,
+        target: &'a dyn Side,
+        selection: &'a Selection,
+        goal: Goal,
+    ) -> Result<Self, Failure> {
+        Ok(Self {
+            target: Cursor::new(context, target, selection.scope)?,
+            source: Cursor::new(context, source, selection.scope)?,
+            filter: selection.filter(),
+            scope: selection.scope,
+            goal,
+            surplus: Vec::new(),
+            ready: VecDeque::new(),
+        })
+    }
+
+    /// Adds the steps for the next path. Returns false after the last path.
+    fn advance(&mut self) -> Result<bool, Failure> {
+        let order = match (self.target.entries.peek(), self.source.entries.peek()) {
+            (Some(Ok(old)), Some(Ok(new))) => order(old.path(), new.path()),
+            (Some(Err(_)), _) | (Some(_), None) => Ordering::Less,
+            (_, Some(Err(_))) | (None, Some(_)) => Ordering::Greater,
+            (None, None) => Ordering::Equal,
+        };
+        let old = if order.is_le() { self.target.entries.next().transpose()? } else { None };
+        let new = if order.is_ge() { self.source.entries.next().transpose()? } else { None };
+        let Some(path) = new.as_ref().or(old.as_ref()).map(Entry::path) else {
+            self.leave_surplus(None);
+            return Ok(false);
+        };
+        self.leave_surplus(Some(path));
+        let presence = Presence { source: new.is_some(), target: old.is_some() };
+        match self.filter.excludes(path, presence) {
+            Some(reason) => self.skip(path.to_owned(), reason, presence.source),
+            None => self.compare(old, new)?,
+        }
+        Ok(true)
+    }
+
+    /// Adds the steps for the entries of both sides at one selected path.
+    fn compare(&mut self, old: Option<Entry>, new: Option<Entry>) -> Result<(), Failure> {
+        use Entry::{Ephemeral, Foreign, Node, Unreadable};
+        match (old, new) {
+            // It counts as absent: a persistent node of the same name is not its copy.
+            (old, Some(Ephemeral(path))) => {
+                let reason = SkipReason::Ephemeral(Role::Source);
+                self.ready.push_back(Step::Skip { path, reason, is_in_source: false });
+                self.compare(old, None)?;
+            }
+            (old, Some(Unreadable(path, failure))) => {
+                if let Some(Unreadable(path, failure)) = old {
+                    self.skip(path, SkipReason::Failed(failure), true);
+                }
+                self.skip(path, SkipReason::Failed(failure), true);
+            }
+            (Some(Unreadable(path, failure)), new) => {
+                self.skip(path, SkipReason::Failed(failure), new.is_some());
+            }
+            (Some(Foreign(path)), _) | (_, Some(Foreign(path))) => {
+                self.skip(path, SkipReason::Excluded, false);
+            }
+            (Some(Ephemeral(path)), Some(Node(_))) => self.skip(path, SkipReason::Occupied, true),
+            (Some(Ephemeral(path)), None) => {
+                self.skip(path, SkipReason::Ephemeral(Role::Target), false);
+            }
+            (Some(Node(old)), Some(Node(new))) => self.update(old, new)?,
+            (None, Some(Node(new))) => self.create(new),
+            (Some(Node(old)), None) => self.enter_surplus(old),
+            (None, None) => {}
+        }
+        Ok(())
+    }
+
+    fn create(&mut self, mut new: Record) {
+        self.select_fields(&mut new);
+        new.excludes = self.filter.enter(&new.path, &new.excludes, &[]);
+        match self.target.side.check_create(&new) {
+            Ok(()) => self.ready.push_back(Step::Create(new)),
+            Err(failure) => self.skip(new.path, SkipReason::Failed(failure), true),
+        }
+    }
+
+    fn update(&mut self, old: Record, mut new: Record) -> Result<(), Failure> {
+        self.select_fields(&mut new);
+        new.excludes = self.filter.enter(&new.path, &new.excludes, &old.excludes);
+        let is_other_data = new.bytes() != old.bytes();
+        let is_other_acl = !self.is_same_acl(&old.acl, &new.acl)?;
+        let differing = |origin: Origin| Fields {
+            data: is_other_data && new.data_origin == origin,
+            acl: is_other_acl && new.acl_origin == origin,
+        };
+        let changed = differing(Origin::Stated);
+        let kept = differing(Origin::Omitted);
+        if is_other_data && !changed.data {
+            new.data.clone_from(&old.data);
+        }
+        if !changed.acl {
+            new.acl.clone_from(&old.acl);
+        }
+        if self.goal == Goal::Merge {
+            new.counter = new.counter.max(old.counter);
+        }
+        self.ready.push_back(Step::Update(Update { old, new, changed, kept }));
+        Ok(())
+    }
+
+    fn is_same_acl(&self, old: &[Acl], new: &[Acl]) -> Result<bool, Failure> {
+        Ok(same_entries(old, new)
+            || self.target.side.expands_acl(new, old)?
+            || self.source.side.expands_acl(old, new)?)
+    }
+
+    /// Removes the fields that are outside of the scope.
+    fn select_fields(&self, new: &mut Record) {
+        if !self.scope.acl && new.acl_origin != Origin::Unknown {
+            new.acl = vec![Acl::open()];
+            new.acl_origin = Origin::Unknown;
+        }
+        if !self.scope.recursive {
+            new.counter = 0;
+        }
+    }
+
+    fn enter_surplus(&mut self, old: Record) {
+        self.filter.enter(&old.path, &[], &old.excludes);
+        if self.goal == Goal::Merge {
+            return;
+        }
+        if let Err(failure) = self.target.side.check_delete(&old.path) {
+            return self.skip(old.path, SkipReason::Failed(failure), false);
+        }
+        self.surplus.push(SurplusNode { path: old.path.clone(), is_spared: false });
+        self.ready.push_back(Step::Surplus(old.path));
+    }
+
+    /// Decides on the surplus nodes that the path `next` is not below.
+    fn leave_surplus(&mut self, next: Option<&str>) {
+        while let Some(node) = self.surplus.pop() {
+            if next.is_some_and(|next| is_below(next, &node.path)) {
+                return self.surplus.push(node);
+            }
+            if node.is_spared {
+                self.spare_parent();
+                self.ready.push_back(Step::Spare(node.path));
+            } else {
+                self.ready.push_back(Step::Delete(node.path));
+            }
+        }
+    }
+
+    fn spare_parent(&mut self) {
+        if let Some(parent) = self.surplus.last_mut() {
+            parent.is_spared = true;
+        }
+    }
+
+    /// Leaves both sides as they are at this path and below it.
+    fn skip(&mut self, path: String, reason: SkipReason, is_in_source: bool) {
+        self.target.skip_below(&path);
+        self.source.skip_below(&path);
+        self.spare_parent();
+        self.ready.push_back(Step::Skip { path, reason, is_in_source });
+    }
+}
+
+impl Iterator for Plan<'_> {
+    type Item = Result<Step, Failure>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        while self.ready.is_empty() {
+            match self.advance() {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(failure) => return Some(Err(failure)),
+            }
+        }
+        self.ready.pop_front().map(Ok)
+    }
+}
+
+impl<'a> Cursor<'a> {
+    fn new(context: &'a Context, side: &'a dyn Side, scope: Scope) -> Result<Self, Failure> {
+        let mut entries = side.read(context, scope)?;
+        if !scope.recursive {
+            entries = Box::new(entries.take(1));
+        }
+        Ok(Self { side, entries: entries.peekable() })
+    }
+
+    fn skip_below(&mut self, path: &str) {
+        let is_inside = |entry: &Entry| is_below(entry.path(), path);
+        while self.entries.next_if(|entry| entry.as_ref().is_ok_and(is_inside)).is_some() {}
+    }
+}

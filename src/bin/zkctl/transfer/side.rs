@@ -1,0 +1,150 @@
+//! What a kind of location must provide to be read, and to be written.
+
+use zookeeper_blocking::Acl;
+
+use super::exclude::Exclude;
+use super::record::{Entry, Record};
+use super::step::{Step, Update};
+use super::summary::Summary;
+use crate::context::Context;
+use crate::failure::Failure;
+
+/// The entries of a subtree in the [order](super::record::order) of a walk, each after its parent.
+/// An error ends the transfer; a single node that cannot be read is [`Entry::Unreadable`].
+pub(crate) type Entries<'a> = Box<dyn Iterator<Item = Result<Entry, Failure>> + 'a>;
+
+/// What is needed of a subtree. A side may return more.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Scope {
+    /// Not only the root.
+    pub(crate) recursive: bool,
+    /// The ACLs too, which cost a request for each node.
+    pub(crate) acl: bool,
+}
+
+/// Why a side is opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// As the source of `cp` or `import`.
+    Copy,
+    /// As the source of `mirror`: a directory without a file for its data has empty data.
+    Mirror,
+    /// For `--exact` and `diff`: an omitted field has its default value, and any ACL is accepted.
+    Exact,
+    /// As a target. The root may be missing.
+    Target,
+}
+
+/// Whether the absence of a node from a source is a reason to delete it at the target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Completeness {
+    Complete,
+    /// An empty directory is more likely a new repository, or a volume that is not mounted.
+    CompleteUnlessEmpty,
+    Incomplete,
+}
+
+/// The patterns that a side stores outside of its records: at its root or above it.
+pub(crate) struct OuterExcludes {
+    /// For messages.
+    pub(crate) file: String,
+    /// The path from the node of the patterns to the root of the subtree.
+    pub(crate) path_to_root: String,
+    pub(crate) excludes: Vec<Exclude>,
+}
+
+/// A subtree that is read: a source, or the present state of a target.
+pub(crate) trait Side {
+    /// The path of the root, as the user sees it in messages.
+    fn root(&self) -> &str;
+
+    /// Returns the entries, from the start each time. Nodes that a writer creates meanwhile must
+    /// not appear. A missing root is an error, except in a target.
+    fn read<'a>(&self, context: &'a Context, scope: Scope) -> Result<Entries<'a>, Failure>;
+
+    /// Without ACLs on one side, none are read on the other.
+    fn has_acls(&self) -> bool {
+        true
+    }
+
+    fn completeness(&self) -> Completeness {
+        Completeness::Complete
+    }
+
+    fn outer_excludes(&self) -> Result<Vec<OuterExcludes>, Failure> {
+        Ok(Vec::new())
+    }
+
+    /// Whether this side turns the `auth` entries of `written` into the entries of `stored`.
+    fn expands_acl(&self, _written: &[Acl], _stored: &[Acl]) -> Result<bool, Failure> {
+        Ok(false)
+    }
+
+    /// Fails if this side is a target that cannot hold the node.
+    fn check_create(&self, _new: &Record) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Fails if this side is a target that must keep the node.
+    fn check_delete(&self, _path: &str) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Reports what belongs to the subtree, but is in none of its records.
+    fn note_losses(&self, _: &Context) -> Result<(), Failure> {
+        Ok(())
+    }
+}
+
+/// A side without nodes. The plan of a copy to it creates all selected nodes of the source.
+pub(crate) struct EmptySide;
+
+impl Side for EmptySide {
+    fn root(&self) -> &str {
+        ""
+    }
+
+    fn read<'a>(&self, _: &'a Context, _: Scope) -> Result<Entries<'a>, Failure> {
+        Ok(Box::new(std::iter::empty()))
+    }
+}
+
+/// A subtree that can be written.
+pub(crate) trait Target {
+    fn side(&self) -> &dyn Side;
+
+    /// Whether a node differs only because a copy was killed. Then no `--force` is needed.
+    fn is_unfinished(&self, update: &Update) -> Result<bool, Failure>;
+
+    /// Prepares the first write. At most `counter_steps` may be spent on the counters.
+    fn writer(
+        &self,
+        context: &Context,
+        counter_steps: u64,
+    ) -> Result<Box<dyn Writer + '_>, Failure>;
+}
+
+/// Applies the steps of a plan, while the plan still reads the target.
+pub(crate) trait Writer {
+    /// Changes only the node of this step. For the root, also creates what is missing above it.
+    fn apply(&mut self, step: Step) -> Result<(), Failure>;
+
+    /// Waits until everything is written, and removes all temporary state. It may correct the
+    /// summary.
+    fn finish(
+        self: Box<Self>,
+        context: &Context,
+        ending: Ending,
+        summary: &mut Summary,
+    ) -> Result<(), Failure>;
+}
+
+/// How a plan has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ending {
+    /// After all steps for a complete source.
+    Complete,
+    /// After all steps, but the source or the scope lacks nodes.
+    Partial,
+    Failed,
+}

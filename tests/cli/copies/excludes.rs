@@ -1,0 +1,74 @@
+//! What the patterns of `--exclude` mean, on the command line and where a copy has stored them.
+
+use crate::terminal::Terminal;
+
+fn terminal_with_secrets() -> Terminal {
+    let terminal = Terminal::new();
+    terminal
+        .shows("$ printf 'set -c /t/%s 1\\n' secret a/secret a/b/secret a/keep keep | zkctl batch");
+    terminal
+}
+
+#[test]
+fn wildcards_are_those_of_git() {
+    terminal_with_secrets().shows(
+        r#"
+        $ zkctl cp -r --exclude '**/secret' --exclude 'no*' /t /u; zkctl ls -R /u
+        zkctl: --exclude 'no*' matches no node
+        zkctl: /u: 5 created, [..]
+        /u
+        /u/a
+        /u/a/b
+        /u/a/keep
+        /u/keep
+        $ zkctl export --exclude '[^k]*' /t
+        {"path":"/t",[..]"excluded":[":(glob)[^k]*"]}
+        {"path":"/t/keep","data":"1","count":2}
+        "#,
+    );
+}
+
+#[test]
+fn patterns_of_a_directory_hold_for_later_copies_to_it() {
+    terminal_with_secrets().shows(
+        r#"
+        $ cd $TMP; zkctl set -c /other/x 1; (zkctl mirror /t @out/ --exclude secret; zkctl cp -r /other @out --exclude y) 2>/dev/null; cat out/zknode.exclude
+        secret
+        y
+        $ cd $TMP; zkctl mirror -y /t @out; find out -name secret
+        zkctl: out: 3 nodes left out by zknode.exclude
+        zkctl: out: 0 created, 0 changed, 1 deleted
+        $ cd $TMP; echo ' secret ' >out/zknode.exclude; zkctl mirror -y @out/a /t/a
+        zkctl: /t/a: 0 created, 0 changed, 0 deleted
+        $ cd $TMP; rm out/zknode.exclude; zkctl mirror /t @out
+        zkctl: out: 3 created, 0 changed, 0 deleted
+        $ cd $TMP; seq 10001 >out/zknode.exclude; zkctl mirror @out /t
+        zkctl: out/zknode.exclude: there may be at most 10000 patterns
+        [2]
+        "#,
+    );
+}
+
+/// The release e2ce83c5 wrote these lines. Its `**` matched one level, and its `[^` was literal.
+#[test]
+fn stored_pattern_without_a_prefix_hides_no_node_that_the_export_has() {
+    terminal_with_secrets().shows(
+        r#"
+        $ printf '{"path":"/t","format":1,"excluded":["**/secret","[^k]*"]}\n{"path":"/t/secret","data":"2"}\n{"path":"/t/a","count":3}\n' >$TMP/old
+        $ zkctl mirror -y @$TMP/old /t; zkctl get /t/secret; zkctl exists /t/keep; zkctl exists /t/a/secret
+        zkctl: /t: 0 created, 1 changed, 0 deleted
+        2
+        "#,
+    );
+}
+
+#[test]
+fn pattern_that_a_person_has_added_protects_what_it_matches_in_git() {
+    terminal_with_secrets().shows(
+        r#"
+        $ cd $TMP; zkctl mirror /t @out/ 2>/dev/null; find out -name secret -delete; echo '**/secret' >out/zknode.exclude
+        $ cd $TMP; zkctl mirror -y @out /t; zkctl mirror -y /t @out 2>/dev/null; find out -name secret
+        zkctl: /t: 0 created, 0 changed, 0 deleted
+        "#,
+    );
+}
