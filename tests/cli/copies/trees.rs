@@ -24,6 +24,8 @@ pub(crate) struct Node {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Acls {
     Open,
+    /// The owner may do everything.
+    Writable,
     /// The owner may change them, but often nothing else.
     Owned,
     /// Also ACLs that nobody may change.
@@ -173,15 +175,17 @@ fn random_acl(dice: &mut Rng, acls: Acls) -> Vec<Acl> {
     let owner = |letters: &str| Acl::digest("owner", "secret", letters.parse().expect("letters"));
     let kinds = match acls {
         Acls::Open => 1,
-        Acls::Owned => 5,
-        Acls::Any => 6,
+        Acls::Writable => 3,
+        Acls::Owned => 6,
+        Acls::Any => 7,
     };
     match dice.u8(..kinds) {
         0 => vec![Acl::open()],
         1 => vec![owner("cdrwa")],
-        2 => vec![owner("ra")],
-        3 => vec![Acl::read_open(), owner("cra")],
-        4 => vec![owner("rwa"), Acl::digest("other", "secret", Permissions::ALL)],
+        2 => vec![Acl::read_open(), owner("cdrwa")],
+        3 => vec![owner("ra")],
+        4 => vec![Acl::read_open(), owner("cra")],
+        5 => vec![owner("rwa"), Acl::digest("other", "secret", Permissions::ALL)],
         _ => vec![Acl::read_open()],
     }
 }
@@ -190,6 +194,6 @@ fn may_administer(entry: &Acl) -> bool {
     entry.permissions.contains(Permissions::ADMIN)
 }
 
-fn parent(path: &str) -> Option<&str> {
+pub(crate) fn parent(path: &str) -> Option<&str> {
     path.rsplit_once('/').map(|(parent, _)| parent)
 }
