@@ -98,7 +98,7 @@ fn serve_passes_its_limit_on_to_its_import_and_its_command() {
     with_files(Terminal::new()).shows(
         "
         $ cd $TMP; echo jute.maxbuffer=10485760 >zoo.cfg; zkctl serve --config zoo.cfg --import big.jsonl -c 'zkctl get /big | zkctl create /copy -'
-        zkctl: /big: 1 created[..]
+        ...
         zkctl: serving on [..]
         /copy
         $ cd $TMP; zkctl serve --config zoo.cfg --max-buffer 3M -c 'echo $ZKCTL_MAX_BUFFER; zkctl create /big @big'

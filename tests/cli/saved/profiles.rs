@@ -53,7 +53,8 @@ fn credentials_go_only_to_the_servers_of_the_profile_under_any_name() {
     assert!(run(&terminal, &format!("{copy}; echo $?")).ends_with("\n0\n"));
     for line in ["zkctl cp zk://$FOREIGN/private /stolen", "zkctl -z $FOREIGN get /private"] {
         let said = run(&terminal, &with_foreign(&format!("{line}; echo $?")));
-        assert!(said.contains(&note) && said.ends_with("\n7\n"), "{line}: {said}");
+        let end = format!("{}, so its credentials are not used there\n", proxy.address());
+        assert!(said.contains(&end) && said.ends_with("\n7\n"), "{line}: {said}");
     }
     let said = run(&terminal, &with_foreign("zkctl -z $FOREIGN get /missing"));
     assert_eq!(said, "zkctl: /missing: no such node\n");
