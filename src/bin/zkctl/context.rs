@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::{Client, ClientBuilder, ExpiryPolicy};
 
-pub(crate) use crate::connect_string::split_servers;
+use crate::connect_string::split_servers;
 use crate::connection::ConnectionArgs;
 use crate::escape::Stderr;
 use crate::failure::Failure;
