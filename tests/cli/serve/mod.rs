@@ -206,6 +206,19 @@ fn later_export_overwrites_an_earlier_one_and_counters_have_their_option() {
 }
 
 #[test]
+fn import_has_the_option_that_its_refusal_of_an_acl_recommends() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; echo '{"path":"/a","acl":"digest:ops:pw:r"}' >a; zkctl serve --import a -- echo ran
+        zkctl: [..]; --exact takes it as it is
+        [2]
+        $ cd $TMP; zkctl serve --import a --exact -- echo ran 2>/dev/null
+        ran
+        "#,
+    );
+}
+
+#[test]
 fn empty_variable_for_the_command_is_refused() {
     Terminal::new().shows(
         "

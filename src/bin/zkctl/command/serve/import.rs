@@ -24,6 +24,10 @@ pub(super) struct ImportArgs {
     /// steps
     #[arg(long, value_name = "STEPS", requires = "files")]
     counter_steps: Option<u64>,
+
+    /// As for `zkctl import`: take each export as it is, also an ACL that looks like a mistake
+    #[arg(long, requires = "files")]
+    exact: bool,
 }
 
 impl ImportArgs {
@@ -31,7 +35,12 @@ impl ImportArgs {
     /// root and the nodes of an earlier file.
     fn command(&self, file: &str) -> Result<Import, Failure> {
         let steps = self.counter_steps.map(|steps| format!("--counter-steps={steps}"));
-        let words: Vec<_> = steps.as_deref().into_iter().chain(["--force", "--", file]).collect();
+        let mut words = vec!["--force"];
+        words.extend(steps.as_deref());
+        if self.exact {
+            words.push("--exact");
+        }
+        words.extend(["--", file]);
         parse(&words)
     }
 }
