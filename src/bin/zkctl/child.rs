@@ -49,7 +49,8 @@ impl CommandArgs {
     pub(crate) fn words(&self) -> Option<Vec<OsString>> {
         match &self.shell {
             Some(line) => Some(vec!["sh".into(), "-c".into(), line.clone()]),
-            None => Some(self.command.clone()).filter(|words| !words.is_empty()),
+            None if self.command.is_empty() => None,
+            None => Some(self.command.clone()),
         }
     }
 }
@@ -88,7 +89,8 @@ pub(crate) struct Held<'a> {
 
 impl<'a> From<&'a Hold> for Held<'a> {
     fn from(hold: &'a Hold) -> Self {
-        let (node, session) = (hold.path(), hold.session().clone());
+        let node = hold.path();
+        let session = hold.session().clone();
         Self { path: path::parent(node).unwrap_or("/"), node, token: hold.fence(), session }
     }
 }
@@ -223,7 +225,7 @@ impl Held<'_> {
                 if let Ok(is_there) =
                     exists(&session.with_timeout(Duration::from_secs(1)), self.node)
                 {
-                    return is_there.then_some(session);
+                    return if is_there { Some(session) } else { None };
                 }
             }
             select! {

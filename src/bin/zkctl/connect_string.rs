@@ -25,8 +25,10 @@ impl Hosts {
         let (servers, _) = split_servers(connect);
         let hosts = servers.split_once("://").map_or(servers, |(_, hosts)| hosts);
         let host = |text: &str| {
-            let with_port = text.rsplit_once(':').filter(|_| !text.ends_with(']'));
-            let (name, port) = with_port.unwrap_or((text, ""));
+            let (name, port) = match text.rsplit_once(':') {
+                Some(parts) if !text.ends_with(']') => parts,
+                _ => (text, ""),
+            };
             (name.trim_matches(['[', ']']).to_ascii_lowercase(), port.parse().unwrap_or(2181))
         };
         Self(hosts.split(',').map(str::trim).filter(|text| !text.is_empty()).map(host).collect())

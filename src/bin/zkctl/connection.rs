@@ -125,9 +125,11 @@ impl ConnectionArgs {
         // An explicitly chosen profile takes precedence over a variable, which may have been set
         // long ago.
         let is_named = self.profile.is_some();
+        if self.connect.is_none() && is_named {
+            self.connect.clone_from(&chosen.connect);
+        }
         self.connect = self
             .connect
-            .or_else(|| chosen.connect.clone().filter(|_| is_named))
             .or_else(|| VARIABLES.iter().find_map(|name| std::env::var(name).ok()))
             .or_else(|| chosen.connect.clone());
         self.timeout = self.timeout.or(timeout);
@@ -225,10 +227,10 @@ impl ConnectionArgs {
         }
         let jaas = file(&self.jaas, profile.jaas);
         builder = builder.java_config(properties.unwrap_or_default(), jaas.unwrap_or_default())?;
-        if let Some(tls) =
-            self.tls.settings(profile.tls)?.or_else(|| profile.has_tls.then(Tls::new))
-        {
+        if let Some(tls) = self.tls.settings(profile.tls)? {
             builder = builder.tls(tls);
+        } else if profile.has_tls {
+            builder = builder.tls(Tls::new());
         }
         let (source, text) = self.credentials(profile.auth_file)?;
         credentials::add(builder, &source, &text)

@@ -147,7 +147,8 @@ pub(crate) fn print(context: &Context, contender: Option<&Contender>) -> Result<
     let Some(contender) = contender else {
         return context.output.record(&Record::default(), "");
     };
-    let (data, session_id) = (contender.identifier_text(), Hex(contender.session_id));
+    let data = contender.identifier_text();
+    let session_id = Hex(contender.session_id);
     let text = format!("{data}\t{session_id}\t{}", contender.node);
     let record = Record {
         data: Some(data),

@@ -149,7 +149,9 @@ impl Context {
         // What was printed before must also appear before.
         self.output.flush()?;
         let code = failure.report();
-        self.reported.set(self.reported.get().or(Some(code)));
+        if !self.has_reported() {
+            self.reported.set(Some(code));
+        }
         Ok(())
     }
 
@@ -171,8 +173,9 @@ impl Context {
 
     /// Asks for confirmation of something that cannot be undone. Fails without a terminal.
     pub(crate) fn confirm(&self, what: &str) -> Result<(), Failure> {
-        let Some(mut stdin) = text_file::stdin().ok().filter(|_| self.can_ask()) else {
-            return Err(Failure::usage(format!("this would {what}; add --yes to do it")));
+        let mut stdin = match text_file::stdin() {
+            Ok(stdin) if self.can_ask() => stdin,
+            _ => return Err(Failure::usage(format!("this would {what}; add --yes to do it"))),
         };
         self.output.flush()?;
         Stderr::print(format_args!("zkctl: {what}? [y/N] "));

@@ -39,7 +39,7 @@ impl Draft {
             edited.pop();
         }
         let draft = Self { path: path.to_owned(), data: edited, version: stat.version, file };
-        Ok((draft.data != data).then_some(draft))
+        if draft.data == data { Ok(None) } else { Ok(Some(draft)) }
     }
 
     /// Writes the data if no other client has changed it since.
@@ -64,13 +64,11 @@ fn run_editor(signals: &Signals, file: &TemporaryFile) -> Result<(), Failure> {
         .stdin(child_stdin())
         .status()
         .map_err(|error| Failure::io("sh", error))?;
-    match status.success() {
-        true => Ok(()),
-        false => {
-            let why = io::Error::other(format!("{status}; nothing was written"));
-            Err(Failure::io(editor, why))
-        }
+    if status.success() {
+        return Ok(());
     }
+    let why = io::Error::other(format!("{status}; nothing was written"));
+    Err(Failure::io(editor, why))
 }
 
 /// Removes itself. Only the user may read it.

@@ -191,8 +191,10 @@ fn of_error(error: &Error) -> u8 {
 /// Describes the common refusals in terms of the command line, with what to do next. Other errors
 /// keep the library's message.
 fn of_client(error: &Error) -> String {
-    if let (Error::AuthFailed { .. }, Some(hint)) = (error, login_hints::unusual_scheme()) {
-        return format!("{error}; {hint}");
+    if let Error::AuthFailed { .. } = error {
+        if let Some(hint) = login_hints::unusual_scheme() {
+            return format!("{error}; {hint}");
+        }
     }
     if let Error::SessionExpired { .. } = error {
         return "the session has expired, and with it the ephemeral nodes".into();

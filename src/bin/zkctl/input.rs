@@ -40,18 +40,18 @@ impl DataArgs {
     /// Reads the data that an argument means: `@file`, `-` for stdin, or the argument itself.
     pub(crate) fn read(&self, context: &Context, argument: &str) -> Result<Vec<u8>, Failure> {
         let limit = max_data(context);
-        let data = match argument.strip_prefix('@').filter(|_| !self.literal) {
+        let data = match argument.strip_prefix('@') {
             _ if self.is_stdin(argument) => {
                 let taken = "the data cannot come from stdin, which is being read already; \
                              --literal takes it as it is typed";
                 read_all("stdin", text_file::stdin().map_err(|_| Failure::usage(taken))?, limit)?
             }
-            Some(name) => {
+            Some(name) if !self.literal => {
                 let file = File::open(text_file::expand(name));
                 let what = format!("the file {name} (--literal takes @{name} as text)");
                 read_all(name, file.map_err(|error| Failure::io(what, error))?, limit)?
             }
-            None => argument.as_bytes().to_vec(),
+            _ => argument.as_bytes().to_vec(),
         };
         if !self.base64 {
             return Ok(data);
@@ -80,8 +80,9 @@ fn read_all(name: &str, reader: impl Read, limit: usize) -> Result<Vec<u8>, Fail
 
 /// The stdin of a child process: that of zkctl, unless the rest of a script is in it.
 pub(crate) fn child_stdin() -> Stdio {
-    match io::stdin().is_terminal() || text_file::stdin().is_ok() {
-        true => Stdio::inherit(),
-        false => Stdio::null(),
+    if io::stdin().is_terminal() || text_file::stdin().is_ok() {
+        Stdio::inherit()
+    } else {
+        Stdio::null()
     }
 }

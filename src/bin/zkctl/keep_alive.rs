@@ -46,7 +46,8 @@ pub(crate) fn until_end(
     is_over: impl Fn() -> bool + Clone + Send + 'static,
 ) -> Result<(), Failure> {
     let (end, ended) = unbounded();
-    let (over, is_over_now) = (end.clone(), is_over.clone());
+    let over = end.clone();
+    let is_over_now = is_over.clone();
     let _listener = client.add_listener(move |_| {
         if is_over_now() {
             // The receiver is gone if stdin has ended too.

@@ -136,9 +136,10 @@ impl Profiles {
             let at = error.span().and_then(|span| text.get(..span.start));
             let line = at.and_then(|before| text.lines().nth(before.matches('\n').count()));
             let is_pasted = |ch| "\u{a0}\u{200b}‘’“”".contains(ch);
-            let hint = match line.is_some_and(|line| line.contains(is_pasted)) {
-                true => "; the line has a space or a quote that is not ASCII",
-                false => "",
+            let hint = if line.is_some_and(|line| line.contains(is_pasted)) {
+                "; the line has a space or a quote that is not ASCII"
+            } else {
+                ""
             };
             problem(error.span(), &format_args!("{}{hint}", error.message()))
         })?;

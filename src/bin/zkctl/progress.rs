@@ -29,9 +29,10 @@ impl Progress {
 
     /// For a command that prints records meanwhile, which must not be mixed with the line.
     pub(crate) fn beside_records(context: &Context, what: String) -> Self {
-        match context.output.is_terminal {
-            true => Self(ProgressBar::hidden()),
-            false => Self::new(context, what),
+        if context.output.is_terminal {
+            Self(ProgressBar::hidden())
+        } else {
+            Self::new(context, what)
         }
     }
 
@@ -42,9 +43,10 @@ impl Progress {
     /// Removes the line, so that messages stand alone. After a long copy it stays: it shows the
     /// speed.
     pub(crate) fn end(&self) {
-        match self.0.position() > 0 && self.0.elapsed() > LONG {
-            true => self.0.abandon(),
-            false => self.0.finish_and_clear(),
+        if self.0.position() > 0 && self.0.elapsed() > LONG {
+            self.0.abandon();
+        } else {
+            self.0.finish_and_clear();
         }
     }
 }

@@ -80,7 +80,8 @@ impl Signals {
     pub(crate) fn take(&self) -> Receiver<i32> {
         let (sender, receiver) = unbounded();
         let mut state = self.0.lock();
-        (state.taken_by, state.is_end_requested) = (Some(sender), false);
+        state.taken_by = Some(sender);
+        state.is_end_requested = false;
         receiver
     }
 
@@ -137,7 +138,8 @@ fn close(Closing { clean_up, clients }: Closing) -> usize {
     if let Some(clean_up) = clean_up {
         clean_up();
     }
-    let (start, mut closed) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut closed = 0;
     for client in clients.iter().filter_map(WeakClient::upgrade) {
         // The session expires by itself if no server answers.
         let _ = client.close_timeout(CLOSE_TIMEOUT.saturating_sub(start.elapsed()));

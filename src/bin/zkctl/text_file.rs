@@ -101,10 +101,10 @@ static IS_READ: AtomicBool = AtomicBool::new(false);
 
 /// Fails while stdin has another reader, such as the script of which this command is a line.
 pub(crate) fn stdin() -> Result<Stdin, Failure> {
-    match IS_READ.swap(true, Ordering::Acquire) {
-        true => Err(Failure::usage("stdin cannot be read here, since it is being read already")),
-        false => Ok(Stdin(io::stdin().lock())),
+    if IS_READ.swap(true, Ordering::Acquire) {
+        return Err(Failure::usage("stdin cannot be read here, since it is being read already"));
     }
+    Ok(Stdin(io::stdin().lock()))
 }
 
 impl Read for Stdin {

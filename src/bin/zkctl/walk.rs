@@ -50,7 +50,10 @@ pub(crate) fn for_each(
 /// Returns the path of a node that may not be read, if that is the error. The walk continues after
 /// it.
 pub(crate) fn refused_path(error: &Error) -> Option<&str> {
-    error.at().filter(|_| error.code() == Some(Code::NoAuth)).map(|at| &*at.path)
+    if error.code() != Some(Code::NoAuth) {
+        return None;
+    }
+    error.at().map(|at| &*at.path)
 }
 
 /// Returns how many names a path has.

@@ -39,13 +39,13 @@ impl Members {
     /// `started` has the first process and its group, if they are known.
     pub(super) fn new(mark: &str, started: Option<(RawPid, RawPid)>) -> Self {
         let (first, group) = started.unzip();
-        match first.filter(|_| first == group).and_then(Pid::from_raw) {
-            Some(group) => Self::Group(group),
-            None => {
-                let mark = format!("{mark}={MARKED}");
-                Self::Search(Search { mark, first, group, known: HashMap::new() })
+        if first == group {
+            if let Some(group) = first.and_then(Pid::from_raw) {
+                return Self::Group(group);
             }
         }
+        let mark = format!("{mark}={MARKED}");
+        Self::Search(Search { mark, first, group, known: HashMap::new() })
     }
 
     /// Sends a signal to all processes. Errors mean that they have ended.
@@ -111,7 +111,8 @@ impl Search {
         });
         let mut found: HashSet<RawPid> = roots.map(|entry| entry.pid).collect();
         let mut count = 0;
-        while std::mem::replace(&mut count, found.len()) < found.len() {
+        while count < found.len() {
+            count = found.len();
             for entry in &entries {
                 if found.contains(&entry.parent) {
                     found.insert(entry.pid);

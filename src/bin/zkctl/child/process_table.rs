@@ -34,7 +34,10 @@ impl Entry {
 
 /// The `ps` to use, or `None` on Linux. With `ZKCTL_TEST_PS`, tests run the code for macOS there.
 pub(super) fn ps() -> Option<OsString> {
-    env::var_os("ZKCTL_TEST_PS").or_else(|| (!cfg!(target_os = "linux")).then(|| "/bin/ps".into()))
+    if let Some(ps) = env::var_os("ZKCTL_TEST_PS") {
+        return Some(ps);
+    }
+    if cfg!(target_os = "linux") { None } else { Some("/bin/ps".into()) }
 }
 
 /// Returns the group of this process, and all processes. A list without this process is an error,
@@ -47,7 +50,8 @@ pub(super) fn read() -> io::Result<(RawPid, Vec<Entry>)> {
     let failed = |why: String| io::Error::other(format!("{source}: {why}"));
     let entries = entries.map_err(|error| failed(error.to_string()))?;
     let own = entries.iter().find(|entry| entry.pid.unsigned_abs() == std::process::id());
-    Ok((own.ok_or_else(|| failed("it does not list zkctl itself".into()))?.group, entries))
+    let own = own.ok_or_else(|| failed("it does not list zkctl itself".into()))?;
+    Ok((own.group, entries))
 }
 
 fn from_proc() -> io::Result<Vec<Entry>> {
@@ -99,7 +103,10 @@ fn from_line(line: &str) -> Option<Entry> {
 /// `fields` begins with the state, the parent and the group.
 fn entry(pid: RawPid, fields: &str, listed: Option<String>) -> Option<Entry> {
     let mut fields = fields.split_whitespace();
-    fields.next().filter(|state| !state.starts_with(['Z', 'X']))?;
+    let has_ended = fields.next()?.starts_with(['Z', 'X']);
+    if has_ended {
+        return None;
+    }
     Some(Entry {
         pid,
         parent: fields.next()?.parse().ok()?,

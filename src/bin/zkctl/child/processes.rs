@@ -49,9 +49,14 @@ impl Processes {
         let failed = |error| Failure::io("cannot start a process", error);
         let has_group = input.is_some() || !io::stdin().is_terminal();
         // Without a group of their own, only the list of processes says which ones to end.
-        let shared = (!has_group).then(process_table::read).transpose().map_err(|error| {
-            Failure::io("the command was not started, since it could not be stopped", error)
-        })?;
+        let shared_group = if has_group {
+            None
+        } else {
+            let (own_group, _) = process_table::read().map_err(|error| {
+                Failure::io("the command was not started, since it could not be stopped", error)
+            })?;
+            Some(own_group)
+        };
         let mark = members::new_mark();
         let mut watchdog = Watchdog::start(&mark).map_err(failed)?;
         let mut tied = programs::tied(command).map_err(failed)?;
@@ -63,7 +68,7 @@ impl Processes {
         }
         let mut first = tied.spawn().inspect_err(|_| watchdog.end()).map_err(failed)?;
         let pid = Pid::from_child(&first);
-        let group = shared.map_or_else(|| pid.as_raw_pid(), |(group, _)| group);
+        let group = shared_group.unwrap_or_else(|| pid.as_raw_pid());
         watchdog.watch(pid.as_raw_pid(), group);
         if let (Some(input), Some(mut stdin)) = (input, first.stdin.take()) {
             // The command need not read it, and may end before it has.

@@ -120,7 +120,8 @@ impl Change {
         context: &Context,
         change: impl Fn(&Client, &str) -> Result<(), Error>,
     ) -> Result<(), Failure> {
-        let (client, path) = (context.client()?, context.path(&self.path));
+        let client = context.client()?;
+        let path = context.path(&self.path);
         if !self.recursive {
             return Ok(change(client, &path)?);
         }

@@ -63,7 +63,7 @@ impl Barrier {
             Action::Remove { path } => Ok(recipe(context, &path)?.remove().map(drop)?),
             Action::Wait { path, wait } => {
                 let barrier = recipe(context, &path)?;
-                let try_once = || Ok(barrier.try_wait()?.then_some(()));
+                let try_once = || if barrier.try_wait()? { Ok(Some(())) } else { Ok(None) };
                 wait.wait(try_once, |time| barrier.wait_timeout(time))
             }
             Action::Enter { path, count, wait, command } => {

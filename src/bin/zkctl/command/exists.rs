@@ -13,6 +13,7 @@ pub(crate) struct Exists {
 
 impl Exists {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        exists(context.client()?, &context.path(&self.path))?.then_some(()).ok_or(Failure::No)
+        let is_there = exists(context.client()?, &context.path(&self.path))?;
+        if is_there { Ok(()) } else { Err(Failure::No) }
     }
 }

@@ -37,9 +37,12 @@ impl FourLetter {
             return Err(Failure::usage(format!("{:?} is not a word", self.word)));
         }
         let servers = Server::connected(context);
-        let answers = query_each(&servers, |server| match self.admin {
-            true => server.query_admin(self.port, &self.word),
-            false => server.query(&self.word).map(Value::String),
+        let answers = query_each(&servers, |server| {
+            if self.admin {
+                server.query_admin(self.port, &self.word)
+            } else {
+                server.query(&self.word).map(Value::String)
+            }
         });
         for (server, answer) in servers.iter().zip(answers) {
             if context.output.is_text() && servers.len() > 1 {

@@ -38,7 +38,8 @@ pub(crate) struct Get {
 
 impl Submit for Get {
     fn submit(&self, context: &Context) -> Result<Request, Failure> {
-        let (get, read) = (self.clone(), op::GetData::new(context.path(&self.path)));
+        let get = self.clone();
+        let read = op::GetData::new(context.path(&self.path));
         Request::send(context, read, Request::READ, move |context, reply| get.print(context, reply))
     }
 }

@@ -44,7 +44,8 @@ impl Grep {
         let regex = self.regex()?;
         let mut is_found = false;
         walk::for_each(context, &context.path(&self.path), None, |entry| {
-            let (path, data) = (entry.path.as_str(), entry.data);
+            let path = entry.path.as_str();
+            let data = entry.data;
             let whole = |text: &str| {
                 context
                     .output
@@ -53,10 +54,10 @@ impl Grep {
             let Ok(text) = std::str::from_utf8(&data) else {
                 let matches = regex.is_match(&data);
                 is_found |= matches;
-                return match matches {
-                    true => whole(if self.paths { "" } else { ": binary data matches" }),
-                    false => Ok(()),
-                };
+                if !matches {
+                    return Ok(());
+                }
+                return whole(if self.paths { "" } else { ": binary data matches" });
             };
             let lines = text.lines().enumerate();
             for (line, text) in lines.filter(|(_, text)| regex.is_match(text.as_bytes())) {

@@ -38,7 +38,7 @@ impl Ls {
             return self.submit(context)?.finish(context);
         }
         walk::for_each(context, &context.path(&self.path), None, |entry| {
-            let stat = entry.stat.as_ref().filter(|_| self.stat).map(Into::into);
+            let stat = if self.stat { entry.stat.as_ref().map(Into::into) } else { None };
             context.output.record(&Node { path: &entry.path, data: None, stat }, &entry.path)
         })
     }
@@ -46,7 +46,9 @@ impl Ls {
 
 impl Submit for Ls {
     fn submit(&self, context: &Context) -> Result<Request, Failure> {
-        let (path, is_one_line, has_stat) = (context.path(&self.path), self.zkcli, self.stat);
+        let path = context.path(&self.path);
+        let is_one_line = self.zkcli;
+        let has_stat = self.stat;
         let read = op::GetChildrenWithStat::new(path.clone());
         Request::send(context, read, Request::READ, move |context, (names, stat)| {
             let mut names: Vec<String> = names.into();

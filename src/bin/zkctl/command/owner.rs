@@ -34,8 +34,8 @@ struct Line {
 
 impl Owner {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let mut lines = match self.path.starts_with("0x").then(|| parse_id(&self.path)) {
-            Some(Ok(id)) => {
+        let mut lines = match parse_id(&self.path) {
+            Ok(id) if self.path.starts_with("0x") => {
                 vec![Line { session_id: Hex(id), ..Line::default() }]
             }
             _ => ephemeral(context, &context.path(&self.path))?,
@@ -87,9 +87,10 @@ impl Owner {
 fn ephemeral(context: &Context, path: &str) -> Result<Vec<Line>, Failure> {
     let client = context.client()?;
     let (names, stat) = client.get_children_with_stat(path)?;
-    let paths = match stat.is_ephemeral() {
-        true => vec![path.to_owned()],
-        false => names.iter().map(|name| path::join(path, name)).collect(),
+    let paths = if stat.is_ephemeral() {
+        vec![path.to_owned()]
+    } else {
+        names.iter().map(|name| path::join(path, name)).collect()
     };
     let read = client.get_many(&paths)?;
     let mut found = Vec::new();

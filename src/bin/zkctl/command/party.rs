@@ -83,7 +83,8 @@ impl Party {
 
 impl PartyArgs {
     fn join(&self, context: &Context, name: &str, command: &CommandArgs) -> Result<(), Failure> {
-        let (client, path) = (context.long_lived_client()?, context.path(&self.path));
+        let client = context.long_lived_client()?;
+        let path = context.path(&self.path);
         let member = match self.style {
             Style::Kazoo => Recipe::new(client, &path)?.identifier(name).join(),
             Style::KazooShallow => ShallowParty::new(client, &path, name)?.join(),
@@ -94,7 +95,8 @@ impl PartyArgs {
     }
 
     fn list(&self, context: &Context) -> Result<(), Failure> {
-        let (client, path) = (context.client()?, context.path(&self.path));
+        let client = context.client()?;
+        let path = context.path(&self.path);
         let mut members = match self.style {
             Style::Kazoo => Recipe::new(client, &path)?.members(),
             Style::Curator => GroupMember::new(client, &path, "any")?.members(),
@@ -110,7 +112,8 @@ impl PartyArgs {
         }?;
         members.sort_unstable_by(|a, b| a.identifier.cmp(&b.identifier));
         for member in members {
-            let (name, session_id) = (member.identifier_text(), Hex(member.session_id));
+            let name = member.identifier_text();
+            let session_id = Hex(member.session_id);
             let text = format!("{name}\t{session_id}");
             context.output.record(&Record { name, session_id: Some(session_id) }, text)?;
         }

@@ -184,7 +184,8 @@ impl Take {
             ));
         };
         let item = self.wait.wait(|| queue.try_get(), |time| queue.get_timeout(time))?;
-        let (held, data) = (Held::item(queue.path(), &item), item.data().to_vec());
+        let held = Held::item(queue.path(), &item);
+        let data = item.data().to_vec();
         let ended = child::run_while_held(context, held, &self.command, &self.loss, Some(data));
         let is_to_blame = match &ended {
             Ok(()) => return consume(item),

@@ -116,7 +116,8 @@ fn get(context: &Context, client: &Client, path: &str, place: &str) -> Result<()
 
 fn set(client: &Client, place: &str, new: &NewLimits) -> Result<(), Failure> {
     check_others(client, place)?;
-    let (limits, used) = (format!("{place}/{LIMITS}"), format!("{place}/{USED}"));
+    let limits = format!("{place}/{LIMITS}");
+    let used = format!("{place}/{USED}");
     let change = |data: &[u8]| {
         let mut numbers = Numbers::parse(data);
         numbers.set("count", new.nodes);

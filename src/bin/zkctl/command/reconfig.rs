@@ -76,7 +76,8 @@ impl Reconfig {
 /// would remove a server.
 fn members_in(file: &str) -> Result<String, Failure> {
     let text = text_file::read(file)?;
-    let (mut members, mut seen) = (Vec::new(), BTreeMap::new());
+    let mut members = Vec::new();
+    let mut seen = BTreeMap::new();
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
         let wrong = |why: &str| Failure::usage(format!("{file}: line {number}: {why}"));
         let line = line.split('#').next().unwrap_or_default().trim_end();
@@ -106,10 +107,10 @@ fn members_in(file: &str) -> Result<String, Failure> {
             _ => {}
         }
     }
-    match members.is_empty() {
-        true => Err(Failure::usage(format!("{file}: there is no line server.ID=… in it"))),
-        false => Ok(members.join(",")),
+    if members.is_empty() {
+        return Err(Failure::usage(format!("{file}: there is no line server.ID=… in it")));
     }
+    Ok(members.join(","))
 }
 
 /// Whether a line has `:PORT:PORT`, as those of servers do. The numbers of a time are smaller.
@@ -122,9 +123,8 @@ fn has_two_ports(line: &str) -> bool {
 
 /// Formats a list for the servers. Scripts for zkCli.sh write `5=host:…`.
 fn servers(list: &[String]) -> String {
-    let with_name = |server: &String| match server.starts_with("server.") {
-        true => server.clone(),
-        false => format!("server.{server}"),
+    let with_name = |server: &String| {
+        if server.starts_with("server.") { server.clone() } else { format!("server.{server}") }
     };
     list.iter().map(with_name).collect::<Vec<_>>().join(",")
 }

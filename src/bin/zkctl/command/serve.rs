@@ -126,18 +126,15 @@ impl Serve {
         let directory = settings.data.as_deref().map(DataDir::lock).transpose()?;
         let stored = directory.as_ref().map(|directory| directory.read(context)).transpose()?;
         let file = directory.as_ref().map(DataDir::file);
-        match (stored.flatten(), self.import.files.is_empty()) {
-            (Some(stored), has_no_import) => {
-                if !has_no_import {
-                    context.note("nothing is imported, because --data has stored a tree")?;
-                }
-                builder = builder.recover(stored.snapshot, stored.transactions);
+        let has_import = !self.import.files.is_empty();
+        if let Some(stored) = stored.flatten() {
+            if has_import {
+                context.note("nothing is imported, because --data has stored a tree")?;
             }
-            (None, false) => {
-                let snapshot = import::snapshot(context, &settings, &self.import)?;
-                builder = builder.recover(snapshot, Vec::new());
-            }
-            (None, true) => {}
+            builder = builder.recover(stored.snapshot, stored.transactions);
+        } else if has_import {
+            let snapshot = import::snapshot(context, &settings, &self.import)?;
+            builder = builder.recover(snapshot, Vec::new());
         }
         if let Some(mut directory) = directory {
             builder = builder.journal(move |record| directory.write(record));

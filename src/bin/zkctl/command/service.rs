@@ -100,7 +100,8 @@ impl Register {
         let mut instance = ServiceInstance::new(self.name)
             .address(self.address.unwrap_or_else(host_name))
             .registered(SystemTime::now());
-        (instance.port, instance.ssl_port) = (self.port, self.ssl_port);
+        instance.port = self.port;
+        instance.ssl_port = self.ssl_port;
         instance.payload = self.payload;
         if let Some(id) = self.id {
             instance.id = id;
@@ -142,6 +143,7 @@ fn print(context: &Context, instance: &ServiceInstance) -> Result<(), Failure> {
         None => address.clone(),
     };
     let payload = payload.as_deref().and_then(|json| serde_json::from_str(json).ok());
-    let (port, ssl_port) = (*port, *ssl_port);
+    let port = *port;
+    let ssl_port = *ssl_port;
     context.output.record(&Record { name, id, address, port, ssl_port, payload }, text)
 }

@@ -46,7 +46,8 @@ impl Set {
         if !self.create {
             return self.submit(context)?.finish(context);
         }
-        let (client, path) = (context.client()?, context.path(&self.path));
+        let client = context.client()?;
+        let path = context.path(&self.path);
         let data = self.input.read(context, &self.data)?;
         let stat = loop {
             match client.set_data(&path, &data, Version::Any) {
@@ -65,8 +66,10 @@ impl Set {
 
 impl Submit for Set {
     fn submit(&self, context: &Context) -> Result<Request, Failure> {
-        let (path, data) = (context.path(&self.path), self.input.read(context, &self.data)?);
-        let (size, has_stat) = (data.len(), self.stat);
+        let path = context.path(&self.path);
+        let data = self.input.read(context, &self.data)?;
+        let size = data.len();
+        let has_stat = self.stat;
         let version = self.version.or(self.old_version).map_or(Version::Any, Version::from);
         let write = op::SetData::new(path.clone(), data).version(version);
         Request::send(context, write, size, move |context, stat| {

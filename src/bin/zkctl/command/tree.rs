@@ -54,7 +54,7 @@ impl Tree {
                 2.. if self.depth == Some(level) => line += &format!(" ({children} children)"),
                 _ => {}
             }
-            let data = self.data.then(|| entry.data.as_slice().into());
+            let data = if self.data { Some(entry.data.as_slice().into()) } else { None };
             let node = Node { path: &entry.path, data, stat: entry.stat.as_ref().map(Into::into) };
             context.output.record(&node, line)
         })

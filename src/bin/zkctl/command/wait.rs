@@ -50,19 +50,17 @@ struct Until {
 
 impl Wait {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let (client, path) = (context.client()?, context.path(&self.path));
+        let client = context.client()?;
+        let path = context.path(&self.path);
         let deadline = self.within.and_then(|time| Instant::now().checked_add(time));
-        let written = match self.until.changed {
-            true => Some(client.get_data(&path)?.1.mzxid),
-            false => None,
-        };
+        let written = if self.until.changed { Some(client.get_data(&path)?.1.mzxid) } else { None };
         loop {
             let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
             let timeout = context.connection.timeout();
             let client = client.with_timeout(left.map_or(timeout, |left| left.min(timeout)));
             let watch = match self.until.check(&client, &path, written) {
-                Ok(None) => return Ok(()),
-                Ok(Some(watch)) => watch,
+                Ok(Condition::Met) => return Ok(()),
+                Ok(Condition::Unmet(watch)) => watch,
                 // Servers may restart during a wait of hours.
                 Err(error) if is_lost(&error) && left.is_none_or(|left| left > PAUSE) => {
                     thread::sleep(PAUSE);
@@ -90,14 +88,15 @@ fn is_lost(error: &Error) -> bool {
     error.is_transient() || matches!(error, Error::SessionExpired { .. })
 }
 
+enum Condition {
+    Met,
+    /// Holds a watch for the next change.
+    Unmet(Watch),
+}
+
 impl Until {
-    /// Returns `None` if the condition holds, and otherwise a watch for the next change.
-    fn check(
-        &self,
-        client: &Client,
-        path: &str,
-        written: Option<i64>,
-    ) -> Result<Option<Watch>, Error> {
+    /// Reads the node, and checks the condition. `initial_mzxid` is set for `--changed`.
+    fn check(&self, client: &Client, path: &str, written: Option<i64>) -> Result<Condition, Error> {
         loop {
             let read = if let Some(value) = &self.value {
                 let read = client.watch_data(path);
@@ -112,18 +111,19 @@ impl Until {
                 client.watch_children(path).map(|(names, watch)| (is_enough(names.len()), watch))
             } else {
                 match client.watch_exists(path) {
-                    Err(error) if is_private(&error) && !self.gone => return Ok(None),
+                    Err(error) if is_private(&error) && !self.gone => return Ok(Condition::Met),
                     read => read.map(|(stat, watch)| (stat.is_some() != self.gone, watch)),
                 }
             };
             match read {
-                Ok((is_true, watch)) => return Ok((!is_true).then_some(watch)),
+                Ok((is_met, _)) if is_met => return Ok(Condition::Met),
+                Ok((_, watch)) => return Ok(Condition::Unmet(watch)),
                 Err(error) if error.is_no_node() => {}
                 Err(error) => return Err(error),
             }
             // Nothing can be read before the node exists.
             if let (None, watch) = client.watch_exists(path)? {
-                return Ok(Some(watch));
+                return Ok(Condition::Unmet(watch));
             }
         }
     }

@@ -76,10 +76,14 @@ impl Watch {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let cache = Cache::open(context.long_lived_client()?, &context.path(&self.path))?;
         let (nodes, events) = cache.subscribe_with_snapshot();
-        let existing = nodes.into_iter().filter(|_| self.initial);
-        let existing = existing.map(|(path, node)| Change { event: "exists", path, node });
+        let mut existing = Vec::new();
+        for (path, node) in nodes {
+            if self.initial {
+                existing.push(Change { event: "exists", path, node });
+            }
+        }
         if let Some(command) = self.command.words() {
-            let ended = self.react(context, &command, existing.collect(), events);
+            let ended = self.react(context, &command, existing, events);
             return ended.map_err(Failure::not_child);
         }
         for change in existing {
@@ -100,7 +104,7 @@ impl Watch {
             _ => WatchMode::Recursive,
         };
         let is_plain = !(self.initial || self.data) && self.command.words().is_none();
-        is_plain.then_some((&self.path, mode))
+        if is_plain { Some((&self.path, mode)) } else { None }
     }
 
     /// Runs the command whenever there is something new.
@@ -113,11 +117,14 @@ impl Watch {
     ) -> Result<(), Failure> {
         let signals = context.signals.take();
         let changes = forward(events)?;
-        let mut start_at = (self.initial || self.restart).then(Instant::now);
+        let mut start_at = if self.initial || self.restart { Some(Instant::now()) } else { None };
         let mut running: Option<Processes> = None;
         loop {
             let is_free = running.is_none() || self.restart;
-            let start = start_at.filter(|_| is_free).map_or_else(never, at);
+            let start = match start_at {
+                Some(time) if is_free => at(time),
+                _ => never(),
+            };
             let ended = running.as_ref().map_or_else(never, |running| running.ended.clone());
             select! {
                 recv(changes) -> change => {
@@ -179,7 +186,8 @@ impl Change {
     }
 
     fn record(&self) -> Record<'_> {
-        let (data, stat) = (self.node.data.as_slice().into(), (&self.node.stat).into());
+        let data = self.node.data.as_slice().into();
+        let stat = (&self.node.stat).into();
         let node = Node { path: &self.path, data: Some(data), stat: Some(stat) };
         Record { event: self.event, node }
     }

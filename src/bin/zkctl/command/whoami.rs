@@ -19,7 +19,8 @@ struct Identity<'a> {
 impl WhoAmI {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         for identity in context.client()?.who_am_i()? {
-            let (scheme, user) = (identity.scheme.as_str(), identity.user.as_str());
+            let scheme = identity.scheme.as_str();
+            let user = identity.user.as_str();
             context.output.record(&Identity { scheme, user }, format_args!("{scheme}:{user}"))?;
         }
         Ok(())

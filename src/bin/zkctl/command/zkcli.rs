@@ -120,7 +120,7 @@ pub(crate) struct SetAcl {
 
 impl SetAcl {
     pub(super) fn as_request(&self) -> Option<&dyn Submit> {
-        (!self.stat && !self.change.recursive).then_some(&self.change)
+        if self.stat || self.change.recursive { None } else { Some(&self.change) }
     }
 
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
@@ -211,16 +211,17 @@ pub(crate) struct DelQuota {
 impl DelQuota {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let path = self.path;
-        let none = |chosen: bool| chosen.then_some(quota::NONE);
+        let none = |chosen: bool| if chosen { Some(quota::NONE) } else { None };
         let limits = quota::NewLimits {
             nodes: none(self.nodes),
             bytes: none(self.bytes),
             hard_nodes: none(self.hard_nodes),
             hard_bytes: none(self.hard_bytes),
         };
-        let action = match self.nodes || self.bytes || self.hard_nodes || self.hard_bytes {
-            true => quota::Action::Set { path, limits },
-            false => quota::Action::Rm { path },
+        let action = if self.nodes || self.bytes || self.hard_nodes || self.hard_bytes {
+            quota::Action::Set { path, limits }
+        } else {
+            quota::Action::Rm { path }
         };
         quota::Quota { action }.run(context)
     }

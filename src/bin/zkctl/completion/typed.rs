@@ -35,7 +35,8 @@ impl Typed {
                     if at > typed.start {
                         typed.before.push(std::mem::take(&mut typed.word));
                     }
-                    (typed.start, typed.expands) = (at + 1, false);
+                    typed.start = at + 1;
+                    typed.expands = false;
                 }
                 (quote, _) => {
                     typed.expands |= quote != Some('\'') && "$`!".contains(ch);
@@ -90,16 +91,17 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn completed_word_is_read_as_the_name(
-            command in "get|set|create",
-            quote in "['\"]?",
-            name in r#"[a1 '"\\#$`!;*{}\[\]:é\u{a0}-]{1,12}"#,
-        ) {
-            let (start, path) = (format!("{quote}/"), format!("/{name}"));
-            let word = Typed::new(&format!("{command} {start}")).complete(&start, &path).unwrap();
-            let line = format!("{command} {word}{quote}");
-            prop_assert_eq!(script::words(&line).ok(), Some(vec![command, path]), "{}", line);
+            #[test]
+            fn completed_word_is_read_as_the_name(
+                command in "get|set|create",
+                quote in "['\"]?",
+                name in r#"[a1 '"\\#$`!;*{}\[\]:é\u{a0}-]{1,12}"#,
+            ) {
+    let start = format!("{quote}/");
+    let path = format!("/{name}");
+                let word = Typed::new(&format!("{command} {start}")).complete(&start, &path).unwrap();
+                let line = format!("{command} {word}{quote}");
+                prop_assert_eq!(script::words(&line).ok(), Some(vec![command, path]), "{}", line);
+            }
         }
-    }
 }

@@ -61,5 +61,8 @@ fn split(line: &str) -> Option<(&str, &str)> {
         None if known.is_some() || command.is_some() => rest.trim_start(),
         None => return None,
     };
-    (!scheme.eq_ignore_ascii_case("kerberos")).then(|| (known.unwrap_or(scheme), credential))
+    if scheme.eq_ignore_ascii_case("kerberos") {
+        return None;
+    }
+    Some((known.unwrap_or(scheme), credential))
 }

@@ -42,8 +42,10 @@ impl InProfile {
         let own = profile.connect.as_deref().unwrap_or(first).to_owned();
         if profile.no_writes == Some(true) {
             banned.push(own.clone());
-            // They may be a tunnel to the profile's servers.
-            banned.extend(is_named.then(|| first.to_owned()));
+            // The initial servers may be a tunnel to the profile's servers.
+            if is_named {
+                banned.push(first.to_owned());
+            }
         }
         Self { profile, own, banned, ..Self::default() }
     }

@@ -50,27 +50,34 @@ pub(super) struct TlsArgs {
 
 impl TlsArgs {
     /// Returns the client's settings, if the options or the profile name a file.
-    pub(super) fn settings(&self, profile: Self) -> Result<Option<Tls>, Failure> {
+    pub(super) fn settings(&self, mut profile: Self) -> Result<Option<Tls>, Failure> {
         let file =
             |option: &Option<PathBuf>, of_profile| option.as_ref().map(expand).or(of_profile);
         // The profile's passwords and its alias belong to its own files.
-        let (has_own_ca, has_own_cert) = (self.ca.is_none(), self.cert.is_none());
+        if self.ca.is_some() {
+            profile.ca_password_file = None;
+        }
+        if self.cert.is_some() {
+            profile.cert_password_file = None;
+            profile.key_password_file = None;
+            profile.cert_alias = None;
+        }
+
         let mut tls = None;
         if let Some(ca) = file(&self.ca, profile.ca) {
-            let of_ca =
-                file(&self.ca_password_file, profile.ca_password_file.filter(|_| has_own_ca));
+            let of_ca = file(&self.ca_password_file, profile.ca_password_file);
             tls = Some(Tls::new().ca_file(ca).ca_password(password(of_ca, "ZKCTL_CA_PASSWORD")?));
         }
         let Some(cert) = file(&self.cert, profile.cert) else { return Ok(tls) };
-        let own = |file: Option<PathBuf>| file.filter(|_| has_own_cert);
-        let of_cert = file(&self.cert_password_file, own(profile.cert_password_file));
-        let of_key = file(&self.key_password_file, own(profile.key_password_file));
+
+        let of_cert = file(&self.cert_password_file, profile.cert_password_file);
+        let of_key = file(&self.key_password_file, profile.key_password_file);
         let tls = tls
             .unwrap_or_default()
             .identity_files(&cert, file(&self.key, profile.key).as_ref().unwrap_or(&cert))
             .identity_password(password(of_cert, "ZKCTL_CERT_PASSWORD")?)
             .key_password(password(of_key, "ZKCTL_KEY_PASSWORD")?);
-        let alias = self.cert_alias.clone().or_else(|| profile.cert_alias.filter(|_| has_own_cert));
+        let alias = self.cert_alias.clone().or(profile.cert_alias);
         Ok(Some(match alias {
             Some(alias) => tls.identity_alias(alias),
             None => tls,

@@ -150,9 +150,10 @@ impl Output {
 
     /// Colours a part of a text, if there are colours.
     pub(crate) fn paint(&self, color: AnsiColor, text: impl Display) -> String {
-        match self.has_colors {
-            true => escape::colored(self.is_terminal, color as u8, text),
-            false => text.to_string(),
+        if self.has_colors {
+            escape::colored(self.is_terminal, color as u8, text)
+        } else {
+            text.to_string()
         }
     }
 

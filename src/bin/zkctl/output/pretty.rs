@@ -109,7 +109,7 @@ fn xml(text: &str) -> Option<String> {
         }
         pretty.text.push_str(token.trim());
     }
-    open.is_empty().then_some(pretty.text)
+    if open.is_empty() { Some(pretty.text) } else { None }
 }
 
 /// The length of the tag, comment or text at the beginning.
@@ -135,7 +135,10 @@ impl Pretty {
             self.text.push('\n');
         }
         self.text.push_str(&"  ".repeat(self.depth));
-        (self.depth <= MAX_DEPTH && self.text.len() <= MAX_BYTES).then_some(())
+        if self.depth > MAX_DEPTH || self.text.len() > MAX_BYTES {
+            return None;
+        }
+        Some(())
     }
 }
 

@@ -31,10 +31,12 @@ impl Output {
         let line = |cells: [&str; N]| {
             let mut line = String::new();
             for ((cell, heading), width) in cells.into_iter().zip(headings).zip(widths) {
-                line += &match heading.starts_with(' ') {
-                    true => format!("{cell:>width$}  "),
-                    false => format!("{cell:<width$}  "),
-                };
+                let is_number = heading.starts_with(' ');
+                if is_number {
+                    line += &format!("{cell:>width$}  ");
+                } else {
+                    line += &format!("{cell:<width$}  ");
+                }
             }
             line.truncate(line.trim_end().len());
             line

@@ -24,7 +24,8 @@ impl Member {
         let (id, server) = line.trim().strip_prefix("server.")?.split_once('=')?;
         // From 3.10 on, the port for TLS may follow, also without one for plain connections.
         let mut parts = server.split(';');
-        let (server, client) = (parts.next()?, parts.find(|client| !client.is_empty()));
+        let server = parts.next()?;
+        let client = parts.find(|client| !client.is_empty());
         let role = ["participant", "observer"]
             .into_iter()
             .find_map(|role| Some((server.strip_suffix(role)?.strip_suffix(':')?, role)));

@@ -53,7 +53,8 @@ impl ServerState {
         let (report, problem) = match answer {
             Ok(answer) => {
                 let report = Report::parse(&answer);
-                let problem = report.mode.is_none().then(|| answer.trim_end().to_owned());
+                let is_serving = report.mode.is_some();
+                let problem = if is_serving { None } else { Some(answer.trim_end().to_owned()) };
                 (report, problem)
             }
             Err(failure) => {

@@ -75,7 +75,8 @@ impl App {
         events: Sender<Event>,
     ) -> Self {
         let may_write = !context.connection.read_only && !context.connection.forbids_writes();
-        let writer = may_write.then(|| Writer::new(client.clone(), events.clone()));
+        let writer =
+            if may_write { Some(Writer::new(client.clone(), events.clone())) } else { None };
         let mut app = Self {
             reads: Reads::new(client.clone(), events.clone()),
             writer,
@@ -128,7 +129,16 @@ impl App {
             }
             Event::Changed(event) => self.changed(&event),
             Event::Missed => self.read_all(),
-            Event::Found { search, path } => self.found(search, path),
+            Event::Found { search, path } => {
+                if let Some(search) = self.search_mut(search) {
+                    search.found.push(path);
+                }
+            }
+            Event::SearchEnded { search } => {
+                if let Some(search) = self.search_mut(search) {
+                    search.is_running = false;
+                }
+            }
             Event::Key(key) => return self.key(key),
             Event::Owners { connections, queried } => self.set_owners(connections, queried),
             Event::Resized => {}
@@ -239,12 +249,11 @@ impl App {
         self.read_node();
     }
 
-    fn found(&mut self, number: u32, path: Option<String>) {
-        if let Mode::Find(search) = &mut self.mode {
-            if search.number == number {
-                search.is_running = path.is_some();
-                search.found.extend(path);
-            }
+    /// Returns the search with this number, if it is still on the screen.
+    fn search_mut(&mut self, number: u32) -> Option<&mut Search> {
+        match &mut self.mode {
+            Mode::Find(search) if search.number == number => Some(search),
+            _ => None,
         }
     }
 }
@@ -377,8 +386,8 @@ impl App {
             Key::Char('\n') if text.is_empty() => return Ok(()),
             Key::Char('\n') if what == Typed::Search => {
                 self.searches += 1;
-                let wanted = (self.searches, text.as_str());
-                let search = Search::start(&self.client, &self.root, wanted, self.events.clone())?;
+                let events = self.events.clone();
+                let search = Search::start(&self.client, &self.root, self.searches, &text, events)?;
                 self.mode = Mode::Find(search);
                 return Ok(());
             }

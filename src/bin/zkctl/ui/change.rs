@@ -79,7 +79,8 @@ impl Writer {
 
     /// Writes in the background. The result is an event.
     pub(super) fn run(&self, change: Change) -> Result<(), Failure> {
-        let (client, events) = (self.client.clone(), self.events.clone());
+        let client = self.client.clone();
+        let events = self.events.clone();
         let write = move || drop(events.send(Event::Written(change.run(&client))));
         let spawned = thread::Builder::new().name("write".into()).spawn(write);
         spawned.map(drop).map_err(|error| Failure::io("threads", error))

@@ -55,7 +55,7 @@ fn draw_tree(frame: &mut Frame<'_>, area: Rect, app: &mut App, style: Styles) {
     let lines: Vec<Line<'_>> = rows
         .iter()
         .enumerate()
-        .map(|(number, row)| tree_line(row, (root, hidden), number == selected, style))
+        .map(|(number, row)| tree_line(row, root, hidden, number == selected, style))
         .collect();
     let block = style.block(&title, !app.is_in_data);
     frame.render_widget(Paragraph::new(lines).block(block), area);
@@ -65,7 +65,8 @@ fn draw_tree(frame: &mut Frame<'_>, area: Rect, app: &mut App, style: Styles) {
 /// `root` is the depth of the first node, and `hidden` the number of levels without indentation.
 fn tree_line(
     row: &Row,
-    (root, hidden): (usize, usize),
+    root: usize,
+    hidden: usize,
     is_selected: bool,
     style: Styles,
 ) -> Line<'static> {
@@ -78,11 +79,14 @@ fn tree_line(
         count => ("▸ ", format!(" {count}")),
     };
     let name = if level == 0 { &row.path } else { path::name(&row.path) };
-    let name_style = match () {
-        () if is_selected => style.selected,
-        () if row.is_highlighted() => style.highlighted,
-        () if stat.is_ephemeral() => style.ephemeral,
-        () => Style::new(),
+    let name_style = if is_selected {
+        style.selected
+    } else if row.is_highlighted() {
+        style.highlighted
+    } else if stat.is_ephemeral() {
+        style.ephemeral
+    } else {
+        Style::new()
     };
     Line::from(vec![
         Span::raw(indentation),
@@ -122,9 +126,11 @@ fn draw_data(frame: &mut Frame<'_>, area: Rect, app: &mut App, style: Styles) {
     let title = format!("{}{form}", node.path);
     let block = style.block(&tail(&title, area.width.saturating_sub(4)), app.is_in_data);
     let inner = block.inner(area);
-    let data = match node.refusal.clone().filter(|_| node.form != Form::PathAndAcl) {
-        Some(why) => Paragraph::new(Text::styled(why, style.problem)).wrap(Wrap { trim: false }),
-        None => Paragraph::new(Text::from_iter(node.rows(inner.width.into(), inner.height.into()))),
+    let data = match node.refusal.clone() {
+        Some(why) if node.form != Form::PathAndAcl => {
+            Paragraph::new(Text::styled(why, style.problem)).wrap(Wrap { trim: false })
+        }
+        _ => Paragraph::new(Text::from_iter(node.rows(inner.width.into(), inner.height.into()))),
     };
     frame.render_widget(data.block(block), area);
 }
@@ -151,7 +157,8 @@ fn draw_servers(frame: &mut Frame<'_>, area: Rect, app: &App, style: Styles) {
     let width = names.max().unwrap_or(0);
     let mut lines = Vec::new();
     for (track, [rates, answers]) in app.servers.0.iter().zip(app.servers.bars()) {
-        let (state, report) = (&track.state, &track.state.report);
+        let state = &track.state;
+        let report = &track.state.report;
         let clients = usize::try_from(report.connections.unwrap_or(0)).unwrap_or(0);
         let clients = counted(clients, "client");
         let mut line = vec![Span::raw(format!("{:<width$}  ", state.server))];
@@ -210,9 +217,9 @@ fn keys(app: &App, style: Styles) -> Line<'static> {
             ("q", "quit"),
         ],
     };
-    let writes = [("e", "edit"), ("n", "new"), ("d", "delete")];
     let can_write = matches!(app.mode, Mode::Walk) && app.can_write();
-    let writes = writes.iter().filter(|_| can_write);
+    let writes: &[(&str, &str)] =
+        if can_write { &[("e", "edit"), ("n", "new"), ("d", "delete")] } else { &[] };
     let pairs = keys.iter().chain(writes).flat_map(|(key, what)| {
         [Span::styled(*key, style.key), Span::raw(format!("{NO_BREAK_SPACE}{what}  "))]
     });
@@ -239,9 +246,10 @@ impl Styles {
     fn new(has_colors: bool) -> Self {
         let color = |color| if has_colors { Style::new().fg(color) } else { Style::new() };
         let bold = Style::new().add_modifier(Modifier::BOLD);
-        let highlighted = match has_colors {
-            true => Style::new().fg(Color::Black).bg(Color::Yellow),
-            false => bold.add_modifier(Modifier::UNDERLINED),
+        let highlighted = if has_colors {
+            Style::new().fg(Color::Black).bg(Color::Yellow)
+        } else {
+            bold.add_modifier(Modifier::UNDERLINED)
         };
         Self {
             ephemeral: color(Color::Magenta),

@@ -44,10 +44,10 @@ enum Event {
         answer: Result<Answer, Error>,
     },
     Changed(WatchedEvent),
-    /// A node that a search has found, or its end.
+    /// The search with this number has found a node.
     Found {
         search: u32,
-        path: Option<String>,
+        path: String,
     },
     Key(Key),
     /// Changes were missed while there was no session.
@@ -58,6 +58,10 @@ enum Event {
         queried: (Vec<Server>, AdminArgs),
     },
     Resized,
+    /// The search with this number has no more results.
+    SearchEnded {
+        search: u32,
+    },
     Servers(Vec<ServerState>),
     /// The servers do not report changes.
     Unwatched(Error),

@@ -45,7 +45,9 @@ impl Node {
     }
 
     pub(super) fn set_data(&mut self, data: Vec<u8>, stat: Stat) {
-        (self.data, self.stat, self.refusal) = (data, Some(stat), None);
+        self.data = data;
+        self.stat = Some(stat);
+        self.refusal = None;
         self.pager.invalidate();
     }
 
@@ -69,7 +71,8 @@ impl Node {
     }
 
     fn set_form(&mut self, form: Form) {
-        (self.form, self.pager) = (form, Pager::default());
+        self.form = form;
+        self.pager = Pager::default();
     }
 
     /// The rows that are visible in a pane of this size.

@@ -38,18 +38,22 @@ impl Pager {
             self.wrap(line.trim_end_matches(['\r', '\n']), start, width.max(1));
             start += line.len();
         }
-        (self.text, self.width) = (text, Some(width));
+        self.text = text;
+        self.width = Some(width);
     }
 
     /// Adds the rows of a line that begins at `start` in the text.
     fn wrap(&mut self, line: &str, mut start: usize, width: usize) {
-        let (mut end, mut used) = (start, 0);
+        let mut end = start;
+        let mut used = 0;
         let mut add = |bytes: usize, columns: usize| {
             if used > 0 && used + columns > width {
                 self.rows.push(start..end);
-                (start, used) = (end, 0);
+                start = end;
+                used = 0;
             }
-            (end, used) = (end + bytes, used + columns);
+            end = end + bytes;
+            used = used + columns;
         };
         if line.is_ascii() {
             line.as_bytes().chunks(width).for_each(|row| add(row.len(), row.len()));
@@ -67,11 +71,13 @@ impl Pager {
     }
 
     pub(super) fn scroll(&mut self, rows: isize) {
-        (self.first, self.is_at_end) = (self.first().saturating_add_signed(rows), false);
+        self.first = self.first().saturating_add_signed(rows);
+        self.is_at_end = false;
     }
 
     pub(super) fn go_to_start(&mut self) {
-        (self.first, self.is_at_end) = (0, false);
+        self.first = 0;
+        self.is_at_end = false;
     }
 
     pub(super) fn go_to_end(&mut self) {
@@ -79,9 +85,10 @@ impl Pager {
     }
 
     fn first(&self) -> usize {
-        match self.is_at_end {
-            true => self.rows.len().saturating_sub(self.height),
-            false => self.first.min(self.rows.len().saturating_sub(1)),
+        if self.is_at_end {
+            self.rows.len().saturating_sub(self.height)
+        } else {
+            self.first.min(self.rows.len().saturating_sub(1))
         }
     }
 

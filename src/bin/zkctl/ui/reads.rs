@@ -57,7 +57,8 @@ impl Reads {
     }
 
     fn submit(&self, read: Read) -> Result<(), Error> {
-        let (client, events) = (&self.client, self.events.clone());
+        let client = &self.client;
+        let events = self.events.clone();
         match read.clone() {
             Read::Acl(path) => client.submit_with(op::GetAcl::new(path), move |answer| {
                 send(&events, read, answer.map(|(acl, _)| Answer::Acl(acl)));

@@ -27,22 +27,24 @@ impl Search {
     pub(super) fn start(
         client: &Client,
         root: &str,
-        (number, text): (u32, &str),
+        number: u32,
+        text: &str,
         events: Sender<Event>,
     ) -> Result<Self, Failure> {
         let is_over = Arc::new(AtomicBool::new(false));
-        let (wanted, over) = (text.to_lowercase(), Arc::clone(&is_over));
+        let wanted = text.to_lowercase();
+        let over = Arc::clone(&is_over);
         let paths = client.walk(root).paths();
         let look = move || {
             // Nodes that may not be read do not hide the others.
             let paths = paths.take_while(|_| !over.load(Ordering::Relaxed)).flatten();
             for path in paths.filter(|path| path.to_lowercase().contains(&wanted)).take(MAX_FOUND) {
-                let found = Event::Found { search: number, path: Some(path) };
+                let found = Event::Found { search: number, path };
                 if events.send(found).is_err() {
                     return;
                 }
             }
-            let _ = events.send(Event::Found { search: number, path: None });
+            let _ = events.send(Event::SearchEnded { search: number });
         };
         let spawned = thread::Builder::new().name("search".into()).spawn(look);
         spawned.map_err(|error| Failure::io("threads", error))?;

@@ -50,7 +50,8 @@ impl Servers {
             self.0.iter().flat_map(numbers).copied().max().unwrap_or(0).max(least)
         };
         // A server that has little to do has low bars.
-        let (rate, answer) = (most(|track| &track.rates, 50), most(|track| &track.answers, 5_000));
+        let rate = most(|track| &track.rates, 50);
+        let answer = most(|track| &track.answers, 5_000);
         let of = |track: &Track| [bars(&track.rates, rate), bars(&track.answers, answer)];
         self.0.iter().map(of).collect()
     }

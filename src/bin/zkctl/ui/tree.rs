@@ -120,7 +120,8 @@ impl Tree {
             let end = subtree_end(rows, at);
             rows.drain(at + 1..end);
             if let Some(row) = rows.get_mut(at) {
-                (row.is_open, row.is_read) = (false, false);
+                row.is_open = false;
+                row.is_read = false;
             }
         });
     }
@@ -132,7 +133,9 @@ impl Tree {
         self.change(|rows| {
             let end = subtree_end(rows, at);
             let Some(row) = rows.get_mut(at).filter(|row| row.is_open) else { return };
-            let highlighted = std::mem::replace(&mut row.is_read, true).then(Instant::now);
+            // The children of the first listing are not new.
+            let highlighted = if row.is_read { Some(Instant::now()) } else { None };
+            row.is_read = true;
             let mut before = rows.split_off(at + 1);
             let after = before.split_off(end - at - 1);
             let mut before = before.into_iter().peekable();

@@ -64,7 +64,8 @@ impl Line {
         let mut words = vec![command.to_owned()];
         words.extend(usage.added.iter().map(|&option| option.to_owned()));
         let arguments = usage.take_options(rest, &mut words)?;
-        if let Some(path) = arguments.first().filter(|_| usage.arguments > 0) {
+        let path = if usage.arguments > 0 { arguments.first() } else { None };
+        if let Some(path) = path {
             let is_sequential = command == "create" && words.iter().any(|word| word == "-s");
             // The server appends a number, so the last name may be empty.
             check_path(&format!("{path}{}", if is_sequential { "0" } else { "" }))?;
@@ -109,7 +110,8 @@ impl Usage {
         typed: &[&'a str],
         words: &mut Vec<String>,
     ) -> Result<Vec<&'a str>, Failure> {
-        let (mut typed, mut arguments) = (typed.iter().copied(), Vec::new());
+        let mut typed = typed.iter().copied();
+        let mut arguments = Vec::new();
         while let Some(word) = typed.next() {
             let mut letters = match word.strip_prefix('-') {
                 Some("-") => break,

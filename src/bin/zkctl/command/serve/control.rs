@@ -76,9 +76,10 @@ fn answer(mut stream: &TcpStream, ensemble: &Ensemble) -> io::Result<()> {
     stream.set_read_timeout(Some(TIMEOUT))?;
     let mut line = Vec::new();
     BufReader::new(stream.take(MAX_LINE + 1)).read_until(b'\n', &mut line)?;
-    let done = match line.len() as u64 > MAX_LINE {
-        true => Err(format!("the line is longer than {MAX_LINE} bytes")),
-        false => run(&String::from_utf8_lossy(&line), ensemble),
+    let done = if line.len() as u64 > MAX_LINE {
+        Err(format!("the line is longer than {MAX_LINE} bytes"))
+    } else {
+        run(&String::from_utf8_lossy(&line), ensemble)
     };
     let reply = done.map_or_else(|why| format!("error: {why}\n"), |()| "ok\n".into());
     stream.write_all(reply.as_bytes())

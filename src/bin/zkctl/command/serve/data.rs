@@ -224,21 +224,22 @@ enum Next {
 
 fn next_record(file: &mut impl Read) -> io::Result<Next> {
     let header = read_up_to(file, RECORD_HEADER_LEN as u64)?;
-    let Some((length, checksums)) =
-        header.split_first_chunk().filter(|_| header.len() == RECORD_HEADER_LEN)
-    else {
-        return Ok(Next::End { is_torn: !header.is_empty() });
+    let (length, checksums) = match header.split_first_chunk() {
+        Some(parts) if header.len() == RECORD_HEADER_LEN => parts,
+        _ => return Ok(Next::End { is_torn: !header.is_empty() }),
     };
     if !checksums.starts_with(&checksum(length)) {
         return Ok(Next::Damaged);
     }
     let length = u64::from_be_bytes(*length);
     let bytes = read_up_to(file, length)?;
-    Ok(match (bytes.len() as u64 == length, checksums.ends_with(&checksum(&bytes))) {
-        (false, _) => Next::End { is_torn: true },
-        (true, false) => Next::Damaged,
-        (true, true) => Next::Record(bytes),
-    })
+    if bytes.len() as u64 != length {
+        return Ok(Next::End { is_torn: true });
+    }
+    if !checksums.ends_with(&checksum(&bytes)) {
+        return Ok(Next::Damaged);
+    }
+    Ok(Next::Record(bytes))
 }
 
 /// Reads less only at the end of the file. Memory grows with what is there, not with `length`.

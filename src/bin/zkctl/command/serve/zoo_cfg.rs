@@ -153,7 +153,9 @@ fn is_taken(address: SocketAddr, others: &[SocketAddr]) -> bool {
 }
 
 fn fill<T>(setting: &mut Option<T>, value: Option<T>) {
-    *setting = setting.take().or(value);
+    if setting.is_none() {
+        *setting = value;
+    }
 }
 
 fn directory(text: &str) -> Result<PathBuf, String> {
@@ -174,7 +176,7 @@ fn millis(text: &str) -> Result<Duration, String> {
 
 /// Reads a session timeout, where -1 stands for the default.
 fn timeout(text: &str) -> Result<Option<Duration>, String> {
-    (text != "-1").then(|| millis(text)).transpose()
+    if text == "-1" { Ok(None) } else { millis(text).map(Some) }
 }
 
 fn flag(text: &str) -> Result<bool, String> {
