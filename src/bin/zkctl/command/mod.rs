@@ -49,8 +49,6 @@ mod zkcli;
 
 use clap::Subcommand;
 
-pub(crate) use status::MAX_BEHIND;
-
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::request::Submit;

@@ -3,7 +3,7 @@ use clap::Args;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{Row, or_dash};
-use crate::servers::{Server, ServerState};
+use crate::servers::{DEFAULT_MAX_BEHIND, Server, ServerState};
 
 /// Show how each server is, and exit with 1 if something is wrong
 ///
@@ -19,13 +19,9 @@ pub(crate) struct Status {
     all: bool,
 
     /// How many transactions a server may be behind
-    #[arg(long, value_name = "COUNT", default_value_t = MAX_BEHIND)]
+    #[arg(long, value_name = "COUNT", default_value_t = DEFAULT_MAX_BEHIND)]
     max_behind: i64,
 }
-
-/// A healthy server appears slightly behind while clients write, because it is queried a little
-/// earlier than the others.
-pub(crate) const MAX_BEHIND: i64 = 10_000;
 
 impl Status {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {

@@ -77,10 +77,12 @@ impl Watch {
         let cache = Cache::open(context.long_lived_client()?, &context.path(&self.path))?;
         let (nodes, events) = cache.subscribe_with_snapshot();
         let mut existing = Vec::new();
-        for (path, node) in nodes {
-            if self.initial {
+        if self.initial {
+            for (path, node) in nodes {
                 existing.push(Change { event: "exists", path, node });
             }
+        } else {
+            drop(nodes);
         }
         if let Some(command) = self.command.words() {
             let ended = self.react(context, &command, existing, events);

@@ -20,7 +20,7 @@ use zookeeper_blocking::{Client, Error};
 pub(crate) use connections::Connection;
 pub(crate) use members::Member;
 pub(crate) use report::Report;
-pub(crate) use state::ServerState;
+pub(crate) use state::{DEFAULT_MAX_BEHIND, ServerState};
 
 use crate::connect_string::split_servers;
 use crate::connection::ConnectionArgs;

@@ -7,6 +7,10 @@ use serde::Serialize;
 
 use super::{Report, Server, query_each};
 
+/// How many transactions a server may lag. A healthy server appears slightly behind while clients
+/// write, because it is queried a little earlier than the others.
+pub(crate) const DEFAULT_MAX_BEHIND: i64 = 10_000;
+
 #[derive(Serialize)]
 pub(crate) struct ServerState {
     pub(crate) server: String,

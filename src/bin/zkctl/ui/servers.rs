@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::Sender;
 
 use super::Event;
-use crate::command::MAX_BEHIND;
+
 use crate::failure::Failure;
 use crate::samples::bars;
-use crate::servers::{Server, ServerState};
+use crate::servers::{DEFAULT_MAX_BEHIND, Server, ServerState};
 
 /// The last states of one server.
 pub(super) struct Track {
@@ -28,7 +28,8 @@ pub(super) struct Servers(pub(super) Vec<Track>);
 /// Queries the servers once a second, until the receiver is dropped.
 pub(super) fn watch(servers: Vec<Server>, events: Sender<Event>) -> Result<(), Failure> {
     let query = move || {
-        while events.send(Event::Servers(ServerState::all(&servers, 1, MAX_BEHIND))).is_ok() {
+        while events.send(Event::Servers(ServerState::all(&servers, 1, DEFAULT_MAX_BEHIND))).is_ok()
+        {
             thread::sleep(Duration::from_secs(1));
         }
     };
