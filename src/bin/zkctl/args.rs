@@ -66,7 +66,7 @@ impl Args {
     }
 
     /// Returns the definition of all options and commands. Of the many global options, `-h` shows
-    /// those that name the servers, and `--help` shows all.
+    /// only the options that name the servers, and `--help` shows all.
     pub(crate) fn definition() -> clap::Command {
         without_empty_paths(Self::command()).mut_args(|arg| {
             let names_servers = matches!(arg.get_id().as_str(), "connect" | "profile");
@@ -105,7 +105,8 @@ fn read_as_zkcli(
     definition.try_get_matches_from_mut(args)
 }
 
-/// Prints the help or the error. An error can quote any argument, so it is printed as other text is.
+/// Prints the help or the error. An error can quote any argument, so its control characters are
+/// escaped.
 fn exit(error: &clap::Error) -> ! {
     if !error.use_stderr() {
         error.exit();

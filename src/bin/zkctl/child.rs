@@ -79,15 +79,15 @@ pub(crate) enum OnSuspend {
 }
 
 /// A node that belongs to a session, and that must exist while a command runs.
-pub(crate) struct Held<'a> {
-    /// The lock, or whatever is held.
+pub(crate) struct HeldNode<'a> {
+    /// The path of the lock, election, barrier or queue.
     path: &'a str,
     node: &'a str,
     token: i64,
     session: Session,
 }
 
-impl<'a> From<&'a Hold> for Held<'a> {
+impl<'a> From<&'a Hold> for HeldNode<'a> {
     fn from(hold: &'a Hold) -> Self {
         let node = hold.path();
         let session = hold.session().clone();
@@ -95,26 +95,25 @@ impl<'a> From<&'a Hold> for Held<'a> {
     }
 }
 
-impl<'a> Held<'a> {
-    /// An item of a queue.
+impl<'a> HeldNode<'a> {
+    /// Returns the held node of an item of the queue at `path`.
     pub(crate) fn item(path: &'a str, item: &'a HeldItem) -> Self {
         Self { path, node: item.path(), token: item.fence(), session: item.session().clone() }
     }
 }
 
-/// Runs a command while something is held. When this returns, the command has ended.
+/// Runs a command while `held` exists. When this returns, the command has ended.
 ///
-/// # Errors
-/// [`Failure::Lost`] if it was lost, [`Failure::Child`] if the command failed.
+/// # Errors [`Failure::Lost`] if the node was lost, [`Failure::Child`] if the command failed.
 pub(crate) fn run_while_held(
     context: &Context,
-    mut held: Held<'_>,
+    mut held: HeldNode<'_>,
     command: &CommandArgs,
     loss: &LossArgs,
     input: Option<Vec<u8>>,
 ) -> Result<(), Failure> {
     let signals = context.signals.take();
-    let gone = held.watch_gone()?;
+    let lost = held.watch_loss()?;
     let command = command.words().unwrap_or_default();
     let mut processes = Processes::start(context, &command, &held.variables(), input)?;
     // At most a quarter of the session timeout: a healthy server has answered by then.
@@ -130,21 +129,21 @@ pub(crate) fn run_while_held(
         if suspended_at.is_some_and(|at| at <= now) {
             if loss.on_suspend == OnSuspend::Pause {
                 processes.pause();
-                if let Some(survived) = held.wait_survived(&mut processes, &signals, &gone) {
-                    held.session = survived;
+                if let Some(session) = held.wait_until_confirmed(&mut processes, &signals, &lost) {
+                    held.session = session;
                     processes.resume();
                     continue;
                 }
             }
-            processes.end(deadline, &gone);
-            return Err(held.lost(&Loss::Silence.to_string()));
+            processes.end(deadline, &lost);
+            return Err(held.loss_failure(&Loss::Silence.to_string()));
         }
         select! {
             recv(processes.ended) -> _ => break,
             recv(signals) -> signal => processes.forward(signal.unwrap_or_default()),
-            recv(gone) -> _ => {
-                processes.end(now, &gone);
-                return Err(held.lost(DELETED));
+            recv(lost) -> _ => {
+                processes.end(now, &lost);
+                return Err(held.loss_failure(NODE_DELETED));
             }
             recv(suspended_at.map_or_else(never, at)) -> _ => {}
         }
@@ -155,15 +154,15 @@ pub(crate) fn run_while_held(
     if !is_silence_ignored {
         deadline = deadline.min(held.session.deadline().unwrap_or(now));
     }
-    let status = processes.finish(deadline, &gone)?;
+    let status = processes.finish(deadline, &lost)?;
     // The command may have continued without the lock while this process was stopped.
-    if !gone.is_empty() || !(is_silence_ignored || held.session.is_sure()) {
-        return Err(held.lost(DELETED));
+    if !lost.is_empty() || !(is_silence_ignored || held.session.is_sure()) {
+        return Err(held.loss_failure(NODE_DELETED));
     }
     Failure::of_child(status)
 }
 
-/// Runs a command that needs nothing but this process.
+/// Runs a command that does not depend on a node or a session.
 pub(crate) fn run(context: &Context, command: &[OsString]) -> Result<(), Failure> {
     let signals = context.signals.take();
     let mut processes = Processes::start(context, command, &[], None)?;
@@ -173,11 +172,11 @@ pub(crate) fn run(context: &Context, command: &[OsString]) -> Result<(), Failure
             recv(signals) -> signal => processes.forward(signal.unwrap_or_default()),
         }
     }
-    let status = processes.finish(Instant::now() + KILL_AFTER, &never())?;
+    let status = processes.finish(Instant::now() + KILL_TIMEOUT, &never())?;
     Failure::of_child(status)
 }
 
-impl Held<'_> {
+impl HeldNode<'_> {
     /// The environment variables of the command.
     fn variables(&self) -> [(&'static str, String); 4] {
         [
@@ -188,8 +187,9 @@ impl Held<'_> {
         ]
     }
 
-    /// Receives a message when the node is deleted, or a server reports that the session has ended.
-    fn watch_gone(&self) -> Result<Receiver<()>, Failure> {
+    /// Returns a channel that receives a message when the node is deleted, or a server reports that
+    /// the session has ended.
+    fn watch_loss(&self) -> Result<Receiver<()>, Failure> {
         let (sender, receiver) = bounded(1);
         loop {
             let sender = sender.clone();
@@ -200,7 +200,7 @@ impl Held<'_> {
             match self.session.call(watch) {
                 Ok(_) => return Ok(receiver),
                 Err(error) if error.is_no_node() || self.session.loss().is_some() => {
-                    return Err(self.lost(DELETED));
+                    return Err(self.loss_failure(NODE_DELETED));
                 }
                 // The lock survives a lost connection.
                 Err(error) if error.is_transient() => thread::sleep(POLL_INTERVAL),
@@ -211,11 +211,11 @@ impl Held<'_> {
 
     /// Waits until a server confirms that the session and the node have survived an outage. Returns
     /// `None` if they have not, or if a signal asks the command to end.
-    fn wait_survived(
+    fn wait_until_confirmed(
         &self,
         processes: &mut Processes,
         signals: &Receiver<i32>,
-        gone: &Receiver<()>,
+        lost: &Receiver<()>,
     ) -> Option<Session> {
         loop {
             // A new handle does not carry the earlier loss. There is no handle if the session has
@@ -235,25 +235,25 @@ impl Held<'_> {
                         return None;
                     }
                 }
-                recv(gone) -> _ => return None,
+                recv(lost) -> _ => return None,
                 default(POLL_INTERVAL) => {}
             }
         }
     }
 
-    /// Returns the failure for a lost node, with `otherwise` as the reason if the session has none
-    /// yet.
-    fn lost(&self, otherwise: &str) -> Failure {
+    /// Returns the failure for a lost node. Uses `default_reason` if the session has not reported a
+    /// loss yet.
+    fn loss_failure(&self, default_reason: &str) -> Failure {
         let loss = self.session.loss();
-        let why = loss.map_or_else(|| otherwise.into(), |loss| loss.to_string());
+        let why = loss.map_or_else(|| default_reason.into(), |loss| loss.to_string());
         Failure::Lost { path: self.path.into(), why }
     }
 }
 
-const DELETED: &str = "somebody has deleted its node";
+const NODE_DELETED: &str = "somebody has deleted its node";
 
-/// How long a command may take to end after a signal, if no other client waits for that.
-pub(crate) const KILL_AFTER: Duration = Duration::from_secs(5);
+/// The time from SIGTERM to SIGKILL, if no other client waits for the command to end.
+pub(crate) const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often to check whether a server answers again.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -20,7 +20,7 @@ use crate::connection::ConnectionArgs;
 use crate::context::absolute_path;
 use crate::escape::is_control;
 
-/// Answers a shell's request for completions and ends the process. Returns if there is none.
+/// Answers a shell's request for completions and ends the process. Returns if there is no request.
 pub(crate) fn answer() {
     CompleteEnv::with_factory(definition).shells(SHELLS).complete();
 }
@@ -29,8 +29,8 @@ pub(crate) fn answer() {
 /// servers.
 fn definition() -> Command {
     let words = std::env::args_os().skip_while(|word| word != "--").skip(1);
-    let words = joined(words.collect());
-    // A word that has begun with their name still gets the options of all commands.
+    let words = rejoin_words(words.collect());
+    // Hidden options are still offered once the user has typed the start of their name.
     let definition =
         Args::definition().mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg });
     with_nodes(definition, move |typed| {
@@ -43,21 +43,21 @@ fn definition() -> Command {
     })
 }
 
-/// Makes all path arguments complete with what `nodes` returns for the typed prefix, and the
-/// arguments that name files with those.
+/// Adds completers: path arguments complete with what `nodes` returns for the typed prefix, and
+/// file arguments complete with file names.
 pub(crate) fn with_nodes(
     command: Command,
     nodes: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
 ) -> Command {
-    add_completers(command, &(Arc::new(nodes) as Arc<Source>))
+    add_completers(command, &(Arc::new(nodes) as Arc<NodeLister>))
 }
 
 /// Returns the candidates for a typed prefix.
-type Source = dyn Fn(&str) -> Vec<String> + Send + Sync;
+type NodeLister = dyn Fn(&str) -> Vec<String> + Send + Sync;
 
-fn add_completers(command: Command, nodes: &Arc<Source>) -> Command {
+fn add_completers(command: Command, nodes: &Arc<NodeLister>) -> Command {
     let add = |arg: Arg| {
-        let complete: fn(&Source, &str) -> Vec<String> = match arg.get_id().as_str() {
+        let complete: fn(&NodeLister, &str) -> Vec<String> = match arg.get_id().as_str() {
             "path" | "paths" => |nodes, typed| nodes(typed),
             "from" | "to" => locations,
             "file" => |_, typed| files(typed),
@@ -74,8 +74,9 @@ fn add_completers(command: Command, nodes: &Arc<Source>) -> Command {
     command.mut_args(add).mut_subcommands(|command| add_completers(command, nodes))
 }
 
-/// Nodes by their absolute paths, since other words can mean servers, a profile or a file.
-fn locations(nodes: &Source, typed: &str) -> Vec<String> {
+/// Completes a location of `cp` and similar commands. Prefers absolute paths, because other words
+/// can mean servers, a profile or a file.
+fn locations(nodes: &NodeLister, typed: &str) -> Vec<String> {
     match typed.chars().next() {
         None => nodes("/"),
         Some('@') => files_after_at(typed),
@@ -98,22 +99,22 @@ fn files(typed: &str) -> Vec<String> {
     found.filter_map(|file| file.get_value().to_str()).map(str::to_owned).collect()
 }
 
-/// The nodes whose paths begin like this, sorted. Those that have children end with a slash, so
-/// that the next name can follow.
+/// Returns the sorted paths that begin with `typed`. The path of a node with children ends with a
+/// slash, so that the next name can follow.
 pub(crate) fn nodes(client: &Client, directory: &str, typed: &str) -> Vec<String> {
-    let (parent, beginning) = typed.rfind('/').map_or(("", typed), |at| typed.split_at(at + 1));
-    let whole = absolute_path(directory, parent);
-    let mut names = client.get_children(&whole).unwrap_or_default();
-    names.retain(|name| name.starts_with(beginning));
+    let (parent, prefix) = typed.rfind('/').map_or(("", typed), |at| typed.split_at(at + 1));
+    let parent_path = absolute_path(directory, parent);
+    let mut names = client.get_children(&parent_path).unwrap_or_default();
+    names.retain(|name| name.starts_with(prefix));
     names.sort_unstable();
     let path = |name: &String| match parent.is_empty() && name.starts_with(['-', '@']) {
-        // By itself it would be an option or a file.
-        true => path::join(&whole, name),
+        // The bare name would be read as an option or a file.
+        true => path::join(&parent_path, name),
         false => format!("{parent}{name}"),
     };
     let mut paths: Vec<String> = names.iter().map(path).collect();
-    if names.len() <= MAX_WITH_SLASH {
-        let read = names.iter().map(|name| op::Exists::new(path::join(&whole, name)));
+    if names.len() <= MAX_CHILD_CHECKS {
+        let read = names.iter().map(|name| op::Exists::new(path::join(&parent_path, name)));
         for (path, stat) in paths.iter_mut().zip(client.submit_all(read).into_iter().flatten()) {
             if stat.is_ok_and(|stat| stat.is_some_and(|stat| stat.num_children > 0)) {
                 path.push('/');
@@ -126,24 +127,24 @@ pub(crate) fn nodes(client: &Client, directory: &str, typed: &str) -> Vec<String
 
 /// Returns `None` if no server answers soon, because the user is waiting at a prompt.
 fn connect(mut connection: ConnectionArgs) -> Option<Client> {
-    // Before the profile, whose timeout is meant for commands.
+    // Set the timeout before the profile is read: the profile's timeout is meant for commands.
     connection.timeout.get_or_insert(CONNECT_TIMEOUT);
     let connection = connection.with_profile().ok()?;
     connection.builder(connection.servers()).ok()?.connect().ok()
 }
 
-/// Shells split words at colons and equals signs too: `localhost`, `:`, `2181`.
-fn joined(words: Vec<OsString>) -> Vec<String> {
+/// Joins the words that a shell has split at colons and equals signs: `localhost`, `:`, `2181`.
+fn rejoin_words(words: Vec<OsString>) -> Vec<String> {
     let mut joined: Vec<String> = Vec::new();
-    let mut is_open = false;
+    let mut follows_separator = false;
     for word in words {
         let word = word.to_string_lossy().into_owned();
-        let is_sign = word == ":" || word == "=";
+        let is_separator = word == ":" || word == "=";
         match joined.last_mut() {
-            Some(last) if is_sign || is_open => last.push_str(&word),
+            Some(last) if is_separator || follows_separator => last.push_str(&word),
             _ => joined.push(word),
         }
-        is_open = is_sign;
+        follows_separator = is_separator;
     }
     joined
 }
@@ -151,16 +152,19 @@ fn joined(words: Vec<OsString>) -> Vec<String> {
 /// How long to wait for a server, unless `--timeout` or its variable says otherwise.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The most candidates that are checked for children, with one request each.
-const MAX_WITH_SLASH: usize = 1_000;
+/// The maximum number of candidates that are checked for children, with one request each.
+const MAX_CHILD_CHECKS: usize = 1_000;
 
 #[cfg(test)]
 mod tests {
-    use super::joined;
+    use super::rejoin_words;
 
     #[test]
     fn words_that_a_shell_has_split_are_joined() {
         let words = ["zkctl", "--connect", "=", "a", ":", "1", "get", "/a"];
-        assert_eq!(joined(words.map(Into::into).into()), ["zkctl", "--connect=a:1", "get", "/a"]);
+        assert_eq!(
+            rejoin_words(words.map(Into::into).into()),
+            ["zkctl", "--connect=a:1", "get", "/a"]
+        );
     }
 }

@@ -14,7 +14,7 @@ pub(crate) fn split_servers(connect: &str) -> (&str, &str) {
     connect.split_at(path.unwrap_or(connect.len()))
 }
 
-/// The names and ports of a connect string. Whether it is valid shows when it is used.
+/// The names and ports of a connect string. The string is not validated here.
 pub(crate) struct Hosts(Vec<Host>);
 
 /// A name in lower case, and a port.
@@ -34,18 +34,19 @@ impl Hosts {
         Self(hosts.split(',').map(str::trim).filter(|text| !text.is_empty()).map(host).collect())
     }
 
-    /// Whether `other` names each of these servers, and in the same way.
+    /// Whether `other` lists each of these servers under the same name and port.
     pub(crate) fn are_named_by(&self, other: &Self) -> bool {
         self.0.iter().all(|host| other.0.contains(host))
     }
 
     /// Whether `other` has each of these servers: by its name, or else by all of its addresses.
     pub(crate) fn are_among(&self, other: &Self) -> bool {
-        let verdict = self.compare(other, |found| {
+        let verdict = self.compare(other, |lookups| {
             self.0.iter().all(|host| {
-                let mut addresses = found.addresses(host).peekable();
+                let mut addresses = lookups.addresses(host).peekable();
                 other.0.contains(host)
-                    || addresses.peek().is_some() && addresses.all(|it| found.leads_to(other, it))
+                    || addresses.peek().is_some()
+                        && addresses.all(|address| lookups.has_address(other, address))
             })
         });
         verdict.unwrap_or(false)
@@ -53,31 +54,31 @@ impl Hosts {
 
     /// Whether `other` has one of these servers: by its name, or by one of its addresses.
     pub(crate) fn overlap(&self, other: &Self) -> bool {
-        let verdict = self.compare(other, |found| {
+        let verdict = self.compare(other, |lookups| {
             self.0.iter().any(|host| {
-                other.0.contains(host) || found.addresses(host).any(|it| found.leads_to(other, it))
+                other.0.contains(host)
+                    || lookups.addresses(host).any(|address| lookups.has_address(other, address))
             })
         });
         verdict.unwrap_or(true)
     }
 
-    /// Looks up the hosts that have a port of the other side, until the condition holds. A name
-    /// whose lookup takes longer than [`LOOKUP_TIMEOUT`] has no address.
+    /// Resolves the hosts whose port occurs on both sides, until `condition` holds, and returns
+    /// whether it does. A name whose lookup takes longer than [`LOOKUP_TIMEOUT`] has no address.
     ///
-    /// # Errors
-    /// If no thread can be started. The caller then takes the cautious answer.
-    fn compare(&self, other: &Self, holds: impl Fn(&Lookups) -> bool) -> io::Result<bool> {
-        let mut found = Lookups::default();
-        if holds(&found) {
+    /// # Errors If no thread can be started. The caller then assumes the safe answer.
+    fn compare(&self, other: &Self, condition: impl Fn(&Lookups) -> bool) -> io::Result<bool> {
+        let mut lookups = Lookups::default();
+        if condition(&lookups) {
             return Ok(true);
         }
         let (sender, answers) = mpsc::channel();
         for host in self.with_port_of(other).chain(other.with_port_of(self)).cloned() {
             let sender = sender.clone();
-            // On a thread, since a lookup has no deadline of its own.
+            // A lookup has no timeout, so it runs on its own thread.
             thread::Builder::new().name("lookup".into()).spawn(move || {
                 let addresses = host.to_socket_addrs().into_iter().flatten();
-                let machines = addresses.map(|address| dialed(address.ip())).collect();
+                let machines = addresses.map(|address| machine_of(address.ip())).collect();
                 let _ = sender.send((host, machines));
             })?;
         }
@@ -86,8 +87,8 @@ impl Hosts {
         while let Ok((host, machines)) =
             answers.recv_timeout(deadline.saturating_duration_since(Instant::now()))
         {
-            found.0.insert(host, machines);
-            if holds(&found) {
+            lookups.0.insert(host, machines);
+            if condition(&lookups) {
                 return Ok(true);
             }
         }
@@ -108,20 +109,20 @@ impl Lookups {
         self.0.get(host).into_iter().flatten().map(|machine| (*machine, host.1))
     }
 
-    fn leads_to(&self, hosts: &Hosts, address: (Machine, u16)) -> bool {
+    fn has_address(&self, hosts: &Hosts, address: (Machine, u16)) -> bool {
         hosts.0.iter().any(|host| self.addresses(host).any(|other| other == address))
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Machine {
-    /// Whichever loopback address it has.
+    /// This machine, under any loopback address.
     Local,
     Remote(IpAddr),
 }
 
 /// Returns the machine that an address leads to.
-fn dialed(address: IpAddr) -> Machine {
+fn machine_of(address: IpAddr) -> Machine {
     match address.to_canonical() {
         address if address.is_loopback() || address.is_unspecified() => Machine::Local,
         address => Machine::Remote(address),

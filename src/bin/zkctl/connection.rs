@@ -1,8 +1,8 @@
 //! Where the servers are, and how to connect to them.
 //!
 //! Each setting comes from its option, else from its environment variable, else from the profile,
-//! else it has a default. The profile is asked for each connection anew, since its credentials and
-//! its ban on writes belong to its servers.
+//! else it has a default. The profile is consulted again for each connection, because its
+//! credentials and its ban on writes apply only to its own servers.
 
 mod credentials;
 mod in_profile;
@@ -18,7 +18,7 @@ use clap::{Arg, ArgMatches, Args, Command};
 use zeroize::Zeroizing;
 use zookeeper_blocking::{Client, ClientBuilder, Secret, Tls};
 
-use in_profile::InProfile;
+use in_profile::ActiveProfile;
 use tls::TlsArgs;
 
 use crate::connect_string::split_servers;
@@ -99,13 +99,13 @@ pub(crate) struct ConnectionArgs {
     configured_buffer: Option<usize>,
 
     #[arg(skip)]
-    in_profile: Arc<InProfile>,
+    in_profile: Arc<ActiveProfile>,
 }
 
-/// The variable for the servers, and those of other tools.
-const VARIABLES: [&str; 4] = ["ZKCTL_CONNECT", "ZOOKEEPER_SERVERS", "ZK_HOST", "ZKHOSTS"];
+/// The environment variables that name the servers: zkctl's own, then the variables of other tools.
+const CONNECT_VARIABLES: [&str; 4] = ["ZKCTL_CONNECT", "ZOOKEEPER_SERVERS", "ZK_HOST", "ZKHOSTS"];
 
-const NO_WRITES: &str = "ZKCTL_NO_WRITES";
+const NO_WRITES_VARIABLE: &str = "ZKCTL_NO_WRITES";
 
 impl ConnectionArgs {
     /// Fills in [`typed`](Self::typed).
@@ -130,7 +130,7 @@ impl ConnectionArgs {
         }
         self.connect = self
             .connect
-            .or_else(|| VARIABLES.iter().find_map(|name| std::env::var(name).ok()))
+            .or_else(|| CONNECT_VARIABLES.iter().find_map(|name| std::env::var(name).ok()))
             .or_else(|| chosen.connect.clone());
         self.timeout = self.timeout.or(timeout);
         self.session_timeout = self.session_timeout.or(session_timeout);
@@ -138,20 +138,20 @@ impl ConnectionArgs {
         let properties = properties.or_else(|| chosen.client_configuration.clone());
         self.configured_buffer = max_buffer.or_else(|| max_buffer::of_java(&properties?));
         self.read_only |= chosen.read_only;
-        self.no_writes |= std::env::var_os(NO_WRITES).is_some_and(|value| {
+        self.no_writes |= std::env::var_os(NO_WRITES_VARIABLE).is_some_and(|value| {
             !["", "0", "false", "no", "off"].iter().any(|off| value.eq_ignore_ascii_case(off))
         });
-        self.in_profile = Arc::new(InProfile::new(chosen, is_named, self.servers(), banned));
+        self.in_profile = Arc::new(ActiveProfile::new(chosen, is_named, self.servers(), banned));
         Ok(self)
     }
 
-    /// The same options for other servers.
+    /// Returns the same options for other servers.
     pub(crate) fn at(&self, servers: &str) -> Self {
         Self { connect: Some(servers.to_owned()), ..self.clone() }
     }
 
-    /// The servers and options of another profile. Of these options, only `--no-writes` and
-    /// `--max-buffer` hold there.
+    /// Returns the servers and options of another profile. Only `--no-writes` and `--max-buffer`
+    /// carry over from `self`.
     pub(crate) fn of_profile(&self, name: &str) -> Result<Self, Failure> {
         let Self { no_writes, max_buffer, .. } = *self;
         Self { profile: Some(name.to_owned()), no_writes, max_buffer, ..Self::default() }
@@ -177,10 +177,11 @@ impl ConnectionArgs {
         self.no_writes || self.in_profile.bans(self.servers())
     }
 
-    /// The environment variables that pass `--no-writes` on to a zkctl in a child process. The ban
-    /// of a profile holds for certain servers only, and that zkctl reads it itself.
+    /// The environment variables that pass `--no-writes` on to a zkctl in a child process. A
+    /// profile's ban is not passed on: it applies only to certain servers, and the child reads the
+    /// profile itself.
     pub(crate) fn child_variables(&self) -> Vec<(&'static str, &'static str)> {
-        if self.no_writes { vec![(NO_WRITES, "1")] } else { Vec::new() }
+        if self.no_writes { vec![(NO_WRITES_VARIABLE, "1")] } else { Vec::new() }
     }
 
     /// The client's options, for the servers of `connect`.
@@ -198,7 +199,8 @@ impl ConnectionArgs {
         self.builder_via(&format!("{scheme}{host}{chroot}"))
     }
 
-    /// The options for [`servers`](Self::servers), of a client that dials `connect`.
+    /// Returns a builder that dials `connect`, with the settings that apply to
+    /// [`servers`](Self::servers).
     fn builder_via(&self, connect: &str) -> Result<ClientBuilder, Failure> {
         let profile = self.in_profile.settings(self.servers());
         if profile.is_withheld {
@@ -242,8 +244,9 @@ impl ConnectionArgs {
         read.map(|(_, text)| credentials::digest_ids(&text)).unwrap_or_default()
     }
 
-    /// A user who names a profile expects its login, and gets a note at once. With the default
-    /// profile, other servers are common, so only a refusal mentions it.
+    /// Reports that the profile's credentials are not sent. A user who names a profile expects its
+    /// login, and is told at once. With the default profile, other servers are common, so only the
+    /// message of a refusal mentions it.
     fn report_withheld(&self) {
         static ONCE: Once = Once::new();
         let (servers, _) = split_servers(self.servers());
@@ -259,8 +262,8 @@ impl ConnectionArgs {
         login_hints::record_withheld(note);
     }
 
-    /// Returns where the credentials come from, and their lines. That is a file or the environment,
-    /// because every user of the machine can read arguments.
+    /// Returns where the credentials come from, and their lines. The source is a file or the
+    /// environment, because every user of the machine can read arguments.
     fn credentials(
         &self,
         of_profile: Option<PathBuf>,

@@ -8,7 +8,7 @@ use serde::Serialize;
 use zookeeper_blocking::recipes::lock::{Contender, Hold};
 use zookeeper_blocking::{Error, RecipeError};
 
-use crate::child::{self, CommandArgs, Held, LossArgs};
+use crate::child::{self, CommandArgs, HeldNode, LossArgs};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::Hex;
@@ -74,8 +74,8 @@ pub(crate) struct ContenderArgs {
     command: CommandArgs,
 }
 
-/// A lock or an election, at which clients wait for their turn.
-pub(crate) trait Turns {
+/// A lock or an election: clients wait in line, and then hold a guard.
+pub(crate) trait LockRecipe {
     type Guard: Deref<Target = Hold>;
 
     fn try_acquire(&self) -> Result<Option<Self::Guard>, Error>;
@@ -87,29 +87,29 @@ pub(crate) trait Turns {
 }
 
 impl ContenderArgs {
-    /// Waits for the turn, runs the command, and ends the turn.
-    pub(crate) fn run<T: Turns>(&self, context: &Context, turns: &T) -> Result<(), Failure> {
+    /// Acquires the lock, runs the command, and releases the lock.
+    pub(crate) fn run<T: LockRecipe>(&self, context: &Context, recipe: &T) -> Result<(), Failure> {
         if self.list {
-            let contenders = turns.contenders()?;
+            let contenders = recipe.contenders()?;
             return contenders.iter().try_for_each(|contender| print(context, Some(contender)));
         }
-        let guard = self.acquire(context, turns)?;
-        // The drop of the guard ends the turn. It does not wait, but comes before all later
-        // requests.
-        child::run_while_held(context, Held::from(&*guard), &self.command, &self.loss, None)
+        let guard = self.acquire(context, recipe)?;
+        // Dropping the guard releases the lock. The release does not wait for a reply, but is sent
+        // before all later requests.
+        child::run_while_held(context, HeldNode::from(&*guard), &self.command, &self.loss, None)
     }
 
-    fn acquire<T: Turns>(&self, context: &Context, turns: &T) -> Result<T::Guard, Failure> {
+    fn acquire<T: LockRecipe>(&self, context: &Context, recipe: &T) -> Result<T::Guard, Failure> {
         let start = Instant::now();
         if self.verbose {
-            if let Some(guard) = turns.try_acquire()? {
+            if let Some(guard) = recipe.try_acquire()? {
                 return Ok(guard);
             }
-            if let Some(first) = turns.contenders()?.first() {
+            if let Some(first) = recipe.contenders()?.first() {
                 context.note(format_args!("waiting for {}", first.identifier_text()))?;
             }
         }
-        let guard = self.wait.wait(|| turns.try_acquire(), |time| turns.acquire(time))?;
+        let guard = self.wait.wait(|| recipe.try_acquire(), |time| recipe.acquire(time))?;
         if self.verbose {
             context.note(format_args!("waited {:.1} s", start.elapsed().as_secs_f64()))?;
         }
@@ -122,7 +122,7 @@ impl ContenderArgs {
     }
 }
 
-/// `host:pid:user`
+/// Returns the default identifier of this process: `host:pid:user`.
 pub(crate) fn identifier() -> String {
     let user = ["USER", "LOGNAME"].iter().find_map(|name| std::env::var(name).ok());
     let user = user.unwrap_or_else(|| rustix::process::getuid().as_raw().to_string());
@@ -135,7 +135,7 @@ pub(crate) fn host_name() -> String {
 
 /// The fields are null if there is no contender.
 #[derive(Default, Serialize)]
-struct Record<'a> {
+struct ContenderRecord<'a> {
     data: Option<String>,
     node: Option<&'a str>,
     session_id: Option<Hex>,
@@ -145,12 +145,12 @@ struct Record<'a> {
 /// Prints a holder or a waiter; an empty line if there is none.
 pub(crate) fn print(context: &Context, contender: Option<&Contender>) -> Result<(), Failure> {
     let Some(contender) = contender else {
-        return context.output.record(&Record::default(), "");
+        return context.output.record(&ContenderRecord::default(), "");
     };
     let data = contender.identifier_text();
     let session_id = Hex(contender.session_id);
     let text = format!("{data}\t{session_id}\t{}", contender.node);
-    let record = Record {
+    let record = ContenderRecord {
         data: Some(data),
         node: Some(&contender.node),
         session_id: Some(session_id),

@@ -24,13 +24,13 @@ pub(crate) struct Context {
     client: Rc<OnceCell<Client>>,
     /// Relative paths start here. Always `/`, except in the shell.
     directory: RefCell<String>,
-    /// Whether the command is a line of a script or of the shell. Then others follow in the same
-    /// session.
+    /// Whether the command is a line of a script or of the shell. Other commands then follow in the
+    /// same session.
     pub(crate) is_line: bool,
-    /// How many scripts run, each as a line of the one before.
-    scripts: usize,
+    /// How deeply scripts are nested.
+    script_depth: usize,
     /// The exit code of the first failure that did not end the command.
-    reported: Cell<Option<u8>>,
+    reported_code: Cell<Option<u8>>,
 }
 
 impl Context {
@@ -42,8 +42,8 @@ impl Context {
             client: Rc::default(),
             directory: RefCell::new("/".into()),
             is_line: false,
-            scripts: 0,
-            reported: Cell::new(None),
+            script_depth: 0,
+            reported_code: Cell::new(None),
         })
     }
 
@@ -56,17 +56,19 @@ impl Context {
             client: Rc::clone(&self.client),
             directory: self.directory.clone(),
             is_line: true,
-            scripts: self.scripts,
-            reported: Cell::new(None),
+            script_depth: self.script_depth,
+            reported_code: Cell::new(None),
         }
     }
 
     /// A context for a script, with a directory of its own. The client stays the same.
     pub(crate) fn for_script(&self) -> Result<Self, Failure> {
-        if self.scripts == MAX_SCRIPTS {
-            return Err(Failure::usage(format!("scripts are nested more than {MAX_SCRIPTS} deep")));
+        if self.script_depth == MAX_SCRIPT_DEPTH {
+            return Err(Failure::usage(format!(
+                "scripts are nested more than {MAX_SCRIPT_DEPTH} deep"
+            )));
         }
-        Ok(Self { scripts: self.scripts + 1, ..self.for_line(&OutputArgs::default()) })
+        Ok(Self { script_depth: self.script_depth + 1, ..self.for_line(&OutputArgs::default()) })
     }
 
     /// A context with a client of its own, for the same servers or for others.
@@ -81,7 +83,7 @@ impl Context {
         context
     }
 
-    /// Lets relative paths start at this node.
+    /// Changes the working directory to this node.
     pub(crate) fn enter(&self, path: &str) -> Result<(), Failure> {
         let path = self.path(path);
         // Fails if there is no such node.
@@ -106,7 +108,7 @@ impl Context {
 
     /// The client of a command that holds or awaits something for a long time. Its session survives
     /// the restart of the servers, unless `--session-timeout` says otherwise. If it expires even
-    /// so, the client gets a new one.
+    /// so, the client starts a new session.
     pub(crate) fn long_lived_client(&self) -> Result<&Client, Failure> {
         if let Some(client) = self.client.get() {
             return Ok(client);
@@ -130,9 +132,9 @@ impl Context {
             return Ok((client.clone(), String::new()));
         }
         let (servers, _) = split_servers(self.connection.servers());
-        let whole = self.connection.builder(servers)?.connect()?;
-        self.signals.close_at_exit(&whole);
-        Ok((whole, client.chroot().to_owned()))
+        let root_client = self.connection.builder(servers)?.connect()?;
+        self.signals.close_at_exit(&root_client);
+        Ok((root_client, client.chroot().to_owned()))
     }
 
     /// The absolute path that an argument means: without its trailing slash, `.` and `..`, and
@@ -146,18 +148,18 @@ impl Context {
     /// Prints a failure that does not end the command, such as one node of many that may not be
     /// read.
     pub(crate) fn report(&self, failure: &Failure) -> Result<(), Failure> {
-        // What was printed before must also appear before.
+        // Flush first, so that stdout and stderr stay in order.
         self.output.flush()?;
         let code = failure.report();
         if !self.has_reported() {
-            self.reported.set(Some(code));
+            self.reported_code.set(Some(code));
         }
         Ok(())
     }
 
     /// Whether a failure was [reported](Self::report).
     pub(crate) fn has_reported(&self) -> bool {
-        self.reported.get().is_some()
+        self.reported_code.get().is_some()
     }
 
     /// Prints a message to stderr, after the output so far.
@@ -188,8 +190,9 @@ impl Context {
     /// the exit code must not hide it.
     pub(crate) fn end(&self, ended: Result<(), Failure>) -> Result<(), Failure> {
         let flushed = self.output.flush();
-        let reported = self.reported.take().map_or(Ok(()), |code| Err(Failure::Reported(code)));
-        ended.and(flushed).and(reported)
+        let reported_code =
+            self.reported_code.take().map_or(Ok(()), |code| Err(Failure::Reported(code)));
+        ended.and(flushed).and(reported_code)
     }
 
     /// Closes the session, so that its ephemeral nodes are gone when the process has ended.
@@ -202,7 +205,7 @@ impl Context {
     }
 }
 
-/// The path that an argument means below a directory.
+/// Resolves `argument` against `directory`, and removes empty names, `.` and `..`.
 pub(crate) fn absolute_path(directory: &str, argument: &str) -> String {
     let mut names: Vec<&str> = Vec::new();
     for name in directory.split('/').chain(argument.split('/')) {
@@ -215,8 +218,8 @@ pub(crate) fn absolute_path(directory: &str, argument: &str) -> String {
     format!("/{}", names.join("/"))
 }
 
-/// Ends a script that runs itself.
-const MAX_SCRIPTS: usize = 32;
+/// Stops a script that runs itself recursively.
+const MAX_SCRIPT_DEPTH: usize = 32;
 
 /// Most servers grant up to 40 s.
 const LONG_SESSION_TIMEOUT: Duration = Duration::from_secs(30);

@@ -14,9 +14,9 @@ use crate::input::child_stdin;
 use crate::signals::Signals;
 
 pub(crate) struct Draft {
-    /// The node.
+    /// The path of the node.
     pub(crate) path: String,
-    /// What is to be written.
+    /// The edited data.
     pub(crate) data: Vec<u8>,
     /// The version that was edited.
     version: i32,
@@ -24,7 +24,7 @@ pub(crate) struct Draft {
 }
 
 impl Draft {
-    /// Starts the editor. Returns nothing if the data is the same afterwards.
+    /// Starts the editor. Returns `None` if the data is the same afterwards.
     pub(crate) fn edit(
         signals: &Signals,
         path: &str,
@@ -44,8 +44,7 @@ impl Draft {
 
     /// Writes the data if no other client has changed it since.
     ///
-    /// # Errors
-    /// Also returns the file with the text, which is not deleted then.
+    /// The error comes with the path of the temporary file, which is then kept.
     pub(crate) fn write(self, client: &Client) -> Result<Stat, (Error, PathBuf)> {
         let written = client.set_data(&self.path, &self.data, self.version);
         written.map_err(|error| (error, self.file.keep().clone()))
@@ -57,7 +56,7 @@ fn run_editor(signals: &Signals, file: &TemporaryFile) -> Result<(), Failure> {
     let editor = variable("VISUAL").or_else(|| variable("EDITOR")).unwrap_or_else(|| "vi".into());
     // Ctrl-C is for the editor.
     let _signals = signals.take();
-    // By a shell, because the variables may have arguments: "code --wait".
+    // Run the editor through a shell, because the variables may have arguments: "code --wait".
     let status = Command::new("sh")
         .args(["-c", &format!("{editor} \"$1\""), "sh"])
         .arg(&file.path)
@@ -71,14 +70,14 @@ fn run_editor(signals: &Signals, file: &TemporaryFile) -> Result<(), Failure> {
     Err(Failure::io(editor, why))
 }
 
-/// Removes itself. Only the user may read it.
+/// A file that only the user may read. It is removed on drop, unless it is kept.
 struct TemporaryFile {
     path: PathBuf,
     is_kept: Cell<bool>,
 }
 
 impl TemporaryFile {
-    /// The name ends like that of the node, so that the editor knows the language.
+    /// The file gets the extension of the node's name, so that the editor detects the language.
     fn new(node: &str, data: &[u8]) -> Result<Self, Failure> {
         let mut path = std::env::temp_dir().join(format!("zkctl-{:016x}", fastrand::u64(..)));
         // Editors and their wrappers expand some characters in the name of a file.

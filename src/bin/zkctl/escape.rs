@@ -1,4 +1,4 @@
-//! Keeps a terminal from obeying names and data.
+//! Keeps a terminal from interpreting control characters in names and data.
 //!
 //! All that zkctl prints to stdout or stderr passes [`write`]. A terminal gets control characters
 //! as text, such as `\x1b`. Pipes and files get the bytes as they are.
@@ -7,26 +7,27 @@ use std::fmt::{Display, Write as _};
 use std::io::{self, IsTerminal, Write};
 use std::sync::LazyLock;
 
-/// Writes bytes that may come from anywhere.
+/// Writes untrusted bytes, and escapes them for a terminal.
 pub(crate) fn write(to: &mut impl Write, is_terminal: bool, bytes: &[u8]) -> io::Result<()> {
     if !is_terminal {
         return to.write_all(bytes);
     }
-    let own_escape = format!("\\x1b{}", *KEY);
+    let own_escape = format!("\\x1b{}", *OWN_ESCAPE_TAG);
     to.write_all(escaped(bytes).replace(&own_escape, "\x1b").as_bytes())
 }
 
 /// Colours a text with an ANSI code, in the form that [`write`] lets through.
 pub(crate) fn colored(is_terminal: bool, code: u8, text: impl Display) -> String {
-    let key = if is_terminal { KEY.as_str() } else { "" };
-    format!("\x1b{key}[{code}m{text}\x1b{key}[0m")
+    let tag = if is_terminal { OWN_ESCAPE_TAG.as_str() } else { "" };
+    format!("\x1b{tag}[{code}m{text}\x1b{tag}[0m")
 }
 
-/// Distinguishes zkctl's own escape sequences from those in data. It is random and never printed.
-static KEY: LazyLock<String> = LazyLock::new(|| format!("{:032x}", fastrand::u128(..)));
+/// Distinguishes zkctl's own escape sequences from escape sequences in data. The tag is random and
+/// never printed.
+static OWN_ESCAPE_TAG: LazyLock<String> = LazyLock::new(|| format!("{:032x}", fastrand::u128(..)));
 
-/// Returns the text with escapes for all that a terminal would obey, except tabs and line ends, and
-/// for bytes that are not UTF-8. JSON stays valid, and keeps its meaning.
+/// Returns the text with escapes for all control characters, except tabs and line ends, and for
+/// bytes that are not UTF-8. JSON stays valid, and keeps its meaning.
 pub(crate) fn escaped(bytes: &[u8]) -> String {
     let mut shown = String::with_capacity(bytes.len());
     // Writing to a String cannot fail.
@@ -36,7 +37,7 @@ pub(crate) fn escaped(bytes: &[u8]) -> String {
             let _ = match ch {
                 '\t' | '\n' => shown.write_char(ch),
                 '\r' if chars.as_str().starts_with('\n') => shown.write_char(ch),
-                // Alone it lets the following text hide the line.
+                // A lone CR would let the following text overwrite the line.
                 '\r' => shown.write_str("\\r"),
                 ..' ' => write!(shown, "\\x{:02x}", u32::from(ch)),
                 _ if is_control(ch) => write!(shown, "\\u{:04x}", u32::from(ch)),
@@ -50,8 +51,8 @@ pub(crate) fn escaped(bytes: &[u8]) -> String {
     shown
 }
 
-/// Whether a terminal obeys a character: the control characters, and those that change the
-/// direction of the text after them.
+/// Whether a terminal interprets a character: a control character, or a character that changes the
+/// text direction.
 pub(crate) fn is_control(ch: char) -> bool {
     ch.is_control() || matches!(ch, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -60,7 +61,7 @@ pub(crate) fn is_control(ch: char) -> bool {
 pub(crate) struct Stderr;
 
 impl Stderr {
-    /// Prints a text, without a newline of its own. A failure could be reported nowhere.
+    /// Prints a text, and adds no newline. Ignores errors, because there is nowhere to report them.
     pub(crate) fn print(text: impl Display) {
         let _ = Self.write_all(text.to_string().as_bytes());
     }

@@ -25,7 +25,7 @@ pub(crate) enum Failure {
     Io { what: String, error: io::Error },
     /// The reader of the output has gone, as in `zkctl ls / | head -1`. That is no error.
     BrokenPipe,
-    /// The exit code of a child process, or of what happened to it.
+    /// The exit code of a child process, or the code that says why it did not run or finish.
     Child(u8),
     /// The exit code of failures that are printed already.
     Reported(u8),
@@ -35,7 +35,7 @@ pub(crate) enum Failure {
     NotStarted { command: String, error: io::Error },
     /// A lock was lost, and the command that needed it was stopped.
     Lost { path: String, why: String },
-    /// zkctl itself failed where the exit code is otherwise that of a child process.
+    /// zkctl itself failed where the exit code would otherwise be a child's exit code.
     NotChild(Box<Self>),
 }
 
@@ -51,8 +51,8 @@ impl Failure {
         }
     }
 
-    /// Fails as a child process has: with its exit code, or 128 and the number of the signal that
-    /// ended it, as in a shell.
+    /// Converts the exit status of a child process. A failure has the child's exit code, or 128
+    /// plus the number of the fatal signal, as in a shell.
     pub(crate) fn of_child(status: ExitStatus) -> Result<(), Self> {
         if status.success() {
             return Ok(());
@@ -70,7 +70,7 @@ impl Failure {
         Self::NotStarted { command: command.to_string_lossy().into(), error }
     }
 
-    /// The same failure, with an exit code that cannot be mistaken for that of a child process.
+    /// Returns the same failure with an exit code that cannot be mistaken for a child's exit code.
     pub(crate) fn not_child(self) -> Self {
         match self {
             Self::Client(Error::Invalid { .. }) => self,
@@ -93,7 +93,7 @@ impl Failure {
             Self::BrokenPipe => 0,
             Self::No => NO,
             Self::Usage(_) => 2,
-            Self::Client(error) => of_error(error),
+            Self::Client(error) => exit_code_of(error),
             Self::Refused { code, .. } => *code,
             Self::Io { .. } => 125,
             Self::Line { why, .. } => why.exit_code(),
@@ -110,7 +110,7 @@ impl Failure {
         let message = match self {
             Self::No | Self::BrokenPipe | Self::Child(_) | Self::Reported(_) => None,
             Self::Usage(why) | Self::Refused { why, .. } => Some(why.clone()),
-            Self::Client(error) => Some(of_client(error)),
+            Self::Client(error) => Some(client_message(error)),
             Self::Io { what, error } => Some(format!("{what}: {error}")),
             Self::Line { number, why } => Some(format!("line {number}: {}", why.message()?)),
             Self::NotStarted { command, error } => Some(format!("{command}: {error}")),
@@ -125,7 +125,7 @@ impl Failure {
         }
     }
 
-    /// Whether a login or a client's certificate might have prevented this very failure.
+    /// Whether a login or a client's certificate might have prevented this failure.
     fn may_lack_credentials(&self) -> bool {
         match self {
             // A server that wants a certificate may just close the connection.
@@ -148,7 +148,7 @@ pub(crate) const NO: u8 = 1;
 pub(crate) const EXISTS: u8 = 4;
 /// The exit code if the user may not do something.
 pub(crate) const NOT_ALLOWED: u8 = 7;
-/// The exit code if what a command needed was lost.
+/// The exit code if a lock, a leadership or a queue's item was lost.
 pub(crate) const LOST: u8 = 124;
 
 /// The exit code if a server cannot be reached.
@@ -157,13 +157,13 @@ pub(crate) const NO_CONNECTION: u8 = 8;
 /// The exit code if a server cannot do something, or is configured not to.
 pub(crate) const UNABLE: u8 = 10;
 
-/// How the library's error ends for a write that `--no-writes` has stopped.
-const FORBIDDEN: &str = "writes are forbidden for this client";
+/// The end of the library's message for a write that `--no-writes` has refused.
+const WRITES_FORBIDDEN_SUFFIX: &str = "writes are forbidden for this client";
 
-/// What forbids writes, for the end of a message.
+/// The end of a message that lists the settings that forbid writes.
 pub(crate) const BY_NO_WRITES: &str = "by --no-writes, $ZKCTL_NO_WRITES or no_writes in a profile";
 
-fn of_error(error: &Error) -> u8 {
+fn exit_code_of(error: &Error) -> u8 {
     match error {
         Error::Recipe { why: RecipeError::TimedOut { .. }, .. } => 1,
         Error::Invalid { .. } | Error::TooLarge { .. } => 2,
@@ -190,7 +190,7 @@ fn of_error(error: &Error) -> u8 {
 
 /// Describes the common refusals in terms of the command line, with what to do next. Other errors
 /// keep the library's message.
-fn of_client(error: &Error) -> String {
+fn client_message(error: &Error) -> String {
     if let Error::AuthFailed { .. } = error {
         if let Some(hint) = login_hints::unusual_scheme() {
             return format!("{error}; {hint}");
@@ -199,14 +199,16 @@ fn of_client(error: &Error) -> String {
     if let Error::SessionExpired { .. } = error {
         return "the session has expired, and with it the ephemeral nodes".into();
     }
-    if matches!(error, Error::Invalid { .. }) && error.to_string().ends_with(FORBIDDEN) {
+    if matches!(error, Error::Invalid { .. })
+        && error.to_string().ends_with(WRITES_FORBIDDEN_SUFFIX)
+    {
         return format!("{error}, {BY_NO_WRITES}");
     }
-    if let Some(message) = of_size(error) {
+    if let Some(message) = size_limit_message(error) {
         return message;
     }
     let (Some(code), Some(at)) = (error.code(), error.at()) else {
-        return with_options(error.to_string());
+        return with_option_names(error.to_string());
     };
     let path = &at.path;
     match code {
@@ -215,7 +217,7 @@ fn of_client(error: &Error) -> String {
              shell"
                 .into()
         }
-        // It is not about a node.
+        // The error is not about a node.
         _ if path.is_empty() => error.to_string(),
         Code::NoNode if at.op == "create" => {
             format!("{path}: the parent does not exist (-p creates it)")
@@ -223,7 +225,7 @@ fn of_client(error: &Error) -> String {
         Code::NoNode if at.op == "set_data" => {
             format!("{path}: no such node (set -c creates it)")
         }
-        // The root always exists, so the path in the connect string does not.
+        // The root always exists, so the missing node is the chroot of the connect string.
         Code::NoNode if &**path == "/" => {
             "the path at the end of the connect string does not exist (create -p creates it)".into()
         }
@@ -241,22 +243,22 @@ fn of_client(error: &Error) -> String {
 }
 
 /// Says how to raise the limit, if a request or a reply has exceeded it.
-fn of_size(error: &Error) -> Option<String> {
+fn size_limit_message(error: &Error) -> Option<String> {
     const LIMIT: &str = "the client's `max_request`";
-    const RAISE: &str = "raise it with --max-buffer SIZE, or with max_buffer in the profile";
+    const ADVICE: &str = "raise it with --max-buffer SIZE, or with max_buffer in the profile";
     let message = error.to_string();
     match error {
-        Error::TooLarge { .. } => Some(format!("{message}; {RAISE}")),
+        Error::TooLarge { .. } => Some(format!("{message}; {ADVICE}")),
         Error::Invalid { .. } if message.contains(LIMIT) => {
             let message = message.replace(LIMIT, "the limit");
-            Some(format!("{message}. If the servers' jute.maxbuffer is larger, {RAISE}"))
+            Some(format!("{message}. If the servers' jute.maxbuffer is larger, {ADVICE}"))
         }
         _ => None,
     }
 }
 
 /// Replaces the library's advice about TLS with the options that have the same effect.
-fn with_options(message: String) -> String {
+fn with_option_names(message: String) -> String {
     const ADVICE: [(&str, &str); 4] = [
         ("`Tls::ca_file`", "--ca"),
         ("`Tls::identity_files`", "--cert"),

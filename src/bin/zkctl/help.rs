@@ -5,26 +5,28 @@ use clap::{Arg, Command};
 /// The heading of the options that all commands share, in the manual page of each command.
 pub(crate) const GLOBAL: &str = "Options of all commands";
 
-const SEE_GLOBAL: &str =
+const GLOBAL_OPTIONS_HINT: &str =
     "For the options of all commands, such as -z and --json, see `zkctl --help`.";
 
 /// Replaces the global options in the help of each command with one line. Manual pages and
-/// completions need the definition as it was.
+/// completions need the definition with all options.
 pub(crate) fn with_brief_commands(zkctl: Command) -> Command {
     let global = zkctl.get_arguments().filter(|arg| arg.is_global_set());
     let hidden: Vec<Arg> = global.map(|arg| arg.clone().hide(true)).collect();
     // A command that has its own copy of a global option does not inherit it.
-    zkctl.mut_subcommands(|command| with_pointer(command.args(&hidden)))
+    zkctl.mut_subcommands(|command| with_global_options_hint(command.args(&hidden)))
 }
 
-/// Puts [`SEE_GLOBAL`] directly below the options of a command and of its subcommands.
-fn with_pointer(mut command: Command) -> Command {
+/// Puts [`GLOBAL_OPTIONS_HINT`] directly below the options of a command and of its subcommands.
+fn with_global_options_hint(mut command: Command) -> Command {
     if let Some(rest) = command.get_after_long_help() {
-        let text = format!("{SEE_GLOBAL}\n\n{rest}");
+        let text = format!("{GLOBAL_OPTIONS_HINT}\n\n{rest}");
         command = command.after_long_help(text);
     }
     let rest = command.get_after_help().map(|rest| format!("\n\n{rest}")).unwrap_or_default();
-    command.after_help(format!("{SEE_GLOBAL}{rest}")).mut_subcommands(with_pointer)
+    command
+        .after_help(format!("{GLOBAL_OPTIONS_HINT}{rest}"))
+        .mut_subcommands(with_global_options_hint)
 }
 
 pub(crate) const EXIT_CODES: &str = "\

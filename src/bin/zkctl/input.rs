@@ -15,8 +15,8 @@ use crate::text_file;
 /// The default of [`max_data`].
 pub(crate) const MAX_DATA: usize = 64 << 20;
 
-/// Returns the most bytes to read from a file or from stdin. This only ends input without an end:
-/// the client checks each request against its own limit.
+/// Returns the maximum number of bytes to read from a file or from stdin. The limit only stops
+/// endless input: the client checks each request against its own limit.
 pub(crate) fn max_data(context: &Context) -> usize {
     context.connection.buffer_size().unwrap_or(0).max(MAX_DATA)
 }
@@ -56,7 +56,7 @@ impl DataArgs {
         if !self.base64 {
             return Ok(data);
         }
-        // Files and pipes have line breaks.
+        // Base64 from a file or a pipe may have line breaks.
         let text: Vec<u8> = data.into_iter().filter(|byte| !byte.is_ascii_whitespace()).collect();
         STANDARD
             .decode(text)
@@ -78,7 +78,7 @@ fn read_all(name: &str, reader: impl Read, limit: usize) -> Result<Vec<u8>, Fail
     Ok(data)
 }
 
-/// The stdin of a child process: that of zkctl, unless the rest of a script is in it.
+/// Returns the stdin for a child process: zkctl's stdin, unless it holds the rest of a script.
 pub(crate) fn child_stdin() -> Stdio {
     if io::stdin().is_terminal() || text_file::stdin().is_ok() {
         Stdio::inherit()

@@ -29,10 +29,10 @@ pub(crate) fn with_node(
     context.output.record(&Node { path: node.path(), ..Node::default() }, node.path())?;
     context.output.flush()?;
     let client = context.client()?;
-    let own = client.clone();
-    until_end(client, true, move || own.state().is_terminal())?;
+    let watched_client = client.clone();
+    until_end(client, true, move || watched_client.state().is_terminal())?;
     if client.state().is_terminal() {
-        // Returns the reason.
+        // This call fails with the reason why the client has ended.
         client.session()?;
     }
     Ok(())
@@ -45,21 +45,21 @@ pub(crate) fn until_end(
     is_stdin_free: bool,
     is_over: impl Fn() -> bool + Clone + Send + 'static,
 ) -> Result<(), Failure> {
-    let (end, ended) = unbounded();
-    let over = end.clone();
-    let is_over_now = is_over.clone();
+    let (sender, ended) = unbounded();
+    let listener_sender = sender.clone();
+    let listener_is_over = is_over.clone();
     let _listener = client.add_listener(move |_| {
-        if is_over_now() {
+        if listener_is_over() {
             // The receiver is gone if stdin has ended too.
-            let _ = over.send(());
+            let _ = listener_sender.send(());
         }
     });
-    // A parent program keeps this one alive through a pipe. Without such a parent, stdin is a
-    // terminal or /dev/null.
+    // A parent program keeps zkctl alive through a pipe. Without such a parent, stdin is a terminal
+    // or /dev/null.
     if is_stdin_free && stdin_is_pipe() && text_file::stdin().is_ok() {
         let wait = move || {
             let _ = io::copy(&mut io::stdin(), &mut io::sink());
-            let _ = end.send(());
+            let _ = sender.send(());
         };
         thread::Builder::new().spawn(wait).map_err(|error| Failure::io("stdin", error))?;
     }

@@ -15,13 +15,13 @@
 //! | [`context`] | what a command gets: the client, paths, and the output |
 //! | [`input`], [`output`], [`glob`], [`pattern`] | data that is read and written, and patterns for names and paths |
 //! | [`draft`] | data in a text editor |
-//! | [`escape`] | keeps a terminal from obeying names and data |
+//! | [`escape`] | escapes control characters for a terminal |
 //! | [`existence`] | whether a node exists that the user may not read |
 //! | [`failure`], [`login_hints`] | exit codes, error messages and what to do next |
 //! | [`acl`], [`units`], [`script`] | arguments with a syntax of their own, and lines with commands |
 //! | [`mistakes`] | refuses empty paths, and misspelt options in the place of data |
 //! | [`progress`], [`samples`] | progress bars, and measured durations |
-//! | [`request`] | commands that are one request, which a script can overlap |
+//! | [`request`] | commands that send one request, which a script can pipeline |
 //! | [`servers`] | queries each server of the ensemble separately |
 //! | [`shell`] | runs lines in one session: typed ones, and scripts |
 //! | [`signals`] | Ctrl-C closes the session |
@@ -36,7 +36,7 @@
     not(test),
     deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)
 )]
-// All text passes `escape`, which keeps a terminal from obeying it.
+// All text passes `escape`, which keeps a terminal from interpreting it.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod acl;
@@ -96,7 +96,7 @@ fn main() -> ExitCode {
     };
     let ended = args.command.run(&context);
     context.signals.wait_if_exiting();
-    // Flush the output first, so that a reader has it even if the session takes long to close.
+    // Flush the output first, so that a reader gets it even if the session takes long to close.
     let ended = context.end(ended);
     context.close();
     match ended {

@@ -26,7 +26,9 @@ pub(crate) fn check_data(
     words: &[impl AsRef<OsStr>],
 ) -> Result<(), clap::Error> {
     if let Some((name, matches)) = matches.subcommand() {
-        return command.find_subcommand(name).map_or(Ok(()), |it| check_data(it, matches, words));
+        return command
+            .find_subcommand(name)
+            .map_or(Ok(()), |subcommand| check_data(subcommand, matches, words));
     }
     let takes_data = command.get_positionals().any(|arg| arg.get_id() == "data");
     if !takes_data || matches!(matches.try_get_one("literal"), Ok(Some(true))) {
@@ -48,7 +50,7 @@ pub(crate) fn check_data(
 }
 
 /// Whether a word is close to a long option. Ordinary words are close to short names, as `--start`
-/// is to `--stat`, so those allow no edit.
+/// is to `--stat`, so a short name must match exactly.
 fn is_typo(word: &str, option: &str) -> bool {
     let name = match word.strip_prefix("--") {
         Some(name) => name,
@@ -65,18 +67,22 @@ fn is_typo(word: &str, option: &str) -> bool {
         5..9 => 1,
         9.. => 2,
     };
-    is_within(name.to_ascii_lowercase().as_bytes(), option.as_bytes(), edits)
+    is_within_edits(name.to_ascii_lowercase().as_bytes(), option.as_bytes(), edits)
 }
 
 /// Whether at most `edits` insertions, deletions, replacements and swaps turn `a` into `b`.
-fn is_within(a: &[u8], b: &[u8], edits: usize) -> bool {
+fn is_within_edits(a: &[u8], b: &[u8], edits: usize) -> bool {
     match (a, b) {
         ([], rest) | (rest, []) => rest.len() <= edits,
-        ([x, a @ ..], [y, b @ ..]) if x == y => is_within(a, b, edits),
+        ([x, a @ ..], [y, b @ ..]) if x == y => is_within_edits(a, b, edits),
         _ if edits == 0 => false,
-        ([x, y, a @ ..], [v, w, b @ ..]) if x == w && y == v && is_within(a, b, edits - 1) => true,
+        ([x, y, a @ ..], [v, w, b @ ..])
+            if x == w && y == v && is_within_edits(a, b, edits - 1) =>
+        {
+            true
+        }
         ([_, rest_a @ ..], [_, rest_b @ ..]) => [(rest_a, b), (a, rest_b), (rest_a, rest_b)]
             .into_iter()
-            .any(|(a, b)| is_within(a, b, edits - 1)),
+            .any(|(a, b)| is_within_edits(a, b, edits - 1)),
     }
 }

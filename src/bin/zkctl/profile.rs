@@ -28,7 +28,7 @@ use crate::failure::Failure;
 use crate::text_file;
 use crate::units::{buffer_size, duration};
 
-/// The settings of one ensemble. Their names are those of the options.
+/// The settings of one ensemble. They are named like the options.
 #[derive(Deserialize, Default, Clone, Debug)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Profile {
@@ -61,7 +61,8 @@ pub(crate) struct Profile {
     pub(crate) jaas: Option<PathBuf>,
 }
 
-/// A time or a number of seconds, as text. A wrong one matters only in the profile that is used.
+/// A time or a number of seconds, as text. An invalid value is an error only in the profile that is
+/// used.
 #[derive(Clone, Debug)]
 struct Time(String);
 
@@ -100,7 +101,7 @@ struct File {
     profile: BTreeMap<String, Profile>,
 }
 
-/// What the file means for one command.
+/// The settings that the configuration file yields for one command.
 #[derive(Default)]
 pub(crate) struct Profiles {
     pub(crate) chosen: Profile,
@@ -112,7 +113,7 @@ pub(crate) struct Profiles {
 }
 
 impl Profiles {
-    /// Chooses the named profile, or the default one. Without a file and a name, there are no
+    /// Chooses the named profile, or the default profile. Without a file and a name, there are no
     /// settings.
     pub(crate) fn load(name: Option<&str>) -> Result<Self, Failure> {
         let path = path();
@@ -126,7 +127,7 @@ impl Profiles {
             }
             text => text?,
         };
-        // Without the line's text, in which somebody may have tried a password.
+        // The message does not quote the line, which may contain a password.
         let problem = |span: Option<Range<usize>>, why: &dyn Display| {
             let before = span.and_then(|span| text.get(..span.start));
             let line = before.map(|before| format!("line {}: ", before.matches('\n').count() + 1));
@@ -164,24 +165,25 @@ impl Profiles {
             };
             buffer_size(&text).map_err(|why| problem(Some(size.span()), &why))
         };
-        let banning = file.profile.into_values().filter(|other| other.no_writes == Some(true));
+        let banning_profiles =
+            file.profile.into_values().filter(|other| other.no_writes == Some(true));
         Ok(Self {
             timeout: parsed(&chosen.timeout)?,
             session_timeout: parsed(&chosen.session_timeout)?,
             max_buffer: chosen.max_buffer.as_ref().map(size).transpose()?,
-            banned: banning.filter_map(|other| other.connect).collect(),
+            banned: banning_profiles.filter_map(|other| other.connect).collect(),
             chosen,
         })
     }
 }
 
 impl Profile {
-    /// Expands `~`. A relative path that the working directory does not have is beside `config`.
-    /// Fails with the name of a setting that is empty.
+    /// Expands `~`. A relative path that does not exist in the working directory is resolved beside
+    /// `config`. Fails with the name of a setting that is empty.
     fn find_files(&mut self, config: &Path) -> Result<(), &'static str> {
         let Self { auth_file, ca, cert, key, client_configuration, jaas, .. } = self;
         let is_empty = |file: &mut PathBuf| file.as_os_str().is_empty();
-        // For Java's files, that means none.
+        // For the Java files, an empty path means no file.
         client_configuration.take_if(is_empty);
         jaas.take_if(is_empty);
         for (name, file) in [

@@ -8,7 +8,7 @@ use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
 use crate::context::Context;
 use crate::escape::escaped;
 
-/// A line on stderr that says how far a command is. There is none if stderr is not a terminal.
+/// A progress line on stderr. It is hidden if stderr is not a terminal.
 #[derive(Clone)]
 pub(crate) struct Progress(ProgressBar);
 
@@ -27,7 +27,8 @@ impl Progress {
         Self(bar)
     }
 
-    /// For a command that prints records meanwhile, which must not be mixed with the line.
+    /// Like [`new`](Self::new), for a command that also prints records. Hides the line if stdout is
+    /// a terminal, so that the two do not mix.
     pub(crate) fn beside_records(context: &Context, what: String) -> Self {
         if context.output.is_terminal {
             Self(ProgressBar::hidden())
@@ -40,10 +41,10 @@ impl Progress {
         self.0.inc(nodes);
     }
 
-    /// Removes the line, so that messages stand alone. After a long copy it stays: it shows the
-    /// speed.
+    /// Clears the line, so that later messages stand alone. After a long copy the line stays, to
+    /// show the speed.
     pub(crate) fn end(&self) {
-        if self.0.position() > 0 && self.0.elapsed() > LONG {
+        if self.0.position() > 0 && self.0.elapsed() > MIN_TIME_TO_KEEP {
             self.0.abandon();
         } else {
             self.0.finish_and_clear();
@@ -51,7 +52,7 @@ impl Progress {
     }
 }
 
-/// Not everything counts nodes.
+/// Writes the number of nodes and the rate, if the command counts nodes.
 fn nodes(state: &ProgressState, text: &mut dyn Write) {
     if state.pos() > 0 {
         let rate = HumanCount(state.per_sec() as u64);
@@ -61,4 +62,4 @@ fn nodes(state: &ProgressState, text: &mut dyn Write) {
     }
 }
 
-const LONG: Duration = Duration::from_secs(1);
+const MIN_TIME_TO_KEEP: Duration = Duration::from_secs(1);

@@ -1,25 +1,25 @@
-//! Commands that are one request. A script can send the next before this one is answered.
+//! Commands that send exactly one request. A script can pipeline such commands.
 
 use zookeeper_blocking::op::Operation;
 
 use crate::context::Context;
 use crate::failure::Failure;
 
-type Finish = Box<dyn FnOnce(&Context) -> Result<(), Failure>>;
+type ReplyHandler = Box<dyn FnOnce(&Context) -> Result<(), Failure>>;
 
 /// A request that was sent.
 #[must_use = "the request may have failed"]
 pub(crate) struct Request {
-    finish: Finish,
-    /// About how many bytes it or its reply has.
+    finish: ReplyHandler,
+    /// The approximate size of the request or of its reply, in bytes.
     pub(crate) size: usize,
 }
 
 impl Request {
     /// The size of a request without data.
     pub(crate) const SMALL: usize = 0;
-    /// The size of a read, whose reply may have any size.
-    pub(crate) const READ: usize = 64 << 10;
+    /// The assumed size of a read's reply.
+    pub(crate) const READ_SIZE: usize = 64 << 10;
 
     /// Sends an operation. `print` gets its reply in [`finish`](Self::finish).
     pub(crate) fn send<O: Operation>(
@@ -38,8 +38,9 @@ impl Request {
     }
 }
 
-/// A command that is one request with some of its options, or with all.
+/// A command that sends exactly one request, at least with certain options.
 pub(crate) trait Submit {
-    /// Sends the request. Only for a command that [is one](crate::command::Command::as_request).
+    /// Sends the request. Call this only if [`as_request`](crate::command::Command::as_request)
+    /// returns the command.
     fn submit(&self, context: &Context) -> Result<Request, Failure>;
 }

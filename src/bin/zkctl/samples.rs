@@ -15,20 +15,20 @@ impl Samples {
         self.0.len()
     }
 
-    /// Returns the duration, in milliseconds, that this share of the samples did not exceed.
-    pub(crate) fn percentile_ms(&self, share: f64) -> f64 {
-        let rank = (share * self.0.len() as f64).ceil() as usize;
+    /// Returns the duration, in milliseconds, that this fraction of the samples did not exceed.
+    pub(crate) fn percentile_ms(&self, fraction: f64) -> f64 {
+        let rank = (fraction * self.0.len() as f64).ceil() as usize;
         let time = self.0.get(rank.saturating_sub(1)).copied().unwrap_or_default();
         (time.as_secs_f64() * 1e6).round() / 1e3
     }
 
-    /// Counts the samples in buckets. Each bucket's limit is twice the previous one.
-    pub(crate) fn counts(&self) -> [usize; LENGTHS] {
-        let mut counts = [0; LENGTHS];
+    /// Counts the samples in buckets. Each bucket's limit is twice the previous limit.
+    pub(crate) fn counts(&self) -> [usize; BUCKETS] {
+        let mut counts = [0; BUCKETS];
         for time in &self.0 {
             let doublings =
-                (time.as_micros() / SHORTEST_US).checked_ilog2().map_or(0, |log| log + 1);
-            if let Some(count) = counts.get_mut((doublings as usize).min(LENGTHS - 1)) {
+                (time.as_micros() / FIRST_BUCKET_US).checked_ilog2().map_or(0, |log| log + 1);
+            if let Some(count) = counts.get_mut((doublings as usize).min(BUCKETS - 1)) {
                 *count += 1;
             }
         }
@@ -36,10 +36,10 @@ impl Samples {
     }
 }
 
-/// Draws numbers as a row of bars, which have the full height at `most`. Only 0 has no bar.
-pub(crate) fn bars<'a>(numbers: impl IntoIterator<Item = &'a usize>, most: usize) -> String {
+/// Draws numbers as a row of bars, which have the full height at `max`. Only 0 has no bar.
+pub(crate) fn bars<'a>(numbers: impl IntoIterator<Item = &'a usize>, max: usize) -> String {
     let bar = |&number: &usize| {
-        let height = (number.min(most) * (BARS.len() - 1)).div_ceil(most.max(1));
+        let height = (number.min(max) * (BARS.len() - 1)).div_ceil(max.max(1));
         BARS.get(height).copied().unwrap_or(' ')
     };
     numbers.into_iter().map(bar).collect()
@@ -47,16 +47,16 @@ pub(crate) fn bars<'a>(numbers: impl IntoIterator<Item = &'a usize>, most: usize
 
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// The number of ranges that [`Samples::counts`] has: up to 64 µs, up to 128 µs, and so on, and
-/// more than 1 s.
-pub(crate) const LENGTHS: usize = 16;
-const SHORTEST_US: u128 = 64;
+/// The number of buckets of [`Samples::counts`]: up to 64 µs, up to 128 µs, and so on, and more
+/// than 1 s.
+pub(crate) const BUCKETS: usize = 16;
+const FIRST_BUCKET_US: u128 = 64;
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
-    use super::{LENGTHS, Samples, bars};
+    use super::{BUCKETS, Samples, bars};
 
     #[test]
     fn percentiles_are_times_that_were_measured() {
@@ -72,7 +72,7 @@ mod tests {
         let times = [0, 63, 64, 127, 128, 10_000_000].map(Duration::from_micros);
         let counts = Samples::new(times.into()).counts();
         assert_eq!(counts[..4], [2, 2, 1, 0]);
-        assert_eq!(counts[LENGTHS - 1], 1);
+        assert_eq!(counts[BUCKETS - 1], 1);
     }
 
     #[test]

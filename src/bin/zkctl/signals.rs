@@ -1,8 +1,8 @@
 //! What happens on Ctrl-C and the other signals that end a process.
 //!
 //! The first signal closes the session, so that its ephemeral nodes are deleted at once; a second
-//! one ends the process immediately. A command that runs a child process gets the signals instead
-//! ([`Signals::take`]).
+//! signal ends the process immediately. A command that runs a child process gets the signals
+//! instead ([`Signals::take`]).
 
 use std::sync::Arc;
 use std::thread;
@@ -16,21 +16,21 @@ use zookeeper_blocking::{Client, WeakClient};
 use crate::failure::Failure;
 
 #[derive(Clone)]
-pub(crate) struct Signals(Arc<Mutex<State>>);
+pub(crate) struct Signals(Arc<Mutex<SignalState>>);
 
 #[derive(Default)]
-struct State {
-    closing: Closing,
+struct SignalState {
+    shutdown: Shutdown,
     /// Gets the signals while a command handles them itself.
-    taken_by: Option<Sender<i32>>,
+    taker: Option<Sender<i32>>,
     /// Whether a command has received a termination signal.
     is_end_requested: bool,
-    is_ending: bool,
+    is_exiting: bool,
 }
 
-/// What is done before a signal ends the process or a line of the shell.
+/// The work to do before a signal ends the process or a line of the shell.
 #[derive(Default)]
-struct Closing {
+struct Shutdown {
     /// Runs before the clients are closed.
     clean_up: Option<Box<dyn FnOnce() + Send>>,
     clients: Vec<WeakClient>,
@@ -42,8 +42,8 @@ pub(crate) struct CleanUp(Signals);
 
 impl Drop for CleanUp {
     fn drop(&mut self) {
-        let clean_up = self.0.0.lock().closing.clean_up.take();
-        // Not under the lock: it may own a client.
+        let clean_up = self.0.0.lock().shutdown.clean_up.take();
+        // Drop the closure outside the lock, because it may own a client.
         drop(clean_up);
     }
 }
@@ -66,13 +66,13 @@ impl Signals {
 
     /// Closes this client when a signal ends the process.
     pub(crate) fn close_at_exit(&self, client: &Client) {
-        self.0.lock().closing.clients.push(client.downgrade());
+        self.0.lock().shutdown.clients.push(client.downgrade());
     }
 
     /// Runs `clean_up` on another thread if a signal ends the command, while the clients still
     /// work. It must have a deadline of its own.
     pub(crate) fn before_closing(&self, clean_up: impl FnOnce() + Send + 'static) -> CleanUp {
-        self.0.lock().closing.clean_up = Some(Box::new(clean_up));
+        self.0.lock().shutdown.clean_up = Some(Box::new(clean_up));
         CleanUp(self.clone())
     }
 
@@ -80,7 +80,7 @@ impl Signals {
     pub(crate) fn take(&self) -> Receiver<i32> {
         let (sender, receiver) = unbounded();
         let mut state = self.0.lock();
-        state.taken_by = Some(sender);
+        state.taker = Some(sender);
         state.is_end_requested = false;
         receiver
     }
@@ -90,23 +90,23 @@ impl Signals {
         self.0.lock().is_end_requested
     }
 
-    /// Closes all clients, so that a command that uses one ends. Returns whether there was any.
+    /// Closes all clients, which ends any command that uses them. Returns whether a client existed.
     pub(crate) fn interrupt(&self) -> bool {
-        let closing = std::mem::take(&mut self.0.lock().closing);
-        close(closing) > 0
+        let shutdown = std::mem::take(&mut self.0.lock().shutdown);
+        close(shutdown) > 0
     }
 
     /// Blocks for ever if a signal is ending the process. Errors that the command would then print,
     /// such as a closed client, are of no interest.
     pub(crate) fn wait_if_exiting(&self) {
-        while self.0.lock().is_ending {
+        while self.0.lock().is_exiting {
             thread::sleep(CLOSE_TIMEOUT);
         }
     }
 
     fn handle(&self, signal: i32) {
         let mut state = self.0.lock();
-        if state.taken_by.as_ref().is_some_and(|taker| taker.send(signal).is_ok()) {
+        if state.taker.as_ref().is_some_and(|taker| taker.send(signal).is_ok()) {
             state.is_end_requested |= matches!(signal, SIGINT | SIGQUIT | SIGTERM);
             return;
         }
@@ -117,14 +117,14 @@ impl Signals {
     /// Ends the process after a signal that no command handles.
     pub(crate) fn end(&self, signal: i32) {
         let mut state = self.0.lock();
-        if std::mem::replace(&mut state.is_ending, true) {
+        if std::mem::replace(&mut state.is_exiting, true) {
             std::process::exit(128 + signal);
         }
-        let closing = std::mem::take(&mut state.closing);
+        let shutdown = std::mem::take(&mut state.shutdown);
         drop(state);
         // In a thread of its own, so that a second signal is not held up.
         let end = move || {
-            close(closing);
+            close(shutdown);
             std::process::exit(128 + signal);
         };
         if thread::Builder::new().spawn(end).is_err() {
@@ -134,7 +134,7 @@ impl Signals {
 }
 
 /// Cleans up, and closes all clients within one [`CLOSE_TIMEOUT`]. Returns how many still existed.
-fn close(Closing { clean_up, clients }: Closing) -> usize {
+fn close(Shutdown { clean_up, clients }: Shutdown) -> usize {
     if let Some(clean_up) = clean_up {
         clean_up();
     }

@@ -12,7 +12,7 @@ use zookeeper_blocking::text::{self, Latin1, TextError};
 
 use crate::failure::Failure;
 
-/// Replaces a leading `~`, which no shell has done in a profile, in a script or after `@`.
+/// Expands a leading `~`. No shell has expanded it in a profile, in a script or after `@`.
 pub(crate) fn expand(path: impl AsRef<Path>) -> PathBuf {
     let path = path.as_ref();
     match (path.strip_prefix("~"), std::env::var_os("HOME")) {
@@ -29,7 +29,7 @@ pub(crate) fn read(path: impl AsRef<Path>) -> Result<Zeroizing<String>, Failure>
         .map_err(|error| failure(path.display(), error))
 }
 
-/// The lines of a file or of stdin with their numbers, without their ends.
+/// The lines of a file or of stdin with their numbers, without line endings.
 pub(crate) struct Lines {
     lines: text::Lines<Box<dyn BufRead>>,
     name: String,
@@ -42,15 +42,15 @@ impl Lines {
             "-" | "/dev/stdin" => (Box::new(stdin()?), "stdin"),
             name => {
                 let file = File::open(expand(name)).map_err(|error| Failure::io(name, error))?;
-                (Box::new(BufReader::with_capacity(BUFFER, file)), name)
+                (Box::new(BufReader::with_capacity(BUFFER_SIZE, file)), name)
             }
         };
-        let lines = unpacked(reader).map_err(TextError::from);
+        let lines = decompressed(reader).map_err(TextError::from);
         let lines = lines.and_then(|reader| text::Lines::new(reader, Latin1::InComments));
         Ok(Self { lines: lines.map_err(|error| failure(name, error))?, name: name.to_owned() })
     }
 
-    /// The name for messages: that of the file, or `stdin`.
+    /// The name for messages: the file name, or `stdin`.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
@@ -69,12 +69,12 @@ impl Iterator for Lines {
     }
 }
 
-const BUFFER: usize = 1 << 16;
+const BUFFER_SIZE: usize = 1 << 16;
 
-fn unpacked(mut reader: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
-    // No text begins with this control character.
+fn decompressed(mut reader: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
+    // 0x1f starts a gzip file, and no text begins with it.
     Ok(match reader.fill_buf()? {
-        [0x1f, ..] => Box::new(BufReader::with_capacity(BUFFER, MultiGzDecoder::new(reader))),
+        [0x1f, ..] => Box::new(BufReader::with_capacity(BUFFER_SIZE, MultiGzDecoder::new(reader))),
         // Reading again would wait at a terminal.
         [] => Box::new(io::empty()),
         _ => reader,
@@ -97,11 +97,11 @@ fn failure(name: impl Display, error: TextError) -> Failure {
 /// Stdin, which has one reader at a time.
 pub(crate) struct Stdin(StdinLock<'static>);
 
-static IS_READ: AtomicBool = AtomicBool::new(false);
+static IS_STDIN_TAKEN: AtomicBool = AtomicBool::new(false);
 
 /// Fails while stdin has another reader, such as the script of which this command is a line.
 pub(crate) fn stdin() -> Result<Stdin, Failure> {
-    if IS_READ.swap(true, Ordering::Acquire) {
+    if IS_STDIN_TAKEN.swap(true, Ordering::Acquire) {
         return Err(Failure::usage("stdin cannot be read here, since it is being read already"));
     }
     Ok(Stdin(io::stdin().lock()))
@@ -125,6 +125,6 @@ impl BufRead for Stdin {
 
 impl Drop for Stdin {
     fn drop(&mut self) {
-        IS_READ.store(false, Ordering::Release);
+        IS_STDIN_TAKEN.store(false, Ordering::Release);
     }
 }

@@ -18,8 +18,8 @@ pub(crate) struct Entry {
 
 /// Calls `visit` for each node of a subtree, down to this many levels below its root.
 ///
-/// A node that may not be read does not hide the others: `visit` gets it without its data, and the
-/// refusal is reported to the user, as `find` and `du` do.
+/// The walk continues after a node that may not be read: `visit` gets the node without its data,
+/// and the refusal is reported to the user, as `find` and `du` do.
 pub(crate) fn for_each(
     context: &Context,
     root: &str,

@@ -9,7 +9,7 @@ pub(crate) use line::Line;
 
 use crate::failure::Failure;
 
-/// What users of zkCli.sh look for.
+/// The help that maps zkCli.sh's commands to zkctl's.
 pub(crate) const TABLE: &str = "\
 The commands and options of zkCli.sh work here. They work on the command line too, except those that
 only affect later lines: addauth, connect, close, quit, history, redo, printwatches and
@@ -52,8 +52,8 @@ pub(crate) fn tip(command: &str) -> Option<String> {
     })
 }
 
-/// Refuses what zkCli.sh refuses in a path, and zkctl's own commands tidy up. An empty name usually
-/// comes from a variable without a value.
+/// Refuses the paths that zkCli.sh refuses, although zkctl's own commands would normalize them. An
+/// empty name usually comes from a variable without a value.
 pub(crate) fn check_path(path: &str) -> Result<(), Failure> {
     let why = match path.strip_prefix('/') {
         None => "must begin with /",
@@ -88,14 +88,14 @@ fn old_watch(word: &str) -> Result<bool, &'static str> {
     }
 }
 
-/// Returns the arguments with zkCli.sh's options replaced by those of `zkctl`.
+/// Returns the arguments with zkCli.sh's options replaced by zkctl's options.
 pub(crate) fn translate(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut args = without_kafka_option(args.into_iter().collect()).into_iter();
     let mut translated: Vec<OsString> = args.by_ref().take(1).collect();
     while let Some(arg) = args.next() {
         let (option, has_value) = match arg.to_str() {
             Some("-server") => ("--connect", true),
-            // In milliseconds.
+            // The value is in milliseconds.
             Some("-timeout") => {
                 let mut value = args.next().unwrap_or_default();
                 value.push("ms");
@@ -107,7 +107,7 @@ pub(crate) fn translate(args: impl IntoIterator<Item = OsString>) -> Vec<OsStrin
                 ("--client-configuration", true)
             }
             Some("--no-writes") => ("--no-writes", false),
-            // What `zkctl` always does.
+            // zkctl always waits for the connection.
             Some("-waitforconnection") => continue,
             // An option of zkctl with its value, or the command: the rest is left unchanged.
             _ => {
@@ -136,16 +136,16 @@ fn without_kafka_option(mut args: Vec<OsString>) -> Vec<OsString> {
     args
 }
 
-/// Writes the options of `reconfig` as `--add`, where zkCli.sh has `-add`, and those of `find` as
-/// `--name`, where the other find has `-name`.
+/// Adds the second hyphen to long options: zkCli.sh has `reconfig -add`, and Unix has `find -name`.
 pub(crate) fn long_options<W: PartialEq<str> + for<'a> From<&'a str>>(mut words: Vec<W>) -> Vec<W> {
-    let is_own = |word: &&mut W| **word != *"--";
-    let mut own = words.iter_mut().take_while(is_own);
-    let options: &[&str] = match own.find(|word| **word == *"reconfig" || **word == *"find") {
-        Some(command) if *command == *"find" => &["--name", "--regex", "--empty"],
-        _ => &["--add", "--remove", "--members", "--file"],
-    };
-    for word in own {
+    let is_before_dashes = |word: &&mut W| **word != *"--";
+    let mut before_dashes = words.iter_mut().take_while(is_before_dashes);
+    let options: &[&str] =
+        match before_dashes.find(|word| **word == *"reconfig" || **word == *"find") {
+            Some(command) if *command == *"find" => &["--name", "--regex", "--empty"],
+            _ => &["--add", "--remove", "--members", "--file"],
+        };
+    for word in before_dashes {
         for long in options {
             if long.get(1..).is_some_and(|single| *word == *single) {
                 *word = (*long).into();

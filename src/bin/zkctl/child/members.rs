@@ -1,8 +1,9 @@
 //! Which processes belong to a command.
 //!
-//! A command with a process group of its own has the members of that group. On a terminal it shares
-//! the group of zkctl with others. It then has the descendants of its first process, and those in
-//! the group that have inherited its mark, an environment variable: their parents may have ended.
+//! If a command has its own process group, the command consists of that group. On a terminal, the
+//! command shares zkctl's group with other processes. It then consists of the descendants of its
+//! first process, and of the processes in the group that have inherited its mark, an environment
+//! variable. The mark finds the processes whose parents have ended.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,43 +13,43 @@ use rustix::process::{
 
 use super::process_table;
 
-pub(super) enum Members {
+pub(super) enum ProcessSet {
     Group(Pid),
-    Search(Search),
+    Search(ProcessSearch),
 }
 
-pub(super) struct Search {
-    /// `NAME=VALUE`
+pub(super) struct ProcessSearch {
+    /// The environment variable that marks the command's processes, as `NAME=VALUE`.
     mark: String,
-    /// `None` once it has ended, since its id may be reused.
-    first: Option<RawPid>,
-    /// The group in which the mark counts; `None` for any.
+    /// The command's first process. `None` after it has ended, because its pid may be reused.
+    first_pid: Option<RawPid>,
+    /// The process group to search for marked processes. `None` searches all groups.
     group: Option<RawPid>,
-    /// The processes that were found last, with their groups.
+    /// The process group of each process that the last refresh found, by pid.
     known: HashMap<RawPid, RawPid>,
 }
 
-/// Returns the name of a variable that marks one command. Its value is [`MARKED`].
+/// Returns the name of a variable that marks one command. Its value is [`MARK_VALUE`].
 pub(super) fn new_mark() -> String {
     format!("ZKCTL_COMMAND_{:016X}", fastrand::u64(..))
 }
 
-pub(super) const MARKED: &str = "1";
+pub(super) const MARK_VALUE: &str = "1";
 
-impl Members {
-    /// `started` has the first process and its group, if they are known.
+impl ProcessSet {
+    /// `started` holds the pid and the process group of the first process, if they are known.
     pub(super) fn new(mark: &str, started: Option<(RawPid, RawPid)>) -> Self {
-        let (first, group) = started.unzip();
-        if first == group {
-            if let Some(group) = first.and_then(Pid::from_raw) {
+        let (first_pid, group) = started.unzip();
+        if first_pid == group {
+            if let Some(group) = first_pid.and_then(Pid::from_raw) {
                 return Self::Group(group);
             }
         }
-        let mark = format!("{mark}={MARKED}");
-        Self::Search(Search { mark, first, group, known: HashMap::new() })
+        let mark = format!("{mark}={MARK_VALUE}");
+        Self::Search(ProcessSearch { mark, first_pid, group, known: HashMap::new() })
     }
 
-    /// Sends a signal to all processes. Errors mean that they have ended.
+    /// Sends a signal to all processes. Ignores errors, which mean that a process has ended.
     pub(super) fn signal(&mut self, signal: Signal) {
         match self {
             Self::Group(group) => drop(kill_process_group(*group, signal)),
@@ -73,16 +74,16 @@ impl Members {
             }
             Self::Search(search) => {
                 search.refresh();
-                search.first.is_some() || !search.known.is_empty()
+                search.first_pid.is_some() || !search.known.is_empty()
             }
         }
     }
 }
 
-impl Search {
-    /// Stops processes until no new one is found, since each can start others until it is stopped.
+impl ProcessSearch {
+    /// Sends SIGSTOP until no new process is found: a process can start more until it is stopped.
     fn stop(&mut self) {
-        for round in 0..MAX_ROUNDS {
+        for round in 0..MAX_STOP_ROUNDS {
             if !self.refresh() && round > 0 {
                 return;
             }
@@ -91,20 +92,20 @@ impl Search {
     }
 
     fn signal(&self, signal: Signal) {
-        // The first process comes first, so that it does not see its children end and go on.
-        let others = self.known.keys().filter(|pid| Some(**pid) != self.first);
-        for pid in self.first.iter().chain(others).copied().filter_map(Pid::from_raw) {
+        // Signal the first process before its children, so that it cannot react to their end.
+        let others = self.known.keys().filter(|pid| Some(**pid) != self.first_pid);
+        for pid in self.first_pid.iter().chain(others).copied().filter_map(Pid::from_raw) {
             let _ = kill_process(pid, signal);
         }
     }
 
-    /// Looks for the processes, and returns whether any is new. Keeps those that are known if the
-    /// system does not list them.
+    /// Updates `known`, and returns whether a new process was found. Changes nothing if the process
+    /// table cannot be read.
     fn refresh(&mut self) -> bool {
         let Ok((_, entries)) = process_table::read() else { return false };
-        self.first = self.first.filter(|first| entries.iter().any(|entry| entry.pid == *first));
+        self.first_pid = self.first_pid.filter(|pid| entries.iter().any(|entry| entry.pid == *pid));
         let roots = entries.iter().filter(|entry| {
-            Some(entry.pid) == self.first
+            Some(entry.pid) == self.first_pid
                 || self.known.get(&entry.pid) == Some(&entry.group)
                 || (self.group.is_none_or(|group| group == entry.group)
                     && entry.has_variable(&self.mark))
@@ -119,12 +120,12 @@ impl Search {
                 }
             }
         }
-        let is_new = found.iter().any(|pid| !self.known.contains_key(pid));
+        let has_new_process = found.iter().any(|pid| !self.known.contains_key(pid));
         let found = entries.iter().filter(|entry| found.contains(&entry.pid));
         self.known = found.map(|entry| (entry.pid, entry.group)).collect();
-        is_new
+        has_new_process
     }
 }
 
-/// A process of another user cannot be stopped, and may start new ones for ever.
-const MAX_ROUNDS: usize = 10;
+/// A process of another user cannot be stopped, and may start new processes for ever.
+const MAX_STOP_ROUNDS: usize = 10;

@@ -10,29 +10,30 @@ use std::{env, fs, thread};
 use crossbeam_channel::bounded;
 use rustix::process::RawPid;
 
-/// A process that has not ended. In a container without an init process, one that has may never be
-/// reaped.
-pub(super) struct Entry {
+/// A live process. Zombies are left out, because a container without an init process may never reap
+/// them.
+pub(super) struct Process {
     pub(super) pid: RawPid,
     pub(super) parent: RawPid,
     pub(super) group: RawPid,
     /// The arguments and the environment, if `ps` has listed them.
-    listed: Option<String>,
+    ps_line: Option<String>,
 }
 
-impl Entry {
+impl Process {
     /// Whether the process was started with this `NAME=VALUE` in its environment.
     pub(super) fn has_variable(&self, variable: &str) -> bool {
-        match &self.listed {
-            Some(listed) => listed.contains(variable),
+        match &self.ps_line {
+            Some(ps_line) => ps_line.contains(variable),
             None => fs::read(format!("/proc/{}/environ", self.pid)).is_ok_and(|all| {
-                all.split(|byte| *byte == 0).any(|one| one == variable.as_bytes())
+                all.split(|byte| *byte == 0).any(|entry| entry == variable.as_bytes())
             }),
         }
     }
 }
 
-/// The `ps` to use, or `None` on Linux. With `ZKCTL_TEST_PS`, tests run the code for macOS there.
+/// Returns the path of `ps`, or `None` on Linux. Tests set `ZKCTL_TEST_PS` to run the code for
+/// macOS on Linux.
 pub(super) fn ps() -> Option<OsString> {
     if let Some(ps) = env::var_os("ZKCTL_TEST_PS") {
         return Some(ps);
@@ -40,9 +41,9 @@ pub(super) fn ps() -> Option<OsString> {
     if cfg!(target_os = "linux") { None } else { Some("/bin/ps".into()) }
 }
 
-/// Returns the group of this process, and all processes. A list without this process is an error,
-/// and never means that the others have ended.
-pub(super) fn read() -> io::Result<(RawPid, Vec<Entry>)> {
+/// Returns zkctl's process group, and all processes. Fails if the list lacks zkctl itself: such a
+/// list is incomplete, and does not prove that the command has ended.
+pub(super) fn read() -> io::Result<(RawPid, Vec<Process>)> {
     let (source, entries) = match ps() {
         Some(ps) => (ps.to_string_lossy().into_owned(), from_ps(&ps)),
         None => ("/proc".into(), from_proc()),
@@ -54,30 +55,30 @@ pub(super) fn read() -> io::Result<(RawPid, Vec<Entry>)> {
     Ok((own.group, entries))
 }
 
-fn from_proc() -> io::Result<Vec<Entry>> {
+fn from_proc() -> io::Result<Vec<Process>> {
     let entries = fs::read_dir("/proc")?.flatten().filter_map(|process| {
         let pid = process.file_name().to_str()?.parse().ok()?;
         // The name, in parentheses, can contain anything.
         let stat = fs::read(process.path().join("stat")).ok()?;
         let stat = String::from_utf8_lossy(&stat);
-        entry(pid, stat.rsplit_once(')')?.1, None)
+        parse_process(pid, stat.rsplit_once(')')?.1, None)
     });
     Ok(entries.collect())
 }
 
-fn from_ps(ps: &OsStr) -> io::Result<Vec<Entry>> {
+fn from_ps(ps: &OsStr) -> io::Result<Vec<Process>> {
     // All processes, with their environments, on lines of any length.
     let all = if cfg!(target_os = "linux") { "axeww" } else { "-AEww" };
     let columns = ["pid=", "stat=", "ppid=", "pgid=", "command="].map(|column| ["-o", column]);
     let mut command = Command::new(ps);
     command.arg(all).args(columns.as_flattened()).env_clear();
-    // Ctrl-C must not reach it.
+    // Ctrl-C must not reach `ps`.
     command.process_group(0);
     let mut ps =
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
     let (sender, receiver) = bounded(1);
     if let Some(mut stdout) = ps.stdout.take() {
-        // Without a thread the sender is dropped, which the receiver reports.
+        // If the thread cannot start, the sender is dropped, and `recv_timeout` fails.
         let _ = thread::Builder::new().spawn(move || {
             let mut text = Vec::new();
             let _ = sender.send(stdout.read_to_end(&mut text).map(|_| text));
@@ -95,23 +96,23 @@ fn from_ps(ps: &OsStr) -> io::Result<Vec<Entry>> {
     Ok(String::from_utf8_lossy(&text).lines().filter_map(from_line).collect())
 }
 
-fn from_line(line: &str) -> Option<Entry> {
+fn from_line(line: &str) -> Option<Process> {
     let (pid, rest) = line.trim_start().split_once(' ')?;
-    entry(pid.parse().ok()?, rest, Some(rest.to_owned()))
+    parse_process(pid.parse().ok()?, rest, Some(rest.to_owned()))
 }
 
 /// `fields` begins with the state, the parent and the group.
-fn entry(pid: RawPid, fields: &str, listed: Option<String>) -> Option<Entry> {
+fn parse_process(pid: RawPid, fields: &str, ps_line: Option<String>) -> Option<Process> {
     let mut fields = fields.split_whitespace();
     let has_ended = fields.next()?.starts_with(['Z', 'X']);
     if has_ended {
         return None;
     }
-    Some(Entry {
+    Some(Process {
         pid,
         parent: fields.next()?.parse().ok()?,
         group: fields.next()?.parse().ok()?,
-        listed,
+        ps_line,
     })
 }
 

@@ -11,7 +11,7 @@ use crossbeam_channel::{Receiver, at, bounded, select};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
-use super::members::{self, MARKED, Members};
+use super::members::{self, MARK_VALUE, ProcessSet};
 use super::process_table;
 use super::programs::{self, Watchdog};
 use crate::context::Context;
@@ -20,14 +20,14 @@ use crate::input::child_stdin;
 
 /// A command that runs, with the processes that it has started.
 ///
-/// They have a process group of their own, so that all of them get a signal: a shell script does
-/// not pass signals on. On a terminal they stay in this group, because another group could not read
-/// its input. There, the terminal sends Ctrl-C to all of them.
+/// The processes get their own process group, so that a signal reaches all of them: a shell script
+/// does not forward signals. On a terminal they stay in zkctl's group, because a background group
+/// cannot read from the terminal. The terminal then sends Ctrl-C to all of them.
 pub(crate) struct Processes {
     first: Child,
     pid: Pid,
-    has_group: bool,
-    members: Members,
+    has_own_group: bool,
+    members: ProcessSet,
     /// Kills the members if this process is killed.
     watchdog: Watchdog,
     /// Receives a message when the first process has ended.
@@ -47,9 +47,9 @@ impl Processes {
         input: Option<Vec<u8>>,
     ) -> Result<Self, Failure> {
         let failed = |error| Failure::io("cannot start a process", error);
-        let has_group = input.is_some() || !io::stdin().is_terminal();
-        // Without a group of their own, only the list of processes says which ones to end.
-        let shared_group = if has_group {
+        let has_own_group = input.is_some() || !io::stdin().is_terminal();
+        // In a shared group, only the process table can tell which processes belong to the command.
+        let shared_group = if has_own_group {
             None
         } else {
             let (own_group, _) = process_table::read().map_err(|error| {
@@ -61,9 +61,9 @@ impl Processes {
         let mut watchdog = Watchdog::start(&mark).map_err(failed)?;
         let mut tied = programs::tied(command).map_err(failed)?;
         tied.envs(context.connection.child_variables());
-        tied.envs(variables.iter().map(|(name, value)| (name, value))).env(&mark, MARKED);
+        tied.envs(variables.iter().map(|(name, value)| (name, value))).env(&mark, MARK_VALUE);
         tied.stdin(if input.is_some() { Stdio::piped() } else { child_stdin() });
-        if has_group {
+        if has_own_group {
             tied.process_group(0);
         }
         let mut first = tied.spawn().inspect_err(|_| watchdog.end()).map_err(failed)?;
@@ -71,7 +71,7 @@ impl Processes {
         let group = shared_group.unwrap_or_else(|| pid.as_raw_pid());
         watchdog.watch(pid.as_raw_pid(), group);
         if let (Some(input), Some(mut stdin)) = (input, first.stdin.take()) {
-            // The command need not read it, and may end before it has.
+            // Ignore write errors: the command may end without reading its input.
             thread::spawn(move || drop(stdin.write_all(&input)));
         }
         let (sender, ended) = bounded(1);
@@ -79,22 +79,22 @@ impl Processes {
             wait_for_end(pid);
             let _ = sender.send(());
         });
-        let members = Members::new(&mark, Some((pid.as_raw_pid(), group)));
-        Ok(Self { first, pid, has_group, members, watchdog, ended, is_end_requested: false })
+        let members = ProcessSet::new(&mark, Some((pid.as_raw_pid(), group)));
+        Ok(Self { first, pid, has_own_group, members, watchdog, ended, is_end_requested: false })
     }
 
     /// Passes on a signal that this process got.
     pub(crate) fn forward(&mut self, signal: i32) {
         let Some(signal) = Signal::from_named_raw(signal) else { return };
-        let is_from_terminal = matches!(signal, Signal::INT | Signal::QUIT) && !self.has_group;
+        let is_from_terminal = matches!(signal, Signal::INT | Signal::QUIT) && !self.has_own_group;
         if is_from_terminal {
             return;
         }
-        let is_for_all = matches!(signal, Signal::INT | Signal::QUIT | Signal::TERM);
-        self.is_end_requested |= is_for_all || signal == Signal::HUP;
+        let is_for_all_processes = matches!(signal, Signal::INT | Signal::QUIT | Signal::TERM);
+        self.is_end_requested |= is_for_all_processes || signal == Signal::HUP;
         // Other signals, such as HUP for "reload your configuration", are meant only for a server's
         // first process.
-        if is_for_all {
+        if is_for_all_processes {
             self.members.signal(signal);
         } else {
             let _ = kill_process(self.pid, signal);
@@ -115,16 +115,16 @@ impl Processes {
         self.members.signal(Signal::CONT);
     }
 
-    /// Ends all processes: SIGTERM first, and SIGKILL at `deadline`, or when `gone` receives a
+    /// Ends all processes: SIGTERM first, and SIGKILL at `deadline`, or when `lost` receives a
     /// message.
-    pub(crate) fn end(&mut self, deadline: Instant, gone: &Receiver<()>) {
+    pub(crate) fn end(&mut self, deadline: Instant, lost: &Receiver<()>) {
         if Instant::now() < deadline {
             self.members.signal(Signal::TERM);
             // A paused process does not handle other signals.
             self.resume();
             select! {
-                recv(self.ended) -> _ => self.wait_for_others(deadline, gone),
-                recv(gone) -> _ => {}
+                recv(self.ended) -> _ => self.wait_for_others(deadline, lost),
+                recv(lost) -> _ => {}
                 recv(at(deadline)) -> _ => {}
             }
         }
@@ -134,12 +134,12 @@ impl Processes {
     }
 
     /// Returns the exit status of the first process, which has ended. If a signal ended it, the
-    /// others end too, at `deadline` by SIGKILL. Otherwise they may continue, like those of a
-    /// shell's `command &`.
+    /// other processes are ended too, with SIGKILL at `deadline`. Otherwise the others keep
+    /// running, like a shell's background jobs.
     pub(crate) fn finish(
         &mut self,
         deadline: Instant,
-        gone: &Receiver<()>,
+        lost: &Receiver<()>,
     ) -> Result<ExitStatus, Failure> {
         let status = self.first.wait().map_err(|error| Failure::io("wait", error))?;
         let was_killed = status.signal().is_some();
@@ -147,29 +147,30 @@ impl Processes {
             self.members.signal(Signal::TERM);
         }
         if was_killed || self.is_end_requested {
-            self.wait_for_others(deadline, gone);
+            self.wait_for_others(deadline, lost);
             self.members.signal(Signal::KILL);
         }
         self.watchdog.end();
         Ok(status)
     }
 
-    /// Waits until no process is left, after the first one has ended.
-    fn wait_for_others(&mut self, deadline: Instant, gone: &Receiver<()>) {
-        // A process that was not reaped still counts.
+    /// Waits until no process is left, after the first process has ended.
+    fn wait_for_others(&mut self, deadline: Instant, lost: &Receiver<()>) {
+        // Reap the first process, because a zombie would count as running.
         let _ = self.first.wait();
-        while Instant::now() < deadline && gone.is_empty() && self.members.is_running() {
+        while Instant::now() < deadline && lost.is_empty() && self.members.is_running() {
             thread::sleep(POLL_INTERVAL);
         }
     }
 }
 
-/// The process stays a zombie, so that its id is not reused before `wait`.
+/// Waits until the process has ended, without reaping it, so that its pid is not reused before
+/// `wait`.
 fn wait_for_end(pid: Pid) {
     loop {
         match waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT) {
             Err(Errno::INTR) => {}
-            // macOS may report these too.
+            // macOS may also report that the process was stopped or continued.
             Ok(Some(status)) if status.stopped() || status.continued() => {
                 thread::sleep(POLL_INTERVAL);
             }

@@ -1,5 +1,5 @@
-//! Helper processes of `lock`: one that Linux kills with its parent, and a watchdog. zkctl starts
-//! itself as such a process, which needs no unsafe code between `fork` and `exec`.
+//! Helper processes of `lock`: a process that Linux kills with its parent, and a watchdog. zkctl
+//! starts itself as such a process, which needs no unsafe code between `fork` and `exec`.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Read, Write};
@@ -9,21 +9,21 @@ use std::process::{Child, Command, ExitCode, Stdio};
 
 use rustix::process::{Pid, RawPid, Signal, getppid};
 
-use super::members::Members;
+use super::members::ProcessSet;
 use super::process_table;
 use crate::failure::Failure;
 
-/// The names of the programs, as their first argument.
-const TIED: &str = "__tied";
-const WATCHDOG: &str = "__watchdog";
+/// The first argument that selects each helper program.
+const TIED_PROGRAM: &str = "__tied";
+const WATCHDOG_PROGRAM: &str = "__watchdog";
 
-/// This program without its options.
-fn own() -> io::Result<Command> {
-    // It is there even if the file has been replaced.
+/// Returns a command that runs zkctl itself, without arguments.
+fn zkctl_command() -> io::Result<Command> {
+    // This link works even if the executable has been replaced.
     const EXE: &str = "/proc/self/exe";
     Ok(match process_table::ps() {
         None if Path::new(EXE).exists() => Command::new(EXE),
-        // Without /proc, as in a chroot, only the name by which it was started leads to its file.
+        // Without /proc, as in a chroot, only `argv[0]` leads to the executable.
         None => Command::new(std::env::args_os().next().unwrap_or_default()),
         Some(_) => Command::new(std::env::current_exe()?),
     })
@@ -31,8 +31,8 @@ fn own() -> io::Result<Command> {
 
 /// A command that Linux kills when the thread that starts it ends, for whatever reason.
 pub(super) fn tied(command: &[OsString]) -> io::Result<Command> {
-    let mut tied = own()?;
-    tied.arg(TIED).arg(std::process::id().to_string()).args(command);
+    let mut tied = zkctl_command()?;
+    tied.arg(TIED_PROGRAM).arg(std::process::id().to_string()).args(command);
     Ok(tied)
 }
 
@@ -41,47 +41,49 @@ pub(super) fn tied(command: &[OsString]) -> io::Result<Command> {
 /// Linux only kills the first process of a [`tied`] command, and macOS none.
 pub(super) struct Watchdog(Child);
 
-/// What the watchdog reads last if it has nothing to do.
-const ENDED: &str = "ended";
+/// Tells the watchdog to exit without killing the command.
+const DISARM_MESSAGE: &str = "ended";
 
 impl Watchdog {
-    /// Starts it before the command with this mark, which thus never runs without one.
+    /// Starts the watchdog for the command with this mark. Call this first, so that the command
+    /// never runs without a watchdog.
     pub(super) fn start(mark: &str) -> io::Result<Self> {
-        let mut watchdog = own()?;
-        watchdog.args([WATCHDOG, mark]);
-        // It prints nothing. Its outputs are pipes, because a chroot may have no /dev/null.
+        let mut watchdog = zkctl_command()?;
+        watchdog.args([WATCHDOG_PROGRAM, mark]);
+        // The watchdog prints nothing. Its outputs are pipes, because a chroot may have no
+        // /dev/null.
         watchdog.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        // Signals from the terminal, such as Ctrl-C, must not reach it.
+        // Signals from the terminal, such as Ctrl-C, must not reach the watchdog.
         watchdog.process_group(0).spawn().map(Self)
     }
 
-    /// Names the first process of the command, and its group.
+    /// Sends the pid and the process group of the command's first process to the watchdog.
     pub(super) fn watch(&mut self, first: RawPid, group: RawPid) {
         self.send(&format!("{first} {group} "));
     }
 
     pub(super) fn end(&mut self) {
-        self.send(ENDED);
-        // This closes its stdin.
+        self.send(DISARM_MESSAGE);
+        // `wait` closes the watchdog's stdin.
         let _ = self.0.wait();
     }
 
     fn send(&mut self, message: &str) {
-        // It only fails if the watchdog has ended already.
+        // The write only fails if the watchdog has ended already.
         let _ = self.0.stdin.as_mut().map(|input| input.write_all(message.as_bytes()));
     }
 }
 
-/// Runs one of these helper programs, if the arguments select one.
+/// Runs one of these helper programs, if the arguments name a helper.
 pub(crate) fn run_helper() -> Option<ExitCode> {
     let mut args = std::env::args_os().skip(1);
     let program = args.next()?;
-    if program == OsStr::new(TIED) {
+    if program == OsStr::new(TIED_PROGRAM) {
         let parent = args.next().and_then(|pid| Pid::from_raw(pid.to_str()?.parse().ok()?));
         return Some(run_tied(parent, args.next()?, args).report().into());
     }
-    if program == OsStr::new(WATCHDOG) {
-        watch(args.next()?.to_str()?);
+    if program == OsStr::new(WATCHDOG_PROGRAM) {
+        run_watchdog(args.next()?.to_str()?);
         return Some(ExitCode::SUCCESS);
     }
     None
@@ -99,7 +101,7 @@ fn run_tied(
             return Failure::io("prctl", error.into());
         }
     }
-    // It may have ended before.
+    // The parent may have ended before the death signal was set.
     if getppid() != parent {
         return Failure::Child(128 + Signal::KILL.as_raw() as u8);
     }
@@ -107,12 +109,12 @@ fn run_tied(
     Failure::not_started(&program, error)
 }
 
-fn watch(mark: &str) {
+fn run_watchdog(mark: &str) {
     let mut messages = String::new();
-    // After an error the command ends too.
+    // A read error counts as the end of zkctl, so the command is killed.
     let _ = io::stdin().read_to_string(&mut messages);
-    if !messages.ends_with(ENDED) {
+    if !messages.ends_with(DISARM_MESSAGE) {
         let mut ids = messages.split(' ').filter_map(|id| id.parse().ok());
-        Members::new(mark, ids.next().zip(ids.next())).signal(Signal::KILL);
+        ProcessSet::new(mark, ids.next().zip(ids.next())).signal(Signal::KILL);
     }
 }

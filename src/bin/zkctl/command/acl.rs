@@ -52,7 +52,7 @@ pub(crate) struct Change {
 }
 
 #[derive(Serialize)]
-struct Record<'a> {
+struct AclRecord<'a> {
     scheme: &'a str,
     id: &'a str,
     permissions: String,
@@ -66,12 +66,12 @@ impl Acl {
             Action::Add(change) => {
                 change.acl.check_hashes()?;
                 change.apply(context, |acl, entry| {
-                    acl.retain(|old| !is_same(old, entry));
+                    acl.retain(|old| !is_same_identity(old, entry));
                     acl.push(entry.clone());
                 })
             }
             Action::Rm(change) => {
-                change.apply(context, |acl, entry| acl.retain(|old| !is_same(old, entry)))
+                change.apply(context, |acl, entry| acl.retain(|old| !is_same_identity(old, entry)))
             }
         }
     }
@@ -81,7 +81,7 @@ pub(crate) fn get(context: &Context, path: &str) -> Result<(), Failure> {
     let (acl, _) = context.client()?.get_acl(&context.path(path))?;
     for entry in &acl {
         let permissions = entry.permissions.to_string();
-        let record = Record { scheme: &entry.scheme, id: &entry.id, permissions };
+        let record = AclRecord { scheme: &entry.scheme, id: &entry.id, permissions };
         context.output.record(&record, entry)?;
     }
     Ok(())
@@ -96,7 +96,8 @@ impl Change {
         })
     }
 
-    /// Changes the list entry by entry, and again if another client has changed it meanwhile.
+    /// Applies `change` to the ACL for each given entry. Retries if another client has changed the
+    /// ACL meanwhile.
     fn apply(
         &self,
         context: &Context,
@@ -108,7 +109,7 @@ impl Change {
                 self.acl.entries().for_each(|entry| change(&mut acl, &entry));
                 let version = self.version.unwrap_or(stat.aversion);
                 match client.set_acl(path, acl, version) {
-                    Err(error) if is_overtaken(&error) && self.version.is_none() => {}
+                    Err(error) if is_version_conflict(&error) && self.version.is_none() => {}
                     set => return set.map(drop),
                 }
             }
@@ -143,11 +144,11 @@ impl Submit for Change {
     }
 }
 
-fn is_overtaken(error: &Error) -> bool {
+fn is_version_conflict(error: &Error) -> bool {
     error.code() == Some(Code::BadVersion)
 }
 
 /// Whether two entries are for the same identity.
-fn is_same(one: &Entry, other: &Entry) -> bool {
+fn is_same_identity(one: &Entry, other: &Entry) -> bool {
     one.scheme == other.scheme && one.id == other.id
 }

@@ -1,9 +1,9 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use zookeeper_blocking::recipes::{Barrier as Recipe, DoubleBarrier};
+use zookeeper_blocking::recipes::{Barrier as SingleBarrier, DoubleBarrier};
 
-use crate::child::{self, CommandArgs, Held, LossArgs, OnSuspend};
+use crate::child::{self, CommandArgs, HeldNode, LossArgs, OnSuspend};
 use crate::contender::{WaitArgs, identifier};
 use crate::context::Context;
 use crate::failure::Failure;
@@ -59,10 +59,10 @@ enum Action {
 impl Barrier {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         match self.action {
-            Action::Create { path } => Ok(recipe(context, &path)?.create()?),
-            Action::Remove { path } => Ok(recipe(context, &path)?.remove().map(drop)?),
+            Action::Create { path } => Ok(open_barrier(context, &path)?.create()?),
+            Action::Remove { path } => Ok(open_barrier(context, &path)?.remove().map(drop)?),
             Action::Wait { path, wait } => {
-                let barrier = recipe(context, &path)?;
+                let barrier = open_barrier(context, &path)?;
                 let try_once = || if barrier.try_wait()? { Ok(Some(())) } else { Ok(None) };
                 wait.wait(try_once, |time| barrier.wait_timeout(time))
             }
@@ -73,8 +73,8 @@ impl Barrier {
     }
 }
 
-fn recipe(context: &Context, path: &str) -> Result<Recipe, Failure> {
-    Ok(Recipe::new(context.long_lived_client()?, &context.path(path))?)
+fn open_barrier(context: &Context, path: &str) -> Result<SingleBarrier, Failure> {
+    Ok(SingleBarrier::new(context.long_lived_client()?, &context.path(path))?)
 }
 
 fn enter(
@@ -88,12 +88,12 @@ fn enter(
     let barrier = barrier.identifier(identifier());
     let inside = wait.wait(|| barrier.try_enter(), |time| barrier.enter_timeout(time))?;
     let ended = match command.words() {
-        // A temporarily lost connection gives no other client anything, so the command keeps
+        // A lost connection does not let another client pass the barrier, so the command keeps
         // running.
         Some(_) => {
             let loss =
                 LossArgs { on_suspend: OnSuspend::Ignore, kill_after: Duration::from_secs(5) };
-            child::run_while_held(context, Held::from(&*inside), command, &loss, None)
+            child::run_while_held(context, HeldNode::from(&*inside), command, &loss, None)
         }
         None => Ok(()),
     };

@@ -44,7 +44,7 @@ pub(crate) struct Bench {
 }
 
 #[derive(Serialize)]
-struct Line {
+struct Measurement {
     server: String,
     operation: &'static str,
     in_flight: usize,
@@ -79,7 +79,7 @@ impl Bench {
         context: &Context,
         client: &Client,
         parent: &str,
-    ) -> Result<Vec<Line>, Failure> {
+    ) -> Result<Vec<Measurement>, Failure> {
         let data = vec![b'x'; self.size];
         let name = path::join(parent, "zkctl-bench-");
         let node = client.create(&name, &data, CreateMode::EphemeralSequential)?;
@@ -89,10 +89,10 @@ impl Bench {
         for in_flight in [1, self.in_flight.max(1)] {
             let get = || op::GetData::new(&node);
             let set = || op::SetData::new(&node, &data).version(Version::Any);
-            let got = (self.repeat(client, in_flight, get)?, "get");
-            let written = (self.repeat(client, in_flight, set)?, "set");
+            let got = (self.time_operation(client, in_flight, get)?, "get");
+            let written = (self.time_operation(client, in_flight, set)?, "set");
             for ((samples, time), operation) in [got, written] {
-                lines.push(Line::new(server.clone(), operation, in_flight, &samples, time));
+                lines.push(Measurement::new(server.clone(), operation, in_flight, &samples, time));
             }
         }
         progress.end();
@@ -100,8 +100,9 @@ impl Bench {
         Ok(lines)
     }
 
-    /// Sends one operation again and again. Returns how long each took, and how long all took.
-    fn repeat<O: Operation>(
+    /// Repeats an operation for `--duration`. Returns the latency of each request, and the total
+    /// time.
+    fn time_operation<O: Operation>(
         &self,
         client: &Client,
         in_flight: usize,
@@ -128,7 +129,7 @@ impl Bench {
 const HEADINGS: [&str; 9] =
     ["SERVER", "OPERATION", " IN FLIGHT", " PER SECOND", " P50", " P90", " P99", " MAX", "TIMES"];
 
-impl Line {
+impl Measurement {
     fn new(
         server: String,
         operation: &'static str,
@@ -152,7 +153,7 @@ impl Line {
     }
 }
 
-impl Row<9> for Line {
+impl Row<9> for Measurement {
     fn cells(&self) -> [String; 9] {
         [
             self.server.clone(),

@@ -2,7 +2,7 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::write_stat;
+use crate::output::format_stat;
 use crate::servers::Member;
 
 /// Print the ensemble's configuration: its servers, and the version
@@ -34,7 +34,7 @@ impl Config {
         }
         print(context, &config)?;
         if self.stat && context.output.is_text() {
-            context.output.bytes(format!("{}\n", write_stat(&stat)).as_bytes())?;
+            context.output.bytes(format!("{}\n", format_stat(&stat)).as_bytes())?;
         }
         Ok(())
     }

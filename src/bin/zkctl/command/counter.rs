@@ -1,6 +1,6 @@
 use clap::Args;
 use serde::Serialize;
-use zookeeper_blocking::recipes::Counter as Recipe;
+use zookeeper_blocking::recipes::Counter as CounterRecipe;
 
 use crate::context::Context;
 use crate::failure::Failure;
@@ -28,13 +28,13 @@ pub(crate) struct Counter {
 }
 
 #[derive(Serialize)]
-struct Record {
+struct CounterRecord {
     number: i64,
 }
 
 impl Counter {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let counter = Recipe::<i64>::new(context.client()?, &context.path(&self.path))?;
+        let counter = CounterRecipe::<i64>::new(context.client()?, &context.path(&self.path))?;
         let counter = counter.name_style(self.style.into());
         let number = match (self.summand, self.set) {
             (Some(summand), _) => counter.add(summand)?.after,
@@ -44,6 +44,6 @@ impl Counter {
             }
             (None, None) => counter.get()?,
         };
-        context.output.record(&Record { number }, number)
+        context.output.record(&CounterRecord { number }, number)
     }
 }

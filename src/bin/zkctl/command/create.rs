@@ -58,7 +58,7 @@ pub(crate) struct Create {
 
 impl Create {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        // An ephemeral node must not be created in a later session than the one that is watched.
+        // Pin the session: an ephemeral node must belong to the session that `hold` watches.
         let session = context.client()?.session()?;
         let (create, _) = self.operation(context)?;
         let created = if self.parents {
@@ -88,7 +88,7 @@ impl Create {
         };
         let mut path = context.path(&self.path);
         if self.sequential && self.path.ends_with('/') && path != "/" {
-            // The name is only the number.
+            // With a trailing slash, the sequence number is the whole name.
             path.push('/');
         }
         let create = op::Create::new(path).mode(mode);
@@ -112,9 +112,9 @@ impl Create {
     /// Returns when stdin has ended, and fails if the session is lost. Signals end the process.
     fn hold(&self, session: &Session, path: &str) -> Result<(), Failure> {
         let reads_stdin = self.data.as_deref().is_some_and(|data| self.input.is_stdin(data));
-        let own = session.clone();
-        keep_alive::until_end(session, !reads_stdin, move || !own.is_alive())?;
-        // Returns the reason if the session is lost.
+        let watched_session = session.clone();
+        keep_alive::until_end(session, !reads_stdin, move || !watched_session.is_alive())?;
+        // If the session is lost, this call fails with the reason.
         exists(session, path).map(drop).map_err(Failure::from)
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct Du {
 
 /// The total of a node and everything below it.
 #[derive(Serialize, PartialEq, Eq, PartialOrd, Ord)]
-struct Total {
+struct SubtreeTotal {
     #[serde(skip)]
     rank: u64,
     bytes: u64,
@@ -41,20 +41,20 @@ struct Total {
 impl Du {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let root = context.path(&self.path);
-        let mut totals = Totals { top: self.top, by_count: self.by_count, ..Totals::default() };
-        let deepest = walk::depth(&root) + self.depth;
-        // The nodes from the root to the last one, whose totals still grow.
-        let mut open: Vec<Total> = Vec::new();
+        let mut totals = Ranking { top: self.top, by_count: self.by_count, ..Ranking::default() };
+        let max_depth = walk::depth(&root) + self.depth;
+        // The path from the root to the last visited node. The totals of these nodes still grow.
+        let mut ancestors: Vec<SubtreeTotal> = Vec::new();
         walk::for_each(context, &root, None, |entry| {
-            while open.len() > walk::depth(&entry.path) - walk::depth(&root) {
-                totals.close(&mut open, deepest);
+            while ancestors.len() > walk::depth(&entry.path) - walk::depth(&root) {
+                totals.close(&mut ancestors, max_depth);
             }
             let bytes = entry.stat.map_or(0, |stat| u64::try_from(stat.data_length).unwrap_or(0));
-            open.push(Total { rank: 0, bytes, nodes: 1, path: Reverse(entry.path) });
+            ancestors.push(SubtreeTotal { rank: 0, bytes, nodes: 1, path: Reverse(entry.path) });
             Ok(())
         })?;
-        while !open.is_empty() {
-            totals.close(&mut open, deepest);
+        while !ancestors.is_empty() {
+            totals.close(&mut ancestors, max_depth);
         }
 
         if context.output.is_text() {
@@ -72,23 +72,24 @@ impl Du {
 }
 
 #[derive(Default)]
-struct Totals {
-    /// The smallest first, so that it can be evicted.
-    largest: BinaryHeap<Reverse<Total>>,
+struct Ranking {
+    /// A min-heap, so that the smallest total can be evicted.
+    largest: BinaryHeap<Reverse<SubtreeTotal>>,
     top: usize,
     by_count: bool,
     left_out: u64,
 }
 
-impl Totals {
-    /// Takes the last open node, which has no more descendants, and adds it to its parent.
-    fn close(&mut self, open: &mut Vec<Total>, deepest: usize) {
-        let Some(mut total) = open.pop() else { return };
-        if let Some(parent) = open.last_mut() {
+impl Ranking {
+    /// Pops the last of `ancestors`, whose subtree is complete, adds its total to its parent, and
+    /// ranks it.
+    fn close(&mut self, ancestors: &mut Vec<SubtreeTotal>, max_depth: usize) {
+        let Some(mut total) = ancestors.pop() else { return };
+        if let Some(parent) = ancestors.last_mut() {
             parent.bytes += total.bytes;
             parent.nodes += total.nodes;
         }
-        if walk::depth(&total.path.0) > deepest {
+        if walk::depth(&total.path.0) > max_depth {
             return;
         }
         total.rank = if self.by_count { total.nodes } else { total.bytes };

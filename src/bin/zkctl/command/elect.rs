@@ -7,7 +7,7 @@ use zookeeper_blocking::recipes::Election;
 use zookeeper_blocking::recipes::election::Leadership;
 use zookeeper_blocking::recipes::lock::Contender;
 
-use crate::contender::{self, ContenderArgs, Turns};
+use crate::contender::{self, ContenderArgs, LockRecipe};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::style::Style;
@@ -59,9 +59,9 @@ impl Elect {
             }
             match ended {
                 Err(lost @ Failure::Lost { .. }) => drop(lost.report()),
-                // It cannot be started, or its terminal has gone.
+                // The command cannot be started (126, 127), or its terminal has closed (129).
                 Err(Failure::Child(126 | 127 | 129)) => return ended,
-                Ok(()) | Err(Failure::Child(_)) => thread::sleep(PAUSE),
+                Ok(()) | Err(Failure::Child(_)) => thread::sleep(RESTART_DELAY),
                 Err(_) => return ended,
             }
         }
@@ -77,7 +77,7 @@ fn observe(context: &Context, election: &Election) -> Result<(), Failure> {
     }
 }
 
-impl Turns for Election {
+impl LockRecipe for Election {
     type Guard = Leadership;
 
     fn acquire(&self, timeout: Duration) -> Result<Leadership, Error> {
@@ -93,6 +93,6 @@ impl Turns for Election {
     }
 }
 
-/// The pause before the next term, so that a command that ends at once is not restarted in a tight
+/// The delay before the next term, so that a command that ends at once is not restarted in a tight
 /// loop.
-const PAUSE: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);

@@ -74,7 +74,7 @@ impl Find {
     }
 
     fn matches(&self, Entry { path, stat, .. }: &Entry, now: i64) -> bool {
-        // A node whose `Stat` is refused meets no condition on it.
+        // A node whose `Stat` is refused meets no condition that needs the `Stat`.
         let has = |condition: &dyn Fn(&Stat) -> bool| stat.as_ref().is_some_and(condition);
         let age = |stat: &Stat| u128::try_from(now - stat.mtime_ms).unwrap_or(0);
         self.name.as_ref().is_none_or(|name| name.matches(path::name(path)))

@@ -26,7 +26,7 @@ pub(crate) struct FourLetter {
 }
 
 #[derive(Serialize)]
-struct Answer<'a> {
+struct AnswerRecord<'a> {
     server: &'a str,
     answer: Value,
 }
@@ -54,7 +54,7 @@ impl FourLetter {
                         Value::String(text) => text.trim_end().to_owned(),
                         json => format!("{json:#}"),
                     };
-                    context.output.record(&Answer { server: &server.name, answer }, text)?;
+                    context.output.record(&AnswerRecord { server: &server.name, answer }, text)?;
                 }
                 Err(failure) => context.report(&failure)?,
             }

@@ -5,7 +5,7 @@ use zookeeper_blocking::{Stat, op};
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::{Node, hex_dump, write_stat};
+use crate::output::{Node, format_stat, hex_dump};
 use crate::request::{Request, Submit};
 use crate::zkcli::WatchArgs;
 
@@ -40,7 +40,9 @@ impl Submit for Get {
     fn submit(&self, context: &Context) -> Result<Request, Failure> {
         let get = self.clone();
         let read = op::GetData::new(context.path(&self.path));
-        Request::send(context, read, Request::READ, move |context, reply| get.print(context, reply))
+        Request::send(context, read, Request::READ_SIZE, move |context, reply| {
+            get.print(context, reply)
+        })
     }
 }
 
@@ -71,7 +73,7 @@ impl Get {
             context.output.bytes(b"\n")?;
         }
         if self.stat {
-            context.output.bytes(write_stat(&stat).as_bytes())?;
+            context.output.bytes(format_stat(&stat).as_bytes())?;
             context.output.bytes(b"\n")?;
         }
         Ok(())

@@ -31,7 +31,7 @@ pub(crate) struct Grep {
 }
 
 #[derive(Serialize)]
-struct Match<'a> {
+struct MatchRecord<'a> {
     path: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     line: Option<usize>,
@@ -46,10 +46,11 @@ impl Grep {
         walk::for_each(context, &context.path(&self.path), None, |entry| {
             let path = entry.path.as_str();
             let data = entry.data;
-            let whole = |text: &str| {
-                context
-                    .output
-                    .record(&Match { path, line: None, text: None }, format_args!("{path}{text}"))
+            let print_node = |text: &str| {
+                context.output.record(
+                    &MatchRecord { path, line: None, text: None },
+                    format_args!("{path}{text}"),
+                )
             };
             let Ok(text) = std::str::from_utf8(&data) else {
                 let matches = regex.is_match(&data);
@@ -57,15 +58,15 @@ impl Grep {
                 if !matches {
                     return Ok(());
                 }
-                return whole(if self.paths { "" } else { ": binary data matches" });
+                return print_node(if self.paths { "" } else { ": binary data matches" });
             };
             let lines = text.lines().enumerate();
             for (line, text) in lines.filter(|(_, text)| regex.is_match(text.as_bytes())) {
                 is_found = true;
                 if self.paths {
-                    return whole("");
+                    return print_node("");
                 }
-                let found = Match { path, line: Some(line + 1), text: Some(text) };
+                let found = MatchRecord { path, line: Some(line + 1), text: Some(text) };
                 context.output.record(
                     &found,
                     format_args!("{}: {text}", context.output.paint(AnsiColor::Magenta, path)),

@@ -6,7 +6,7 @@ use zookeeper_blocking::recipes::lock::{Contender, Hold, LockGuard, SemaphoreGua
 use zookeeper_blocking::recipes::{self, NameStyle, ReadLock, Semaphore, WriteLock};
 use zookeeper_blocking::{Client, Error};
 
-use crate::contender::{ContenderArgs, Turns};
+use crate::contender::{ContenderArgs, LockRecipe};
 use crate::context::Context;
 use crate::failure::Failure;
 
@@ -71,7 +71,7 @@ impl Lock {
         ended.map_err(Failure::not_child)
     }
 
-    fn recipe(&self, client: &Client, path: &str) -> Result<Recipe, Failure> {
+    fn recipe(&self, client: &Client, path: &str) -> Result<AnyLock, Failure> {
         let name = self.contender.identifier();
         let style = match self.style {
             Style::Kazoo => NameStyle::Kazoo,
@@ -79,7 +79,7 @@ impl Lock {
         };
         if let Some(max) = self.max_leases {
             let semaphore = Semaphore::new(client, path, max)?;
-            return Ok(Recipe::Semaphore(semaphore.identifier(name).name_style(style)));
+            return Ok(AnyLock::Semaphore(semaphore.identifier(name).name_style(style)));
         }
         Ok(match (self.style, self.shared) {
             (Style::Curator, true) => {
@@ -87,46 +87,46 @@ impl Lock {
                     "an InterProcessMutex cannot be shared; see --style curator-rw",
                 ));
             }
-            // It does not wait for readers, which this style does not have.
+            // This style has no readers, so a plain mutex is enough.
             (Style::Curator, false) => {
                 let lock = recipes::Lock::new(client, path)?;
-                Recipe::Mutex(lock.identifier(name).name_style(style))
+                AnyLock::Mutex(lock.identifier(name).name_style(style))
             }
             (_, true) => {
-                Recipe::Read(ReadLock::new(client, path)?.identifier(name).name_style(style))
+                AnyLock::Read(ReadLock::new(client, path)?.identifier(name).name_style(style))
             }
             (_, false) => {
-                Recipe::Write(WriteLock::new(client, path)?.identifier(name).name_style(style))
+                AnyLock::Write(WriteLock::new(client, path)?.identifier(name).name_style(style))
             }
         })
     }
 }
 
-enum Recipe {
+enum AnyLock {
     Mutex(recipes::Lock),
     Read(ReadLock),
     Semaphore(Semaphore),
     Write(WriteLock),
 }
 
-impl Turns for Recipe {
-    type Guard = Guard;
+impl LockRecipe for AnyLock {
+    type Guard = AnyGuard;
 
-    fn acquire(&self, time: Duration) -> Result<Guard, Error> {
+    fn acquire(&self, time: Duration) -> Result<AnyGuard, Error> {
         match self {
-            Self::Mutex(lock) => lock.acquire_timeout(time).map(Guard::Lock),
-            Self::Read(lock) => lock.acquire_timeout(time).map(Guard::Lock),
-            Self::Semaphore(semaphore) => semaphore.acquire_timeout(time).map(Guard::Lease),
-            Self::Write(lock) => lock.acquire_timeout(time).map(Guard::Lock),
+            Self::Mutex(lock) => lock.acquire_timeout(time).map(AnyGuard::Lock),
+            Self::Read(lock) => lock.acquire_timeout(time).map(AnyGuard::Lock),
+            Self::Semaphore(semaphore) => semaphore.acquire_timeout(time).map(AnyGuard::Lease),
+            Self::Write(lock) => lock.acquire_timeout(time).map(AnyGuard::Lock),
         }
     }
 
-    fn try_acquire(&self) -> Result<Option<Guard>, Error> {
+    fn try_acquire(&self) -> Result<Option<AnyGuard>, Error> {
         Ok(match self {
-            Self::Mutex(lock) => lock.try_acquire()?.map(Guard::Lock),
-            Self::Read(lock) => lock.try_acquire()?.map(Guard::Lock),
-            Self::Semaphore(semaphore) => semaphore.try_acquire()?.map(Guard::Lease),
-            Self::Write(lock) => lock.try_acquire()?.map(Guard::Lock),
+            Self::Mutex(lock) => lock.try_acquire()?.map(AnyGuard::Lock),
+            Self::Read(lock) => lock.try_acquire()?.map(AnyGuard::Lock),
+            Self::Semaphore(semaphore) => semaphore.try_acquire()?.map(AnyGuard::Lease),
+            Self::Write(lock) => lock.try_acquire()?.map(AnyGuard::Lock),
         })
     }
 
@@ -140,12 +140,12 @@ impl Turns for Recipe {
     }
 }
 
-enum Guard {
+enum AnyGuard {
     Lease(SemaphoreGuard),
     Lock(LockGuard),
 }
 
-impl Deref for Guard {
+impl Deref for AnyGuard {
     type Target = Hold;
 
     fn deref(&self) -> &Hold {

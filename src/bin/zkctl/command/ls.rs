@@ -48,9 +48,9 @@ impl Submit for Ls {
     fn submit(&self, context: &Context) -> Result<Request, Failure> {
         let path = context.path(&self.path);
         let is_one_line = self.zkcli;
-        let has_stat = self.stat;
+        let prints_stat = self.stat;
         let read = op::GetChildrenWithStat::new(path.clone());
-        Request::send(context, read, Request::READ, move |context, (names, stat)| {
+        Request::send(context, read, Request::READ_SIZE, move |context, (names, stat)| {
             let mut names: Vec<String> = names.into();
             names.sort_unstable();
             if is_one_line && context.output.is_text() {
@@ -61,7 +61,7 @@ impl Submit for Ls {
                     context.output.record(&Node { path: &path, ..Node::default() }, name)?;
                 }
             }
-            if has_stat { print_stat(context, &path, &stat) } else { Ok(()) }
+            if prints_stat { print_stat(context, &path, &stat) } else { Ok(()) }
         })
     }
 }

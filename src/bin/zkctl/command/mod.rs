@@ -71,7 +71,7 @@ macro_rules! commands {
     };
 }
 
-// The hidden ones are those of zkCli.sh.
+// The hidden commands are zkCli.sh's.
 commands! {
     #[command(name = "4lw")]
     FourLetter(four_letter),
@@ -148,7 +148,7 @@ commands! {
 }
 
 impl Command {
-    /// Returns the command if, as a line of a script, it is one request.
+    /// Returns the command if it sends exactly one request, so that a script can pipeline it.
     pub(crate) fn as_request(&self) -> Option<&dyn Submit> {
         match self {
             Self::Create(create) if !create.parents => Some(create),
@@ -164,8 +164,8 @@ impl Command {
     }
 }
 
-/// The commands in groups. Tests check that each is named, and that the lines fit on every
-/// terminal.
+/// The help, with the commands in groups. Tests check that it names each command, and that its
+/// lines fit in 80 columns.
 pub(crate) const HELP_TEMPLATE: &str = "\
 {about}
 

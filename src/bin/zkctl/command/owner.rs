@@ -24,7 +24,7 @@ pub(crate) struct Owner {
 }
 
 #[derive(Serialize, Default)]
-struct Line {
+struct OwnerRecord {
     path: Option<String>,
     session_id: Hex,
     address: Option<String>,
@@ -34,33 +34,33 @@ struct Line {
 
 impl Owner {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let mut lines = match parse_id(&self.path) {
+        let mut records = match parse_id(&self.path) {
             Ok(id) if self.path.starts_with("0x") => {
-                vec![Line { session_id: Hex(id), ..Line::default() }]
+                vec![OwnerRecord { session_id: Hex(id), ..OwnerRecord::default() }]
             }
-            _ => ephemeral(context, &context.path(&self.path))?,
+            _ => ephemeral_nodes(context, &context.path(&self.path))?,
         };
-        if lines.is_empty() {
+        if records.is_empty() {
             let why = format!("{}: nobody: there is no ephemeral node", self.path);
             return Err(Failure::Refused { code: NO, why });
         }
         // The client may be connected to a server that the connect string does not name.
         let mut queried = Server::connected(context);
-        let mut refusals = self.find(&queried, &mut lines);
-        if lines.iter().any(|line| line.address.is_none()) {
+        let mut refusals = self.find_addresses(&queried, &mut records);
+        if records.iter().any(|record| record.address.is_none()) {
             if let Ok(mut others) = Server::configured(context) {
                 others.retain(|server| queried.iter().all(|before| before.name != server.name));
-                refusals.extend(self.find(&others, &mut lines));
+                refusals.extend(self.find_addresses(&others, &mut records));
                 queried.extend(others);
             }
         }
-        let is_found = lines.iter().all(|line| line.address.is_some());
-        context.output.table(["PATH", "SESSION", "ADDRESS", "SERVER", "DATA"], &lines)?;
+        let is_found = records.iter().all(|record| record.address.is_some());
+        context.output.table(["PATH", "SESSION", "ADDRESS", "SERVER", "DATA"], &records)?;
         if is_found { Ok(()) } else { refusals.iter().try_for_each(|why| context.report(why)) }
     }
 
     /// Asks servers for the addresses that are still missing.
-    fn find(&self, servers: &[Server], lines: &mut [Line]) -> Vec<Failure> {
+    fn find_addresses(&self, servers: &[Server], records: &mut [OwnerRecord]) -> Vec<Failure> {
         let mut refusals = Vec::new();
         let answers = query_each(servers, |server| Connection::all(server, self.admin));
         for (server, answer) in servers.iter().zip(answers) {
@@ -71,11 +71,12 @@ impl Owner {
                     continue;
                 }
             };
-            for line in lines.iter_mut() {
-                let of_line = |connection: &&Connection| connection.session_id == line.session_id.0;
-                if let Some(connection) = connections.iter().find(of_line) {
-                    line.address = Some(connection.client.clone());
-                    line.server = Some(server.name.clone());
+            for record in records.iter_mut() {
+                let has_session =
+                    |connection: &&Connection| connection.session_id == record.session_id.0;
+                if let Some(connection) = connections.iter().find(has_session) {
+                    record.address = Some(connection.client.clone());
+                    record.server = Some(server.name.clone());
                 }
             }
         }
@@ -83,8 +84,8 @@ impl Owner {
     }
 }
 
-/// The node if it is ephemeral, and otherwise those of its children that are, the oldest first.
-fn ephemeral(context: &Context, path: &str) -> Result<Vec<Line>, Failure> {
+/// Returns the node if it is ephemeral, and otherwise its ephemeral children, the oldest first.
+fn ephemeral_nodes(context: &Context, path: &str) -> Result<Vec<OwnerRecord>, Failure> {
     let client = context.client()?;
     let (names, stat) = client.get_children_with_stat(path)?;
     let paths = if stat.is_ephemeral() {
@@ -98,22 +99,22 @@ fn ephemeral(context: &Context, path: &str) -> Result<Vec<Line>, Failure> {
         match read {
             Ok((data, stat)) if stat.is_ephemeral() => found.push((stat.czxid, path, data, stat)),
             Ok(_) => {}
-            // It was deleted meanwhile.
+            // The node was deleted meanwhile.
             Err(error) if error.is_no_node() => {}
             Err(error) => context.report(&error.into())?,
         }
     }
     found.sort_unstable_by_key(|(czxid, ..)| *czxid);
-    let line = |(_, path, data, stat): (i64, String, Vec<u8>, Stat)| Line {
+    let record = |(_, path, data, stat): (i64, String, Vec<u8>, Stat)| OwnerRecord {
         path: Some(path),
         session_id: Hex(stat.ephemeral_owner),
         data: Some(String::from_utf8_lossy(&data).into_owned()),
-        ..Line::default()
+        ..OwnerRecord::default()
     };
-    Ok(found.into_iter().map(line).collect())
+    Ok(found.into_iter().map(record).collect())
 }
 
-impl Row<5> for Line {
+impl Row<5> for OwnerRecord {
     fn cells(&self) -> [String; 5] {
         [
             or_dash(self.path.as_ref()),

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use serde::Serialize;
-use zookeeper_blocking::recipes::{GroupMember, Party as Recipe, ShallowParty};
+use zookeeper_blocking::recipes::{GroupMember, Party as PartyRecipe, ShallowParty};
 
 use crate::child::CommandArgs;
 use crate::contender::identifier;
@@ -63,7 +63,7 @@ enum Style {
 }
 
 #[derive(Serialize)]
-struct Record {
+struct MemberRecord {
     name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     session_id: Option<Hex>,
@@ -86,9 +86,9 @@ impl PartyArgs {
         let client = context.long_lived_client()?;
         let path = context.path(&self.path);
         let member = match self.style {
-            Style::Kazoo => Recipe::new(client, &path)?.identifier(name).join(),
+            Style::Kazoo => PartyRecipe::new(client, &path)?.identifier(name).join(),
             Style::KazooShallow => ShallowParty::new(client, &path, name)?.join(),
-            // A member of this name that was killed is there until its session has expired.
+            // The node of a killed member with this name remains until its session expires.
             Style::Curator => GroupMember::new(client, &path, name)?.join_timeout(Duration::MAX),
         }?;
         keep_alive::with_node(context, &member, command)
@@ -98,14 +98,14 @@ impl PartyArgs {
         let client = context.client()?;
         let path = context.path(&self.path);
         let mut members = match self.style {
-            Style::Kazoo => Recipe::new(client, &path)?.members(),
+            Style::Kazoo => PartyRecipe::new(client, &path)?.members(),
             Style::Curator => GroupMember::new(client, &path, "any")?.members(),
             Style::KazooShallow => {
                 let mut names = ShallowParty::new(client, &path, "any")?.members()?;
                 names.sort_unstable();
                 for name in names {
                     let text = name.clone();
-                    context.output.record(&Record { name, session_id: None }, text)?;
+                    context.output.record(&MemberRecord { name, session_id: None }, text)?;
                 }
                 return Ok(());
             }
@@ -115,7 +115,7 @@ impl PartyArgs {
             let name = member.identifier_text();
             let session_id = Hex(member.session_id);
             let text = format!("{name}\t{session_id}");
-            context.output.record(&Record { name, session_id: Some(session_id) }, text)?;
+            context.output.record(&MemberRecord { name, session_id: Some(session_id) }, text)?;
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use zookeeper_blocking::recipes::queue::{HeldItem, Item, QueueKind};
 use zookeeper_blocking::recipes::{LockingQueue, Queue as PlainQueue};
 use zookeeper_blocking::{Client, Error, RecipeError, path};
 
-use crate::child::{self, CommandArgs, Held, LossArgs};
+use crate::child::{self, CommandArgs, HeldNode, LossArgs};
 use crate::contender::WaitArgs;
 use crate::context::Context;
 use crate::failure::{Failure, LOST};
@@ -107,8 +107,8 @@ enum Style {
     CuratorSimple,
 }
 
-enum Recipe {
-    /// Items stay in it while somebody works on them.
+enum AnyQueue {
+    /// An item stays in the queue while a consumer works on it.
     Locking(LockingQueue),
     Plain(PlainQueue),
 }
@@ -144,8 +144,8 @@ impl Put {
             });
         }
         match self.queue.open(context, context.client()?)? {
-            Recipe::Locking(queue) => queue.put_many(items),
-            Recipe::Plain(queue) => queue.put_many(items),
+            AnyQueue::Locking(queue) => queue.put_many(items),
+            AnyQueue::Plain(queue) => queue.put_many(items),
         }?;
         Ok(())
     }
@@ -154,12 +154,12 @@ impl Put {
 impl Take {
     fn run(&self, context: &Context) -> Result<(), Failure> {
         match self.queue.open(context, context.long_lived_client()?)? {
-            Recipe::Locking(queue) => {
+            AnyQueue::Locking(queue) => {
                 let item = self.wait.wait(|| queue.try_get(), |time| queue.get_timeout(time))?;
                 self.print(context, item.path(), item.data())?;
                 Ok(item.consume()?)
             }
-            Recipe::Plain(queue) => {
+            AnyQueue::Plain(queue) => {
                 let item = self.wait.wait(|| queue.try_take(), |time| queue.take_timeout(time))?;
                 self.print(context, &path::join(queue.path(), &item.name), &item.data)
             }
@@ -178,21 +178,22 @@ impl Take {
     }
 
     fn run_command(&self, context: &Context) -> Result<(), Failure> {
-        let Recipe::Locking(queue) = self.queue.open(context, context.long_lived_client()?)? else {
+        let AnyQueue::Locking(queue) = self.queue.open(context, context.long_lived_client()?)?
+        else {
             return Err(Failure::usage(
                 "this queue would lose an item whose command fails; see --lock-path",
             ));
         };
         let item = self.wait.wait(|| queue.try_get(), |time| queue.get_timeout(time))?;
-        let held = Held::item(queue.path(), &item);
+        let held = HeldNode::item(queue.path(), &item);
         let data = item.data().to_vec();
         let ended = child::run_while_held(context, held, &self.command, &self.loss, Some(data));
-        let is_to_blame = match &ended {
+        let has_item_failed = match &ended {
             Ok(()) => return consume(item),
             Err(Failure::Child(code)) => !matches!(code, 126 | 127),
             Err(_) => false,
         };
-        if is_to_blame && !context.signals.is_end_requested() {
+        if has_item_failed && !context.signals.is_end_requested() {
             if let Err(error) = item.requeue() {
                 log::info!("{error}");
             }
@@ -215,7 +216,7 @@ fn consume(item: HeldItem) -> Result<(), Failure> {
 }
 
 impl QueueArgs {
-    fn open(&self, context: &Context, client: &Client) -> Result<Recipe, Failure> {
+    fn open(&self, context: &Context, client: &Client) -> Result<AnyQueue, Failure> {
         let path = context.path(&self.path);
         let kind = match self.style {
             Style::Kazoo | Style::KazooPlain => QueueKind::Priority,
@@ -225,16 +226,16 @@ impl QueueArgs {
             Style::CuratorSimple => QueueKind::Simple,
         };
         Ok(match &self.lock_path {
-            Some(locks) => Recipe::Locking(LockingQueue::with_lock_path(
+            Some(locks) => AnyQueue::Locking(LockingQueue::with_lock_path(
                 client,
                 &path,
                 &context.path(locks),
                 kind,
             )?),
             None if self.style == Style::Kazoo => {
-                Recipe::Locking(LockingQueue::new(client, &path)?)
+                AnyQueue::Locking(LockingQueue::new(client, &path)?)
             }
-            None => Recipe::Plain(PlainQueue::new(client, &path)?.kind(kind)),
+            None => AnyQueue::Plain(PlainQueue::new(client, &path)?.kind(kind)),
         })
     }
 }

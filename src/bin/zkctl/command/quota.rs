@@ -58,7 +58,7 @@ pub(crate) struct NewLimits {
 }
 
 #[derive(Serialize)]
-struct Usage<'a> {
+struct UsageRecord<'a> {
     path: &'a str,
     what: &'static str,
     used: Option<i64>,
@@ -68,39 +68,39 @@ struct Usage<'a> {
 
 impl Quota {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        // The limits of a path are in nodes below this one, which no chroot contains.
+        // The limits are stored below /zookeeper/quota, which is outside any chroot.
         let (client, chroot) = context.client_without_chroot()?;
-        let place = |path: &str| {
+        let quota_path = |path: &str| {
             let path = context.path(path);
-            format!("{QUOTAS}{}", format!("{chroot}{path}").trim_end_matches('/'))
+            format!("{QUOTA_ROOT}{}", format!("{chroot}{path}").trim_end_matches('/'))
         };
         match self.action {
-            Action::Get { path } => get(context, &client, &context.path(&path), &place(&path)),
+            Action::Get { path } => get(context, &client, &context.path(&path), &quota_path(&path)),
             Action::Set { path, limits } => {
-                check_place(&place(&path))?;
+                check_quota_path(&quota_path(&path))?;
                 // Fails if there is no such node.
                 context.client()?.get_data(&context.path(&path))?;
                 check_count(&client, limits.nodes)?;
-                set(&client, &place(&path), &limits)
+                set(&client, &quota_path(&path), &limits)
             }
-            Action::Rm { path } => remove(&client, &place(&path)),
+            Action::Rm { path } => remove(&client, &quota_path(&path)),
         }
     }
 }
 
-fn get(context: &Context, client: &Client, path: &str, place: &str) -> Result<(), Failure> {
-    let limits = match client.get_data(&format!("{place}/{LIMITS}")) {
+fn get(context: &Context, client: &Client, path: &str, quota_path: &str) -> Result<(), Failure> {
+    let limits = match client.get_data(&format!("{quota_path}/{LIMITS_NODE}")) {
         Err(error) if error.is_no_node() => return Err(Failure::No),
-        limits => Numbers::parse(&limits?.0),
+        limits => QuotaData::parse(&limits?.0),
     };
-    let used = Numbers::parse(&client.get_data(&format!("{place}/{USED}"))?.0);
+    let used = QuotaData::parse(&client.get_data(&format!("{quota_path}/{STATS_NODE}"))?.0);
     if context.output.is_text() {
         context.output.bytes(b"              USED        LIMIT   HARD LIMIT\n")?;
     }
     for (what, name, hard) in
         [("nodes", "count", "countHardLimit"), ("bytes", "bytes", "byteHardLimit")]
     {
-        let usage = Usage {
+        let usage = UsageRecord {
             path,
             what,
             used: used.get(name),
@@ -114,12 +114,12 @@ fn get(context: &Context, client: &Client, path: &str, place: &str) -> Result<()
     Ok(())
 }
 
-fn set(client: &Client, place: &str, new: &NewLimits) -> Result<(), Failure> {
-    check_others(client, place)?;
-    let limits = format!("{place}/{LIMITS}");
-    let used = format!("{place}/{USED}");
+fn set(client: &Client, quota_path: &str, new: &NewLimits) -> Result<(), Failure> {
+    check_not_nested(client, quota_path)?;
+    let limits = format!("{quota_path}/{LIMITS_NODE}");
+    let used = format!("{quota_path}/{STATS_NODE}");
     let change = |data: &[u8]| {
-        let mut numbers = Numbers::parse(data);
+        let mut numbers = QuotaData::parse(data);
         numbers.set("count", new.nodes);
         numbers.set("bytes", new.bytes);
         numbers.set("countHardLimit", new.hard_nodes);
@@ -130,22 +130,22 @@ fn set(client: &Client, place: &str, new: &NewLimits) -> Result<(), Failure> {
         Err(error) if error.is_no_node() => {}
         updated => return Ok(updated.map(drop)?),
     }
-    client.ensure_path(place)?;
-    // The server counts what is used when the second node is created.
+    client.ensure_path(quota_path)?;
+    // The server computes the usage when the stats node is created.
     let created = client.transaction().create(limits, change(b"")).create(used, "count=0,bytes=0");
     Ok(created.commit().map(drop)?)
 }
 
-/// Refuses a path whose quota would be mixed up with the nodes of other quotas. The client refuses
-/// what stops a server too, but only after the parents are created.
-fn check_place(place: &str) -> Result<(), Failure> {
-    let path = place.strip_prefix(QUOTAS).unwrap_or(place);
+/// Refuses a path whose quota would be mixed up with the nodes of other quotas. The client also
+/// refuses paths that would stop a server, but by then the parent nodes have been created.
+fn check_quota_path(quota_path: &str) -> Result<(), Failure> {
+    let path = quota_path.strip_prefix(QUOTA_ROOT).unwrap_or(quota_path);
     let why = if path.is_empty() {
         "the root cannot have a quota: the servers would not start again"
-    } else if format!("{path}/").starts_with(&format!("{QUOTAS}/")) {
+    } else if format!("{path}/").starts_with(&format!("{QUOTA_ROOT}/")) {
         "the nodes of the quotas cannot have a quota"
-    } else if path.starts_with(&format!("/{LIMITS}"))
-        || path.split('/').any(|name| name == LIMITS || name == USED)
+    } else if path.starts_with(&format!("/{LIMITS_NODE}"))
+        || path.split('/').any(|name| name == LIMITS_NODE || name == STATS_NODE)
     {
         "servers would take this name for a part of a quota"
     } else if path.trim_matches(['/', ' ']).is_empty() {
@@ -156,41 +156,43 @@ fn check_place(place: &str) -> Result<(), Failure> {
     Err(Failure::usage(format!("{}: {why}", if path.is_empty() { "/" } else { path })))
 }
 
-/// Servers before 3.7 read the count as 32 bits, at the next write below the path, and then stop
-/// for good.
+/// Refuses a count above 32 bits for servers before 3.7. They parse it at the next write below the
+/// path, stop, and cannot start again.
 fn check_count(client: &Client, count: Option<i64>) -> Result<(), Failure> {
-    let is_new =
+    let has_64_bit_count =
         || client.server_version().is_ok_and(|version| (version.major, version.minor) >= (3, 7));
     match count {
-        Some(count) if count > i32::MAX.into() && !is_new() => Err(Failure::usage(format!(
-            "--nodes must be at most {}: with more, servers before 3.7 would not start again",
-            i32::MAX
-        ))),
+        Some(count) if count > i32::MAX.into() && !has_64_bit_count() => {
+            Err(Failure::usage(format!(
+                "--nodes must be at most {}: with more, servers before 3.7 would not start again",
+                i32::MAX
+            )))
+        }
         _ => Ok(()),
     }
 }
 
-/// A node has at most one quota above, below and on it.
-fn check_others(client: &Client, place: &str) -> Result<(), Failure> {
-    let other = |path: &str| {
-        let path = path.strip_prefix(QUOTAS).unwrap_or(path);
+/// Fails if an ancestor or a descendant has a quota, because quotas cannot be nested.
+fn check_not_nested(client: &Client, quota_path: &str) -> Result<(), Failure> {
+    let refuse_nested = |path: &str| {
+        let path = path.strip_prefix(QUOTA_ROOT).unwrap_or(path);
         Err(Failure::usage(format!("{path} has a quota already, and quotas cannot be nested")))
     };
-    let mut above = path::parent(place);
-    while let Some(path) = above.filter(|path| path.len() > QUOTAS.len()) {
-        if exists(client, &format!("{path}/{LIMITS}"))? {
-            return other(path);
+    let mut ancestor = path::parent(quota_path);
+    while let Some(path) = ancestor.filter(|path| path.len() > QUOTA_ROOT.len()) {
+        if exists(client, &format!("{path}/{LIMITS_NODE}"))? {
+            return refuse_nested(path);
         }
-        above = path::parent(path);
+        ancestor = path::parent(path);
     }
-    for found in client.walk(place).paths() {
+    for found in client.walk(quota_path).paths() {
         let found = match found {
             Err(error) if error.is_no_node() => return Ok(()),
             found => found?,
         };
         match path::parent(&found) {
-            Some(parent) if path::name(&found) == LIMITS && parent != place => {
-                return other(parent);
+            Some(parent) if path::name(&found) == LIMITS_NODE && parent != quota_path => {
+                return refuse_nested(parent);
             }
             _ => {}
         }
@@ -198,17 +200,18 @@ fn check_others(client: &Client, place: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Also removes the ancestors that exist only for this quota.
-fn remove(client: &Client, place: &str) -> Result<(), Failure> {
-    let transaction = client.transaction().delete(format!("{place}/{LIMITS}"), Version::Any);
-    match transaction.delete(format!("{place}/{USED}"), Version::Any).commit() {
+/// Removes a quota, and the ancestors below /zookeeper/quota that exist only for it.
+fn remove(client: &Client, quota_path: &str) -> Result<(), Failure> {
+    let transaction =
+        client.transaction().delete(format!("{quota_path}/{LIMITS_NODE}"), Version::Any);
+    match transaction.delete(format!("{quota_path}/{STATS_NODE}"), Version::Any).commit() {
         Err(error) if error.is_no_node() => return Err(Failure::No),
         deleted => drop(deleted?),
     }
-    let mut next = Some(place);
-    while let Some(path) = next.filter(|path| path.len() > QUOTAS.len()) {
+    let mut next = Some(quota_path);
+    while let Some(path) = next.filter(|path| path.len() > QUOTA_ROOT.len()) {
         if client.delete(path, Version::Any).is_err() {
-            // It has another child.
+            // The ancestor has another child.
             return Ok(());
         }
         next = path::parent(path);
@@ -216,13 +219,13 @@ fn remove(client: &Client, place: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `count=5,bytes=-1=;countHardLimit=10`, where -1 means none.
+/// The data of a limits or stats node: `count=5,bytes=-1=;countHardLimit=10`. -1 means no limit.
 ///
 /// Source: ZooKeeper `StatsTrack.java`. `count` and `bytes` come first, and the second `=` makes
 /// old servers ignore the rest.
-struct Numbers(Vec<(String, i64)>);
+struct QuotaData(Vec<(String, i64)>);
 
-impl Numbers {
+impl QuotaData {
     fn parse(data: &[u8]) -> Self {
         let text = String::from_utf8_lossy(data);
         let number = |pair: &str| {
@@ -245,9 +248,9 @@ impl Numbers {
     }
 }
 
-impl std::fmt::Display for Numbers {
+impl std::fmt::Display for QuotaData {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let first = |name| self.get(name).unwrap_or(NONE);
+        let first = |name| self.get(name).unwrap_or(NO_LIMIT);
         write!(f, "count={},bytes={}", first("count"), first("bytes"))?;
         let mut others: Vec<_> =
             self.0.iter().filter(|(name, _)| name != "count" && name != "bytes").collect();
@@ -259,23 +262,23 @@ impl std::fmt::Display for Numbers {
     }
 }
 
-/// Stands for no limit.
-pub(crate) const NONE: i64 = -1;
-const QUOTAS: &str = "/zookeeper/quota";
-const LIMITS: &str = "zookeeper_limits";
-const USED: &str = "zookeeper_stats";
+/// The value that removes a limit.
+pub(crate) const NO_LIMIT: i64 = -1;
+const QUOTA_ROOT: &str = "/zookeeper/quota";
+const LIMITS_NODE: &str = "zookeeper_limits";
+const STATS_NODE: &str = "zookeeper_stats";
 
 #[cfg(test)]
 mod tests {
-    use super::Numbers;
+    use super::QuotaData;
 
     #[test]
     fn limits_have_the_form_that_servers_read() {
-        let mut numbers = Numbers::parse(b"count=4,bytes=5=;countHardLimit=10;byteHardLimit=11");
+        let mut numbers = QuotaData::parse(b"count=4,bytes=5=;countHardLimit=10;byteHardLimit=11");
         assert_eq!(numbers.to_string(), "count=4,bytes=5=;byteHardLimit=11;countHardLimit=10");
         assert_eq!(numbers.get("countHardLimit"), Some(10));
         numbers.set("count", Some(-1));
         assert_eq!(numbers.get("count"), None);
-        assert_eq!(Numbers::parse(b"").to_string(), "count=-1,bytes=-1");
+        assert_eq!(QuotaData::parse(b"").to_string(), "count=-1,bytes=-1");
     }
 }

@@ -6,7 +6,7 @@ use zookeeper_blocking::op;
 use super::config;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::write_stat;
+use crate::output::format_stat;
 use crate::text_file;
 
 /// Change the servers of the ensemble, and print the new configuration
@@ -49,7 +49,7 @@ impl Reconfig {
             change = change.from_version(version);
         }
         let members = match &self.file {
-            Some(file) => members_in(file)?,
+            Some(file) => read_members(file)?,
             None => servers(&self.members),
         };
         if !members.is_empty() {
@@ -66,20 +66,20 @@ impl Reconfig {
         let (config, stat) = context.client()?.call(change)?;
         config::print(context, &config)?;
         if self.stat && context.output.is_text() {
-            context.output.bytes(format!("{}\n", write_stat(&stat)).as_bytes())?;
+            context.output.bytes(format!("{}\n", format_stat(&stat)).as_bytes())?;
         }
         Ok(())
     }
 }
 
-/// Returns the servers of a file, with their groups and weights. A line that is skipped by mistake
-/// would remove a server.
-fn members_in(file: &str) -> Result<String, Failure> {
+/// Returns the servers of a file, with their groups and weights. Refuses doubtful lines, because
+/// skipping a server's line would remove the server.
+fn read_members(file: &str) -> Result<String, Failure> {
     let text = text_file::read(file)?;
     let mut members = Vec::new();
     let mut seen = BTreeMap::new();
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
-        let wrong = |why: &str| Failure::usage(format!("{file}: line {number}: {why}"));
+        let invalid = |why: &str| Failure::usage(format!("{file}: line {number}: {why}"));
         let line = line.split('#').next().unwrap_or_default().trim_end();
         if line.is_empty() || line.starts_with('!') {
             continue;
@@ -90,10 +90,12 @@ fn members_in(file: &str) -> Result<String, Failure> {
             Some(id @ ("server" | "group" | "weight", _)) => {
                 match seen.insert(id, (number, value)) {
                     Some((first, other)) if other != value => {
-                        return Err(wrong(&format!("line {first} has {key} already")));
+                        return Err(invalid(&format!("line {first} has {key} already")));
                     }
                     _ if line.contains([',', '"', '\'']) => {
-                        return Err(wrong("write one server per line, without commas and quotes"));
+                        return Err(invalid(
+                            "write one server per line, without commas and quotes",
+                        ));
                     }
                     _ => members.push(line),
                 }
@@ -102,7 +104,7 @@ fn members_in(file: &str) -> Result<String, Failure> {
                 || has_two_ports(line)
                 || !line.contains(['=', ':']) =>
             {
-                return Err(wrong("expected server.ID=HOST:PORT:PORT[:observer];CLIENTPORT"));
+                return Err(invalid("expected server.ID=HOST:PORT:PORT[:observer];CLIENTPORT"));
             }
             _ => {}
         }
@@ -113,7 +115,8 @@ fn members_in(file: &str) -> Result<String, Failure> {
     Ok(members.join(","))
 }
 
-/// Whether a line has `:PORT:PORT`, as those of servers do. The numbers of a time are smaller.
+/// Whether a line has `:PORT:PORT`, as a server's line does. Only ports above 1023 count, so that a
+/// time such as 12:30:00 does not match.
 fn has_two_ports(line: &str) -> bool {
     let parts: Vec<&str> = line.split([':', ';']).skip(1).collect();
     let is_port =
@@ -123,10 +126,10 @@ fn has_two_ports(line: &str) -> bool {
 
 /// Formats a list for the servers. Scripts for zkCli.sh write `5=host:…`.
 fn servers(list: &[String]) -> String {
-    let with_name = |server: &String| {
+    let with_prefix = |server: &String| {
         if server.starts_with("server.") { server.clone() } else { format!("server.{server}") }
     };
-    list.iter().map(with_name).collect::<Vec<_>>().join(",")
+    list.iter().map(with_prefix).collect::<Vec<_>>().join(",")
 }
 
 /// Parses the version of a configuration, which is hexadecimal without a prefix.

@@ -19,7 +19,7 @@ use crossbeam_channel::{never, select};
 use serde::Serialize;
 use zookeeper_blocking::testing::{Ensemble, Member};
 
-use crate::child::{CommandArgs, KILL_AFTER, Processes};
+use crate::child::{CommandArgs, KILL_TIMEOUT, Processes};
 use crate::connection::max_buffer;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -72,7 +72,7 @@ const DEFAULT_PORT: u16 = 2181;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Serialize)]
-struct Serving {
+struct ServerInfo {
     connect: String,
     control: Option<String>,
     #[serde(skip)]
@@ -96,15 +96,15 @@ impl Serve {
             ));
         }
         note_ignored(context)?;
-        let (ensemble, serving) = self.start(context, command.is_some())?;
+        let (ensemble, info) = self.start(context, command.is_some())?;
         if let Some(command) = command {
-            return run_command(context, &ensemble, serving, &command);
+            return run_command(context, &ensemble, info, &command);
         }
-        context.output.record(&serving, &serving.connect)?;
+        context.output.record(&info, &info.connect)?;
         context.output.flush()?;
         loop {
             thread::sleep(CHECK_INTERVAL);
-            check(&ensemble)?;
+            check_running(&ensemble)?;
         }
     }
 
@@ -112,7 +112,7 @@ impl Serve {
         self,
         context: &Context,
         has_command: bool,
-    ) -> Result<(Arc<Ensemble>, Serving), Failure> {
+    ) -> Result<(Arc<Ensemble>, ServerInfo), Failure> {
         let mut settings = self.settings;
         settings.max_buffer = context.connection.max_buffer;
         if let Some(file) = &self.config {
@@ -143,7 +143,8 @@ impl Serve {
         let ensemble = Arc::new(ensemble);
 
         let addresses = || ensemble.members().iter().map(Member::address);
-        let connect: Vec<_> = addresses().map(|address| to_dial(address).to_string()).collect();
+        let connect: Vec<_> =
+            addresses().map(|address| dial_address(address).to_string()).collect();
         let connect = connect.join(",");
         context.note(format_args!(
             "serving on {connect} for tests and development, not for production"
@@ -156,11 +157,12 @@ impl Serve {
             context.note(format_args!("the control port is {control}"))?;
         }
         let control = control.map(|address| address.to_string());
-        Ok((ensemble, Serving { connect, control, max_buffer: settings.max_buffer }))
+        Ok((ensemble, ServerInfo { connect, control, max_buffer: settings.max_buffer }))
     }
 }
 
-/// Names the options of clients that were typed. Their variables are often set for other commands.
+/// Warns about the client options on the command line, which `serve` ignores. Their environment
+/// variables get no warning, because they are often set for other commands.
 fn note_ignored(context: &Context) -> Result<(), Failure> {
     let typed = context.connection.typed.iter().map(String::as_str);
     let ignored: Vec<_> =
@@ -178,14 +180,12 @@ fn note_ignored(context: &Context) -> Result<(), Failure> {
 fn run_command(
     context: &Context,
     ensemble: &Ensemble,
-    serving: Serving,
+    info: ServerInfo,
     command: &[OsString],
 ) -> Result<(), Failure> {
-    let mut variables = vec![
-        ("ZKCTL_CONNECT", serving.connect),
-        ("ZKCTL_CONTROL", serving.control.unwrap_or_default()),
-    ];
-    variables.extend(serving.max_buffer.map(|bytes| (max_buffer::VARIABLE, bytes.to_string())));
+    let mut variables =
+        vec![("ZKCTL_CONNECT", info.connect), ("ZKCTL_CONTROL", info.control.unwrap_or_default())];
+    variables.extend(info.max_buffer.map(|bytes| (max_buffer::VARIABLE, bytes.to_string())));
     let signals = context.signals.take();
     let mut processes = Processes::start(context, command, &variables, None)?;
     loop {
@@ -193,19 +193,19 @@ fn run_command(
             recv(processes.ended) -> _ => break,
             recv(signals) -> signal => processes.forward(signal.unwrap_or_default()),
             default(CHECK_INTERVAL) => {
-                check(ensemble).inspect_err(|_| {
-                    processes.end(Instant::now() + KILL_AFTER, &never());
+                check_running(ensemble).inspect_err(|_| {
+                    processes.end(Instant::now() + KILL_TIMEOUT, &never());
                 })?;
             }
         }
     }
-    let status = processes.finish(Instant::now() + KILL_AFTER, &never())?;
-    check(ensemble)?;
+    let status = processes.finish(Instant::now() + KILL_TIMEOUT, &never())?;
+    check_running(ensemble)?;
     Failure::of_child(status)
 }
 
 /// Fails if the server has ended, as it does when it cannot store a change.
-fn check(ensemble: &Ensemble) -> Result<(), Failure> {
+fn check_running(ensemble: &Ensemble) -> Result<(), Failure> {
     let mut members = ensemble.members().iter();
     members.try_for_each(|member| member.info().map(drop)).map_err(failed)
 }
@@ -223,7 +223,7 @@ fn failed(error: io::Error) -> Failure {
 }
 
 /// Returns the address at which a client on this machine reaches a listener.
-fn to_dial(listener: SocketAddr) -> SocketAddr {
+fn dial_address(listener: SocketAddr) -> SocketAddr {
     match listener {
         _ if !listener.ip().is_unspecified() => listener,
         SocketAddr::V4(_) => (Ipv4Addr::LOCALHOST, listener.port()).into(),

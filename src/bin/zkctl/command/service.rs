@@ -77,7 +77,7 @@ struct Find {
 }
 
 #[derive(Serialize)]
-struct Record<'a> {
+struct InstanceRecord<'a> {
     name: &'a str,
     id: &'a str,
     address: &'a str,
@@ -145,5 +145,5 @@ fn print(context: &Context, instance: &ServiceInstance) -> Result<(), Failure> {
     let payload = payload.as_deref().and_then(|json| serde_json::from_str(json).ok());
     let port = *port;
     let ssl_port = *ssl_port;
-    context.output.record(&Record { name, id, address, port, ssl_port, payload }, text)
+    context.output.record(&InstanceRecord { name, id, address, port, ssl_port, payload }, text)
 }

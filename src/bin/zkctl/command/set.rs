@@ -69,11 +69,11 @@ impl Submit for Set {
         let path = context.path(&self.path);
         let data = self.input.read(context, &self.data)?;
         let size = data.len();
-        let has_stat = self.stat;
+        let prints_stat = self.stat;
         let version = self.version.or(self.old_version).map_or(Version::Any, Version::from);
         let write = op::SetData::new(path.clone(), data).version(version);
         Request::send(context, write, size, move |context, stat| {
-            if has_stat { print_stat(context, &path, &stat) } else { Ok(()) }
+            if prints_stat { print_stat(context, &path, &stat) } else { Ok(()) }
         })
     }
 }

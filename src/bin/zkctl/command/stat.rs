@@ -3,7 +3,7 @@ use zookeeper_blocking::op;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::{Node, write_stat};
+use crate::output::{Node, format_stat};
 use crate::request::{Request, Submit};
 use crate::zkcli::WatchArgs;
 
@@ -27,7 +27,7 @@ impl Submit for Stat {
     fn submit(&self, context: &Context) -> Result<Request, Failure> {
         let path = context.path(&self.path);
         let read = op::GetChildrenWithStat::new(path.clone());
-        Request::send(context, read, Request::READ, move |context, (_, stat)| {
+        Request::send(context, read, Request::READ_SIZE, move |context, (_, stat)| {
             print_stat(context, &path, &stat)
         })
     }
@@ -39,5 +39,5 @@ pub(crate) fn print_stat(
     path: &str,
     stat: &zookeeper_blocking::Stat,
 ) -> Result<(), Failure> {
-    context.output.record(&Node { path, data: None, stat: Some(stat.into()) }, write_stat(stat))
+    context.output.record(&Node { path, data: None, stat: Some(stat.into()) }, format_stat(stat))
 }

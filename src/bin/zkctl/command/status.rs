@@ -27,12 +27,12 @@ impl Status {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let servers =
             if self.all { Server::configured(context)? } else { Server::connected(context) };
-        let states = ServerState::all(&servers, QUERIES, self.max_behind);
+        let states = ServerState::all(&servers, LATENCY_QUERIES, self.max_behind);
         context.output.table(HEADINGS, &states)?;
         let problem =
             |state: &ServerState| Some(format!("{}: {}", state.server, state.problem.as_ref()?));
         let mut problems: Vec<_> = states.iter().filter_map(problem).collect();
-        let ensembles = states.iter().filter(|state| state.is_alone()).count();
+        let ensembles = states.iter().filter(|state| state.is_leader_or_standalone()).count();
         if ensembles > 1 {
             problems.push(format!("these servers belong to {ensembles} different ensembles"));
         }
@@ -41,7 +41,7 @@ impl Status {
     }
 }
 
-const QUERIES: usize = 20;
+const LATENCY_QUERIES: usize = 20;
 
 const HEADINGS: [&str; 9] =
     ["SERVER", "MODE", "VERSION", "ZXID", " BEHIND", " LATENCY", " CLIENTS", " WAITING", " NODES"];

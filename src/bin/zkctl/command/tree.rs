@@ -25,16 +25,16 @@ pub(crate) struct Tree {
 impl Tree {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let root = context.path(&self.path);
-        let top = walk::depth(&root);
-        // For each node from the root to the last one: how many of its children are still to come.
-        let mut coming: Vec<i32> = Vec::new();
+        let root_depth = walk::depth(&root);
+        // The number of unvisited children of each node on the path from the root to the last node.
+        let mut remaining: Vec<i32> = Vec::new();
         walk::for_each(context, &root, self.depth, |entry| {
-            let level = walk::depth(&entry.path) - top;
-            coming.truncate(level);
-            let mut line = match coming.last_mut() {
+            let level = walk::depth(&entry.path) - root_depth;
+            remaining.truncate(level);
+            let mut line = match remaining.last_mut() {
                 Some(siblings) => {
                     *siblings -= 1;
-                    branches(&coming)
+                    branches(&remaining)
                 }
                 None => String::new(),
             };
@@ -44,7 +44,7 @@ impl Tree {
                 0 => line += name,
                 _ => line += &context.output.paint(AnsiColor::Blue, name),
             }
-            coming.push(children);
+            remaining.push(children);
             if self.data && !entry.data.is_empty() {
                 line += &context.output.paint(AnsiColor::Grey, " = ");
                 line += &shortened(&entry.data);
@@ -61,9 +61,9 @@ impl Tree {
     }
 }
 
-/// The lines to the left of a name.
-fn branches(coming: &[i32]) -> String {
-    let Some((own, outer)) = coming.split_last() else { return String::new() };
+/// Returns the tree lines that are drawn to the left of a name.
+fn branches(remaining: &[i32]) -> String {
+    let Some((own, outer)) = remaining.split_last() else { return String::new() };
     let outer = outer.iter().map(|&left| if left > 0 { "│   " } else { "    " });
     outer.chain([if *own > 0 { "├── " } else { "└── " }]).collect()
 }

@@ -53,17 +53,18 @@ impl Wait {
         let client = context.client()?;
         let path = context.path(&self.path);
         let deadline = self.within.and_then(|time| Instant::now().checked_add(time));
-        let written = if self.until.changed { Some(client.get_data(&path)?.1.mzxid) } else { None };
+        let initial_mzxid =
+            if self.until.changed { Some(client.get_data(&path)?.1.mzxid) } else { None };
         loop {
             let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
             let timeout = context.connection.timeout();
             let client = client.with_timeout(left.map_or(timeout, |left| left.min(timeout)));
-            let watch = match self.until.check(&client, &path, written) {
+            let watch = match self.until.check(&client, &path, initial_mzxid) {
                 Ok(Condition::Met) => return Ok(()),
                 Ok(Condition::Unmet(watch)) => watch,
                 // Servers may restart during a wait of hours.
-                Err(error) if is_lost(&error) && left.is_none_or(|left| left > PAUSE) => {
-                    thread::sleep(PAUSE);
+                Err(error) if is_retryable(&error) && left.is_none_or(|left| left > BACKOFF) => {
+                    thread::sleep(BACKOFF);
                     continue;
                 }
                 Err(error) => return Err(error.into()),
@@ -81,10 +82,10 @@ impl Wait {
     }
 }
 
-/// The pause after a lost answer.
-const PAUSE: Duration = Duration::from_millis(100);
+/// The backoff after a transient error or an expired session.
+const BACKOFF: Duration = Duration::from_millis(100);
 
-fn is_lost(error: &Error) -> bool {
+fn is_retryable(error: &Error) -> bool {
     error.is_transient() || matches!(error, Error::SessionExpired { .. })
 }
 
@@ -96,16 +97,21 @@ enum Condition {
 
 impl Until {
     /// Reads the node, and checks the condition. `initial_mzxid` is set for `--changed`.
-    fn check(&self, client: &Client, path: &str, written: Option<i64>) -> Result<Condition, Error> {
+    fn check(
+        &self,
+        client: &Client,
+        path: &str,
+        initial_mzxid: Option<i64>,
+    ) -> Result<Condition, Error> {
         loop {
             let read = if let Some(value) = &self.value {
                 let read = client.watch_data(path);
                 read.map(|(data, _, watch)| (value.is_match(&data), watch))
-            } else if let Some(written) = written {
-                client.watch_data(path).map(|(_, stat, watch)| (stat.mzxid != written, watch))
+            } else if let Some(initial_mzxid) = initial_mzxid {
+                client.watch_data(path).map(|(_, stat, watch)| (stat.mzxid != initial_mzxid, watch))
             } else if self.no_children || self.children.is_some() {
                 let is_enough = |count| match self.children {
-                    Some(least) => count >= least,
+                    Some(min) => count >= min,
                     None => count == 0,
                 };
                 client.watch_children(path).map(|(names, watch)| (is_enough(names.len()), watch))
@@ -116,8 +122,9 @@ impl Until {
                 }
             };
             match read {
-                Ok((is_met, _)) if is_met => return Ok(Condition::Met),
-                Ok((_, watch)) => return Ok(Condition::Unmet(watch)),
+                Ok((is_met, watch)) => {
+                    return Ok(if is_met { Condition::Met } else { Condition::Unmet(watch) });
+                }
                 Err(error) if error.is_no_node() => {}
                 Err(error) => return Err(error),
             }

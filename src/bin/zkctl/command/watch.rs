@@ -11,7 +11,7 @@ use zookeeper_blocking::recipes::cache::{CacheEvent, CacheEvents};
 use zookeeper_blocking::recipes::watch::NodeData;
 use zookeeper_blocking::{Error, WatchMode};
 
-use crate::child::{CommandArgs, KILL_AFTER, Processes};
+use crate::child::{CommandArgs, KILL_TIMEOUT, Processes};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{AnsiColor, Node, shortened};
@@ -57,16 +57,16 @@ pub(crate) struct Watch {
     command: CommandArgs,
 }
 
-/// A change, or a node that existed before.
-struct Change {
+/// A change, or a node that existed when the watch started.
+struct NodeEvent {
     event: &'static str,
     path: Arc<str>,
-    /// What the node has, or had before it was deleted.
+    /// The node's data and metadata. For a deleted node, its last state.
     node: Arc<NodeData>,
 }
 
 #[derive(Serialize)]
-struct Record<'a> {
+struct EventRecord<'a> {
     event: &'static str,
     #[serde(flatten)]
     node: Node<'a>,
@@ -79,13 +79,13 @@ impl Watch {
         let mut existing = Vec::new();
         if self.initial {
             for (path, node) in nodes {
-                existing.push(Change { event: "exists", path, node });
+                existing.push(NodeEvent { event: "exists", path, node });
             }
         } else {
             drop(nodes);
         }
         if let Some(command) = self.command.words() {
-            let ended = self.react(context, &command, existing, events);
+            let ended = self.run_on_changes(context, &command, existing, events);
             return ended.map_err(Failure::not_child);
         }
         for change in existing {
@@ -93,13 +93,13 @@ impl Watch {
         }
         loop {
             context.output.flush()?;
-            if let Some(change) = Change::of(events.recv_timeout(Duration::MAX)?) {
+            if let Some(change) = NodeEvent::from_cache(events.recv_timeout(Duration::MAX)?) {
                 change.print(context, self.data)?;
             }
         }
     }
 
-    /// Returns the path and the mode, if there are only the options of zkCli.sh's `addWatch`.
+    /// Returns the path and the mode, if only the options of zkCli.sh's `addWatch` are used.
     pub(crate) fn for_zkcli(&self) -> Option<(&str, WatchMode)> {
         let mode = match &self.mode {
             Some(mode) if mode.eq_ignore_ascii_case("persistent") => WatchMode::Persistent,
@@ -109,12 +109,12 @@ impl Watch {
         if is_plain { Some((&self.path, mode)) } else { None }
     }
 
-    /// Runs the command whenever there is something new.
-    fn react(
+    /// Runs the command after each batch of changes.
+    fn run_on_changes(
         &self,
         context: &Context,
         command: &[OsString],
-        mut news: Vec<Change>,
+        mut pending: Vec<NodeEvent>,
         events: CacheEvents,
     ) -> Result<(), Failure> {
         let signals = context.signals.take();
@@ -122,9 +122,9 @@ impl Watch {
         let mut start_at = if self.initial || self.restart { Some(Instant::now()) } else { None };
         let mut running: Option<Processes> = None;
         loop {
-            let is_free = running.is_none() || self.restart;
+            let can_start = running.is_none() || self.restart;
             let start = match start_at {
-                Some(time) if is_free => at(time),
+                Some(time) if can_start => at(time),
                 _ => never(),
             };
             let ended = running.as_ref().map_or_else(never, |running| running.ended.clone());
@@ -132,21 +132,21 @@ impl Watch {
                 recv(changes) -> change => {
                     // An error is the last message.
                     let Ok(change) = change else { return Ok(()) };
-                    news.push(change?);
+                    pending.push(change?);
                     start_at = Instant::now().checked_add(self.debounce);
                 }
                 recv(start) -> _ => {
                     if let Some(mut running) = running.take() {
-                        running.end(Instant::now() + KILL_AFTER, &never());
+                        running.end(Instant::now() + KILL_TIMEOUT, &never());
                     }
-                    let variables = news.last().map(Change::variables).unwrap_or_default();
-                    let input = news.drain(..).flat_map(|change| change.json()).collect();
+                    let variables = pending.last().map(NodeEvent::variables).unwrap_or_default();
+                    let input = pending.drain(..).flat_map(|change| change.json()).collect();
                     running = Some(Processes::start(context, command, &variables, Some(input))?);
                     start_at = None;
                 }
                 recv(ended) -> _ => {
                     let Some(mut last) = running.take() else { continue };
-                    let status = last.finish(Instant::now() + KILL_AFTER, &never())?;
+                    let status = last.finish(Instant::now() + KILL_TIMEOUT, &never())?;
                     let is_startable = !matches!(status.code(), Some(126 | 127));
                     if self.restart || last.is_end_requested() || !is_startable {
                         return Failure::of_child(status);
@@ -162,10 +162,10 @@ impl Watch {
 }
 
 /// Forwards the events to a channel, so that they can be selected together with other channels.
-fn forward(events: CacheEvents) -> Result<Receiver<Result<Change, Error>>, Failure> {
+fn forward(events: CacheEvents) -> Result<Receiver<Result<NodeEvent, Error>>, Failure> {
     let (sender, receiver) = unbounded();
     let forward = move || loop {
-        let change = events.recv_timeout(Duration::MAX).map(Change::of).transpose();
+        let change = events.recv_timeout(Duration::MAX).map(NodeEvent::from_cache).transpose();
         let is_last = matches!(change, Some(Err(_)));
         if change.is_some_and(|change| sender.send(change).is_err()) || is_last {
             return;
@@ -175,9 +175,9 @@ fn forward(events: CacheEvents) -> Result<Receiver<Result<Change, Error>>, Failu
     Ok(receiver)
 }
 
-impl Change {
-    /// `None` for what a later version of the library may report.
-    fn of(event: CacheEvent) -> Option<Self> {
+impl NodeEvent {
+    /// Returns `None` for kinds of event that a later version of the library may add.
+    fn from_cache(event: CacheEvent) -> Option<Self> {
         let (event, path, node) = match event {
             CacheEvent::Created { path, node } => ("created", path, node),
             CacheEvent::Changed { path, node, .. } => ("changed", path, node),
@@ -187,11 +187,11 @@ impl Change {
         Some(Self { event, path, node })
     }
 
-    fn record(&self) -> Record<'_> {
+    fn record(&self) -> EventRecord<'_> {
         let data = self.node.data.as_slice().into();
         let stat = (&self.node.stat).into();
         let node = Node { path: &self.path, data: Some(data), stat: Some(stat) };
-        Record { event: self.event, node }
+        EventRecord { event: self.event, node }
     }
 
     fn print(&self, context: &Context, with_data: bool) -> Result<(), Failure> {
@@ -205,7 +205,7 @@ impl Change {
 
     /// A line for the command's stdin.
     fn json(&self) -> Vec<u8> {
-        // Text and numbers can always be written.
+        // Serializing text and numbers cannot fail.
         let mut line = serde_json::to_vec(&self.record()).unwrap_or_default();
         line.push(b'\n');
         line

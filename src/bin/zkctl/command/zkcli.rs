@@ -211,12 +211,12 @@ pub(crate) struct DelQuota {
 impl DelQuota {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let path = self.path;
-        let none = |chosen: bool| if chosen { Some(quota::NONE) } else { None };
+        let removal = |chosen: bool| if chosen { Some(quota::NO_LIMIT) } else { None };
         let limits = quota::NewLimits {
-            nodes: none(self.nodes),
-            bytes: none(self.bytes),
-            hard_nodes: none(self.hard_nodes),
-            hard_bytes: none(self.hard_bytes),
+            nodes: removal(self.nodes),
+            bytes: removal(self.bytes),
+            hard_nodes: removal(self.hard_nodes),
+            hard_bytes: removal(self.hard_bytes),
         };
         let action = if self.nodes || self.bytes || self.hard_nodes || self.hard_bytes {
             quota::Action::Set { path, limits }

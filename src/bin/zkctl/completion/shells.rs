@@ -1,6 +1,7 @@
-//! How each shell asks for candidates, and how it gets them so that they stay text.
+//! The completion protocol of each shell, and the quoting that keeps a shell from interpreting the
+//! candidates.
 //!
-//! zsh, fish and elvish quote what they insert. bash and PowerShell insert it as it is.
+//! zsh, fish and elvish quote the text that they insert. bash and PowerShell insert it unquoted.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -10,22 +11,27 @@ use clap::Command;
 use clap_complete::engine::complete;
 use clap_complete::env::{Bash, Elvish, EnvCompleter, Fish, Powershell, Shells, Zsh};
 
-use super::joined;
+use super::rejoin_words;
 use super::typed::{Typed, is_plain};
 use crate::escape::is_control;
 
-pub(crate) const SHELLS: Shells<'static> =
-    Shells(&[&Shell::Bash, &Elvish, &Shell::Fish, &Shell::Powershell, &Shell::Zsh]);
+pub(crate) const SHELLS: Shells<'static> = Shells(&[
+    &ShellAdapter::Bash,
+    &Elvish,
+    &ShellAdapter::Fish,
+    &ShellAdapter::Powershell,
+    &ShellAdapter::Zsh,
+]);
 
 /// The shells for which the adapter of `clap_complete` is not enough.
-enum Shell {
+enum ShellAdapter {
     Bash,
     Fish,
     Powershell,
     Zsh,
 }
 
-impl Shell {
+impl ShellAdapter {
     fn adapter(&self) -> &'static dyn EnvCompleter {
         match self {
             Self::Bash => &Bash,
@@ -36,7 +42,7 @@ impl Shell {
     }
 }
 
-impl EnvCompleter for Shell {
+impl EnvCompleter for ShellAdapter {
     fn name(&self) -> &'static str {
         self.adapter().name()
     }
@@ -92,7 +98,7 @@ fn complete_bash(
     }
     let separator = variable("_CLAP_IFS").unwrap_or_else(|| "\n".into());
     let end = words.last().and_then(|end| end.to_str()).unwrap_or_default().to_owned();
-    let line = variable("_ZKCTL_LINE").unwrap_or_else(|| joined(words).join(" "));
+    let line = variable("_ZKCTL_LINE").unwrap_or_else(|| rejoin_words(words).join(" "));
     let typed = Typed::new(&line);
     if typed.expands || !line.ends_with(&end) {
         return Ok(());
@@ -100,8 +106,8 @@ fn complete_bash(
     for candidate in candidates(command, &typed, directory) {
         let Some(mut text) = typed.complete(&end, &candidate) else { continue };
         if let Some(quote) = typed.quote {
-            // Readline takes a quote at the start for the one that is open, and after a quote at
-            // the end it does not add the closing one.
+            // Readline mistakes a leading quote for the open quote, and adds no closing quote after
+            // a trailing quote. So both are doubled.
             if text.ends_with(quote) {
                 text.push(quote);
             }

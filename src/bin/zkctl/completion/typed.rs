@@ -7,11 +7,11 @@ pub(crate) struct Typed {
     pub(crate) before: Vec<String>,
     /// The last word so far, without its quotes.
     pub(crate) word: String,
-    /// Where it starts in the line.
+    /// The offset at which the last word starts in the line.
     pub(crate) start: usize,
     /// The quote that is still open.
     pub(crate) quote: Option<char>,
-    /// Whether the line ends with a backslash that waits for its character.
+    /// Whether the line ends with an unfinished backslash escape.
     is_escaping: bool,
     /// Whether bash would expand a part of the last word.
     pub(super) expands: bool,
@@ -47,13 +47,13 @@ impl Typed {
         typed
     }
 
-    /// Continues `end`, the last part of the line as it was typed, so that the last word means
-    /// `candidate`. An open quote stays open. Returns `None` if the word begins differently.
+    /// Extends `end`, the typed end of the line, so that the last word becomes `candidate`. An open
+    /// quote stays open. Returns `None` if `candidate` does not begin with the last word.
     pub(crate) fn complete(&self, end: &str, candidate: &str) -> Option<String> {
         let mut text = if self.is_escaping { end.strip_suffix('\\')? } else { end }.to_owned();
         for ch in candidate.strip_prefix(&self.word)?.chars() {
             match (self.quote, ch) {
-                // Only outside quotes does a backslash work for these.
+                // A backslash escapes these characters only outside quotes.
                 (Some(quote @ '\''), '\'') | (Some(quote @ '"'), '!') => {
                     text.extend([quote, '\\', ch, quote]);
                 }
@@ -66,12 +66,12 @@ impl Typed {
     }
 }
 
-/// Whether a character means itself in the word of any shell.
+/// Whether a character needs no quoting in any shell.
 pub(super) fn is_plain(ch: char) -> bool {
     ch.is_alphanumeric() || "/_-.+:=@".contains(ch)
 }
 
-/// What needs a backslash in double quotes.
+/// The characters that need a backslash in double quotes.
 const ESCAPED_IN_QUOTES: &str = "$`\"\\";
 
 #[cfg(test)]

@@ -6,9 +6,10 @@ use crate::failure::Failure;
 use crate::login_hints;
 
 /// The schemes that mean the same for all servers. A server's plugins may add others.
-const SCHEMES: [&str; 5] = ["digest", "sasl", "x509", "ip", "ensemble"];
+const STANDARD_SCHEMES: [&str; 5] = ["digest", "sasl", "x509", "ip", "ensemble"];
 
-/// Adds the credentials of each line. Messages name the `source`, and quote nothing.
+/// Adds the credentials of each line. Messages name the `source`, and never quote a line, which may
+/// hold a password.
 pub(super) fn add(
     mut builder: ClientBuilder,
     source: &str,
@@ -27,7 +28,7 @@ pub(super) fn add(
             continue;
         }
         let (scheme, credential) = split(line).ok_or_else(malformed)?;
-        if !SCHEMES.contains(&scheme) {
+        if !STANDARD_SCHEMES.contains(&scheme) {
             login_hints::record_unusual_scheme(source, number);
         }
         builder = if scheme == "sasl" {
@@ -55,7 +56,7 @@ fn split(line: &str) -> Option<(&str, &str)> {
     let command = line.strip_prefix("addauth").filter(|rest| rest.starts_with(char::is_whitespace));
     let line = command.map_or(line, str::trim_start);
     let (scheme, rest) = line.split_at(line.find(|c: char| c == ':' || c.is_whitespace())?);
-    let known = SCHEMES.into_iter().find(|known| known.eq_ignore_ascii_case(scheme));
+    let known = STANDARD_SCHEMES.into_iter().find(|known| known.eq_ignore_ascii_case(scheme));
     let credential = match rest.strip_prefix(':') {
         Some(credential) => credential,
         None if known.is_some() || command.is_some() => rest.trim_start(),

@@ -1,4 +1,4 @@
-//! Which of a profile's settings hold for which servers.
+//! Decides which settings of a profile apply to which servers.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,46 +8,47 @@ use super::tls::TlsArgs;
 use crate::connect_string::{Hosts, split_servers};
 use crate::profile::Profile;
 
-/// The profile of a command. Its credentials leave this type only for its own servers.
+/// The profile of a command. It hands out its credentials only for its own servers.
 #[derive(Debug, Default)]
-pub(crate) struct InProfile {
+pub(crate) struct ActiveProfile {
     profile: Profile,
-    /// Those of the profile; if it names none, those with which the command started.
-    own: String,
+    /// The profile's servers. If the profile names none, the servers with which the command
+    /// started.
+    own_servers: String,
     /// The servers for which writes are forbidden.
     banned: Vec<String>,
-    is_own: Verdicts,
-    is_banned: Verdicts,
+    is_own: VerdictCache,
+    is_banned: VerdictCache,
 }
 
-/// The answers to one question about connect strings. They are kept, since they may need lookups.
+/// Caches the result of one check for each connect string, because the check may need DNS lookups.
 #[derive(Debug, Default)]
-struct Verdicts(Mutex<BTreeMap<String, bool>>);
+struct VerdictCache(Mutex<BTreeMap<String, bool>>);
 
-impl Verdicts {
+impl VerdictCache {
     fn get(&self, connect: &str, decide: impl FnOnce(&Hosts) -> bool) -> bool {
         let mut verdicts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         *verdicts.entry(connect.to_owned()).or_insert_with(|| decide(&Hosts::of(connect)))
     }
 }
 
-impl InProfile {
-    /// `first` are the servers with which the command starts.
+impl ActiveProfile {
+    /// `initial_servers` are the servers with which the command starts.
     pub(super) fn new(
         profile: Profile,
         is_named: bool,
-        first: &str,
+        initial_servers: &str,
         mut banned: Vec<String>,
     ) -> Self {
-        let own = profile.connect.as_deref().unwrap_or(first).to_owned();
+        let own_servers = profile.connect.as_deref().unwrap_or(initial_servers).to_owned();
         if profile.no_writes == Some(true) {
-            banned.push(own.clone());
+            banned.push(own_servers.clone());
             // The initial servers may be a tunnel to the profile's servers.
             if is_named {
-                banned.push(first.to_owned());
+                banned.push(initial_servers.to_owned());
             }
         }
-        Self { profile, own, banned, ..Self::default() }
+        Self { profile, own_servers, banned, ..Self::default() }
     }
 
     fn has_credentials(&self) -> bool {
@@ -56,32 +57,35 @@ impl InProfile {
     }
 
     /// Whether the profile's `connect` spells each of these servers in the same way.
-    fn names(&self, connect: &str) -> bool {
-        Hosts::of(connect).are_named_by(&Hosts::of(&self.own))
+    fn lists(&self, connect: &str) -> bool {
+        Hosts::of(connect).are_named_by(&Hosts::of(&self.own_servers))
     }
 
-    /// Whether these are servers of the profile. Only credentials are worth a wait for lookups.
+    /// Whether these are servers of the profile. Waits for DNS lookups only if the profile has
+    /// credentials.
     fn owns(&self, connect: &str) -> bool {
         if !self.has_credentials() {
-            return self.names(connect);
+            return self.lists(connect);
         }
-        self.is_own.get(connect, |hosts| hosts.are_among(&Hosts::of(&self.own)))
+        self.is_own.get(connect, |hosts| hosts.are_among(&Hosts::of(&self.own_servers)))
     }
 
-    /// Returns the profile as far as it holds for these servers.
-    pub(super) fn settings(&self, connect: &str) -> Settings {
+    /// Returns the settings of the profile that apply to these servers.
+    pub(super) fn settings(&self, connect: &str) -> ProfileSettings {
         let Profile { auth_file, client_configuration, jaas, ca, ca_password_file, .. } =
             self.profile.clone();
         let Profile { cert, cert_password_file, cert_alias, key, key_password_file, .. } =
             self.profile.clone();
-        // Other servers are checked in the same way, so that TLS is never off by surprise.
+        // The profile's CA applies to other servers too, so that TLS is never turned off
+        // unexpectedly.
         let tls = TlsArgs { ca, ca_password_file, ..TlsArgs::default() };
-        let mut settings = Settings { tls, has_tls: cert.is_some(), ..Settings::default() };
+        let mut settings =
+            ProfileSettings { tls, has_tls: cert.is_some(), ..ProfileSettings::default() };
         if !self.owns(connect) {
             settings.is_withheld = self.has_credentials();
-            return Settings { anonymous_configuration: client_configuration, ..settings };
+            return ProfileSettings { anonymous_configuration: client_configuration, ..settings };
         }
-        let is_zks = self.own.trim_start().starts_with("zks://");
+        let is_zks = self.own_servers.trim_start().starts_with("zks://");
         let tls = TlsArgs {
             cert,
             cert_password_file,
@@ -90,14 +94,14 @@ impl InProfile {
             key_password_file,
             ..settings.tls
         };
-        Settings { auth_file, tls, client_configuration, jaas, is_zks, ..settings }
+        ProfileSettings { auth_file, tls, client_configuration, jaas, is_zks, ..settings }
     }
 
-    /// Whether a profile, this or another, forbids writes to one of these servers.
+    /// Whether any profile forbids writes to one of these servers.
     pub(super) fn bans(&self, connect: &str) -> bool {
-        let is_own_place =
-            self.names(connect) && split_servers(connect).1 == split_servers(&self.own).1;
-        if self.profile.no_writes == Some(false) && is_own_place {
+        let is_own_root =
+            self.lists(connect) && split_servers(connect).1 == split_servers(&self.own_servers).1;
+        if self.profile.no_writes == Some(false) && is_own_root {
             return false;
         }
         self.is_banned.get(connect, |hosts| {
@@ -106,16 +110,17 @@ impl InProfile {
     }
 }
 
-/// A profile's files for certain servers.
+/// The settings of a profile that apply to certain servers.
 #[derive(Default)]
-pub(super) struct Settings {
+pub(super) struct ProfileSettings {
     pub(super) auth_file: Option<PathBuf>,
     pub(super) tls: TlsArgs,
     pub(super) client_configuration: Option<PathBuf>,
     pub(super) jaas: Option<PathBuf>,
     /// A properties file of which only TLS and the trust store may be used.
     pub(super) anonymous_configuration: Option<PathBuf>,
-    /// Whether the profile has a certificate, which means TLS even where it is not sent.
+    /// Whether the profile has a certificate, which turns TLS on even for servers that do not get
+    /// the certificate.
     pub(super) has_tls: bool,
     /// Whether the profile writes `zks://` before these servers.
     pub(super) is_zks: bool,

@@ -12,22 +12,22 @@ use crate::units::buffer_size;
 /// The environment variable for `--max-buffer`.
 pub(crate) const VARIABLE: &str = "ZKCTL_MAX_BUFFER";
 
-/// The default of the servers, and of the client's requests.
-const DEFAULT: usize = 0xf_ffff;
+/// The servers' default `jute.maxbuffer`, which is also the client's default limit for requests.
+const DEFAULT_SIZE: usize = 0xf_ffff;
 
 /// The client's default for replies, which a smaller buffer does not lower: a list of children is
 /// not bound by the servers' limit.
-const MIN_REPLY: usize = 64 << 20;
+const MIN_REPLY_LIMIT: usize = 64 << 20;
 
-/// A read returns the data of the largest write, and a header and the metadata besides.
+/// The space for the header and the `Stat` in a reply with the largest possible data.
 const REPLY_OVERHEAD: usize = 1 << 10;
 
 pub(super) fn apply(builder: ClientBuilder, bytes: usize) -> ClientBuilder {
-    builder.max_request(bytes).max_reply(MIN_REPLY.max(bytes + REPLY_OVERHEAD))
+    builder.max_request(bytes).max_reply(MIN_REPLY_LIMIT.max(bytes + REPLY_OVERHEAD))
 }
 
 /// Returns `jute.maxbuffer` of a Java client's properties, if it is above the default. Java applies
-/// it to replies only, so a lower one says nothing about the servers.
+/// it to replies only, so a lower value says nothing about the servers.
 ///
 /// The library reads the file again for its other settings, and reports what is wrong with it.
 pub(super) fn of_java(file: &Path) -> Option<usize> {
@@ -40,7 +40,7 @@ pub(super) fn of_java(file: &Path) -> Option<usize> {
     let Property { line, value, .. } =
         settings.filter(|setting| setting.name == "jute.maxbuffer").last()?;
     match buffer_size(&value) {
-        Ok(bytes) if bytes > DEFAULT => Some(bytes),
+        Ok(bytes) if bytes > DEFAULT_SIZE => Some(bytes),
         Ok(_) => None,
         Err(why) => {
             let file = file.display();

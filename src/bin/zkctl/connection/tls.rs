@@ -52,8 +52,8 @@ impl TlsArgs {
     /// Returns the client's settings, if the options or the profile name a file.
     pub(super) fn settings(&self, mut profile: Self) -> Result<Option<Tls>, Failure> {
         let file =
-            |option: &Option<PathBuf>, of_profile| option.as_ref().map(expand).or(of_profile);
-        // The profile's passwords and its alias belong to its own files.
+            |option: &Option<PathBuf>, from_profile| option.as_ref().map(expand).or(from_profile);
+        // The profile's passwords and alias apply only to the profile's own files.
         if self.ca.is_some() {
             profile.ca_password_file = None;
         }
@@ -65,18 +65,22 @@ impl TlsArgs {
 
         let mut tls = None;
         if let Some(ca) = file(&self.ca, profile.ca) {
-            let of_ca = file(&self.ca_password_file, profile.ca_password_file);
-            tls = Some(Tls::new().ca_file(ca).ca_password(password(of_ca, "ZKCTL_CA_PASSWORD")?));
+            let ca_password_file = file(&self.ca_password_file, profile.ca_password_file);
+            tls = Some(
+                Tls::new()
+                    .ca_file(ca)
+                    .ca_password(password(ca_password_file, "ZKCTL_CA_PASSWORD")?),
+            );
         }
         let Some(cert) = file(&self.cert, profile.cert) else { return Ok(tls) };
 
-        let of_cert = file(&self.cert_password_file, profile.cert_password_file);
-        let of_key = file(&self.key_password_file, profile.key_password_file);
+        let cert_password_file = file(&self.cert_password_file, profile.cert_password_file);
+        let key_password_file = file(&self.key_password_file, profile.key_password_file);
         let tls = tls
             .unwrap_or_default()
             .identity_files(&cert, file(&self.key, profile.key).as_ref().unwrap_or(&cert))
-            .identity_password(password(of_cert, "ZKCTL_CERT_PASSWORD")?)
-            .key_password(password(of_key, "ZKCTL_KEY_PASSWORD")?);
+            .identity_password(password(cert_password_file, "ZKCTL_CERT_PASSWORD")?)
+            .key_password(password(key_password_file, "ZKCTL_KEY_PASSWORD")?);
         let alias = self.cert_alias.clone().or(profile.cert_alias);
         Ok(Some(match alias {
             Some(alias) => tls.identity_alias(alias),
@@ -88,7 +92,7 @@ impl TlsArgs {
 /// A password comes from a file or the environment, because every user of the machine can read
 /// arguments.
 fn password(file: Option<PathBuf>, variable: &str) -> Result<TlsPassword, Failure> {
-    /// Kept for the next client: a pipe can be read only once.
+    /// The passwords that were read from pipes, for later clients: a pipe can be read only once.
     static PIPES: Mutex<BTreeMap<PathBuf, Secret>> = Mutex::new(BTreeMap::new());
     let Some(file) = file else {
         return Ok(std::env::var_os(variable).unwrap_or_default().into_encoded_bytes().into());

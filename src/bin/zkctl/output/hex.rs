@@ -7,7 +7,7 @@ pub(crate) fn hex_dump(data: &[u8]) -> String {
     hex_dump_within(data, usize::MAX)
 }
 
-/// The same with fewer bytes on a line, if 16 need more than this many columns.
+/// Like [`hex_dump`], but with fewer than 16 bytes on a line if they do not fit in `columns`.
 pub(crate) fn hex_dump_within(data: &[u8], columns: usize) -> String {
     let (count, width) = match columns {
         78.. => (16, 49),
@@ -22,14 +22,14 @@ pub(crate) fn hex_dump_within(data: &[u8], columns: usize) -> String {
             // Writing to a String cannot fail.
             let _ = write!(hex, "{gap}{byte:02x}");
         }
-        let text: String = bytes.iter().map(|&byte| readable(byte)).collect();
+        let text: String = bytes.iter().map(|&byte| printable(byte)).collect();
         let end = if row == 0 { "" } else { "\n" };
         let _ = write!(dump, "{end}{:08x} {hex:<width$}  |{text}|", row * count);
     }
     dump
 }
 
-fn readable(byte: u8) -> char {
+fn printable(byte: u8) -> char {
     if byte == b' ' || byte.is_ascii_graphic() { char::from(byte) } else { '.' }
 }
 

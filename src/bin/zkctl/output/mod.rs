@@ -14,7 +14,7 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 
 pub(crate) use hex::{hex_dump, hex_dump_within};
-pub(crate) use node::{Hex, Node, counted, parse_id, shortened, time, write_stat};
+pub(crate) use node::{Hex, Node, counted, format_stat, parse_id, shortened, time};
 pub(crate) use pretty::pretty;
 pub(crate) use table::{Row, or_dash};
 use template::Template;
@@ -75,19 +75,19 @@ pub(crate) enum AnsiColor {
 
 /// Buffers what is printed until [`Output::flush`]. A terminal gets control characters as text.
 pub(crate) struct Output {
-    style: Style,
+    format: Format,
     /// The last character of each record.
-    end: u8,
-    /// Whether a person reads the output.
+    terminator: u8,
+    /// Whether stdout is a terminal.
     pub(crate) is_terminal: bool,
     pub(crate) has_colors: bool,
     pub(crate) has_progress: bool,
     writer: RefCell<BufWriter<Stdout>>,
-    is_in_line: Cell<bool>,
+    is_mid_line: Cell<bool>,
 }
 
 #[derive(Clone)]
-enum Style {
+enum Format {
     Text,
     Json,
     Template(Template),
@@ -95,14 +95,14 @@ enum Style {
 
 impl Output {
     pub(crate) fn new(args: &OutputArgs) -> Self {
-        let style = match &args.format {
-            Some(template) => Style::Template(template.clone()),
-            None if args.json => Style::Json,
-            None => Style::Text,
+        let format = match &args.format {
+            Some(template) => Format::Template(template.clone()),
+            None if args.json => Format::Json,
+            None => Format::Text,
         };
         Self {
-            style,
-            end: if args.null { 0 } else { b'\n' },
+            format,
+            terminator: if args.null { 0 } else { b'\n' },
             is_terminal: io::stdout().is_terminal(),
             has_colors: match args.color {
                 Color::Always => true,
@@ -111,21 +111,29 @@ impl Output {
             },
             has_progress: !args.no_progress && io::stderr().is_terminal(),
             writer: RefCell::new(BufWriter::with_capacity(64 << 10, io::stdout())),
-            is_in_line: Cell::new(false),
+            is_mid_line: Cell::new(false),
         }
     }
 
     /// The same output, with the options of one line of a script.
     pub(crate) fn with(&self, args: &OutputArgs) -> Self {
-        let own = Self::new(args);
+        let line_output = Self::new(args);
         Self {
-            style: if args.json || args.format.is_some() { own.style } else { self.style.clone() },
-            end: if args.null { own.end } else { self.end },
+            format: if args.json || args.format.is_some() {
+                line_output.format
+            } else {
+                self.format.clone()
+            },
+            terminator: if args.null { line_output.terminator } else { self.terminator },
             is_terminal: self.is_terminal,
-            has_colors: if args.color == Color::Auto { self.has_colors } else { own.has_colors },
-            has_progress: self.has_progress && own.has_progress,
-            writer: own.writer,
-            is_in_line: own.is_in_line,
+            has_colors: if args.color == Color::Auto {
+                self.has_colors
+            } else {
+                line_output.has_colors
+            },
+            has_progress: self.has_progress && line_output.has_progress,
+            writer: line_output.writer,
+            is_mid_line: line_output.is_mid_line,
         }
     }
 
@@ -136,19 +144,19 @@ impl Output {
         text: impl Display,
     ) -> Result<(), Failure> {
         self.write(|writer| {
-            match &self.style {
-                Style::Text => self.escape(writer, text.to_string().as_bytes())?,
-                Style::Json => self.escape(writer, &serde_json::to_vec(record)?)?,
-                Style::Template(template) => {
+            match &self.format {
+                Format::Text => self.escape(writer, text.to_string().as_bytes())?,
+                Format::Json => self.escape(writer, &serde_json::to_vec(record)?)?,
+                Format::Template(template) => {
                     let field = |line: &mut Vec<u8>, value: &[u8]| self.escape(line, value);
                     writer.write_all(&template.fill(&serde_json::to_value(record)?, field)?)?;
                 }
             }
-            writer.write_all(&[self.end])
+            writer.write_all(&[self.terminator])
         })
     }
 
-    /// Colours a part of a text, if there are colours.
+    /// Colours a part of a text, if colours are enabled.
     pub(crate) fn paint(&self, color: AnsiColor, text: impl Display) -> String {
         if self.has_colors {
             escape::colored(self.is_terminal, color as u8, text)
@@ -167,21 +175,21 @@ impl Output {
 
     /// Whether records are printed as text: not with `--json` or `--format`.
     pub(crate) fn is_text(&self) -> bool {
-        matches!(self.style, Style::Text)
+        matches!(self.format, Format::Text)
     }
 
     /// Prints these bytes, and nothing after them.
     pub(crate) fn bytes(&self, bytes: &[u8]) -> Result<(), Failure> {
-        self.is_in_line.set(bytes.last().is_some_and(|last| *last != b'\n'));
+        self.is_mid_line.set(bytes.last().is_some_and(|last| *last != b'\n'));
         self.write(|writer| self.escape(writer, bytes))
     }
 
     /// Ends the line if data without a newline was printed, before a prompt overwrites it.
     pub(crate) fn end_line(&self) -> Result<(), Failure> {
-        if self.is_in_line.get() { self.bytes(b"\n") } else { Ok(()) }
+        if self.is_mid_line.get() { self.bytes(b"\n") } else { Ok(()) }
     }
 
-    /// Writes the buffered output. A command that prints events calls this after each.
+    /// Writes the buffered output. A command that prints events calls this after each event.
     pub(crate) fn flush(&self) -> Result<(), Failure> {
         self.write(|writer| writer.flush())
     }

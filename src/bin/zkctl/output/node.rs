@@ -42,7 +42,7 @@ fn as_base64<S: Serializer>(data: &&[u8], serializer: S) -> Result<S::Ok, S::Err
     serializer.serialize_str(&STANDARD.encode(data))
 }
 
-/// The metadata as JSON. Nothing is formatted unless it is printed: a walk has millions of them.
+/// The metadata as JSON. Nothing is formatted unless it is printed: a walk has millions of nodes.
 pub(crate) struct StatFields<'a>(&'a Stat);
 
 impl<'a> From<&'a Stat> for StatFields<'a> {
@@ -53,13 +53,13 @@ impl<'a> From<&'a Stat> for StatFields<'a> {
 
 impl Serialize for StatFields<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        Fields::from(self.0).serialize(serializer)
+        StatRecord::from(self.0).serialize(serializer)
     }
 }
 
 /// Ids are hexadecimal text, because JavaScript and jq round large numbers.
 #[derive(Serialize)]
-struct Fields {
+struct StatRecord {
     czxid: Hex,
     mzxid: Hex,
     pzxid: Hex,
@@ -75,7 +75,7 @@ struct Fields {
     num_children: i32,
 }
 
-impl From<&Stat> for Fields {
+impl From<&Stat> for StatRecord {
     fn from(stat: &Stat) -> Self {
         Self {
             czxid: Hex(stat.czxid),
@@ -111,10 +111,10 @@ impl Serialize for Hex {
     }
 }
 
-/// Reads an id that [`Hex`] has printed, or a decimal one.
+/// Reads an id that [`Hex`] has printed, or a decimal id.
 pub(crate) fn parse_id(text: &str) -> Result<i64, String> {
     let id = match text.strip_prefix("0x") {
-        // Ids of servers from 128 on are negative.
+        // A session id is negative if the id of its server is 128 or more.
         Some(hex) => u64::from_str_radix(hex, 16).map(|id| id as i64),
         None => text.parse(),
     };
@@ -131,7 +131,7 @@ pub(crate) fn shortened(data: &[u8]) -> String {
     let Ok(text) = std::str::from_utf8(data) else {
         return format!("({} bytes)", data.len());
     };
-    let mut shown: String = text.chars().take(MAX_CHARACTERS).collect();
+    let mut shown: String = text.chars().take(MAX_SHOWN_CHARS).collect();
     if shown.len() < text.len() {
         shown.push('…');
     }
@@ -145,7 +145,7 @@ pub(crate) fn time(ms: i64) -> String {
 }
 
 /// The lines of `stat`, with the names that zkCli.sh uses.
-pub(crate) fn write_stat(stat: &Stat) -> String {
+pub(crate) fn format_stat(stat: &Stat) -> String {
     format!(
         "cZxid = {:#x}\nctime = {}\nmZxid = {:#x}\nmtime = {}\npZxid = {:#x}\ncversion = {}\ndataVersion = {}\n\
          aclVersion = {}\nephemeralOwner = {:#x}\ndataLength = {}\nnumChildren = {}",
@@ -164,4 +164,4 @@ pub(crate) fn write_stat(stat: &Stat) -> String {
 }
 
 /// How much of the data [`shortened`] shows.
-const MAX_CHARACTERS: usize = 60;
+const MAX_SHOWN_CHARS: usize = 60;

@@ -2,8 +2,8 @@
 
 use serde::de::IgnoredAny;
 
-/// Returns nothing if the text is neither an object or array of JSON, nor XML, or if it exceeds
-/// [`MAX_DEPTH`] or [`MAX_BYTES`].
+/// Indents a JSON object, a JSON array or XML. Returns `None` for other text, and if the result
+/// exceeds [`MAX_DEPTH`] or [`MAX_BYTES`].
 pub(crate) fn pretty(text: &str) -> Option<String> {
     match text.trim_start().chars().next()? {
         '{' | '[' => json(text),
@@ -12,20 +12,20 @@ pub(crate) fn pretty(text: &str) -> Option<String> {
     }
 }
 
-/// The most levels of nesting. The size of the indentation is quadratic in them.
+/// The maximum nesting depth. The total indentation grows quadratically with the depth.
 const MAX_DEPTH: usize = 128;
 
-/// The size at which a result is given up.
+/// The maximum size of the result.
 const MAX_BYTES: usize = 16 << 20;
 
 /// Changes nothing but the white space between the values, so that numbers keep all their digits.
 fn json(text: &str) -> Option<String> {
     serde_json::from_str::<IgnoredAny>(text).ok()?;
-    let mut pretty = Pretty::default();
+    let mut pretty = Printer::default();
     let mut rest = text.trim_start();
     while let Some(first) = rest.chars().next() {
         let token = match first {
-            '"' => string_end(rest),
+            '"' => string_len(rest),
             '{' | '[' | '}' | ']' | ',' | ':' => 1,
             _ => rest
                 .find(|ch: char| ch.is_whitespace() || "{}[],:".contains(ch))
@@ -62,7 +62,7 @@ fn json(text: &str) -> Option<String> {
 }
 
 /// The length of a string with its quotes.
-fn string_end(text: &str) -> usize {
+fn string_len(text: &str) -> usize {
     let mut is_escaped = false;
     for (at, byte) in text.bytes().enumerate().skip(1) {
         match byte {
@@ -75,15 +75,15 @@ fn string_end(text: &str) -> usize {
     text.len()
 }
 
-/// Puts each element on a line of its own, and those that contain only text on one line with it.
+/// Puts each element on its own line. An element that contains only text stays on one line.
 fn xml(text: &str) -> Option<String> {
-    let mut pretty = Pretty::default();
+    let mut pretty = Printer::default();
     let mut open: Vec<&str> = Vec::new();
     let mut rest = text.trim();
     // Whether nothing but text has come since the last start tag.
     let mut is_text = false;
     while !rest.is_empty() {
-        let (token, after) = rest.split_at(xml_token(rest)?);
+        let (token, after) = rest.split_at(xml_token_len(rest)?);
         rest = after;
         let is_tag = token.starts_with('<') && !token.starts_with("<![CDATA[");
         if let Some(name) = token.strip_prefix("</") {
@@ -113,7 +113,7 @@ fn xml(text: &str) -> Option<String> {
 }
 
 /// The length of the tag, comment or text at the beginning.
-fn xml_token(text: &str) -> Option<usize> {
+fn xml_token_len(text: &str) -> Option<usize> {
     if !text.starts_with('<') {
         return Some(text.find('<').unwrap_or(text.len()));
     }
@@ -123,13 +123,13 @@ fn xml_token(text: &str) -> Option<usize> {
 }
 
 #[derive(Default)]
-struct Pretty {
+struct Printer {
     text: String,
     depth: usize,
 }
 
-impl Pretty {
-    /// Returns nothing past the limits.
+impl Printer {
+    /// Starts an indented line. Returns `None` if a limit is exceeded.
     fn new_line(&mut self) -> Option<()> {
         if !self.text.is_empty() {
             self.text.push('\n');

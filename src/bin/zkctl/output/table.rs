@@ -14,8 +14,8 @@ pub(crate) trait Row<const N: usize>: Serialize {
 
 impl Output {
     /// Prints records below headings, in columns as wide as their longest cell; with `--json` or
-    /// `--format`, only the records. A heading that starts with a space is that of a column of
-    /// numbers.
+    /// `--format`, only the records. A heading that starts with a space marks a column of numbers,
+    /// which is right-aligned.
     pub(crate) fn table<const N: usize>(
         &self,
         headings: [&str; N],
@@ -51,7 +51,7 @@ impl Output {
     }
 }
 
-/// A cell of a value that is not always known.
+/// Formats an optional value for a cell, with `-` for `None`.
 pub(crate) fn or_dash(value: Option<impl Display>) -> String {
     value.map_or_else(|| "-".into(), |value| value.to_string())
 }

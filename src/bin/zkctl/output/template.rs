@@ -11,14 +11,14 @@ pub(crate) struct Template(Vec<Part>);
 #[derive(Clone, Debug)]
 enum Part {
     Text(String),
-    /// The name of a field, also of one inside another: `version` finds `stat.version`.
+    /// The name of a field, which may be nested: `version` finds `stat.version`.
     Field(String),
 }
 
 impl FromStr for Template {
     type Err = String;
 
-    /// Knows `{field}`, and the escapes `\t \n \r \0 \\ \{ \}`.
+    /// Parses `{field}` and the escapes `\t \n \r \0 \\ \{ \}`.
     fn from_str(template: &str) -> Result<Self, String> {
         let mut parts = Vec::new();
         let mut text = String::new();

@@ -11,7 +11,7 @@ pub(super) fn get(host: &str, port: u16, command: &str, timeout: Duration) -> io
     let deadline = Instant::now() + timeout;
     let mut answer = Err(io::Error::other("the host name has no address"));
     for address in (host.trim_matches(['[', ']']), port).to_socket_addrs()? {
-        answer = TcpStream::connect_timeout(&address, left(deadline)?);
+        answer = TcpStream::connect_timeout(&address, time_left(deadline)?);
         if answer.is_ok() {
             break;
         }
@@ -21,13 +21,13 @@ pub(super) fn get(host: &str, port: u16, command: &str, timeout: Duration) -> io
     let mut answer = Vec::new();
     let mut chunk = [0; 8192];
     loop {
-        if answer.len() > MAX_ANSWER {
+        if answer.len() > MAX_ANSWER_LEN {
             return Err(io::Error::other(format!(
                 "the answer is larger than {} MiB",
-                MAX_ANSWER >> 20
+                MAX_ANSWER_LEN >> 20
             )));
         }
-        stream.set_read_timeout(Some(left(deadline)?))?;
+        stream.set_read_timeout(Some(time_left(deadline)?))?;
         match stream.read(&mut chunk) {
             Ok(0) => break,
             // A socket reports its timeout with this error.
@@ -47,9 +47,9 @@ pub(super) fn get(host: &str, port: u16, command: &str, timeout: Duration) -> io
 }
 
 /// The list of all watches is the largest answer.
-const MAX_ANSWER: usize = 256 << 20;
+const MAX_ANSWER_LEN: usize = 256 << 20;
 
-fn left(deadline: Instant) -> io::Result<Duration> {
+fn time_left(deadline: Instant) -> io::Result<Duration> {
     let left = deadline.saturating_duration_since(Instant::now());
     if left.is_zero() { Err(io::ErrorKind::TimedOut.into()) } else { Ok(left) }
 }

@@ -21,7 +21,7 @@ impl Connection {
         match server.query("cons") {
             Ok(answer) => Ok(answer.lines().filter_map(Self::parse).collect()),
             Err(refused) if refused.exit_code() == UNABLE => {
-                // What the user can change is the whitelist, or the port.
+                // Report both failures: the user can change either the whitelist or the admin port.
                 let answer = server.query_admin(admin, "connections").map_err(|error| {
                     let why =
                         [&refused, &error].map(|failure| failure.message().unwrap_or_default());

@@ -6,11 +6,12 @@ use serde::Serialize;
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Member {
     pub(crate) id: i64,
-    /// Where the other servers connect: `host:port:port`, and several of them between bars.
+    /// Where the other servers connect: `host:port:port`, or several such addresses separated by
+    /// `|`.
     pub(crate) address: String,
     /// `participant` or `observer`.
     pub(crate) role: String,
-    /// Where clients connect. Older configurations do not say it.
+    /// Where clients connect. Older configurations omit it.
     pub(crate) client: Option<String>,
 }
 
@@ -22,7 +23,7 @@ impl Member {
 
     fn parse(line: &str) -> Option<Self> {
         let (id, server) = line.trim().strip_prefix("server.")?.split_once('=')?;
-        // From 3.10 on, the port for TLS may follow, also without one for plain connections.
+        // From 3.10 on, the port for TLS may follow, even without a port for plain connections.
         let mut parts = server.split(';');
         let server = parts.next()?;
         let client = parts.find(|client| !client.is_empty());
@@ -35,8 +36,8 @@ impl Member {
     }
 }
 
-/// Where clients find a server that listens at `client`, which may be only a port, or mean all
-/// addresses of the host.
+/// Returns the address that clients dial. If `client` is only a port or a wildcard address, the
+/// host comes from `address`.
 fn client_address(client: &str, address: &str) -> String {
     let (listens_at, port) = client.rsplit_once(':').unwrap_or(("", client));
     if !matches!(listens_at, "" | "0.0.0.0" | "[::]" | "[0:0:0:0:0:0:0:0]") {

@@ -59,8 +59,8 @@ impl Server {
         if servers.is_empty() { vec![server("")] } else { servers }
     }
 
-    /// The servers of the ensemble's configuration, or those of the connect string if it has none,
-    /// as with a standalone server.
+    /// The servers of the ensemble's configuration. Falls back to the connect string if the
+    /// configuration is empty, as on a standalone server.
     pub(crate) fn configured(context: &Context) -> Result<Vec<Self>, Failure> {
         let (config, _) = context.client()?.get_config()?;
         let clients = Member::all(&config).into_iter().filter_map(|member| member.client);
@@ -79,7 +79,7 @@ impl Server {
 
     /// Fails if the word or command changes the server, and that is forbidden.
     fn check_allowed(&self, command: &str) -> Result<(), Failure> {
-        let only_reads = READING.split(' ').any(|reading| reading == command);
+        let only_reads = READ_COMMANDS.split(' ').any(|known| known == command);
         if only_reads || !self.connection.forbids_writes() {
             return Ok(());
         }
@@ -94,15 +94,17 @@ impl Server {
         let builder = self.connection.member_builder(&self.name, "")?;
         let answer = builder.connect_timeout(self.timeout()).four_letter_word(word);
         let answer = answer.map_err(|error| match error {
-            Error::Connect { tried, .. } => self.silent(tried.first().map_or("", |host| &host.why)),
+            Error::Connect { tried, .. } => {
+                self.unreachable_failure(tried.first().map_or("", |host| &host.why))
+            }
             error => error.into(),
         })?;
         if answer.is_empty() {
-            return Err(self.unable(format!("it does not know the word {word}")));
+            return Err(self.unable_failure(format!("it does not know the word {word}")));
         }
         if answer.ends_with("is not executed because it is not in the whitelist.\n") {
             let why = format!("its 4lw.commands.whitelist does not allow {word}");
-            return Err(self.unable(why));
+            return Err(self.unable_failure(why));
         }
         Ok(answer)
     }
@@ -113,10 +115,12 @@ impl Server {
         self.check_allowed(command)?;
         let host = self.name.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
         let host = host.map_or(self.name.as_str(), |(host, _)| host);
-        let answer = admin::get(host, admin.admin_port, command, self.timeout())
-            .map_err(|error| self.silent(&format!("admin port {}: {error}", admin.admin_port)))?;
+        let answer =
+            admin::get(host, admin.admin_port, command, self.timeout()).map_err(|error| {
+                self.unreachable_failure(&format!("admin port {}: {error}", admin.admin_port))
+            })?;
         match answer.get("error").and_then(Value::as_str) {
-            Some(error) => Err(self.unable(error.to_owned())),
+            Some(error) => Err(self.unable_failure(error.to_owned())),
             None => Ok(answer),
         }
     }
@@ -126,11 +130,11 @@ impl Server {
         self.connection.timeout.unwrap_or(Duration::from_secs(5))
     }
 
-    fn silent(&self, why: &str) -> Failure {
+    fn unreachable_failure(&self, why: &str) -> Failure {
         Failure::Refused { code: NO_CONNECTION, why: format!("{}: {why}", self.name) }
     }
 
-    fn unable(&self, why: String) -> Failure {
+    fn unable_failure(&self, why: String) -> Failure {
         Failure::Refused { code: UNABLE, why: format!("{}: {why}", self.name) }
     }
 }
@@ -139,10 +143,11 @@ impl Server {
 /// have others of either kind.
 ///
 /// Source: ZooKeeper 3.9, `FourLetterCommands.java` and `Commands.java`.
-const READING: &str = "conf config configuration connections cons dirs dump env envi environment \
-    get_trace_mask gtmk hash icfg initial_configuration is_read_only isro last_snapshot lead leader \
-    lsnp mntr monitor observers obsr ruok server_stats srvr stat stats sysp system_properties \
-    voting_view watch_summary watches watches_by_path wchc wchp wchs zabstate";
+const READ_COMMANDS: &str = "\
+    conf config configuration connections cons dirs dump env envi environment get_trace_mask gtmk \
+    hash icfg initial_configuration is_read_only isro last_snapshot lead leader lsnp mntr monitor \
+    observers obsr ruok server_stats srvr stat stats sysp system_properties voting_view \
+    watch_summary watches watches_by_path wchc wchp wchs zabstate";
 
 /// Asks all servers at the same time, and returns the answers in the order of the servers.
 pub(crate) fn query_each<T: Send>(
@@ -151,11 +156,11 @@ pub(crate) fn query_each<T: Send>(
 ) -> Vec<T> {
     let query = &query;
     thread::scope(|scope| {
-        let asking: Vec<_> =
+        let threads: Vec<_> =
             servers.iter().map(|server| scope.spawn(move || query(server))).collect();
-        asking
+        threads
             .into_iter()
-            .map(|queried| queried.join().unwrap_or_else(|why| resume_unwind(why)))
+            .map(|handle| handle.join().unwrap_or_else(|why| resume_unwind(why)))
             .collect()
     })
 }

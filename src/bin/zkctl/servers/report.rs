@@ -46,9 +46,9 @@ impl Report {
         }
     }
 
-    /// Returns how many transactions this server is behind one that has applied `newest`. The upper
-    /// half of a zxid is the leader's epoch, and the number of transactions in earlier epochs is
-    /// unknown.
+    /// Returns how many transactions this server is behind a server that has applied `newest`. The
+    /// upper half of a zxid is the leader's epoch, and the number of transactions in earlier epochs
+    /// is unknown.
     pub(crate) fn behind(&self, newest: i64) -> Option<i64> {
         let own = self.zxid.as_ref()?.0;
         Some(if own >> 32 == newest >> 32 { newest - own } else { newest & 0xffff_ffff })

@@ -16,7 +16,7 @@ pub(crate) struct ServerState {
     pub(crate) server: String,
     #[serde(flatten)]
     pub(crate) report: Report,
-    /// How many transactions the server is behind the most advanced one.
+    /// How many transactions the server is behind the most advanced server.
     pub(crate) behind: Option<i64>,
     /// How long the server took to answer just now: the average and the maximum of all queries.
     pub(crate) answer_ms: Option<f64>,
@@ -41,17 +41,17 @@ impl ServerState {
         let start = Instant::now();
         let mut times = Vec::new();
         let answer = loop {
-            let queried = Instant::now();
+            let sent_at = Instant::now();
             let answer = server.query("srvr");
             if answer.is_err() {
                 times.clear();
                 break answer;
             }
-            times.push(queried.elapsed());
-            if times.len() >= queries || start.elapsed() > ENOUGH {
+            times.push(sent_at.elapsed());
+            if times.len() >= queries || start.elapsed() > MAX_QUERY_TIME {
                 break answer;
             }
-            thread::sleep(GAP);
+            thread::sleep(QUERY_INTERVAL);
         };
         let average = times.iter().sum::<Duration>().checked_div(times.len() as u32);
         let (report, problem) = match answer {
@@ -89,19 +89,20 @@ impl ServerState {
         self.problem = Some(why);
     }
 
-    /// Whether at most one server of an ensemble can report this mode.
-    pub(crate) fn is_alone(&self) -> bool {
+    /// Whether the server is a leader or standalone. An ensemble has at most one such server.
+    pub(crate) fn is_leader_or_standalone(&self) -> bool {
         matches!(self.report.mode.as_deref(), Some("leader" | "standalone"))
     }
 }
 
-/// The pause between two queries, so that they also hit a server that stalls only sometimes.
-const GAP: Duration = Duration::from_millis(15);
+/// The interval between two queries, so that the queries also catch a server that stalls only
+/// sometimes.
+const QUERY_INTERVAL: Duration = Duration::from_millis(15);
 
 /// After this time, no more queries are sent.
-const ENOUGH: Duration = Duration::from_secs(1);
+const MAX_QUERY_TIME: Duration = Duration::from_secs(1);
 
-/// Rounded to tenths.
+/// Returns the time in milliseconds, rounded to tenths.
 fn milliseconds(time: Duration) -> f64 {
     (time.as_secs_f64() * 1e4).round() / 10.0
 }

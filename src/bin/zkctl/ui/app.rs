@@ -8,11 +8,11 @@ use ratatui::termion::event::Key;
 use zookeeper_blocking::{Client, Error, EventKind, Stat, WatchedEvent, path};
 
 use super::Event;
-use super::change::{Change, Writer};
-use super::node::Node;
+use super::change::{PendingWrite, Writer};
+use super::node::NodePane;
 use super::reads::{Answer, Read, Reads};
 use super::search::Search;
-use super::servers::Servers;
+use super::servers::ServerPane;
 use super::tree::Tree;
 use crate::context::Context;
 use crate::draft::Draft;
@@ -26,16 +26,16 @@ pub(super) struct App {
     reads: Reads,
     writer: Option<Writer>,
     pub(super) tree: Tree,
-    pub(super) node: Node,
-    pub(super) servers: Servers,
+    pub(super) node: NodePane,
+    pub(super) servers: ServerPane,
     pub(super) mode: Mode,
     /// The last status message, shown until the next key.
     pub(super) message: String,
     pub(super) root: String,
-    /// Whether the arrow keys move the data and not the tree.
-    pub(super) is_in_data: bool,
+    /// Whether the arrow keys scroll the data, instead of moving in the tree.
+    pub(super) is_data_focused: bool,
     pub(super) has_colors: bool,
-    searches: u32,
+    search_count: u32,
     /// The addresses of clients by their sessions.
     owners: HashMap<i64, String>,
     /// The servers to query for these addresses. `None` while a query runs.
@@ -43,27 +43,27 @@ pub(super) struct App {
 }
 
 pub(super) enum Mode {
-    Walk,
-    /// The user types what to look for, or the name of a new node.
-    Type {
-        what: Typed,
+    Browse,
+    /// The user types a search text, or the name of a new node.
+    Input {
+        prompt: Prompt,
         text: String,
     },
-    Find(Search),
-    Confirm(Change),
+    Results(Search),
+    Confirm(PendingWrite),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Typed {
+pub(super) enum Prompt {
     Search,
     NewNode,
 }
 
 /// What the loop has to do after an event.
-pub(super) enum Next {
-    Event,
+pub(super) enum LoopAction {
+    Continue,
     Edit,
-    Leave,
+    Quit,
 }
 
 impl App {
@@ -81,14 +81,14 @@ impl App {
             reads: Reads::new(client.clone(), events.clone()),
             writer,
             tree: Tree::new(root),
-            node: Node::new(root, Default::default()),
-            servers: Servers::default(),
-            mode: Mode::Walk,
+            node: NodePane::new(root, Default::default()),
+            servers: ServerPane::default(),
+            mode: Mode::Browse,
             message: String::new(),
             root: root.to_owned(),
-            is_in_data: false,
+            is_data_focused: false,
             has_colors: context.output.has_colors,
-            searches: 0,
+            search_count: 0,
             owners: HashMap::new(),
             owner_sources: Some(owner_sources),
             client,
@@ -103,8 +103,8 @@ impl App {
         self.writer.is_some()
     }
 
-    /// Where the nodes are: the server that answers, and its chroot.
-    pub(super) fn place(&self) -> String {
+    /// Returns the connected server and the chroot.
+    pub(super) fn location(&self) -> String {
         let host = self.client.connected_host();
         host.map_or_else(
             || "no connection".into(),
@@ -112,7 +112,7 @@ impl App {
         )
     }
 
-    pub(super) fn say(&mut self, message: impl Into<String>) {
+    pub(super) fn show_message(&mut self, message: impl Into<String>) {
         self.message = message.into();
     }
 
@@ -121,14 +121,14 @@ impl App {
         self.owners.get(&owner).map(String::as_str)
     }
 
-    pub(super) fn handle(&mut self, event: Event) -> Result<Next, Failure> {
+    pub(super) fn handle(&mut self, event: Event) -> Result<LoopAction, Failure> {
         match event {
             Event::Answer { read, answer } => {
                 self.reads.answered(&read);
-                self.answered(read, answer);
+                self.on_answer(read, answer);
             }
-            Event::Changed(event) => self.changed(&event),
-            Event::Missed => self.read_all(),
+            Event::Changed(event) => self.on_change(&event),
+            Event::ChangesMissed => self.read_all(),
             Event::Found { search, path } => {
                 if let Some(search) = self.search_mut(search) {
                     search.found.push(path);
@@ -139,26 +139,28 @@ impl App {
                     search.is_running = false;
                 }
             }
-            Event::Key(key) => return self.key(key),
+            Event::Key(key) => return self.on_key(key),
             Event::Owners { connections, queried } => self.set_owners(connections, queried),
             Event::Resized => {}
-            Event::Unwatched(error) => self.say(format!("changes are not shown: {error}")),
+            Event::WatchFailed(error) => {
+                self.show_message(format!("changes are not shown: {error}"))
+            }
             Event::Servers(states) => self.servers.update(states),
-            Event::Written(written) => self.say(match written {
-                Ok(what) => what,
+            Event::Written(written) => self.show_message(match written {
+                Ok(summary) => summary,
                 Err(failure) => failure.message().unwrap_or_default(),
             }),
         }
-        Ok(Next::Event)
+        Ok(LoopAction::Continue)
     }
 }
 
 /// Answers and changes.
 impl App {
-    fn answered(&mut self, read: Read, answer: Result<Answer, Error>) {
+    fn on_answer(&mut self, read: Read, answer: Result<Answer, Error>) {
         let answer = match answer {
             Ok(answer) => answer,
-            Err(error) => return self.refused(&read, error),
+            Err(error) => return self.on_refusal(&read, error),
         };
         match (read, answer) {
             (Read::Acl(path), Answer::Acl(acl)) if path == self.node.path => self.node.set_acl(acl),
@@ -179,15 +181,15 @@ impl App {
         }
     }
 
-    fn refused(&mut self, read: &Read, error: Error) {
+    fn on_refusal(&mut self, read: &Read, error: Error) {
         let why = Failure::from(error).message().unwrap_or_default();
         match read {
             Read::Data(path) if *path == self.node.path => self.node.refusal = Some(why),
             Read::Children(path) => {
                 self.tree.close(path);
-                self.say(why);
+                self.show_message(why);
             }
-            // The read of its data reports the same error.
+            // The read of the node's data reports the same error.
             _ => {}
         }
     }
@@ -198,7 +200,7 @@ impl App {
         }
     }
 
-    fn changed(&mut self, event: &WatchedEvent) {
+    fn on_change(&mut self, event: &WatchedEvent) {
         let path = &*event.path;
         match event.kind {
             EventKind::Created | EventKind::Deleted => {
@@ -229,9 +231,9 @@ impl App {
         }
     }
 
-    /// Reads what is visible of the tree and still unknown.
+    /// Requests the missing `Stat` of each visible row.
     pub(super) fn read_stats(&mut self, height: usize) {
-        for path in self.tree.unknown(height) {
+        for path in self.tree.take_rows_without_stat(height) {
             self.reads.request(Read::Stat(path));
         }
     }
@@ -252,7 +254,7 @@ impl App {
     /// Returns the search with this number, if it is still on the screen.
     fn search_mut(&mut self, number: u32) -> Option<&mut Search> {
         match &mut self.mode {
-            Mode::Find(search) if search.number == number => Some(search),
+            Mode::Results(search) if search.number == number => Some(search),
             _ => None,
         }
     }
@@ -300,43 +302,45 @@ impl App {
     /// Asks whether to write what was edited.
     pub(super) fn edited(&mut self, edited: Result<Option<Draft>, Failure>) {
         match edited {
-            Ok(Some(draft)) => self.mode = Mode::Confirm(Change::Write(draft)),
-            Ok(None) => self.say("nothing was changed"),
-            Err(failure) => self.say(failure.message().unwrap_or_default()),
+            Ok(Some(draft)) => self.mode = Mode::Confirm(PendingWrite::Write(draft)),
+            Ok(None) => self.show_message("nothing was changed"),
+            Err(failure) => self.show_message(failure.message().unwrap_or_default()),
         }
     }
 }
 
 /// Keys.
 impl App {
-    fn key(&mut self, key: Key) -> Result<Next, Failure> {
+    fn on_key(&mut self, key: Key) -> Result<LoopAction, Failure> {
         self.message.clear();
-        match std::mem::replace(&mut self.mode, Mode::Walk) {
-            _ if key == Key::Ctrl('c') => return Ok(Next::Leave),
-            Mode::Walk => return self.walk(key),
-            Mode::Type { what, text } => self.type_key(what, text, key)?,
-            Mode::Find(search) => self.find_key(search, key),
+        match std::mem::replace(&mut self.mode, Mode::Browse) {
+            _ if key == Key::Ctrl('c') => return Ok(LoopAction::Quit),
+            Mode::Browse => return self.on_browse_key(key),
+            Mode::Input { prompt, text } => self.on_input_key(prompt, text, key)?,
+            Mode::Results(search) => self.on_results_key(search, key),
             Mode::Confirm(change) => match &self.writer {
                 Some(writer) if key == Key::Char('y') => writer.run(change)?,
-                _ => self.say("nothing was written"),
+                _ => self.show_message("nothing was written"),
             },
         }
-        Ok(Next::Event)
+        Ok(LoopAction::Continue)
     }
 
-    fn walk(&mut self, key: Key) -> Result<Next, Failure> {
+    fn on_browse_key(&mut self, key: Key) -> Result<LoopAction, Failure> {
         let selected = self.tree.selected().to_owned();
         match key {
-            _ if self.is_in_data && self.scroll(key) => {}
-            Key::Char('q') => return Ok(Next::Leave),
-            Key::Char('\t') => self.is_in_data = !self.is_in_data,
-            Key::Char('v') => self.node.next_form(),
+            _ if self.is_data_focused && self.scroll(key) => {}
+            Key::Char('q') => return Ok(LoopAction::Quit),
+            Key::Char('\t') => self.is_data_focused = !self.is_data_focused,
+            Key::Char('v') => self.node.next_view(),
             Key::Char('r') => self.read_all(),
-            Key::Char('/') => self.mode = Mode::Type { what: Typed::Search, text: String::new() },
+            Key::Char('/') => {
+                self.mode = Mode::Input { prompt: Prompt::Search, text: String::new() }
+            }
             Key::Up => self.tree.step(-1),
             Key::Down => self.tree.step(1),
-            Key::PageUp => self.tree.step(-isize::from(PAGE)),
-            Key::PageDown => self.tree.step(isize::from(PAGE)),
+            Key::PageUp => self.tree.step(-isize::from(PAGE_ROWS)),
+            Key::PageDown => self.tree.step(isize::from(PAGE_ROWS)),
             Key::Home => self.tree.step(isize::MIN),
             Key::End => self.tree.step(isize::MAX),
             Key::Right | Key::Char('\n') => self.open(&selected),
@@ -349,62 +353,65 @@ impl App {
                 }
             }
             _ if self.writer.is_none() => {}
-            Key::Char('e') => return Ok(Next::Edit),
-            Key::Char('n') => self.mode = Mode::Type { what: Typed::NewNode, text: String::new() },
+            Key::Char('e') => return Ok(LoopAction::Edit),
+            Key::Char('n') => {
+                self.mode = Mode::Input { prompt: Prompt::NewNode, text: String::new() }
+            }
             Key::Char('d') => {
                 if let Some(stat) = self.tree.row(&selected).and_then(|row| row.stat) {
-                    self.mode = Mode::Confirm(Change::Delete { path: selected, stat });
+                    self.mode = Mode::Confirm(PendingWrite::Delete { path: selected, stat });
                 }
             }
             _ => {}
         }
         self.show_selected();
-        Ok(Next::Event)
+        Ok(LoopAction::Continue)
     }
 
-    /// Returns false if the key does something else.
+    /// Handles a key while the data has the focus. Returns false if the key is not consumed.
     fn scroll(&mut self, key: Key) -> bool {
         let pager = &mut self.node.pager;
         match key {
             Key::Up => pager.scroll(-1),
             Key::Down => pager.scroll(1),
-            Key::PageUp => pager.scroll(-isize::from(PAGE)),
-            Key::PageDown => pager.scroll(isize::from(PAGE)),
+            Key::PageUp => pager.scroll(-isize::from(PAGE_ROWS)),
+            Key::PageDown => pager.scroll(isize::from(PAGE_ROWS)),
             Key::Home => pager.go_to_start(),
             Key::End => pager.go_to_end(),
             Key::Char('a') => self.node.toggle_path_and_acl(),
-            // They belong to the tree.
+            // Swallow these keys, so that they do not change the tree.
             Key::Left | Key::Right | Key::Char('\n') => {}
             _ => return false,
         }
         true
     }
 
-    fn type_key(&mut self, what: Typed, mut text: String, key: Key) -> Result<(), Failure> {
+    fn on_input_key(&mut self, prompt: Prompt, mut text: String, key: Key) -> Result<(), Failure> {
         match key {
             Key::Esc => return Ok(()),
             Key::Char('\n') if text.is_empty() => return Ok(()),
-            Key::Char('\n') if what == Typed::Search => {
-                self.searches += 1;
+            Key::Char('\n') if prompt == Prompt::Search => {
+                self.search_count += 1;
                 let events = self.events.clone();
-                let search = Search::start(&self.client, &self.root, self.searches, &text, events)?;
-                self.mode = Mode::Find(search);
+                let search =
+                    Search::start(&self.client, &self.root, self.search_count, &text, events)?;
+                self.mode = Mode::Results(search);
                 return Ok(());
             }
             Key::Char('\n') => {
                 let path = path::join(self.tree.selected(), &text);
-                self.mode = Mode::Confirm(Change::Create { path });
+                self.mode = Mode::Confirm(PendingWrite::Create { path });
                 return Ok(());
             }
             Key::Backspace => drop(text.pop()),
             Key::Char(ch) => text.push(ch),
             _ => {}
         }
-        self.mode = Mode::Type { what, text };
+        self.mode = Mode::Input { prompt, text };
         Ok(())
     }
 
-    fn find_key(&mut self, mut search: Search, key: Key) {
+    fn on_results_key(&mut self, mut search: Search, key: Key) {
         let last = search.found.len().saturating_sub(1);
         match key {
             Key::Esc => return,
@@ -416,11 +423,11 @@ impl App {
             }
             Key::Up => search.selected = search.selected.saturating_sub(1),
             Key::Down => search.selected = (search.selected + 1).min(last),
-            Key::PageUp => search.selected = search.selected.saturating_sub(PAGE as usize),
-            Key::PageDown => search.selected = (search.selected + PAGE as usize).min(last),
+            Key::PageUp => search.selected = search.selected.saturating_sub(PAGE_ROWS as usize),
+            Key::PageDown => search.selected = (search.selected + PAGE_ROWS as usize).min(last),
             _ => {}
         }
-        self.mode = Mode::Find(search);
+        self.mode = Mode::Results(search);
     }
 
     fn open(&mut self, path: &str) {
@@ -428,7 +435,7 @@ impl App {
         self.reads.request(Read::Children(path.to_owned()));
     }
 
-    /// Opens all nodes above this one, and selects it.
+    /// Opens all ancestors of a node, and selects the node.
     fn go_to(&mut self, path: &str) {
         for opened in self.tree.reveal(path) {
             self.reads.request(Read::Children(opened));
@@ -439,11 +446,11 @@ impl App {
     /// Reads the selected node if the selection has changed.
     fn show_selected(&mut self) {
         if self.tree.selected() != self.node.path {
-            self.node = Node::new(self.tree.selected(), self.node.form);
+            self.node = NodePane::new(self.tree.selected(), self.node.view);
             self.read_node();
         }
     }
 }
 
-/// How many rows the keys for pages move.
-const PAGE: i16 = 10;
+/// How many rows PageUp and PageDown move.
+const PAGE_ROWS: i16 = 10;

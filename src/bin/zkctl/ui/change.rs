@@ -10,7 +10,7 @@ use crate::draft::Draft;
 use crate::failure::Failure;
 use crate::output::counted;
 
-pub(super) enum Change {
+pub(super) enum PendingWrite {
     Create {
         path: String,
     },
@@ -22,7 +22,7 @@ pub(super) enum Change {
     Write(Draft),
 }
 
-impl Change {
+impl PendingWrite {
     pub(super) fn question(&self) -> String {
         match self {
             Self::Create { path } => format!("create {path}?"),
@@ -66,7 +66,8 @@ impl Change {
     }
 }
 
-/// There is none with `--read-only`, so that nothing can be written.
+/// Performs the writes. It is not created with `--read-only` or `--no-writes`, so that nothing can
+/// be written.
 pub(super) struct Writer {
     client: Client,
     events: Sender<Event>,
@@ -78,7 +79,7 @@ impl Writer {
     }
 
     /// Writes in the background. The result is an event.
-    pub(super) fn run(&self, change: Change) -> Result<(), Failure> {
+    pub(super) fn run(&self, change: PendingWrite) -> Result<(), Failure> {
         let client = self.client.clone();
         let events = self.events.clone();
         let write = move || drop(events.send(Event::Written(change.run(&client))));

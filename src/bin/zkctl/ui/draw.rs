@@ -7,10 +7,10 @@ use ratatui::text::{Line, Span, Text};
 use ratatui::widgets::{Block, Paragraph, Wrap};
 use zookeeper_blocking::path;
 
-use super::app::{App, Mode, Typed};
-use super::node::Form;
+use super::app::{App, Mode, Prompt};
+use super::node::View;
 use super::search::Search;
-use super::tree::Row;
+use super::tree::TreeRow;
 use crate::output::{counted, or_dash};
 use crate::walk::depth;
 
@@ -21,24 +21,24 @@ pub(super) fn draw(frame: &mut Frame<'_>, app: &mut App) {
     let servers_height = 2 + app.servers.0.len().clamp(1, MAX_SERVERS) as u16;
     let rows = [Constraint::Min(5), Constraint::Length(servers_height)];
     let rows = rows.into_iter().chain([1, keys_height].map(Constraint::Length));
-    let [nodes, servers, news, bottom] = Layout::vertical(rows).areas(frame.area());
+    let [nodes, servers, status, bottom] = Layout::vertical(rows).areas(frame.area());
     let [left, right] =
         Layout::horizontal([Constraint::Percentage(40), Constraint::Fill(1)]).areas(nodes);
-    let facts: Vec<Line<'_>> = facts(app, style);
-    let [data, about] =
-        Layout::vertical([Constraint::Min(3), Constraint::Length(2 + facts.len() as u16)])
+    let metadata: Vec<Line<'_>> = metadata(app, style);
+    let [data, metadata_area] =
+        Layout::vertical([Constraint::Min(3), Constraint::Length(2 + metadata.len() as u16)])
             .areas(right);
 
-    if let Mode::Find(search) = &app.mode {
+    if let Mode::Results(search) = &app.mode {
         draw_found(frame, left, search, style);
     } else {
         draw_tree(frame, left, app, style);
     }
     draw_data(frame, data, app, style);
-    let about_block = style.block("metadata", false);
-    frame.render_widget(Paragraph::new(facts).block(about_block), about);
+    let metadata_block = style.block("metadata", false);
+    frame.render_widget(Paragraph::new(metadata).block(metadata_block), metadata_area);
     draw_servers(frame, servers, app, style);
-    frame.render_widget(status_line(app, style), news);
+    frame.render_widget(status_line(app, style), status);
     frame.render_widget(Paragraph::new(keys).wrap(Wrap { trim: true }), bottom);
 }
 
@@ -46,32 +46,32 @@ const MAX_SERVERS: usize = 7;
 
 fn draw_tree(frame: &mut Frame<'_>, area: Rect, app: &mut App, style: Styles) {
     let height = usize::from(area.height.saturating_sub(2));
-    let title = app.place();
-    let root = depth(&app.root);
+    let title = app.location();
+    let root_depth = depth(&app.root);
     let (rows, selected) = app.tree.window(height);
     // In a deep tree the rows move to the left, so that the selected name stays on the screen.
-    let levels = rows.get(selected).map_or(0, |row| depth(&row.path).saturating_sub(root));
-    let hidden = levels.saturating_sub(usize::from(area.width / 4));
+    let levels = rows.get(selected).map_or(0, |row| depth(&row.path).saturating_sub(root_depth));
+    let hidden_levels = levels.saturating_sub(usize::from(area.width / 4));
     let lines: Vec<Line<'_>> = rows
         .iter()
         .enumerate()
-        .map(|(number, row)| tree_line(row, root, hidden, number == selected, style))
+        .map(|(number, row)| tree_line(row, root_depth, hidden_levels, number == selected, style))
         .collect();
-    let block = style.block(&title, !app.is_in_data);
+    let block = style.block(&title, !app.is_data_focused);
     frame.render_widget(Paragraph::new(lines).block(block), area);
     app.read_stats(height);
 }
 
-/// `root` is the depth of the first node, and `hidden` the number of levels without indentation.
+/// Returns the line of one row. Its indentation is reduced by `hidden_levels`.
 fn tree_line(
-    row: &Row,
-    root: usize,
-    hidden: usize,
+    row: &TreeRow,
+    root_depth: usize,
+    hidden_levels: usize,
     is_selected: bool,
     style: Styles,
 ) -> Line<'static> {
-    let level = depth(&row.path).saturating_sub(root);
-    let indentation = "  ".repeat(level.saturating_sub(hidden));
+    let level = depth(&row.path).saturating_sub(root_depth);
+    let indentation = "  ".repeat(level.saturating_sub(hidden_levels));
     let stat = row.stat.unwrap_or_default();
     let (mark, count) = match stat.num_children {
         _ if row.is_open => ("▾ ", String::new()),
@@ -117,17 +117,17 @@ fn draw_found(frame: &mut Frame<'_>, area: Rect, search: &Search, style: Styles)
 
 fn draw_data(frame: &mut Frame<'_>, area: Rect, app: &mut App, style: Styles) {
     let node = &mut app.node;
-    let form = match node.form {
-        Form::Pretty => "",
-        Form::Text => " (as text)",
-        Form::Hex => " (in hexadecimal)",
-        Form::PathAndAcl => " (path and ACL)",
+    let view = match node.view {
+        View::Pretty => "",
+        View::Text => " (as text)",
+        View::Hex => " (in hexadecimal)",
+        View::PathAndAcl => " (path and ACL)",
     };
-    let title = format!("{}{form}", node.path);
-    let block = style.block(&tail(&title, area.width.saturating_sub(4)), app.is_in_data);
+    let title = format!("{}{view}", node.path);
+    let block = style.block(&tail(&title, area.width.saturating_sub(4)), app.is_data_focused);
     let inner = block.inner(area);
     let data = match node.refusal.clone() {
-        Some(why) if node.form != Form::PathAndAcl => {
+        Some(why) if node.view != View::PathAndAcl => {
             Paragraph::new(Text::styled(why, style.problem)).wrap(Wrap { trim: false })
         }
         _ => Paragraph::new(Text::from_iter(node.rows(inner.width.into(), inner.height.into()))),
@@ -135,17 +135,17 @@ fn draw_data(frame: &mut Frame<'_>, area: Rect, app: &mut App, style: Styles) {
     frame.render_widget(data.block(block), area);
 }
 
-/// The end of a text, if the whole has more characters than this.
-fn tail(text: &str, most: u16) -> String {
-    match text.chars().count().saturating_sub(most.into()) {
+/// Shortens a text to its last `max_chars` characters.
+fn tail(text: &str, max_chars: u16) -> String {
+    match text.chars().count().saturating_sub(max_chars.into()) {
         0 => text.to_owned(),
         excess => std::iter::once('…').chain(text.chars().skip(excess + 1)).collect(),
     }
 }
 
-fn facts(app: &App, style: Styles) -> Vec<Line<'static>> {
-    let facts = app.node.facts(app.owner()).into_iter();
-    facts
+fn metadata(app: &App, style: Styles) -> Vec<Line<'static>> {
+    let metadata = app.node.metadata(app.owner()).into_iter();
+    metadata
         .map(|(name, value)| {
             Line::from(vec![Span::styled(format!("{name:<9}"), style.quiet), Span::raw(value)])
         })
@@ -153,12 +153,12 @@ fn facts(app: &App, style: Styles) -> Vec<Line<'static>> {
 }
 
 fn draw_servers(frame: &mut Frame<'_>, area: Rect, app: &App, style: Styles) {
-    let names = app.servers.0.iter().map(|track| track.state.server.len());
+    let names = app.servers.0.iter().map(|history| history.state.server.len());
     let width = names.max().unwrap_or(0);
     let mut lines = Vec::new();
-    for (track, [rates, answers]) in app.servers.0.iter().zip(app.servers.bars()) {
-        let state = &track.state;
-        let report = &track.state.report;
+    for (history, [rates, latencies]) in app.servers.0.iter().zip(app.servers.bars()) {
+        let state = &history.state;
+        let report = &history.state.report;
         let clients = usize::try_from(report.connections.unwrap_or(0)).unwrap_or(0);
         let clients = counted(clients, "client");
         let mut line = vec![Span::raw(format!("{:<width$}  ", state.server))];
@@ -166,10 +166,10 @@ fn draw_servers(frame: &mut Frame<'_>, area: Rect, app: &App, style: Styles) {
             Some(problem) => line.push(Span::styled(problem.clone(), style.problem)),
             None => line.extend([
                 Span::raw(format!("{:<10}", or_dash(report.mode.as_ref()))),
-                Span::raw(format!("{:>6}/s ", track.rate())),
+                Span::raw(format!("{:>6}/s ", history.rate())),
                 Span::styled(format!("{rates:>16}"), style.graph),
                 Span::raw(format!("{:>7} ms ", or_dash(state.answer_ms))),
-                Span::styled(format!("{answers:>16}"), style.graph),
+                Span::styled(format!("{latencies:>16}"), style.graph),
                 Span::raw(format!("  {clients}")),
             ]),
         }
@@ -185,11 +185,11 @@ fn draw_servers(frame: &mut Frame<'_>, area: Rect, app: &App, style: Styles) {
 fn status_line(app: &App, style: Styles) -> Line<'_> {
     match &app.mode {
         Mode::Confirm(change) => Line::styled(change.question(), style.question),
-        Mode::Type { what: Typed::Search, text } => Line::raw(format!("search for: {text}_")),
-        Mode::Type { what: Typed::NewNode, text } => {
+        Mode::Input { prompt: Prompt::Search, text } => Line::raw(format!("search for: {text}_")),
+        Mode::Input { prompt: Prompt::NewNode, text } => {
             Line::raw(format!("name of the new node below {}: {text}_", app.tree.selected()))
         }
-        Mode::Walk | Mode::Find(_) => Line::raw(app.message.as_str()),
+        Mode::Browse | Mode::Results(_) => Line::raw(app.message.as_str()),
     }
 }
 
@@ -197,16 +197,16 @@ fn status_line(app: &App, style: Styles) -> Line<'_> {
 fn keys(app: &App, style: Styles) -> Line<'static> {
     let keys: &[(&str, &str)] = match &app.mode {
         Mode::Confirm(_) => &[("y", "yes"), ("any other key", "no")],
-        Mode::Type { .. } => &[("Enter", "done"), ("Esc", "back")],
-        Mode::Find(_) => &[("↑↓ PgUp PgDn", "move"), ("Enter", "go there"), ("Esc", "back")],
-        Mode::Walk if app.is_in_data => &[
+        Mode::Input { .. } => &[("Enter", "done"), ("Esc", "back")],
+        Mode::Results(_) => &[("↑↓ PgUp PgDn", "move"), ("Enter", "go there"), ("Esc", "back")],
+        Mode::Browse if app.is_data_focused => &[
             ("↑↓ PgUp PgDn Home End", "scroll"),
             ("v", "view"),
             ("a", "path and ACL"),
             ("Tab", "tree"),
             ("q", "quit"),
         ],
-        Mode::Walk => &[
+        Mode::Browse => &[
             ("↑↓ PgUp PgDn Home End", "move"),
             ("→", "open"),
             ("←", "close"),
@@ -217,16 +217,16 @@ fn keys(app: &App, style: Styles) -> Line<'static> {
             ("q", "quit"),
         ],
     };
-    let can_write = matches!(app.mode, Mode::Walk) && app.can_write();
+    let can_write = matches!(app.mode, Mode::Browse) && app.can_write();
     let writes: &[(&str, &str)] =
         if can_write { &[("e", "edit"), ("n", "new"), ("d", "delete")] } else { &[] };
-    let pairs = keys.iter().chain(writes).flat_map(|(key, what)| {
-        [Span::styled(*key, style.key), Span::raw(format!("{NO_BREAK_SPACE}{what}  "))]
+    let pairs = keys.iter().chain(writes).flat_map(|(key, action)| {
+        [Span::styled(*key, style.key), Span::raw(format!("{NO_BREAK_SPACE}{action}  "))]
     });
     Line::from(pairs.collect::<Vec<_>>())
 }
 
-/// Between a key and what it does there is no line break.
+/// Keeps a key and its description on the same line.
 const NO_BREAK_SPACE: char = '\u{a0}';
 
 #[derive(Clone, Copy)]
@@ -242,7 +242,7 @@ struct Styles {
 }
 
 impl Styles {
-    /// Without colours, bold and underlined text take their place.
+    /// Without colours, bold and underlined text are used instead.
     fn new(has_colors: bool) -> Self {
         let color = |color| if has_colors { Style::new().fg(color) } else { Style::new() };
         let bold = Style::new().add_modifier(Modifier::BOLD);
@@ -263,8 +263,8 @@ impl Styles {
         }
     }
 
-    fn block(&self, title: &str, has_keys: bool) -> Block<'static> {
-        let style = if has_keys { self.key } else { self.quiet };
+    fn block(&self, title: &str, has_focus: bool) -> Block<'static> {
+        let style = if has_focus { self.key } else { self.quiet };
         Block::bordered().border_style(style).title(format!(" {title} "))
     }
 }

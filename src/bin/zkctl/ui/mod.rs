@@ -34,9 +34,9 @@ use zookeeper_blocking::{Client, Error, WatchMode, WatchedEvent};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::servers::{AdminArgs, Connection, Server, ServerState};
-use app::{App, Next};
+use app::{App, LoopAction};
 use reads::{Answer, Read};
-use screen::{Keys, Screen};
+use screen::{KeyReader, Screen};
 
 enum Event {
     Answer {
@@ -51,7 +51,7 @@ enum Event {
     },
     Key(Key),
     /// Changes were missed while there was no session.
-    Missed,
+    ChangesMissed,
     /// The sessions of the clients, and the servers that were queried.
     Owners {
         connections: Vec<Connection>,
@@ -64,15 +64,15 @@ enum Event {
     },
     Servers(Vec<ServerState>),
     /// The servers do not report changes.
-    Unwatched(Error),
-    /// What was written, or why not.
+    WatchFailed(Error),
+    /// The summary of a write, or its failure.
     Written(Result<String, Failure>),
 }
 
 /// Shows the subtree at `root` until the user leaves.
 pub(crate) fn run(context: &Context, root: &str, admin: AdminArgs) -> Result<(), Failure> {
     let client = context.long_lived_client()?;
-    // Fails before the screen is taken, so that the message stays.
+    // Fail before the alternate screen opens, so that the error message stays visible.
     client.get_children_with_stat(root)?;
     let (sender, events) = unbounded();
     // Servers before 3.5 have no configuration.
@@ -82,14 +82,14 @@ pub(crate) fn run(context: &Context, root: &str, admin: AdminArgs) -> Result<(),
     watch_size(sender.clone())?;
     let mut app = App::new(context, client.clone(), root, (servers, admin), sender.clone());
 
-    let keys = Keys::read(sender)?;
-    keys.want();
+    let keys = KeyReader::read(sender)?;
+    keys.request_key();
     let mut screen = Screen::open()?;
     let mut signals = context.signals.take();
     loop {
         screen.draw(|frame| draw::draw(frame, &mut app))?;
         // A highlight has to end even if no event arrives.
-        let pause = if app.tree.is_highlighted() {
+        let redraw_timeout = if app.tree.is_highlighted() {
             Duration::from_millis(200)
         } else {
             Duration::from_secs(60)
@@ -101,15 +101,15 @@ pub(crate) fn run(context: &Context, root: &str, admin: AdminArgs) -> Result<(),
                 context.signals.end(signal.unwrap_or_default());
                 return Ok(());
             }
-            default(pause) => None,
+            default(redraw_timeout) => None,
         };
-        // All that has happened is drawn at once.
+        // Handle all pending events before the next redraw.
         for event in first.into_iter().chain(events.try_iter()) {
             let is_key = matches!(event, Event::Key(_));
             match app.handle(event)? {
-                Next::Event => {}
-                Next::Leave => return Ok(()),
-                Next::Edit => {
+                LoopAction::Continue => {}
+                LoopAction::Quit => return Ok(()),
+                LoopAction::Edit => {
                     drop(screen);
                     let edited = app.edit(&context.signals);
                     signals = context.signals.take();
@@ -117,30 +117,30 @@ pub(crate) fn run(context: &Context, root: &str, admin: AdminArgs) -> Result<(),
                     app.edited(edited);
                 }
             }
-            // Not earlier: the keys in between are for the editor.
+            // Request the next key only now, so that the editor gets the keys typed while it runs.
             if is_key {
-                keys.want();
+                keys.request_key();
             }
         }
     }
 }
 
-/// Reports all changes below a node, in one session after the other.
+/// Reports all changes below a node, and sets the watch again in each new session.
 fn watch_nodes(client: Client, root: String, events: Sender<Event>) -> Result<(), Failure> {
     let watch = move || {
         loop {
             match client.add_watch(&root, WatchMode::Recursive) {
                 Ok(watch) => {
                     let mut changes = watch.into_iter().map(Event::Changed);
-                    // The watch may not be the first one.
-                    if events.send(Event::Missed).is_err()
+                    // Changes may have been missed before this watch was set.
+                    if events.send(Event::ChangesMissed).is_err()
                         || changes.any(|change| events.send(change).is_err())
                     {
                         return;
                     }
                 }
                 Err(error) if error.is_transient() => thread::sleep(Duration::from_secs(1)),
-                Err(error) => return drop(events.send(Event::Unwatched(error))),
+                Err(error) => return drop(events.send(Event::WatchFailed(error))),
             }
         }
     };

@@ -13,7 +13,7 @@ pub(super) struct Pager {
     /// The width of the rows. `None` if the text is out of date.
     width: Option<usize>,
     /// The first row on the screen.
-    first: usize,
+    first_row: usize,
     /// Whether the last page is shown, however the text and the pane change.
     is_at_end: bool,
     /// The height of the pane when it was last drawn.
@@ -25,12 +25,12 @@ impl Pager {
         self.width == Some(width)
     }
 
-    /// Asks for a new text, and keeps the position.
+    /// Marks the text as out of date, and keeps the scroll position.
     pub(super) fn invalidate(&mut self) {
         self.width = None;
     }
 
-    /// The text has no control characters but line ends.
+    /// Sets and wraps the text, which must have no control characters except line endings.
     pub(super) fn set_text(&mut self, text: String, width: usize) {
         self.rows.clear();
         let mut start = 0;
@@ -45,15 +45,15 @@ impl Pager {
     /// Adds the rows of a line that begins at `start` in the text.
     fn wrap(&mut self, line: &str, mut start: usize, width: usize) {
         let mut end = start;
-        let mut used = 0;
+        let mut used_columns = 0;
         let mut add = |bytes: usize, columns: usize| {
-            if used > 0 && used + columns > width {
+            if used_columns > 0 && used_columns + columns > width {
                 self.rows.push(start..end);
                 start = end;
-                used = 0;
+                used_columns = 0;
             }
-            end = end + bytes;
-            used = used + columns;
+            end += bytes;
+            used_columns += columns;
         };
         if line.is_ascii() {
             line.as_bytes().chunks(width).for_each(|row| add(row.len(), row.len()));
@@ -62,7 +62,8 @@ impl Pager {
                 let symbol = grapheme.symbol;
                 match Span::raw(symbol).width() {
                     columns if columns <= width => add(symbol.len(), columns),
-                    // There is no limit to the letters that combine.
+                    // A grapheme can combine any number of characters, so split it if it is wider
+                    // than the pane.
                     _ => symbol.chars().for_each(|ch| add(ch.len_utf8(), 2)),
                 }
             }
@@ -71,12 +72,12 @@ impl Pager {
     }
 
     pub(super) fn scroll(&mut self, rows: isize) {
-        self.first = self.first().saturating_add_signed(rows);
+        self.first_row = self.first_visible().saturating_add_signed(rows);
         self.is_at_end = false;
     }
 
     pub(super) fn go_to_start(&mut self) {
-        self.first = 0;
+        self.first_row = 0;
         self.is_at_end = false;
     }
 
@@ -84,18 +85,18 @@ impl Pager {
         self.is_at_end = true;
     }
 
-    fn first(&self) -> usize {
+    fn first_visible(&self) -> usize {
         if self.is_at_end {
             self.rows.len().saturating_sub(self.height)
         } else {
-            self.first.min(self.rows.len().saturating_sub(1))
+            self.first_row.min(self.rows.len().saturating_sub(1))
         }
     }
 
     /// The rows on the screen.
     pub(super) fn window(&mut self, height: usize) -> Vec<&str> {
         self.height = height;
-        let rows = self.rows.iter().skip(self.first()).take(height);
+        let rows = self.rows.iter().skip(self.first_visible()).take(height);
         rows.filter_map(|row| self.text.get(row.clone())).collect()
     }
 }

@@ -49,7 +49,7 @@ impl Reads {
         self.in_flight.insert(read, false);
     }
 
-    /// To be called with each answer.
+    /// Marks a read as answered, and repeats it if the node changed meanwhile.
     pub(super) fn answered(&mut self, read: &Read) {
         if self.in_flight.remove(read) == Some(true) {
             self.request(read.clone());

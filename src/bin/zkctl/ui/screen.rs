@@ -20,7 +20,8 @@ type Backend = TermionBackend<AlternateScreen<RawTerminal<Stdout>>>;
 /// Restores the terminal when it is dropped.
 pub(super) struct Screen {
     terminal: Terminal<Backend>,
-    /// After the terminal, which writes to standard output when it is dropped.
+    /// Declared after `terminal`, so that it is dropped later: the terminal's drop writes to
+    /// stdout.
     _flush: FlushWhenDropped,
 }
 
@@ -39,7 +40,7 @@ impl Screen {
         open().map_err(failure)
     }
 
-    /// No control character of what is drawn reaches the terminal.
+    /// Draws a frame, and replaces all control characters in it.
     pub(super) fn draw(&mut self, draw: impl FnOnce(&mut Frame<'_>)) -> Result<(), Failure> {
         let drawn = self.terminal.draw(|frame| {
             draw(frame);
@@ -66,16 +67,16 @@ impl Drop for FlushWhenDropped {
     }
 }
 
-/// Reads the keys, each only when it is wanted. So a text editor gets those that are for it.
-pub(super) struct Keys {
-    wanted: Sender<()>,
+/// Reads one key for each request, so that it takes no input away from a text editor.
+pub(super) struct KeyReader {
+    requests: Sender<()>,
 }
 
-impl Keys {
+impl KeyReader {
     pub(super) fn read(events: Sender<Event>) -> Result<Self, Failure> {
-        let (wanted, want) = bounded(1);
+        let (requests, request_receiver) = bounded(1);
         let read = move || {
-            for ((), key) in want.iter().zip(io::stdin().keys()) {
+            for ((), key) in request_receiver.iter().zip(io::stdin().keys()) {
                 let key = match key {
                     // A sequence that no known key sends.
                     Err(error) if error.kind() == io::ErrorKind::Other => Key::Null,
@@ -89,13 +90,13 @@ impl Keys {
         };
         let spawned = thread::Builder::new().name("keys".into()).spawn(read);
         spawned.map_err(|error| Failure::io("threads", error))?;
-        Ok(Self { wanted })
+        Ok(Self { requests })
     }
 
     /// Asks for one more key.
-    pub(super) fn want(&self) {
+    pub(super) fn request_key(&self) {
         // The thread has ended if the terminal is gone, which a signal reports.
-        let _ = self.wanted.send(());
+        let _ = self.requests.send(());
     }
 }
 

@@ -12,18 +12,18 @@ use crate::failure::Failure;
 
 /// A search ends when this is dropped.
 pub(super) struct Search {
-    /// Tags the results, so that those of an earlier search are not mistaken for them.
+    /// Tags the results, so that the results of an earlier search are ignored.
     pub(super) number: u32,
     pub(super) text: String,
     pub(super) found: Vec<String>,
     pub(super) selected: usize,
-    /// Whether there may be more.
+    /// Whether more results may arrive.
     pub(super) is_running: bool,
-    is_over: Arc<AtomicBool>,
+    is_cancelled: Arc<AtomicBool>,
 }
 
 impl Search {
-    /// Looks below `root`, in the background.
+    /// Searches the subtree at `root` in the background.
     pub(super) fn start(
         client: &Client,
         root: &str,
@@ -31,14 +31,15 @@ impl Search {
         text: &str,
         events: Sender<Event>,
     ) -> Result<Self, Failure> {
-        let is_over = Arc::new(AtomicBool::new(false));
-        let wanted = text.to_lowercase();
-        let over = Arc::clone(&is_over);
+        let is_cancelled = Arc::new(AtomicBool::new(false));
+        let needle = text.to_lowercase();
+        let cancel_flag = Arc::clone(&is_cancelled);
         let paths = client.walk(root).paths();
-        let look = move || {
-            // Nodes that may not be read do not hide the others.
-            let paths = paths.take_while(|_| !over.load(Ordering::Relaxed)).flatten();
-            for path in paths.filter(|path| path.to_lowercase().contains(&wanted)).take(MAX_FOUND) {
+        let find = move || {
+            // Skip the nodes that may not be read, and continue.
+            let paths = paths.take_while(|_| !cancel_flag.load(Ordering::Relaxed)).flatten();
+            for path in paths.filter(|path| path.to_lowercase().contains(&needle)).take(MAX_RESULTS)
+            {
                 let found = Event::Found { search: number, path };
                 if events.send(found).is_err() {
                     return;
@@ -46,18 +47,18 @@ impl Search {
             }
             let _ = events.send(Event::SearchEnded { search: number });
         };
-        let spawned = thread::Builder::new().name("search".into()).spawn(look);
+        let spawned = thread::Builder::new().name("search".into()).spawn(find);
         spawned.map_err(|error| Failure::io("threads", error))?;
         let text = text.to_owned();
-        Ok(Self { number, text, found: Vec::new(), selected: 0, is_running: true, is_over })
+        Ok(Self { number, text, found: Vec::new(), selected: 0, is_running: true, is_cancelled })
     }
 }
 
 impl Drop for Search {
     fn drop(&mut self) {
-        self.is_over.store(true, Ordering::Relaxed);
+        self.is_cancelled.store(true, Ordering::Relaxed);
     }
 }
 
 /// More results than a user would read.
-const MAX_FOUND: usize = 10_000;
+const MAX_RESULTS: usize = 10_000;

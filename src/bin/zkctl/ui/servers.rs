@@ -13,17 +13,17 @@ use crate::samples::bars;
 use crate::servers::{DEFAULT_MAX_BEHIND, Server, ServerState};
 
 /// The last states of one server.
-pub(super) struct Track {
+pub(super) struct ServerHistory {
     pub(super) state: ServerState,
     taken_at: Instant,
     /// Requests per second.
     rates: VecDeque<usize>,
     /// How long the server took to answer, in microseconds.
-    answers: VecDeque<usize>,
+    latencies: VecDeque<usize>,
 }
 
 #[derive(Default)]
-pub(super) struct Servers(pub(super) Vec<Track>);
+pub(super) struct ServerPane(pub(super) Vec<ServerHistory>);
 
 /// Queries the servers once a second, until the receiver is dropped.
 pub(super) fn watch(servers: Vec<Server>, events: Sender<Event>) -> Result<(), Failure> {
@@ -37,39 +37,44 @@ pub(super) fn watch(servers: Vec<Server>, events: Sender<Event>) -> Result<(), F
     spawned.map(drop).map_err(|error| Failure::io("threads", error))
 }
 
-impl Servers {
+impl ServerPane {
     pub(super) fn update(&mut self, states: Vec<ServerState>) {
         let now = Instant::now();
-        let mut tracks = std::mem::take(&mut self.0).into_iter();
+        let mut histories = std::mem::take(&mut self.0).into_iter();
         // The servers are always the same, in the same order.
-        self.0 = states.into_iter().map(|state| Track::next(tracks.next(), state, now)).collect();
+        self.0 = states
+            .into_iter()
+            .map(|state| ServerHistory::next(histories.next(), state, now))
+            .collect();
     }
 
-    /// The rates and the times to answer as bars, which have the same scale for all servers.
+    /// The rates and the latencies as bars, which have the same scale for all servers.
     pub(super) fn bars(&self) -> Vec<[String; 2]> {
-        let most = |numbers: fn(&Track) -> &VecDeque<usize>, least: usize| {
-            self.0.iter().flat_map(numbers).copied().max().unwrap_or(0).max(least)
+        let max_of = |numbers: fn(&ServerHistory) -> &VecDeque<usize>, floor: usize| {
+            self.0.iter().flat_map(numbers).copied().max().unwrap_or(0).max(floor)
         };
-        // A server that has little to do has low bars.
-        let rate = most(|track| &track.rates, 50);
-        let answer = most(|track| &track.answers, 5_000);
-        let of = |track: &Track| [bars(&track.rates, rate), bars(&track.answers, answer)];
-        self.0.iter().map(of).collect()
+        // The scale has a floor, so that an idle server has low bars.
+        let max_rate = max_of(|history| &history.rates, 50);
+        let max_latency = max_of(|history| &history.latencies, 5_000);
+        let bars_of = |history: &ServerHistory| {
+            [bars(&history.rates, max_rate), bars(&history.latencies, max_latency)]
+        };
+        self.0.iter().map(bars_of).collect()
     }
 }
 
-impl Track {
+impl ServerHistory {
     fn next(before: Option<Self>, state: ServerState, now: Instant) -> Self {
-        let (mut rates, mut answers, rate) = match before {
+        let (mut rates, mut latencies, rate) = match before {
             Some(before) => {
                 let rate = rate(&before, &state, now);
-                (before.rates, before.answers, rate)
+                (before.rates, before.latencies, rate)
             }
             None => (VecDeque::new(), VecDeque::new(), None),
         };
         push(&mut rates, rate.unwrap_or(0));
-        push(&mut answers, (state.answer_ms.unwrap_or(0.0) * 1e3) as usize);
-        Self { state, taken_at: now, rates, answers }
+        push(&mut latencies, (state.answer_ms.unwrap_or(0.0) * 1e3) as usize);
+        Self { state, taken_at: now, rates, latencies }
     }
 
     pub(super) fn rate(&self) -> usize {
@@ -77,8 +82,9 @@ impl Track {
     }
 }
 
-/// A server that was restarted counts from 0 again.
-fn rate(before: &Track, state: &ServerState, now: Instant) -> Option<usize> {
+/// Returns the requests per second since the previous state. Returns `None` if a count is unknown,
+/// or if a restart has reset it.
+fn rate(before: &ServerHistory, state: &ServerState, now: Instant) -> Option<usize> {
     let received = state.report.received?.checked_sub(before.state.report.received?)?;
     // The server has counted this query too.
     let received = received.saturating_sub(1);
@@ -87,20 +93,20 @@ fn rate(before: &Track, state: &ServerState, now: Instant) -> Option<usize> {
 }
 
 fn push(numbers: &mut VecDeque<usize>, number: usize) {
-    if numbers.len() == KEPT {
+    if numbers.len() == HISTORY_LEN {
         numbers.pop_front();
     }
     numbers.push_back(number);
 }
 
 /// How many seconds are shown.
-const KEPT: usize = 16;
+const HISTORY_LEN: usize = 16;
 
 #[cfg(test)]
 mod tests {
     use std::time::{Duration, Instant};
 
-    use super::{Servers, Track};
+    use super::{ServerHistory, ServerPane};
     use crate::servers::{Report, ServerState};
 
     fn state(received: Option<u64>) -> ServerState {
@@ -118,7 +124,7 @@ mod tests {
     #[test]
     fn rates_are_requests_per_second() {
         let now = Instant::now();
-        let mut track = Track::next(None, state(Some(100)), now);
+        let mut history = ServerHistory::next(None, state(Some(100)), now);
         for (seconds, received, rate) in [
             (1, Some(201), 100),
             (3, Some(602), 200),
@@ -126,11 +132,15 @@ mod tests {
             (5, Some(10), 0),
             (6, Some(61), 50),
         ] {
-            track = Track::next(Some(track), state(received), now + Duration::from_secs(seconds));
-            assert_eq!(track.rate(), rate, "after {seconds} s");
+            history = ServerHistory::next(
+                Some(history),
+                state(received),
+                now + Duration::from_secs(seconds),
+            );
+            assert_eq!(history.rate(), rate, "after {seconds} s");
         }
-        let other = Track::next(None, state(None), now);
-        let bars = Servers(vec![track, other]).bars();
+        let other = ServerHistory::next(None, state(None), now);
+        let bars = ServerPane(vec![history, other]).bars();
         assert_eq!(bars, [[" ▄█  ▂", "▂▂▂▂▂▂"], [" ", "▂"]]);
     }
 }

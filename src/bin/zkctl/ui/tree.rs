@@ -1,46 +1,46 @@
-//! The tree as far as it is open on the screen, and the selected node.
+//! The open part of the tree, and the selected node.
 
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::{Stat, path};
 
-/// Never empty: the first row is the root.
+/// The visible rows of the tree. There is always at least one row, the root.
 pub(super) struct Tree {
     /// In the order of a walk: each node before its children, siblings sorted by name.
-    rows: Vec<Row>,
+    rows: Vec<TreeRow>,
     selected: usize,
     /// The first row on the screen.
-    first: usize,
+    first_row: usize,
 }
 
 /// A node. It is followed by its children if it is open.
-pub(super) struct Row {
+pub(super) struct TreeRow {
     pub(super) path: String,
-    /// Nothing until a server has answered.
+    /// `None` until a server has answered.
     pub(super) stat: Option<Stat>,
     pub(super) is_open: bool,
-    /// Whether its children are here, and not still to come.
-    is_read: bool,
-    is_requested: bool,
+    /// Whether the list of its children has arrived.
+    is_listed: bool,
+    is_stat_requested: bool,
     highlighted: Option<Instant>,
 }
 
 /// How long a change is shown.
 const HIGHLIGHT_TIME: Duration = Duration::from_secs(2);
 
-impl Row {
+impl TreeRow {
     fn new(path: String) -> Self {
         Self {
             path,
             stat: None,
             is_open: false,
-            is_read: false,
-            is_requested: false,
+            is_listed: false,
+            is_stat_requested: false,
             highlighted: None,
         }
     }
 
-    /// Whether the node, or one that is not visible below it, was changed just now.
+    /// Whether the node, or a hidden descendant, was changed just now.
     pub(super) fn is_highlighted(&self) -> bool {
         self.highlighted.is_some_and(|since| since.elapsed() < HIGHLIGHT_TIME)
     }
@@ -48,18 +48,18 @@ impl Row {
 
 impl Tree {
     pub(super) fn new(root: &str) -> Self {
-        Self { rows: vec![Row::new(root.to_owned())], selected: 0, first: 0 }
+        Self { rows: vec![TreeRow::new(root.to_owned())], selected: 0, first_row: 0 }
     }
 
     pub(super) fn selected(&self) -> &str {
         self.rows.get(self.selected).map_or("/", |row| &row.path)
     }
 
-    pub(super) fn row(&self, path: &str) -> Option<&Row> {
+    pub(super) fn row(&self, path: &str) -> Option<&TreeRow> {
         self.rows.get(self.find(path).ok()?)
     }
 
-    pub(super) fn row_mut(&mut self, path: &str) -> Option<&mut Row> {
+    pub(super) fn row_mut(&mut self, path: &str) -> Option<&mut TreeRow> {
         let at = self.find(path).ok()?;
         self.rows.get_mut(at)
     }
@@ -69,9 +69,9 @@ impl Tree {
         self.selected = self.selected.saturating_add_signed(rows).min(self.rows.len() - 1);
     }
 
-    /// Selects the nearest node that is visible: this one, or the one that contains it.
+    /// Selects a node, or its nearest visible ancestor.
     pub(super) fn select(&mut self, path: &str) {
-        self.selected = self.visible(path);
+        self.selected = self.nearest_visible(path);
     }
 
     /// Opens a node. Its children appear with [`Tree::set_children`].
@@ -81,7 +81,7 @@ impl Tree {
         }
     }
 
-    /// Selects a node that may not be visible yet, and returns those that have to be open for it.
+    /// Selects a node that may not be visible yet, and returns the ancestors that this opens.
     pub(super) fn reveal(&mut self, path: &str) -> Vec<String> {
         let mut above: Vec<&str> =
             std::iter::successors(path::parent(path), |&above| path::parent(above))
@@ -93,7 +93,7 @@ impl Tree {
         let nodes = above.iter().copied().skip(1).chain([path]);
         for node in nodes {
             if let Err(at) = self.find(node) {
-                self.rows.insert(at, Row::new(node.to_owned()));
+                self.rows.insert(at, TreeRow::new(node.to_owned()));
             }
         }
         above.iter().for_each(|above| self.open(above));
@@ -101,13 +101,14 @@ impl Tree {
         above.into_iter().map(str::to_owned).collect()
     }
 
-    /// Returns the visible nodes of which nothing is known, once each.
-    pub(super) fn unknown(&mut self, height: usize) -> Vec<String> {
-        let rows = self.rows.iter_mut().skip(self.first).take(height);
-        let unknown = rows.filter(|row| row.stat.is_none() && !row.is_requested);
+    /// Returns the paths of the rows on the screen that have no `Stat` yet. Each path is returned
+    /// only once.
+    pub(super) fn take_rows_without_stat(&mut self, height: usize) -> Vec<String> {
+        let rows = self.rows.iter_mut().skip(self.first_row).take(height);
+        let unknown = rows.filter(|row| row.stat.is_none() && !row.is_stat_requested);
         unknown
             .map(|row| {
-                row.is_requested = true;
+                row.is_stat_requested = true;
                 row.path.clone()
             })
             .collect()
@@ -121,12 +122,12 @@ impl Tree {
             rows.drain(at + 1..end);
             if let Some(row) = rows.get_mut(at) {
                 row.is_open = false;
-                row.is_read = false;
+                row.is_listed = false;
             }
         });
     }
 
-    /// Notes which children a node has now. Those that are new are highlighted.
+    /// Updates the children of a node, and highlights the new children.
     pub(super) fn set_children(&mut self, parent: &str, mut names: Vec<String>) {
         let Ok(at) = self.find(parent) else { return };
         names.sort_unstable();
@@ -134,18 +135,18 @@ impl Tree {
             let end = subtree_end(rows, at);
             let Some(row) = rows.get_mut(at).filter(|row| row.is_open) else { return };
             // The children of the first listing are not new.
-            let highlighted = if row.is_read { Some(Instant::now()) } else { None };
-            row.is_read = true;
+            let highlighted = if row.is_listed { Some(Instant::now()) } else { None };
+            row.is_listed = true;
             let mut before = rows.split_off(at + 1);
             let after = before.split_off(end - at - 1);
             let mut before = before.into_iter().peekable();
             for name in names {
                 let path = path::join(parent, &name);
-                // Nodes that are gone, and what was below them.
-                while before.next_if(|row| order(&row.path, &path).is_lt()).is_some() {}
+                // Skip the deleted children and their descendants.
+                while before.next_if(|row| walk_order(&row.path, &path).is_lt()).is_some() {}
                 match before.next_if(|row| row.path == path) {
                     Some(row) => rows.push(row),
-                    None => rows.push(Row { highlighted, ..Row::new(path.clone()) }),
+                    None => rows.push(TreeRow { highlighted, ..TreeRow::new(path.clone()) }),
                 }
                 while let Some(row) = before.next_if(|row| is_below(&row.path, &path)) {
                     rows.push(row);
@@ -157,7 +158,7 @@ impl Tree {
 
     /// Highlights a changed node, or its nearest visible ancestor.
     pub(super) fn highlight(&mut self, path: &str) {
-        let at = self.visible(path);
+        let at = self.nearest_visible(path);
         if let Some(row) = self.rows.get_mut(at) {
             row.highlighted = Some(Instant::now());
         }
@@ -165,7 +166,7 @@ impl Tree {
 
     /// Whether any row is still highlighted.
     pub(super) fn is_highlighted(&self) -> bool {
-        self.rows.iter().any(Row::is_highlighted)
+        self.rows.iter().any(TreeRow::is_highlighted)
     }
 
     /// The paths of all open nodes.
@@ -174,20 +175,21 @@ impl Tree {
     }
 
     /// The rows that fit on the screen, and which of them is selected.
-    pub(super) fn window(&mut self, height: usize) -> (&[Row], usize) {
+    pub(super) fn window(&mut self, height: usize) -> (&[TreeRow], usize) {
         // A terminal can be too small for any row.
         let height = height.max(1);
-        self.first = self.first.min(self.selected).max((self.selected + 1).saturating_sub(height));
-        let end = (self.first + height).min(self.rows.len());
-        (self.rows.get(self.first..end).unwrap_or_default(), self.selected - self.first)
+        self.first_row =
+            self.first_row.min(self.selected).max((self.selected + 1).saturating_sub(height));
+        let end = (self.first_row + height).min(self.rows.len());
+        (self.rows.get(self.first_row..end).unwrap_or_default(), self.selected - self.first_row)
     }
 
     fn find(&self, path: &str) -> Result<usize, usize> {
-        self.rows.binary_search_by(|row| order(&row.path, path))
+        self.rows.binary_search_by(|row| walk_order(&row.path, path))
     }
 
-    /// The row of a node, or that of the nearest one above it.
-    fn visible(&self, path: &str) -> usize {
+    /// Returns the row index of a node, or of its nearest visible ancestor.
+    fn nearest_visible(&self, path: &str) -> usize {
         let mut path = path;
         loop {
             match (self.find(path), path::parent(path)) {
@@ -198,15 +200,16 @@ impl Tree {
         }
     }
 
-    /// Changes the rows, and keeps the selected node, or one near it if it is gone.
-    fn change(&mut self, change: impl FnOnce(&mut Vec<Row>)) {
+    /// Changes the rows, and keeps the selection. If the selected node is gone, selects its nearest
+    /// ancestor.
+    fn change(&mut self, change: impl FnOnce(&mut Vec<TreeRow>)) {
         let selected = self.selected().to_owned();
         change(&mut self.rows);
-        self.selected = self.find(&selected).unwrap_or_else(|_| self.visible(&selected));
+        self.selected = self.find(&selected).unwrap_or_else(|_| self.nearest_visible(&selected));
     }
 }
 
-fn subtree_end(rows: &[Row], at: usize) -> usize {
+fn subtree_end(rows: &[TreeRow], at: usize) -> usize {
     let Some(root) = rows.get(at) else { return at };
     let below = rows.iter().skip(at + 1).take_while(|row| is_below(&row.path, &root.path));
     at + 1 + below.count()
@@ -218,7 +221,7 @@ fn is_below(path: &str, root: &str) -> bool {
 }
 
 /// The order of a walk: `/a/b` comes before `/a-b`, unlike in a comparison of the strings.
-fn order(one: &str, other: &str) -> std::cmp::Ordering {
+fn walk_order(one: &str, other: &str) -> std::cmp::Ordering {
     one.split('/').cmp(other.split('/'))
 }
 
@@ -262,10 +265,10 @@ mod tests {
         tree.set_children("/", names(&["a", "c"]));
         assert_eq!(paths(&mut tree), ["/", "/a", "/a/x", "/a/y", "/c"]);
         let highlighted: Vec<bool> =
-            tree.window(100).0.iter().map(super::Row::is_highlighted).collect();
+            tree.window(100).0.iter().map(super::TreeRow::is_highlighted).collect();
         assert_eq!(highlighted, [false, false, false, false, true]);
         tree.highlight("/a/x/deep/below");
-        assert!(tree.row("/a/x").is_some_and(super::Row::is_highlighted));
+        assert!(tree.row("/a/x").is_some_and(super::TreeRow::is_highlighted));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Turns a line of a script for zkCli.sh into the words of the same command of zkctl.
 //!
-//! The rules are those of `ZooKeeperMain` and the classes in `org.apache.zookeeper.cli`, 3.8 and 3.9.
+//! The rules follow `ZooKeeperMain` and the classes in `org.apache.zookeeper.cli`, 3.8 and 3.9.
 
 use super::{check_path, tip};
 use crate::failure::Failure;
@@ -15,19 +15,20 @@ pub(crate) struct Line {
     pub(crate) ignored: usize,
 }
 
-/// What a command of zkCli.sh takes.
-struct Usage {
-    /// The letters of the options without a value, and of those with one.
+/// The options and arguments of a command of zkCli.sh.
+struct Syntax {
+    /// The letters of the options without a value.
     flags: &'static str,
-    valued: &'static str,
+    /// The letters of the options with a value.
+    value_options: &'static str,
     arguments: usize,
-    /// The options with which zkctl's command does the same.
-    added: &'static [&'static str],
+    /// The options that make zkctl's command behave like zkCli.sh's.
+    implied_options: &'static [&'static str],
 }
 
-/// Returns the usage of a command whose first argument, if it has any, is a path.
-fn usage(command: &str) -> Option<Usage> {
-    let (flags, valued, arguments, added): (_, _, _, &[&str]) = match command {
+/// Returns the syntax of a command whose first argument, if it has any, is a path.
+fn syntax(command: &str) -> Option<Syntax> {
+    let (flags, value_options, arguments, implied_options): (_, _, _, &[&str]) = match command {
         "create" => ("sec", "t", 3, &["--literal", "--zkcli"]),
         "set" => ("sb", "v", 2, &["--literal"]),
         "get" => ("swbx", "", 1, &["--newline"]),
@@ -46,7 +47,7 @@ fn usage(command: &str) -> Option<Usage> {
         "whoami" | "version" | "history" | "close" | "quit" | "exit" => ("", "", 0, &[]),
         _ => return None,
     };
-    Some(Usage { flags, valued, arguments, added })
+    Some(Syntax { flags, value_options, arguments, implied_options })
 }
 
 impl Line {
@@ -60,17 +61,17 @@ impl Line {
         else {
             return Ok(Self::default());
         };
-        let Some(usage) = usage(command) else { return Self::without_path(command, rest) };
+        let Some(syntax) = syntax(command) else { return Self::without_path(command, rest) };
         let mut words = vec![command.to_owned()];
-        words.extend(usage.added.iter().map(|&option| option.to_owned()));
-        let arguments = usage.take_options(rest, &mut words)?;
-        let path = if usage.arguments > 0 { arguments.first() } else { None };
+        words.extend(syntax.implied_options.iter().map(|&option| option.to_owned()));
+        let arguments = syntax.take_options(rest, &mut words)?;
+        let path = if syntax.arguments > 0 { arguments.first() } else { None };
         if let Some(path) = path {
             let is_sequential = command == "create" && words.iter().any(|word| word == "-s");
             // The server appends a number, so the last name may be empty.
             check_path(&format!("{path}{}", if is_sequential { "0" } else { "" }))?;
         }
-        Ok(Self::with_arguments(words, &arguments, usage.arguments))
+        Ok(Self::with_arguments(words, &arguments, syntax.arguments))
     }
 
     fn without_path(command: &str, rest: &[&str]) -> Result<Self, Failure> {
@@ -84,7 +85,7 @@ impl Line {
                 words.extend(rest.iter().map(|&word| word.to_owned()));
                 Ok(Self { words, ignored: 0 })
             }
-            // Not even those of zkctl: a stray `rm -rf /tmp` does nothing in zkCli.sh.
+            // Refuse zkctl's own commands too: a stray `rm -rf /tmp` does nothing in zkCli.sh.
             _ => Err(Failure::usage(tip(command).unwrap_or_else(|| {
                 let command = command.escape_debug();
                 format!("zkCli.sh has no command '{command}'; `zkctl batch` runs those of zkctl")
@@ -92,17 +93,17 @@ impl Line {
         }
     }
 
-    fn with_arguments(mut words: Vec<String>, arguments: &[&str], most: usize) -> Self {
-        let used = arguments.iter().take(most);
+    fn with_arguments(mut words: Vec<String>, arguments: &[&str], max_arguments: usize) -> Self {
+        let used = arguments.iter().take(max_arguments);
         if used.clone().any(|argument| argument.starts_with('-')) {
             words.push("--".into());
         }
         words.extend(used.map(|&argument| argument.to_owned()));
-        Self { words, ignored: arguments.len().saturating_sub(most) }
+        Self { words, ignored: arguments.len().saturating_sub(max_arguments) }
     }
 }
 
-impl Usage {
+impl Syntax {
     /// Adds the options to `words`, and returns the arguments. Options may stand anywhere before
     /// `--`.
     fn take_options<'a>(
@@ -124,7 +125,7 @@ impl Usage {
             while let Some(letter) = letters.next() {
                 let option = if self.flags.contains(letter) {
                     format!("-{letter}")
-                } else if self.valued.contains(letter) {
+                } else if self.value_options.contains(letter) {
                     let value = match letters.as_str() {
                         "" => typed.next().unwrap_or_default(),
                         joined => joined.strip_prefix('=').unwrap_or(joined),
@@ -151,8 +152,8 @@ impl Usage {
 /// The spaces of Java's regular expressions.
 const SPACES: [char; 6] = [' ', '\t', '\n', '\x0b', '\x0c', '\r'];
 
-/// A quote counts only at the start of a word, and the word ends with the next quote of its kind.
-/// Without one, the quote is dropped. Backslashes and `#` are text.
+/// Splits a line into words. A quote counts only at the start of a word, and the word ends with the
+/// matching quote. An unmatched quote is dropped. Backslashes and `#` are plain text.
 fn split(mut rest: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         loop {

@@ -30,10 +30,10 @@ string. Every user of this machine can connect.
 The option -c runs sh, so write -- bash -c for the following.
 In bash: exec 3<>/dev/tcp/${ZKCTL_CONTROL/://}; echo stop 1 >&3; cat <&3";
 
-const MAX_LINE: u64 = 256;
+const MAX_LINE_LEN: u64 = 256;
 const MAX_CONNECTIONS: usize = 64;
 /// How long a client may be silent.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Binds a port of the loopback interface only, because the commands need no login.
 pub(super) fn listen(port: u16) -> Result<TcpListener, Failure> {
@@ -73,11 +73,11 @@ fn accept(listener: &TcpListener, ensemble: &Arc<Ensemble>) {
 
 /// Runs only the first line, so that the body of an HTTP request from a browser cannot be a command.
 fn answer(mut stream: &TcpStream, ensemble: &Ensemble) -> io::Result<()> {
-    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.set_read_timeout(Some(READ_TIMEOUT))?;
     let mut line = Vec::new();
-    BufReader::new(stream.take(MAX_LINE + 1)).read_until(b'\n', &mut line)?;
-    let done = if line.len() as u64 > MAX_LINE {
-        Err(format!("the line is longer than {MAX_LINE} bytes"))
+    BufReader::new(stream.take(MAX_LINE_LEN + 1)).read_until(b'\n', &mut line)?;
+    let done = if line.len() as u64 > MAX_LINE_LEN {
+        Err(format!("the line is longer than {MAX_LINE_LEN} bytes"))
     } else {
         run(&String::from_utf8_lossy(&line), ensemble)
     };

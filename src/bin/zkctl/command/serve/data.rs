@@ -1,16 +1,16 @@
 //! The directory of `--data`.
 //!
-//! It has one file. Numbers are big-endian, and checksums are CRC-32.
+//! The directory has one file. Numbers are big-endian, and checksums are CRC-32.
 //!
 //! ```text
 //! file   = "zkctl serve\n"  version: u32  record...
 //! record = length: u64  checksum of the length: u32  checksum of the bytes: u32  bytes
 //! ```
 //!
-//! The first record is a snapshot, and the others are the transactions after it. A snapshot starts
-//! a new file, which is renamed over the old one when it is complete. So a killed process leaves at
-//! most an incomplete last transaction, of which no client has heard. The length has its own
-//! checksum, so that a damaged length is not mistaken for that.
+//! The first record is a snapshot, and the other records are the transactions after it. A snapshot
+//! starts a new file, which replaces the old file when it is complete. So a killed process leaves
+//! at most an incomplete last transaction, which no client has seen. The length has its own
+//! checksum, so that a damaged length is not mistaken for an incomplete transaction.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, ErrorKind, Read, Write};
@@ -27,29 +27,29 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::text_file;
 
-const FILE: &str = "zkctl.data";
-const NEW_FILE: &str = "zkctl.data.new";
+const FILE_NAME: &str = "zkctl.data";
+const NEW_FILE_NAME: &str = "zkctl.data.new";
 const MAGIC: &[u8; 12] = b"zkctl serve\n";
-const VERSION: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 const FILE_HEADER_LEN: usize = MAGIC.len() + 4;
 const RECORD_HEADER_LEN: usize = 16;
 
-/// How long to wait for the lock. A server that was just killed still has it for a moment.
+/// How long to wait for the lock. A server that was just killed still holds the lock for a moment.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A directory that no other server uses.
 pub(super) struct DataDir {
     path: PathBuf,
-    /// The directory itself, whose lock ends with this process.
-    _locked: File,
-    /// The file, from the first snapshot on.
+    /// The open directory, which holds the lock until this process ends.
+    _lock: File,
+    /// The data file. `None` until the first snapshot is written.
     log: Option<File>,
 }
 
-pub(super) struct Stored {
+pub(super) struct StoredTree {
     pub(super) snapshot: Vec<u8>,
     pub(super) transactions: Vec<Vec<u8>>,
-    /// Whether an incomplete record follows them.
+    /// Whether an incomplete record follows the transactions.
     is_torn: bool,
 }
 
@@ -58,17 +58,17 @@ impl DataDir {
     pub(super) fn lock(path: &Path) -> Result<Self, Failure> {
         let path = text_file::expand(path);
         match open_locked(&path) {
-            Ok(locked) => Ok(Self { path, _locked: locked, log: None }),
+            Ok(locked) => Ok(Self { path, _lock: locked, log: None }),
             Err(error) => Err(Failure::io(path.display(), error)),
         }
     }
 
     pub(super) fn file(&self) -> PathBuf {
-        self.path.join(FILE)
+        self.path.join(FILE_NAME)
     }
 
-    /// Returns what an earlier server has stored, if there was one.
-    pub(super) fn read(&self, context: &Context) -> Result<Option<Stored>, Failure> {
+    /// Returns the tree that an earlier server has stored, if any.
+    pub(super) fn read(&self, context: &Context) -> Result<Option<StoredTree>, Failure> {
         let path = self.file();
         let stored = match File::open(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => {
@@ -99,11 +99,11 @@ impl DataDir {
     }
 
     fn replace(&mut self, snapshot: &[u8]) -> io::Result<()> {
-        let new = self.path.join(NEW_FILE);
-        // A killed server may have left it. If it cannot be removed, creating it fails.
+        let new = self.path.join(NEW_FILE_NAME);
+        // A killed server may have left this file. If it cannot be removed, creating it fails.
         let _ = fs::remove_file(&new);
         let file = write_snapshot(&new, snapshot).map_err(|error| {
-            // On a full disk, it would take the room that the next start needs.
+            // On a full disk, the partial file would take the space that the next start needs.
             let _ = fs::remove_file(&new);
             let bytes = FILE_HEADER_LEN + RECORD_HEADER_LEN + snapshot.len();
             let why =
@@ -119,7 +119,9 @@ impl DataDir {
 fn write_snapshot(path: &Path, snapshot: &[u8]) -> io::Result<File> {
     // The file has the passwords of the sessions, and data that ACLs protect.
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    file.write_all(&[&MAGIC[..], &VERSION.to_be_bytes(), &record_header(snapshot)].concat())?;
+    file.write_all(
+        &[&MAGIC[..], &FORMAT_VERSION.to_be_bytes(), &record_header(snapshot)].concat(),
+    )?;
     file.write_all(snapshot)?;
     // Otherwise a power failure could lose the whole tree, and not just the latest changes.
     file.sync_data()?;
@@ -180,33 +182,35 @@ fn record_header(bytes: &[u8]) -> Vec<u8> {
     [&length[..], &checksum(&length), &checksum(bytes)].concat()
 }
 
-fn decode(mut file: impl Read) -> io::Result<Stored> {
+fn decode(mut file: impl Read) -> io::Result<StoredTree> {
     let invalid = |why: String| io::Error::new(ErrorKind::InvalidData, why);
     let header = read_up_to(&mut file, FILE_HEADER_LEN as u64)?;
     let version = header.strip_prefix(MAGIC).and_then(|version| version.try_into().ok());
     match version.map(u32::from_be_bytes) {
-        Some(VERSION) => {}
+        Some(FORMAT_VERSION) => {}
         None | Some(0) => return Err(invalid("this is not a file of `zkctl serve`".into())),
         Some(newer) => {
             return Err(invalid(format!(
                 "its format has version {newer}, which needs a newer zkctl; this one reads \
-                 version {VERSION}"
+                 version {FORMAT_VERSION}"
             )));
         }
     }
-    let Next::Record(snapshot) = next_record(&mut file)? else {
+    let ReadOutcome::Record(snapshot) = next_record(&mut file)? else {
         return Err(invalid("its snapshot is damaged or incomplete".into()));
     };
     let mut offset = FILE_HEADER_LEN + RECORD_HEADER_LEN + snapshot.len();
     let mut transactions = Vec::new();
     loop {
         match next_record(&mut file)? {
-            Next::Record(bytes) => {
+            ReadOutcome::Record(bytes) => {
                 offset += RECORD_HEADER_LEN + bytes.len();
                 transactions.push(bytes);
             }
-            Next::End { is_torn } => return Ok(Stored { snapshot, transactions, is_torn }),
-            Next::Damaged => {
+            ReadOutcome::End { is_torn } => {
+                return Ok(StoredTree { snapshot, transactions, is_torn });
+            }
+            ReadOutcome::Damaged => {
                 return Err(invalid(format!(
                     "the change at byte {offset} is damaged: its checksum is wrong. To give up \
                      the changes from there on, truncate the file to {offset} bytes"
@@ -216,33 +220,34 @@ fn decode(mut file: impl Read) -> io::Result<Stored> {
     }
 }
 
-enum Next {
+enum ReadOutcome {
     Record(Vec<u8>),
     End { is_torn: bool },
     Damaged,
 }
 
-fn next_record(file: &mut impl Read) -> io::Result<Next> {
+fn next_record(file: &mut impl Read) -> io::Result<ReadOutcome> {
     let header = read_up_to(file, RECORD_HEADER_LEN as u64)?;
     let (length, checksums) = match header.split_first_chunk() {
         Some(parts) if header.len() == RECORD_HEADER_LEN => parts,
-        _ => return Ok(Next::End { is_torn: !header.is_empty() }),
+        _ => return Ok(ReadOutcome::End { is_torn: !header.is_empty() }),
     };
     if !checksums.starts_with(&checksum(length)) {
-        return Ok(Next::Damaged);
+        return Ok(ReadOutcome::Damaged);
     }
     let length = u64::from_be_bytes(*length);
     let bytes = read_up_to(file, length)?;
     if bytes.len() as u64 != length {
-        return Ok(Next::End { is_torn: true });
+        return Ok(ReadOutcome::End { is_torn: true });
     }
     if !checksums.ends_with(&checksum(&bytes)) {
-        return Ok(Next::Damaged);
+        return Ok(ReadOutcome::Damaged);
     }
-    Ok(Next::Record(bytes))
+    Ok(ReadOutcome::Record(bytes))
 }
 
-/// Reads less only at the end of the file. Memory grows with what is there, not with `length`.
+/// Reads `length` bytes, or fewer at the end of the file. Allocates only for the bytes that exist,
+/// whatever `length` claims.
 fn read_up_to(file: &mut impl Read, length: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::with_capacity(length.min(1 << 16) as usize);
     file.take(length).read_to_end(&mut bytes)?;
@@ -257,7 +262,7 @@ mod tests {
 
     /// Returns a file, and the offset of the end of each record.
     fn file() -> (Vec<u8>, Vec<usize>) {
-        let mut file = [&MAGIC[..], &VERSION.to_be_bytes()].concat();
+        let mut file = [&MAGIC[..], &FORMAT_VERSION.to_be_bytes()].concat();
         let ends = RECORDS.map(|record| {
             file.extend([&record_header(record), record].concat());
             file.len()

@@ -132,7 +132,7 @@ impl Settings {
     }
 }
 
-/// Accepts any text, because clap would quote a wrong one, which may be a password.
+/// Accepts any text, because clap would quote a rejected value, which may be a password.
 pub(super) fn secret(text: &str) -> Result<Secret, String> {
     Ok(text.into())
 }

@@ -32,7 +32,7 @@ pub(super) fn complete(
     let name = file.display();
     let invalid = |why: String| Failure::usage(format!("{name}: {why}"));
     let opened = File::open(text_file::expand(file)).map_err(|error| Failure::io(&name, error))?;
-    let config = text::read_all(opened, Latin1::Everywhere).and_then(|text| Config::parse(&text));
+    let config = text::read_all(opened, Latin1::Everywhere).and_then(|text| ZooCfg::parse(&text));
     let mut config = config.map_err(|error| match error {
         TextError::Io(error) => Failure::io(&name, error),
         error => invalid(error.to_string()),
@@ -50,14 +50,14 @@ pub(super) fn complete(
 }
 
 /// The settings that have not been used yet.
-struct Config(BTreeMap<String, Property>);
+struct ZooCfg(BTreeMap<String, Property>);
 
-impl Config {
+impl ZooCfg {
     fn parse(text: &str) -> Result<Self, TextError> {
         let settings = text::properties(text).map(|setting| {
             let setting = setting?;
-            // Apache's server makes the system property `zookeeper.KEY` of a key that it does not
-            // know, so both names are in use.
+            // Apache's server turns an unknown key into the system property `zookeeper.KEY`, so
+            // both names are in use.
             let key = setting.name.strip_prefix("zookeeper.").unwrap_or(&setting.name);
             Ok((key.to_owned(), setting))
         });
@@ -66,16 +66,16 @@ impl Config {
 
     fn apply(&mut self, to: &mut Settings) -> Result<(), String> {
         self.apply_address(to)?;
-        fill(&mut to.data, self.take("dataDir", directory)?);
-        fill(&mut to.tick, self.take("tickTime", millis)?);
-        fill(&mut to.sweep_interval, self.take("znode.container.checkIntervalMs", millis)?);
+        set_if_unset(&mut to.data, self.take("dataDir", directory)?);
+        set_if_unset(&mut to.tick, self.take("tickTime", millis)?);
+        set_if_unset(&mut to.sweep_interval, self.take("znode.container.checkIntervalMs", millis)?);
         let super_user = self.take("DigestAuthenticationProvider.superDigest", settings::secret)?;
-        fill(&mut to.super_user, super_user);
+        set_if_unset(&mut to.super_user, super_user);
         to.read_only_mode |= self.take("readonlymode.enabled", flag)?.unwrap_or(false);
         to.min_session_timeout = self.take("minSessionTimeout", timeout)?.flatten();
         to.max_session_timeout = self.take("maxSessionTimeout", timeout)?.flatten();
         to.sync_limit = self.take("syncLimit", number)?;
-        fill(&mut to.max_buffer, self.take("jute.maxbuffer", buffer_size)?);
+        set_if_unset(&mut to.max_buffer, self.take("jute.maxbuffer", buffer_size)?);
         to.ttl_nodes = self.take("extendedTypesEnabled", flag)?;
         Ok(())
     }
@@ -85,7 +85,7 @@ impl Config {
         let port = self.take("clientPort", port)?;
         let servers: Vec<_> =
             self.0.keys().filter(|key| key.starts_with("server.")).cloned().collect();
-        // A process for each line would give as many ensembles, each with a tree of its own.
+        // One process for each server line would create separate ensembles, each with its own tree.
         if servers.len() > 1 && to.members.is_none() && to.listen.len() < 2 {
             let count = servers.len();
             return Err(format!(
@@ -93,7 +93,7 @@ impl Config {
                  --members {count} runs all of them in this one"
             ));
         }
-        // Each is HOST:PORT:PORT[:ROLE][;[HOST:]CLIENT_PORT].
+        // Each server line is HOST:PORT:PORT[:ROLE][;[HOST:]CLIENT_PORT].
         let lines: Vec<_> = servers.iter().filter_map(|key| self.0.remove(key)).collect();
         if !to.listen.is_empty() {
             return Ok(());
@@ -107,7 +107,7 @@ impl Config {
                     .take(to.members.map_or(1, usize::from))
                     .map(|(_, client)| settings::address(client.trim()))
                     .collect::<Result<_, _>>();
-                addresses.and_then(on_one_machine).map_err(|why| {
+                addresses.and_then(with_distinct_ports).map_err(|why| {
                     format!("the client address of a server: {why} (--listen replaces it)")
                 })?
             }
@@ -127,9 +127,9 @@ impl Config {
     }
 }
 
-/// Gives a member whose address an earlier one has the next port that no member has. Servers on
-/// machines of their own usually share one port.
-fn on_one_machine(listed: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
+/// Moves each member that repeats an earlier address to the next free port. Servers on separate
+/// machines usually all use the same port.
+fn with_distinct_ports(listed: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
     let mut chosen = Vec::new();
     for mut address in listed.iter().copied() {
         if is_taken(address, &chosen) {
@@ -152,7 +152,7 @@ fn is_taken(address: SocketAddr, others: &[SocketAddr]) -> bool {
         && others.iter().any(|other| other.port() == address.port() && shares_host(other))
 }
 
-fn fill<T>(setting: &mut Option<T>, value: Option<T>) {
+fn set_if_unset<T>(setting: &mut Option<T>, value: Option<T>) {
     if setting.is_none() {
         *setting = value;
     }
@@ -185,7 +185,7 @@ fn flag(text: &str) -> Result<bool, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::on_one_machine;
+    use super::with_distinct_ports;
 
     #[test]
     fn equal_addresses_get_the_next_ports_that_no_member_has() {
@@ -196,7 +196,7 @@ mod tests {
             ("127.0.0.1:65535 127.0.0.1:65535", None),
         ] {
             let addresses = listed.split(' ').map(|address| address.parse().unwrap()).collect();
-            let chosen = on_one_machine(addresses).ok();
+            let chosen = with_distinct_ports(addresses).ok();
             let ports = chosen.map(|chosen| chosen.iter().map(|it| it.port()).collect());
             assert_eq!(ports, expected, "{listed}");
         }
