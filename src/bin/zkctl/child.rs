@@ -104,7 +104,8 @@ impl<'a> HeldNode<'a> {
 
 /// Runs a command while `held` exists. When this returns, the command has ended.
 ///
-/// # Errors [`Failure::Lost`] if the node was lost, [`Failure::Child`] if the command failed.
+/// # Errors
+/// [`Failure::Lost`] if the node was lost, [`Failure::Child`] if the command failed.
 pub(crate) fn run_while_held(
     context: &Context,
     mut held: HeldNode<'_>,

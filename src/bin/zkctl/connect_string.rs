@@ -66,7 +66,8 @@ impl Hosts {
     /// Resolves the hosts whose port occurs on both sides, until `condition` holds, and returns
     /// whether it does. A name whose lookup takes longer than [`LOOKUP_TIMEOUT`] has no address.
     ///
-    /// # Errors If no thread can be started. The caller then assumes the safe answer.
+    /// # Errors
+    /// If no thread can be started. The caller then assumes the safe answer.
     fn compare(&self, other: &Self, condition: impl Fn(&Lookups) -> bool) -> io::Result<bool> {
         let mut lookups = Lookups::default();
         if condition(&lookups) {

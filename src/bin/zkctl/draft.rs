@@ -44,6 +44,7 @@ impl Draft {
 
     /// Writes the data if no other client has changed it since.
     ///
+    /// # Errors
     /// The error comes with the path of the temporary file, which is then kept.
     pub(crate) fn write(self, client: &Client) -> Result<Stat, (Error, PathBuf)> {
         let written = client.set_data(&self.path, &self.data, self.version);

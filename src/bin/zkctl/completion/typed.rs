@@ -91,17 +91,17 @@ mod tests {
     }
 
     proptest! {
-            #[test]
-            fn completed_word_is_read_as_the_name(
-                command in "get|set|create",
-                quote in "['\"]?",
-                name in r#"[a1 '"\\#$`!;*{}\[\]:é\u{a0}-]{1,12}"#,
-            ) {
-    let start = format!("{quote}/");
-    let path = format!("/{name}");
-                let word = Typed::new(&format!("{command} {start}")).complete(&start, &path).unwrap();
-                let line = format!("{command} {word}{quote}");
-                prop_assert_eq!(script::words(&line).ok(), Some(vec![command, path]), "{}", line);
-            }
+        #[test]
+        fn completed_word_is_read_as_the_name(
+            command in "get|set|create",
+            quote in "['\"]?",
+            name in r#"[a1 '"\\#$`!;*{}\[\]:é\u{a0}-]{1,12}"#,
+        ) {
+            let start = format!("{quote}/");
+            let path = format!("/{name}");
+            let word = Typed::new(&format!("{command} {start}")).complete(&start, &path).unwrap();
+            let line = format!("{command} {word}{quote}");
+            prop_assert_eq!(script::words(&line).ok(), Some(vec![command, path]), "{}", line);
         }
+    }
 }
