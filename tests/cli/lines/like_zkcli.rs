@@ -150,6 +150,28 @@ fn delete_and_deleteall_refuse_the_paths_that_zkcli_refuses() {
 }
 
 #[test]
+fn delete_takes_a_relative_path() {
+    Terminal::new().shows(
+        r"
+        $ printf 'create -p /app/%s\n' a b c d e f tmp | zkctl batch > /dev/null
+        $ zkctl delete app/a ./app/b && echo 'delete app/c' | zkctl batch && echo 'delete app/d' | zkctl txn
+        rm /app/d
+        $ printf 'cd /app/tmp\ndelete ../e\n' | zkctl shell
+        $ zkctl delete -r app/$EMPTY; echo 'delete app//f' | zkctl txn
+        zkctl: app/: the path must not have an empty name
+        zkctl: line 1: app//f: the path must not have an empty name
+        [2]
+        $ echo 'delete app/f' | zkctl zkcli
+        zkctl: line 1: app/f: the path must begin with /, as in zkCli.sh
+        [2]
+        $ zkctl ls /app
+        f
+        tmp
+        ",
+    );
+}
+
+#[test]
 fn deleteall_refuses_the_root_of_the_servers() {
     let server = Server::start();
     Terminal::on(server.connect_string()).shows(

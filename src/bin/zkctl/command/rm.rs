@@ -54,15 +54,15 @@ impl Rm {
         }
     }
 
-    /// The same command under the name that zkCli.sh has for it: with its strict paths, and a
+    /// The same command under the name that zkCli.sh has for it: its paths are checked, and a
     /// number after the path is the version, as in ZooKeeper 3.4.
-    pub(crate) fn for_zkcli(&self, context: &Context) -> Result<Self, Failure> {
+    pub(crate) fn for_zkcli(&self) -> Result<Self, Failure> {
         let mut rm = self.clone();
         if let ([_, last], None, false) = (rm.paths.as_slice(), rm.version, rm.recursive) {
             rm.version = last.parse().ok();
             rm.paths.truncate(if rm.version.is_some() { 1 } else { 2 });
         }
-        rm.paths.iter().try_for_each(|path| check_deleted(context, path))?;
+        rm.paths.iter().try_for_each(|path| check_delete_path(path))?;
         Ok(rm)
     }
 
@@ -117,9 +117,22 @@ impl Submit for Rm {
     }
 }
 
-/// Refuses the paths that `delete` and `deleteall` of zkCli.sh refuse. After `cd`, which zkCli.sh
-/// lacks, a path may be relative.
-pub(crate) fn check_deleted(context: &Context, path: &str) -> Result<(), Failure> {
+/// Refuses the absolute paths that `delete` of zkCli.sh refuses, and a relative path with an empty
+/// name, which usually comes from a variable without a value.
+pub(crate) fn check_delete_path(path: &str) -> Result<(), Failure> {
+    if path.starts_with('/') {
+        return zkcli::check_path(path);
+    }
+    if path.split('/').any(str::is_empty) {
+        let path = path.escape_debug();
+        return Err(Failure::usage(format!("{path}: the path must not have an empty name")));
+    }
+    Ok(())
+}
+
+/// Refuses the paths that `deleteall` of zkCli.sh refuses. After `cd`, which zkCli.sh lacks, a path
+/// may be relative.
+pub(crate) fn check_deleteall_path(context: &Context, path: &str) -> Result<(), Failure> {
     match context.path("") {
         directory if directory == "/" || path.starts_with('/') => zkcli::check_path(path),
         directory => zkcli::check_path(&format!("{directory}/{path}")),

@@ -3,7 +3,7 @@ use serde::Serialize;
 use zookeeper_blocking::{ClientTransaction, Error, OpResult, Version};
 
 use super::create::Create;
-use super::rm::check_deleted;
+use super::rm::check_delete_path;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::{DataArgs, max_data};
@@ -168,7 +168,7 @@ impl Operation {
             }
             Self::Rm(deletion) => (transaction.delete(path, expected(deletion.version)), 0),
             Self::Delete(deletion) => {
-                check_deleted(context, &deletion.path)?;
+                check_delete_path(&deletion.path)?;
                 (transaction.delete(path, expected(deletion.version)), 0)
             }
             Self::Check { version, .. } => (transaction.check(path, version), 0),

@@ -62,13 +62,13 @@ pub(crate) struct Delete {
 
 impl Delete {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        self.rm.for_zkcli(context)?.run(context)
+        self.rm.for_zkcli()?.run(context)
     }
 }
 
 impl Submit for Delete {
     fn submit(&self, context: &Context) -> Result<Request, Failure> {
-        self.rm.for_zkcli(context)?.submit(context)
+        self.rm.for_zkcli()?.submit(context)
     }
 }
 
@@ -83,7 +83,7 @@ pub(crate) struct DeleteAll {
 
 impl DeleteAll {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        rm::check_deleted(context, &self.path)?;
+        rm::check_deleteall_path(context, &self.path)?;
         // zkCli.sh fails too: it tries to delete /zookeeper in the same transaction.
         if self.path == "/" && context.client()?.chroot() == "/" {
             return Err(Failure::usage("deleteall does not delete all nodes; `rm -r /` does"));
