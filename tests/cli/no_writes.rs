@@ -36,6 +36,11 @@ fn zkctl_in_a_command_may_not_write_either() {
         zkctl: serving on [..]
         zkctl: [..]writes are forbidden[..]
         [2]
+        $ zkctl --no-writes env / -- zkctl create /a
+        zkctl: [..]writes are forbidden[..]
+        [2]
+        $ zkctl --no-writes env -i / -- /usr/bin/env
+        ZKCTL_NO_WRITES=1
         $ zkctl --no-writes watch --restart / -- zkctl create /a
         zkctl: [..]writes are forbidden[..]
         [2]

@@ -12,7 +12,7 @@ fn command_never_runs_with_a_part_of_its_settings() {
         "
         $ zkctl create /u/password secret world:anyone:w && zkctl env /u -- echo ran
         /u/password
-        zkctl: [..]/u/password: not authorized[..]
+        zkctl: [..]/u/password: not authorized[..]; --exclude leaves the node out
         [7]
         $ zkctl env /u 2>/dev/null
         [7]
@@ -52,6 +52,73 @@ fn nodes_choose_no_code_unless_allowed() {
         $ eval "$(zkctl env --export /b 2>/dev/null)"; printenv TEXT
         $(echo ran) `echo ran` 'a' "b" \
         "#,
+    );
+}
+
+#[test]
+fn settings_of_the_command_are_passed() {
+    let terminal = Terminal::new();
+    create(&terminal, &[("/a/classpath", "/x.jar"), ("/a/env", "eu/staging"), ("/a/lines", "all")]);
+    create(&terminal, &[("/a/java_tool_options", "-Xmx4g"), ("/a/ld/sdk_key", "key")]);
+    create(&terminal, &[("/a/random", "yes"), ("/a/seconds", "30")]);
+    terminal.shows(
+        "
+        $ zkctl env -i /a -- /usr/bin/env
+        CLASSPATH=/x.jar
+        ENV=eu/staging
+        JAVA_TOOL_OPTIONS=-Xmx4g
+        LD_SDK_KEY=key
+        LINES=all
+        RANDOM=yes
+        SECONDS=30
+        $ zkctl env /a
+        zkctl: /a/random: left out, because RANDOM can decide which code runs (--allow RANDOM sets it)
+        CLASSPATH=/x.jar
+        ENV=eu/staging
+        JAVA_TOOL_OPTIONS=-Xmx4g
+        LD_SDK_KEY=key
+        LINES=all
+        SECONDS=30
+        ",
+    );
+}
+
+#[test]
+fn variables_that_are_left_out_are_those_of_the_help() {
+    Terminal::new().shows(
+        r"
+        $ zkctl env --help | sed -n '/^PATH HOME/,/^$/p' | xargs -n 1 > $TMP/names; wc -l < $TMP/names
+        15
+        $ sed 's:.*:create /& 1:' $TMP/names | zkctl batch > /dev/null; zkctl env -i / -- /usr/bin/env 2> $TMP/notes; grep -c 'left out' $TMP/notes
+        15
+        ",
+    );
+}
+
+#[test]
+fn excluded_nodes_give_no_variables_and_need_not_be_readable() {
+    let terminal = Terminal::new();
+    create(&terminal, &[("/a/db/host", "1"), ("/a/db-host", "2"), ("/a/tmp/b/c", "3")]);
+    terminal.shows(
+        "
+        $ zkctl create /a/tmp/b/key secret world:anyone:w && zkctl env /a --exclude 'db-*' -- echo ran
+        /a/tmp/b/key
+        zkctl: [..]/a/tmp/b/key[..]: not authorized[..]; --exclude leaves the node out
+        [7]
+        $ zkctl env /a --exclude 'db-*' --exclude key
+        DB_HOST=1
+        TMP_B_C=3
+        $ zkctl env /a --exclude db/host --exclude /a/tmp -- printenv DB_HOST TMP_B_C
+        2
+        [1]
+        $ zkctl env / --exclude 'a/**/b' --exclude a/db --exclude typo
+        zkctl: --exclude 'typo' matches no node
+        A_DB_HOST=2
+        $ zkctl env /a/tmp/b/key --exclude key -- echo ran 2> $TMP/notes; echo $?; grep -c exclude $TMP/notes
+        7
+        0
+        [1]
+        ",
     );
 }
 

@@ -1,5 +1,3 @@
-mod reserved;
-
 use std::collections::HashMap;
 use std::io::ErrorKind;
 use std::os::unix::process::CommandExt;
@@ -7,11 +5,13 @@ use std::process::Command;
 
 use clap::Args;
 use serde::Serialize;
+use zookeeper_blocking::Error;
 
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::child_stdin;
-use reserved::is_reserved;
+use crate::pattern::{Pattern, Patterns};
+use crate::walk::refused_path;
 
 /// Run a command with the data of a subtree as environment variables
 ///
@@ -20,12 +20,9 @@ use reserved::is_reserved;
 /// are nodes with empty or binary data. Without a command, the variables are printed as for `eval`.
 ///
 /// Nothing runs and nothing is printed if a node may not be read, or if two nodes give one variable
-/// different values.
-///
-/// Variables that decide which code runs are left out with a warning, unless --allow names them:
-/// PATH, HOME, LD_*, DYLD_*, ZKCTL_*, and those of shells and interpreters, such as BASH_ENV,
-/// PYTHONPATH and NODE_OPTIONS. No such list is complete: use --prefix for nodes that others write.
+/// different values. --exclude leaves such a node out.
 #[derive(Args, Debug)]
+#[command(after_long_help = reserved_help())]
 pub(crate) struct Env {
     /// The node
     path: String,
@@ -42,6 +39,11 @@ pub(crate) struct Env {
     #[arg(short, long)]
     ignore_environment: bool,
 
+    /// Leave out these nodes and all below them: a name such as 'admin_*' at any depth, or a path
+    /// such as 'db/password'. The patterns are those of `zkctl cp`; may be repeated
+    #[arg(long, value_name = "PATTERN")]
+    exclude: Vec<Pattern>,
+
     /// Let nodes set these variables too: PATH,LD_LIBRARY_PATH
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     allow: Vec<String>,
@@ -54,6 +56,14 @@ pub(crate) struct Env {
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
+
+/// The variables that choose the program, or make the loader or a shell run other code first.
+const RESERVED: &str = "\
+    PATH HOME LD_PRELOAD LD_LIBRARY_PATH LD_AUDIT GCONV_PATH DYLD_INSERT_LIBRARIES \
+    DYLD_LIBRARY_PATH BASH_ENV ZDOTDIR PROMPT_COMMAND PS0 PS1 PS2 PS4";
+
+/// Bash evaluates what is assigned to these variables, and runs the commands in it despite quotes.
+const EVALUATED: &str = "HISTCMD MAILCHECK OPTIND RANDOM SECONDS SRANDOM";
 
 #[derive(Serialize)]
 struct Variable {
@@ -75,6 +85,7 @@ impl Env {
             command.env_clear();
         }
         command.args(args).envs(variables.iter().map(|variable| (&variable.name, &variable.value)));
+        command.envs(context.connection.child_variables());
         let error = if context.is_line {
             context.output.flush()?;
             match command.stdin(child_stdin()).status() {
@@ -104,20 +115,28 @@ impl Env {
         context.output.record(variable, format_args!("{export}{name}={quoted}"))
     }
 
-    /// Fails if any node cannot be read: a command must not run with a part of its settings.
+    /// Fails if a node cannot be read, unless it is excluded: a command must not run with a part of
+    /// its settings.
     fn variables(&self, context: &Context) -> Result<Vec<Variable>, Failure> {
         let root = context.path(&self.path);
+        let patterns = Patterns::new(self.exclude.clone(), &[&root]);
         let mut variables = Vec::new();
         for node in context.client()?.walk(&root) {
-            let (path, data, _) = node?;
-            let below = path.strip_prefix(&root).unwrap_or(&path).trim_matches('/');
-            if below.is_empty() || data.is_empty() {
+            let (path, data, _) = match node {
+                Ok(node) => node,
+                Err(error) => match unreadable_path(&error).filter(|path| *path != root) {
+                    Some(path) if patterns.excludes(below(&root, path)) => continue,
+                    Some(_) => return Err(with_advice(error)),
+                    None => return Err(error.into()),
+                },
+            };
+            if path == root || patterns.excludes(below(&root, &path)) || data.is_empty() {
                 continue;
             }
-            let name = self.name(below);
+            let name = self.name(below(&root, &path).trim_start_matches('/'));
             match String::from_utf8(data).ok().filter(|value| !value.contains('\0')) {
                 None => context.note(format_args!("{path}: left out, because it is binary"))?,
-                Some(value) if is_reserved(&name, &value) && !self.allow.contains(&name) => {
+                Some(value) if self.is_reserved(&name, &value) => {
                     context.note(format_args!(
                         "{path}: left out, because {name} can decide which code runs \
                          (--allow {name} sets it)"
@@ -126,7 +145,19 @@ impl Env {
                 Some(value) => variables.push(Variable { name, value, path }),
             }
         }
+        for pattern in patterns.unmatched() {
+            context.note(format_args!("--exclude '{pattern}' matches no node"))?;
+        }
         Ok(variables)
+    }
+
+    fn is_reserved(&self, name: &str, value: &str) -> bool {
+        if self.allow.iter().any(|allowed| allowed == name) {
+            return false;
+        }
+        let is_in = |names: &str| names.split(' ').any(|listed| listed == name);
+        let is_number = value.trim_end().bytes().all(|byte| byte.is_ascii_digit());
+        is_in(RESERVED) || (self.command.is_empty() && is_in(EVALUATED) && !is_number)
     }
 
     /// Converts a path to a variable name that a shell accepts.
@@ -139,6 +170,36 @@ impl Env {
         let name: String = self.prefix.chars().chain(path.chars().map(legal)).collect();
         if name.starts_with(|ch: char| ch.is_ascii_digit()) { format!("_{name}") } else { name }
     }
+}
+
+fn reserved_help() -> String {
+    format!(
+        "These variables choose the program or inject code into it. They are left out with a \
+         warning, unless --allow names them:\n{RESERVED}\n\n\
+         Without a command, so are these if their value is not a number, because bash evaluates \
+         it:\n{EVALUATED}\n\n\
+         All others are passed, although some can load code too, such as JAVA_TOOL_OPTIONS. Use \
+         --prefix for nodes whose writers you do not trust."
+    )
+}
+
+/// Returns the part of a path that is below the root, such as `/db/host`.
+fn below<'a>(root: &str, path: &'a str) -> &'a str {
+    path.strip_prefix(root.trim_end_matches('/')).unwrap_or(path)
+}
+
+/// Returns the path of the node if the error is one after which a walk continues.
+fn unreadable_path(error: &Error) -> Option<&str> {
+    match error {
+        Error::TooLarge { .. } => error.at().map(|at| &*at.path),
+        _ => refused_path(error),
+    }
+}
+
+fn with_advice(error: Error) -> Failure {
+    let failure = Failure::from(error);
+    let why = format!("{}; --exclude leaves the node out", failure.message().unwrap_or_default());
+    Failure::Refused { code: failure.exit_code(), why }
 }
 
 fn check_collisions(variables: &[Variable]) -> Result<(), Failure> {
