@@ -9,7 +9,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 pub(crate) use words::{Refusal, split};
 
 use crate::failure::Failure;
-use crate::mistakes::without_empty_paths;
+use crate::mistakes::{check_data, without_empty_paths};
 use crate::zkcli;
 
 /// The most words of a line.
@@ -41,7 +41,9 @@ impl<T: clap::Parser> Parser<T> {
 
     /// Returns the command, or the help that the words ask for.
     pub(crate) fn parse(&mut self, words: Vec<String>) -> Result<T, clap::Error> {
-        let mut matches = self.definition.try_get_matches_from_mut(zkcli::long_options(words))?;
+        let words = zkcli::long_options(words);
+        let mut matches = self.definition.try_get_matches_from_mut(&words)?;
+        check_data(&self.definition, &matches, &words)?;
         T::from_arg_matches_mut(&mut matches)
     }
 }

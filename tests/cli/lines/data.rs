@@ -70,6 +70,22 @@ fn misspelt_option_is_not_data() {
 }
 
 #[test]
+fn misspelt_option_is_not_data_in_a_script() {
+    Terminal::new().shows(
+        "
+        $ for how in batch txn shell; do echo 'create /a --ephemral' | zkctl $how; done
+        zkctl: line 1: the data looks like a misspelt --ephemeral; to store it, put -- before it
+        zkctl: line 1: the data looks like a misspelt --ephemeral; to store it, put -- before it
+        zkctl: line 1: the data looks like a misspelt --ephemeral; to store it, put -- before it
+        [2]
+        $ echo 'create /a -- --ephemral' | zkctl batch && zkctl get -n /a
+        /a
+        --ephemral
+        ",
+    );
+}
+
+#[test]
 fn other_data_may_begin_with_a_hyphen() {
     let terminal = Terminal::new();
     for data in
