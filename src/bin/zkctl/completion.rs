@@ -13,7 +13,7 @@ use clap_complete::{ArgValueCompleter, CompleteEnv, CompletionCandidate, PathCom
 use zookeeper_blocking::{Client, op, path};
 
 pub(crate) use shells::{SHELLS, candidates};
-pub(crate) use typed::Typed;
+pub(crate) use typed::PartialLine;
 
 use crate::args::Args;
 use crate::connection::ConnectionArgs;
@@ -35,7 +35,7 @@ fn definition() -> Command {
         Args::definition().mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg });
     with_nodes(definition, move |typed| {
         // The options may be incomplete too.
-        let words = words.iter().map(|word| Typed::new(word).word);
+        let words = words.iter().map(|word| PartialLine::new(word).word);
         let matches = Args::definition().ignore_errors(true).try_get_matches_from(words);
         let connection = matches.and_then(|matches| ConnectionArgs::from_arg_matches(&matches));
         let client = connect(connection.unwrap_or_default());
@@ -107,10 +107,13 @@ pub(crate) fn nodes(client: &Client, directory: &str, typed: &str) -> Vec<String
     let mut names = client.get_children(&parent_path).unwrap_or_default();
     names.retain(|name| name.starts_with(prefix));
     names.sort_unstable();
-    let path = |name: &String| match parent.is_empty() && name.starts_with(['-', '@']) {
+    let path = |name: &String| {
         // The bare name would be read as an option or a file.
-        true => path::join(&parent_path, name),
-        false => format!("{parent}{name}"),
+        if parent.is_empty() && name.starts_with(['-', '@']) {
+            path::join(&parent_path, name)
+        } else {
+            format!("{parent}{name}")
+        }
     };
     let mut paths: Vec<String> = names.iter().map(path).collect();
     if names.len() <= MAX_CHILD_CHECKS {

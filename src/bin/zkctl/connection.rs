@@ -224,8 +224,10 @@ impl ConnectionArgs {
         let file =
             |option: &Option<PathBuf>, of_profile| option.as_ref().map(expand).or(of_profile);
         let properties = file(&self.client_configuration, profile.client_configuration);
-        if let (None, Some(properties)) = (&properties, profile.anonymous_configuration) {
-            builder = builder.java_config_without_credentials(properties)?;
+        if properties.is_none() {
+            if let Some(anonymous) = profile.anonymous_configuration {
+                builder = builder.java_config_without_credentials(anonymous)?;
+            }
         }
         let jaas = file(&self.jaas, profile.jaas);
         builder = builder.java_config(properties.unwrap_or_default(), jaas.unwrap_or_default())?;

@@ -17,7 +17,7 @@ pub(crate) struct Request {
 
 impl Request {
     /// The size of a request without data.
-    pub(crate) const SMALL: usize = 0;
+    pub(crate) const NO_DATA_SIZE: usize = 0;
     /// The assumed size of a read's reply.
     pub(crate) const READ_SIZE: usize = 64 << 10;
 

@@ -6,13 +6,13 @@ use std::marker::PhantomData;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-pub(crate) use words::{Refusal, split};
+pub(crate) use words::{SplitError, split};
 
 use crate::failure::Failure;
 use crate::mistakes::{check_data, without_empty_paths};
 use crate::zkcli;
 
-/// The most words of a line.
+/// The maximum number of words in a line.
 pub(crate) const MAX_WORDS: usize = 100_000;
 
 /// The end of the help of the commands that read such lines.
@@ -28,7 +28,7 @@ pub(crate) fn words(line: &str) -> Result<Vec<String>, Failure> {
     Ok(split(line)?)
 }
 
-/// Reads the words of many lines. Building the definition takes far longer than reading a line.
+/// Parses many lines with one definition, because building it takes far longer than parsing a line.
 pub(crate) struct Parser<T> {
     definition: clap::Command,
     line: PhantomData<T>,
@@ -62,7 +62,7 @@ pub(crate) fn failure(error: &clap::Error) -> Failure {
     Failure::usage(cause.strip_prefix("error: ").unwrap_or(&cause))
 }
 
-/// Returns the word that is no command, if that is the error.
+/// Returns the name of the unknown command, if that is the error.
 pub(crate) fn unknown_command(error: &clap::Error) -> Option<&str> {
     match (error.kind(), error.get(ContextKind::InvalidSubcommand)?) {
         (ErrorKind::InvalidSubcommand, ContextValue::String(name)) => Some(name),

@@ -140,7 +140,7 @@ impl Submit for Change {
         self.acl.check_hashes()?;
         let version = self.version.map_or(Version::Any, Version::from);
         let write = op::SetAcl::new(context.path(&self.path), self.acl.entries()).version(version);
-        Request::send(context, write, Request::SMALL, |_, _| Ok(()))
+        Request::send(context, write, Request::NO_DATA_SIZE, |_, _| Ok(()))
     }
 }
 

@@ -3,7 +3,7 @@ use clap::Args;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::script;
-use crate::shell::{self, Kind};
+use crate::shell::{self, ScriptKind};
 
 /// Run many commands in one session
 ///
@@ -30,7 +30,7 @@ pub(crate) struct Batch {
 
 impl Batch {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let kind = if self.keep_going { Kind::KeepGoing } else { Kind::Batch };
+        let kind = if self.keep_going { ScriptKind::KeepGoing } else { ScriptKind::Batch };
         shell::run_script(context, &self.file, kind)
     }
 }

@@ -58,12 +58,12 @@ pub(crate) struct Env {
 }
 
 /// The variables that choose the program, or make the loader or a shell run other code first.
-const RESERVED: &str = "\
+const RESERVED_NAMES: &str = "\
     PATH HOME LD_PRELOAD LD_LIBRARY_PATH LD_AUDIT GCONV_PATH DYLD_INSERT_LIBRARIES \
     DYLD_LIBRARY_PATH BASH_ENV ZDOTDIR PROMPT_COMMAND PS0 PS1 PS2 PS4";
 
 /// Bash evaluates what is assigned to these variables, and runs the commands in it despite quotes.
-const EVALUATED: &str = "HISTCMD MAILCHECK OPTIND RANDOM SECONDS SRANDOM";
+const EVALUATED_NAMES: &str = "HISTCMD MAILCHECK OPTIND RANDOM SECONDS SRANDOM";
 
 #[derive(Serialize)]
 struct Variable {
@@ -93,13 +93,15 @@ impl Env {
                 Err(error) => error,
             }
         } else {
-            // The command replaces this process, whose session would otherwise expire later.
+            // The command replaces this process, so close the session now. Otherwise it would stay
+            // until it expires.
             context.close();
             command.exec()
         };
         let largest = variables.iter().max_by_key(|variable| variable.value.len());
         if let (ErrorKind::ArgumentListTooLong, Some(largest)) = (error.kind(), largest) {
-            let (path, bytes) = (&largest.path, largest.value.len());
+            let path = &largest.path;
+            let bytes = largest.value.len();
             context.note(format_args!(
                 "the variables are too large for this system; {path} has {bytes} bytes"
             ))?;
@@ -125,15 +127,15 @@ impl Env {
             let (path, data, _) = match node {
                 Ok(node) => node,
                 Err(error) => match unreadable_path(&error).filter(|path| *path != root) {
-                    Some(path) if patterns.excludes(below(&root, path)) => continue,
+                    Some(path) if patterns.excludes(relative_path(&root, path)) => continue,
                     Some(_) => return Err(with_advice(error)),
                     None => return Err(error.into()),
                 },
             };
-            if path == root || patterns.excludes(below(&root, &path)) || data.is_empty() {
+            if path == root || patterns.excludes(relative_path(&root, &path)) || data.is_empty() {
                 continue;
             }
-            let name = self.name(below(&root, &path).trim_start_matches('/'));
+            let name = self.name(relative_path(&root, &path).trim_start_matches('/'));
             match String::from_utf8(data).ok().filter(|value| !value.contains('\0')) {
                 None => context.note(format_args!("{path}: left out, because it is binary"))?,
                 Some(value) if self.is_reserved(&name, &value) => {
@@ -157,7 +159,7 @@ impl Env {
         }
         let is_in = |names: &str| names.split(' ').any(|listed| listed == name);
         let is_number = value.trim_end().bytes().all(|byte| byte.is_ascii_digit());
-        is_in(RESERVED) || (self.command.is_empty() && is_in(EVALUATED) && !is_number)
+        is_in(RESERVED_NAMES) || (self.command.is_empty() && is_in(EVALUATED_NAMES) && !is_number)
     }
 
     /// Converts a path to a variable name that a shell accepts.
@@ -175,20 +177,20 @@ impl Env {
 fn reserved_help() -> String {
     format!(
         "These variables choose the program or inject code into it. They are left out with a \
-         warning, unless --allow names them:\n{RESERVED}\n\n\
+         warning, unless --allow names them:\n{RESERVED_NAMES}\n\n\
          Without a command, so are these if their value is not a number, because bash evaluates \
-         it:\n{EVALUATED}\n\n\
+         it:\n{EVALUATED_NAMES}\n\n\
          All others are passed, although some can load code too, such as JAVA_TOOL_OPTIONS. Use \
          --prefix for nodes whose writers you do not trust."
     )
 }
 
 /// Returns the part of a path that is below the root, such as `/db/host`.
-fn below<'a>(root: &str, path: &'a str) -> &'a str {
+fn relative_path<'a>(root: &str, path: &'a str) -> &'a str {
     path.strip_prefix(root.trim_end_matches('/')).unwrap_or(path)
 }
 
-/// Returns the path of the node if the error is one after which a walk continues.
+/// Returns the path of the node if the error lets a walk continue.
 fn unreadable_path(error: &Error) -> Option<&str> {
     match error {
         Error::TooLarge { .. } => error.at().map(|at| &*at.path),

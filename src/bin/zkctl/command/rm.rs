@@ -54,13 +54,17 @@ impl Rm {
         }
     }
 
-    /// The same command under the name that zkCli.sh has for it: its paths are checked, and a
-    /// number after the path is the version, as in ZooKeeper 3.4.
+    /// Returns the command as zkCli.sh's `delete`: its paths are checked, and a number after the
+    /// path is the version, as in ZooKeeper 3.4.
     pub(crate) fn for_zkcli(&self) -> Result<Self, Failure> {
         let mut rm = self.clone();
-        if let ([_, last], None, false) = (rm.paths.as_slice(), rm.version, rm.recursive) {
-            rm.version = last.parse().ok();
-            rm.paths.truncate(if rm.version.is_some() { 1 } else { 2 });
+        if rm.version.is_none() && !rm.recursive {
+            if let [_, last] = rm.paths.as_slice() {
+                rm.version = last.parse().ok();
+                if rm.version.is_some() {
+                    rm.paths.truncate(1);
+                }
+            }
         }
         rm.paths.iter().try_for_each(|path| check_delete_path(path))?;
         Ok(rm)
@@ -95,12 +99,12 @@ impl Rm {
         if !self.recursive {
             return Ok(client.call(self.operation(path.to_owned()))?);
         }
-        let below = count_below(client, path)?;
-        let whole = format!("{}{path}", client.chroot());
-        let is_top =
-            walk::depth(&whole) < 2 || whole.trim_start_matches('/').starts_with("zookeeper/");
-        if !self.yes && below > 0 && (is_top || below >= self.max_nodes) {
-            let below = counted(below, "node");
+        let descendants = count_below(client, path)?;
+        let full_path = format!("{}{path}", client.chroot());
+        let is_top_level = walk::depth(&full_path) < 2
+            || full_path.trim_start_matches('/').starts_with("zookeeper/");
+        if !self.yes && descendants > 0 && (is_top_level || descendants >= self.max_nodes) {
+            let below = counted(descendants, "node");
             context.confirm(&format!("delete {path} and {below} below it"))?;
         }
         let progress = Progress::new(context, format!("deleting {path}"));
@@ -113,7 +117,7 @@ impl Rm {
 impl Submit for Rm {
     fn submit(&self, context: &Context) -> Result<Request, Failure> {
         let path = self.paths.first().map(|path| context.path(path)).unwrap_or_default();
-        Request::send(context, self.operation(path), Request::SMALL, |_, ()| Ok(()))
+        Request::send(context, self.operation(path), Request::NO_DATA_SIZE, |_, ()| Ok(()))
     }
 }
 
@@ -142,7 +146,7 @@ pub(crate) fn check_deleteall_path(context: &Context, path: &str) -> Result<(), 
 /// Returns how many nodes there are below a node.
 pub(crate) fn count_below(client: &Client, path: &str) -> Result<usize, Failure> {
     match client.call(op::GetAllChildrenNumber::new(path)) {
-        // Before ZooKeeper 3.6.
+        // Servers before 3.6 lack this request, so count with a walk.
         Err(error) if error.code() == Some(Code::Unimplemented) => {}
         count => return Ok(usize::try_from(count?).unwrap_or(0)),
     }

@@ -2,7 +2,7 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::shell::{self, Kind};
+use crate::shell::{self, ScriptKind};
 use crate::{script, zkcli};
 
 /// Type commands, with a history, relative paths, and completion by Tab
@@ -16,6 +16,6 @@ pub(crate) struct Shell {}
 
 impl Shell {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        shell::run(context, Kind::Shell)
+        shell::run(context, ScriptKind::Shell)
     }
 }

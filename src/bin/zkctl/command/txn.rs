@@ -52,12 +52,12 @@ struct Deletion {
     version: Option<i32>,
 }
 
-/// More than fit into the 1 MB that servers take.
+/// More lines than fit into the default request limit of 1 MiB.
 const MAX_LINES: usize = 100_000;
 
 /// What happened to a node.
 #[derive(Serialize)]
-struct Done<'a> {
+struct ResultRecord<'a> {
     operation: &'static str,
     path: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -66,12 +66,14 @@ struct Done<'a> {
 
 impl Txn {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        // It stays open, so that no line takes the end of stdin for empty data.
+        // The file stays open, so that no line reads the exhausted stdin as empty data.
         let mut file = Lines::open(&self.file)?;
         let limit = max_data(context);
         let texts = read(&mut file, limit)?;
         let mut transaction = context.client()?.transaction();
-        let (mut parser, mut lines, mut size) = (script::Parser::<Operation>::new(), Vec::new(), 0);
+        let mut parser = script::Parser::<Operation>::new();
+        let mut lines = Vec::new();
+        let mut size = 0;
         for (number, text) in texts {
             let at_line = |failure: Failure| failure.at_line(number);
             let words = script::words(&text).map_err(at_line)?;
@@ -102,8 +104,8 @@ impl Txn {
                 OpResult::Deleted => ("rm", path, None),
                 _ => ("check", path, None),
             };
-            let done = Done { operation, path, version };
-            context.output.record(&done, format_args!("{operation} {path}"))?;
+            let record = ResultRecord { operation, path, version };
+            context.output.record(&record, format_args!("{operation} {path}"))?;
         }
         Ok(())
     }
@@ -139,7 +141,7 @@ impl Operation {
         }
     }
 
-    /// Also returns the size of the data.
+    /// Adds the operation to the transaction. Also returns the size of its data.
     fn add_to<'a>(
         self,
         transaction: ClientTransaction<'a>,

@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::Node;
 use crate::request::{Request, Submit};
-use crate::shell::{self, Kind};
+use crate::shell::{self, ScriptKind};
 
 /// Run a script that was written for zkCli.sh, from stdin
 ///
@@ -36,7 +36,7 @@ pub(crate) struct ZkCli {}
 
 impl ZkCli {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        shell::run(context, Kind::ZkCli)
+        shell::run(context, ScriptKind::ZkCli)
     }
 }
 

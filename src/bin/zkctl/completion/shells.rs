@@ -12,7 +12,7 @@ use clap_complete::engine::complete;
 use clap_complete::env::{Bash, Elvish, EnvCompleter, Fish, Powershell, Shells, Zsh};
 
 use super::rejoin_words;
-use super::typed::{Typed, is_plain};
+use super::typed::{PartialLine, is_plain};
 use crate::escape::is_control;
 
 pub(crate) const SHELLS: Shells<'static> = Shells(&[
@@ -73,7 +73,8 @@ impl EnvCompleter for ShellAdapter {
         directory: Option<&Path>,
         to: &mut dyn Write,
     ) -> io::Result<()> {
-        let unquote = |word: &mut OsString| *word = Typed::new(&word.to_string_lossy()).word.into();
+        let unquote =
+            |word: &mut OsString| *word = PartialLine::new(&word.to_string_lossy()).word.into();
         match self {
             Self::Bash => return complete_bash(command, words, directory, to),
             Self::Powershell => return complete_powershell(command, words, directory, to),
@@ -99,7 +100,7 @@ fn complete_bash(
     let separator = variable("_CLAP_IFS").unwrap_or_else(|| "\n".into());
     let end = words.last().and_then(|end| end.to_str()).unwrap_or_default().to_owned();
     let line = variable("_ZKCTL_LINE").unwrap_or_else(|| rejoin_words(words).join(" "));
-    let typed = Typed::new(&line);
+    let typed = PartialLine::new(&line);
     if typed.expands || !line.ends_with(&end) {
         return Ok(());
     }
@@ -138,7 +139,7 @@ fn complete_powershell(
 /// Returns what the last word could be, without quotes. Control characters cannot be typed.
 pub(crate) fn candidates(
     command: &mut Command,
-    typed: &Typed,
+    typed: &PartialLine,
     directory: Option<&Path>,
 ) -> Vec<String> {
     let words = typed.before.iter().chain([&typed.word]).map(Into::into).collect();

@@ -2,7 +2,7 @@
 
 /// The words of a line whose last word is not finished.
 #[derive(Default)]
-pub(crate) struct Typed {
+pub(crate) struct PartialLine {
     /// The finished words, without their quotes.
     pub(crate) before: Vec<String>,
     /// The last word so far, without its quotes.
@@ -17,7 +17,7 @@ pub(crate) struct Typed {
     pub(super) expands: bool,
 }
 
-impl Typed {
+impl PartialLine {
     pub(crate) fn new(line: &str) -> Self {
         let mut typed = Self::default();
         for (at, ch) in line.char_indices() {
@@ -78,16 +78,16 @@ const ESCAPED_IN_QUOTES: &str = "$`\"\\";
 mod tests {
     use proptest::prelude::*;
 
-    use super::Typed;
+    use super::PartialLine;
     use crate::script;
 
     #[test]
     fn last_word_may_be_unfinished() {
-        let typed = Typed::new(r#"get  '' a\ b "c\d\" e"#);
+        let typed = PartialLine::new(r#"get  '' a\ b "c\d\" e"#);
         assert_eq!(typed.before, ["get", "", "a b"]);
         assert_eq!((typed.word.as_str(), typed.start, typed.quote), (r#"c\d" e"#, 13, Some('"')));
-        assert_eq!(Typed::new(r"a\").complete(r"a\", "a b").unwrap(), r"a\ b");
-        assert_eq!(Typed::new("a").complete("a", "b"), None);
+        assert_eq!(PartialLine::new(r"a\").complete(r"a\", "a b").unwrap(), r"a\ b");
+        assert_eq!(PartialLine::new("a").complete("a", "b"), None);
     }
 
     proptest! {
@@ -99,7 +99,8 @@ mod tests {
         ) {
             let start = format!("{quote}/");
             let path = format!("/{name}");
-            let word = Typed::new(&format!("{command} {start}")).complete(&start, &path).unwrap();
+            let typed = PartialLine::new(&format!("{command} {start}"));
+            let word = typed.complete(&start, &path).unwrap();
             let line = format!("{command} {word}{quote}");
             prop_assert_eq!(script::words(&line).ok(), Some(vec![command, path]), "{}", line);
         }

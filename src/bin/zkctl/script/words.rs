@@ -5,9 +5,9 @@ use serde::de::IgnoredAny;
 use super::MAX_WORDS;
 use crate::failure::Failure;
 
-/// Why a line is not split. No message quotes the line, which may have a password.
+/// Why a line cannot be split. No message quotes the line, which may have a password.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Refusal {
+pub(crate) enum SplitError {
     #[error("a quote has no end")]
     OpenQuote,
     #[error("a backslash at the end does not continue a line")]
@@ -22,69 +22,70 @@ pub(crate) enum Refusal {
     TooMany,
 }
 
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Self {
-        Self::usage(refusal.to_string())
+impl From<SplitError> for Failure {
+    fn from(error: SplitError) -> Self {
+        Self::usage(error.to_string())
     }
 }
 
 const SPACES: [char; 3] = [' ', '\t', '\n'];
 
 /// Returns the words of a line, without its comment.
-pub(crate) fn split(line: &str) -> Result<Vec<String>, Refusal> {
-    let (mut words, mut rest) = (Vec::new(), line);
-    let mut place = Place::default();
-    // Given up after the first miss, since each try may read the rest of the line.
+pub(crate) fn split(line: &str) -> Result<Vec<String>, SplitError> {
+    let mut words = Vec::new();
+    let mut rest = line;
+    let mut context = WordContext::default();
+    // Stop trying JSON after the first failure, because each attempt may read the rest of the line.
     let mut tries_json = true;
     loop {
         rest = rest.trim_start_matches(SPACES);
         match rest.strip_prefix('#') {
-            Some(comment) if place.lacks_data() && is_data(comment) => {
-                return Err(Refusal::Comment);
+            Some(comment) if context.lacks_data() && is_data(comment) => {
+                return Err(SplitError::Comment);
             }
             None if !rest.is_empty() => {}
             _ => return Ok(words),
         }
         if words.len() == MAX_WORDS {
-            return Err(Refusal::TooMany);
+            return Err(SplitError::TooMany);
         }
         let mut json = None;
-        if tries_json && place.takes_data() && rest.starts_with(['{', '[']) {
+        if tries_json && context.takes_data() && rest.starts_with(['{', '[']) {
             json = leading_json(rest);
             tries_json = json.is_some();
         }
         let word;
         (word, rest) = match json {
             Some((json, rest)) => (json.to_owned(), rest),
-            None => leading_word(rest, &place)?,
+            None => leading_word(rest, &context)?,
         };
-        place.pass(&word);
+        context.advance(&word);
         words.push(word);
     }
 }
 
-/// What the words so far say about the next one.
+/// The state of the line before a word, which decides how that word is read.
 #[derive(Default)]
-struct Place {
+struct WordContext {
     command: Option<String>,
     /// How many words after the command are neither options nor their values.
     arguments: usize,
-    is_value: bool,
+    expects_value: bool,
     is_after_dashes: bool,
 }
 
-impl Place {
-    fn pass(&mut self, word: &str) {
+impl WordContext {
+    fn advance(&mut self, word: &str) {
         let is_option = !self.is_after_dashes
             && word.strip_prefix('-').is_some_and(|name| {
                 name.starts_with(|first: char| first == '-' || first.is_ascii_alphabetic())
             });
-        if std::mem::take(&mut self.is_value) {
+        if std::mem::take(&mut self.expects_value) {
             return;
         }
         if is_option {
             self.is_after_dashes = word == "--";
-            self.is_value = matches!(word, "--ttl" | "--version" | "--format" | "--color")
+            self.expects_value = matches!(word, "--ttl" | "--version" | "--format" | "--color")
                 || (!word.starts_with("--") && word.ends_with(['t', 'v']));
         } else if self.command.is_none() {
             self.command = Some(word.to_owned());
@@ -102,7 +103,7 @@ impl Place {
     }
 
     /// Whether the word belongs to another program's command line, which zkctl does not check.
-    fn is_foreign(&self) -> bool {
+    fn is_for_other_program(&self) -> bool {
         self.is_after_dashes && !self.takes_data()
     }
 }
@@ -116,41 +117,45 @@ fn is_data(comment: &str) -> bool {
         && words.find(|word| !word.is_empty()).is_none_or(is_argument)
 }
 
-/// Splits off a JSON value that has quotes to lose.
+/// Splits off a JSON value that contains quotes, which a shell's rules would remove.
 fn leading_json(text: &str) -> Option<(&str, &str)> {
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
     values.next()?.ok()?;
     let (json, rest) = text.split_at_checked(values.byte_offset())?;
-    (json.contains('"') && (rest.is_empty() || rest.starts_with(SPACES))).then_some((json, rest))
+    let is_whole_word = rest.is_empty() || rest.starts_with(SPACES);
+    if json.contains('"') && is_whole_word { Some((json, rest)) } else { None }
 }
 
 /// Splits off a word, and removes its quotes and backslashes.
-fn leading_word<'a>(text: &'a str, place: &Place) -> Result<(String, &'a str), Refusal> {
-    let (mut word, mut chars) = (String::new(), text.chars());
-    let (mut brackets, mut has_quoted_item, mut is_after_letter) = (0_usize, false, false);
+fn leading_word<'a>(text: &'a str, context: &WordContext) -> Result<(String, &'a str), SplitError> {
+    let mut word = String::new();
+    let mut chars = text.chars();
+    let mut brackets = 0_usize;
+    let mut has_quoted_item = false;
+    let mut is_after_letter = false;
     while let Some(ch) = chars.next().filter(|ch| !SPACES.contains(ch)) {
         match ch {
-            '\\' => match chars.next().ok_or(Refusal::Continued)? {
-                ch if ch.is_alphanumeric() && !place.is_foreign() => {
-                    return Err(Refusal::Backslash);
+            '\\' => match chars.next().ok_or(SplitError::Continued)? {
+                ch if ch.is_alphanumeric() && !context.is_for_other_program() => {
+                    return Err(SplitError::Backslash);
                 }
                 ch => word.push(ch),
             },
             '\'' => match chars.as_str().split_once('\'') {
-                // An apostrophe.
-                None if is_after_letter && !place.is_foreign() => word.push(ch),
-                None => return Err(Refusal::OpenQuote),
+                // An unmatched quote after a letter is an apostrophe, as in `it's`.
+                None if is_after_letter && !context.is_for_other_program() => word.push(ch),
+                None => return Err(SplitError::OpenQuote),
                 Some((quoted, rest)) => {
-                    // Two of them.
+                    // Two apostrophes, as in `it's Bob's`, would be removed as a pair of quotes.
                     let is_in_words = is_after_letter && rest.starts_with(char::is_alphanumeric);
-                    if is_in_words && place.takes_data() {
-                        return Err(Refusal::Quotes);
+                    if is_in_words && context.takes_data() {
+                        return Err(SplitError::Quotes);
                     }
                     word.push_str(quoted);
                     chars = rest.chars();
                 }
             },
-            '"' => double_quoted(&mut chars, &mut word).ok_or(Refusal::OpenQuote)?,
+            '"' => double_quoted(&mut chars, &mut word).ok_or(SplitError::OpenQuote)?,
             ch => word.push(ch),
         }
         match ch {
@@ -161,8 +166,9 @@ fn leading_word<'a>(text: &'a str, place: &Place) -> Result<(String, &'a str), R
         }
         is_after_letter = ch.is_alphanumeric();
     }
-    if has_quoted_item && place.takes_data() && serde_json::from_str::<IgnoredAny>(&word).is_err() {
-        return Err(Refusal::Quotes);
+    if has_quoted_item && context.takes_data() && serde_json::from_str::<IgnoredAny>(&word).is_err()
+    {
+        return Err(SplitError::Quotes);
     }
     Ok((word, chars.as_str()))
 }
@@ -185,7 +191,7 @@ fn double_quoted(chars: &mut std::str::Chars<'_>, word: &mut String) -> Option<(
 mod tests {
     use proptest::prelude::*;
 
-    use super::{Refusal, split};
+    use super::{SplitError, split};
 
     #[test]
     fn data_is_what_was_meant() {
@@ -209,22 +215,22 @@ mod tests {
 
     #[test]
     fn lines_that_would_lose_characters_are_refused() {
-        for (line, refusal) in [
-            ("create /a #ff0000", Refusal::Comment),
-            ("--json create -st 5 /a #1 world:anyone:r", Refusal::Comment),
-            ("set -v 1 /a #1 # red", Refusal::Comment),
-            (r"set /a C:\data", Refusal::Backslash),
-            (r"grep \d+", Refusal::Backslash),
-            (r#"set /a {"a":b}"#, Refusal::Quotes),
-            (r#"queue put /q x={"a":1}"#, Refusal::Quotes),
-            ("set /a {'a':1}", Refusal::Quotes),
-            ("create /a it's # Bob's", Refusal::Quotes),
-            (r"create /a \", Refusal::Continued),
-            ("set /a 'b", Refusal::OpenQuote),
+        for (line, error) in [
+            ("create /a #ff0000", SplitError::Comment),
+            ("--json create -st 5 /a #1 world:anyone:r", SplitError::Comment),
+            ("set -v 1 /a #1 # red", SplitError::Comment),
+            (r"set /a C:\data", SplitError::Backslash),
+            (r"grep \d+", SplitError::Backslash),
+            (r#"set /a {"a":b}"#, SplitError::Quotes),
+            (r#"queue put /q x={"a":1}"#, SplitError::Quotes),
+            ("set /a {'a':1}", SplitError::Quotes),
+            ("create /a it's # Bob's", SplitError::Quotes),
+            (r"create /a \", SplitError::Continued),
+            ("set /a 'b", SplitError::OpenQuote),
         ] {
-            assert_eq!(split(line), Err(refusal), "{line}");
+            assert_eq!(split(line), Err(error), "{line}");
         }
-        assert_eq!(split(&"a ".repeat(100_001)), Err(Refusal::TooMany));
+        assert_eq!(split(&"a ".repeat(100_001)), Err(SplitError::TooMany));
     }
 
     #[test]

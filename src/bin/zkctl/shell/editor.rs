@@ -13,8 +13,8 @@ use rustyline::history::{FileHistory, History};
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Helper};
 
-use super::line::{ShellLine, is_kept};
-use crate::completion::{self, Typed};
+use super::line::{ShellLine, belongs_in_history};
+use crate::completion::{self, PartialLine};
 use crate::context::Context;
 use crate::escape::escaped;
 use crate::failure::Failure;
@@ -22,7 +22,7 @@ use crate::script;
 
 pub(super) struct Editor {
     history: FileHistory,
-    /// The history file, if there is a place for it.
+    /// The history file, if its directory can be created.
     file: Option<PathBuf>,
 }
 
@@ -37,13 +37,14 @@ impl Editor {
         Self { history, file }
     }
 
-    /// Returns nothing at Ctrl-D. Ctrl-C only discards the line. Pasted text can have several
-    /// lines.
+    /// Reads a line. Returns `None` at Ctrl-D. Ctrl-C only discards the line. Pasted text can have
+    /// several lines.
     pub(super) fn read(&mut self, context: &Context) -> Result<Option<String>, Failure> {
-        // A new one for each line, because it takes SIGINT as long as it exists.
+        // Create a new editor for each line, because an editor takes over SIGINT as long as it
+        // exists.
         let history = std::mem::take(&mut self.history);
         let mut lines = rustyline::Editor::with_history(config(), history).map_err(failure)?;
-        lines.set_helper(Some(Words::new(context)?));
+        lines.set_helper(Some(LineCompleter::new(context)?));
         let line = loop {
             match lines.readline(&prompt(context)?) {
                 Err(ReadlineError::Interrupted) => {}
@@ -51,7 +52,7 @@ impl Editor {
                 line => break line.map_err(failure)?,
             }
         };
-        if script::words(&line).is_ok_and(|words| is_kept(&words)) {
+        if script::words(&line).is_ok_and(|words| belongs_in_history(&words)) {
             lines.add_history_entry(&line).map_err(failure)?;
             if let Some(file) = &self.file {
                 if let Err(error) = lines.append_history(file) {
@@ -70,11 +71,11 @@ fn config() -> Config {
 
 /// Returns the prompt: the current location, in the form `staging:/app` or `host:2181/app`.
 fn prompt(context: &Context) -> Result<String, Failure> {
-    let place = match &context.connection.profile {
+    let location = match &context.connection.profile {
         Some(profile) => format!("{profile}:"),
         None => context.client()?.connected_host().unwrap_or_else(|| "(no connection)".into()),
     };
-    Ok(escaped(format!("{place}{}> ", context.path("")).as_bytes()))
+    Ok(escaped(format!("{location}{}> ", context.path("")).as_bytes()))
 }
 
 /// `~/.local/state/zkctl/history`
@@ -91,17 +92,18 @@ fn failure(error: ReadlineError) -> Failure {
 }
 
 /// Completes the words of a line: commands, options, and the paths of nodes.
-struct Words(RefCell<clap::Command>);
+struct LineCompleter(RefCell<clap::Command>);
 
-impl Words {
+impl LineCompleter {
     fn new(context: &Context) -> Result<Self, Failure> {
-        let (client, directory) = (context.client()?.clone(), context.path(""));
+        let client = context.client()?.clone();
+        let directory = context.path("");
         let nodes = move |typed: &str| completion::nodes(&client, &directory, typed);
         Ok(Self(completion::with_nodes(ShellLine::command(), nodes).into()))
     }
 }
 
-impl Completer for Words {
+impl Completer for LineCompleter {
     type Candidate = Pair;
 
     fn complete(
@@ -111,7 +113,7 @@ impl Completer for Words {
         _: &rustyline::Context<'_>,
     ) -> rustyline::Result<(usize, Vec<Pair>)> {
         let line = line.get(..position).unwrap_or(line);
-        let typed = Typed::new(line);
+        let typed = PartialLine::new(line);
         let word = line.get(typed.start..).unwrap_or_default();
         let found = completion::candidates(&mut self.0.borrow_mut(), &typed, Some(".".as_ref()));
         let found = found.into_iter().filter(|value| !word.is_empty() || !value.starts_with('-'));
@@ -127,9 +129,9 @@ impl Completer for Words {
     }
 }
 
-impl Helper for Words {}
-impl Highlighter for Words {}
-impl Hinter for Words {
+impl Helper for LineCompleter {}
+impl Highlighter for LineCompleter {}
+impl Hinter for LineCompleter {
     type Hint = String;
 }
-impl Validator for Words {}
+impl Validator for LineCompleter {}

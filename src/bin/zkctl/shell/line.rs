@@ -1,18 +1,18 @@
-//! A line of the shell: one of all commands, or one that only makes sense here.
+//! A line of the shell: any command of zkctl, or a command that only the shell has.
 
 use clap::{Parser, Subcommand};
 
-use super::State;
+use super::ShellState;
 use super::watches::Watches;
 use crate::command::Command;
 use crate::failure::Failure;
 use crate::output::OutputArgs;
 use crate::request::Submit;
 
-/// What comes after a line.
-pub(super) enum Next {
-    Line,
-    End,
+/// Whether the shell continues after a line.
+pub(super) enum Flow {
+    Continue,
+    Quit,
 }
 
 #[derive(Parser, Debug)]
@@ -86,16 +86,16 @@ And all commands of zkctl:
 {subcommands}";
 
 impl ShellLine {
-    /// Returns the line and its command, if that is one request.
+    /// Returns the line and its command, if the command sends exactly one request.
     pub(super) fn as_request(&self) -> Option<(&Self, &dyn Submit)> {
         let ShellCommand::Command(command) = &self.command else { return None };
         Some((self, command.as_request()?))
     }
 
-    pub(super) fn run(self, state: &mut State) -> Result<Next, Failure> {
+    pub(super) fn run(self, state: &mut ShellState) -> Result<Flow, Failure> {
         let context = state.context.for_line(&self.output);
         let print = |text: &str| context.output.record(&text, text);
-        let mut next = Next::Line;
+        let mut flow = Flow::Continue;
         let ended = match self.command {
             ShellCommand::Command(Command::AddWatch(add)) => match add.watch.for_zkcli() {
                 Some((path, mode)) => state.watches.add(&context, path, mode),
@@ -114,7 +114,7 @@ impl ShellLine {
                 .client()
                 .and_then(|client| Ok(client.add_auth(scheme, credentials.unwrap_or_default())?)),
             ShellCommand::Version => print(concat!("zkctl ", env!("CARGO_PKG_VERSION"))),
-            // Without a client to close, the next line would open one.
+            // Connect first: if there were no client to close, the next line would open a session.
             ShellCommand::Close => context.client().map(|_| context.close()),
             ShellCommand::PrintWatches { switch } => {
                 if let Some(switch) = switch {
@@ -125,15 +125,16 @@ impl ShellLine {
             ShellCommand::RemoveWatches { one_time: true, .. } => Ok(()),
             ShellCommand::RemoveWatches { path, .. } => Watches::remove(&context, &path),
             ShellCommand::Quit => {
-                next = Next::End;
+                flow = Flow::Quit;
                 Ok(())
             }
         };
-        state.end(&context, ended).map(|()| next)
+        state.end(&context, ended).map(|()| flow)
     }
 }
 
-/// Whether a line belongs in the history: not if it has a password, or if it only repeats another.
-pub(super) fn is_kept(words: &[String]) -> bool {
+/// Whether a line belongs in the history: not if it has a password, or if it only repeats another
+/// line.
+pub(super) fn belongs_in_history(words: &[String]) -> bool {
     !words.first().is_some_and(|command| command == "addauth" || command == "redo")
 }

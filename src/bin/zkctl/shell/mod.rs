@@ -1,4 +1,4 @@
-//! Runs lines in one session: those that are typed, with completion, and those of scripts.
+//! Runs lines in one session: typed lines, with completion, and the lines of scripts.
 
 mod editor;
 mod line;
@@ -11,35 +11,35 @@ use std::thread;
 use signal_hook::consts::SIGINT;
 use zookeeper_blocking::{Code, Error};
 
-pub(crate) use runner::{Kind, run_script};
+pub(crate) use runner::{ScriptKind, run_script};
 
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::script::{self, Parser, words};
 use editor::Editor;
-use line::{Next, ShellLine};
+use line::{Flow, ShellLine};
 use watches::Watches;
 
 /// Runs the commands of stdin until its end, or until `quit`. Without a terminal, they are a script
 /// of this kind.
-pub(crate) fn run(context: &Context, kind: Kind) -> Result<(), Failure> {
+pub(crate) fn run(context: &Context, kind: ScriptKind) -> Result<(), Failure> {
     let context = context.again(None);
     if !(io::stdin().is_terminal() && io::stdout().is_terminal()) {
         let ended = run_script(&context, "-", kind);
         context.close();
         return ended;
     }
-    // A script that is typed may be reading it.
+    // Fail if a script is already reading stdin from the terminal.
     drop(crate::text_file::stdin()?);
-    let mut state = State::new(context.for_script()?, Kind::Shell);
+    let mut state = ShellState::new(context.for_script()?, ScriptKind::Shell);
     // The user should see a mistyped server name before the first command.
     state.context.client()?;
     let mut editor = Editor::new();
     'input: while let Some(lines) = editor.read(&state.context)? {
         for line in lines.lines() {
             match state.run_line(line) {
-                Ok(Next::End) => break 'input,
-                Ok(Next::Line) => {}
+                Ok(Flow::Quit) => break 'input,
+                Ok(Flow::Continue) => {}
                 Err(failure) => drop(failure.report()),
             }
             state.renew()?;
@@ -49,17 +49,17 @@ pub(crate) fn run(context: &Context, kind: Kind) -> Result<(), Failure> {
     Ok(())
 }
 
-struct State {
+struct ShellState {
     /// The client and the directory.
     context: Context,
-    kind: Kind,
+    kind: ScriptKind,
     parser: Parser<ShellLine>,
     history: Vec<String>,
     watches: Watches,
 }
 
-impl State {
-    fn new(context: Context, kind: Kind) -> Self {
+impl ShellState {
+    fn new(context: Context, kind: ScriptKind) -> Self {
         Self {
             context,
             kind,
@@ -69,31 +69,31 @@ impl State {
         }
     }
 
-    fn run_line(&mut self, line: &str) -> Result<Next, Failure> {
+    fn run_line(&mut self, line: &str) -> Result<Flow, Failure> {
         let words = words(line)?;
         if words.is_empty() {
-            return Ok(Next::Line);
+            return Ok(Flow::Continue);
         }
-        if line::is_kept(&words) {
+        if line::belongs_in_history(&words) {
             self.history.push(line.to_owned());
         }
         self.end_on_interrupt()?;
         self.run(words)
     }
 
-    fn run(&mut self, words: Vec<String>) -> Result<Next, Failure> {
+    fn run(&mut self, words: Vec<String>) -> Result<Flow, Failure> {
         let line = self.parser.parse(words);
         self.run_parsed(line)
     }
 
-    fn run_parsed(&mut self, line: Result<ShellLine, clap::Error>) -> Result<Next, Failure> {
+    fn run_parsed(&mut self, line: Result<ShellLine, clap::Error>) -> Result<Flow, Failure> {
         // The client may have ended at the prompt, for example in a completion.
         self.renew()?;
         match line {
             Ok(line) => line.run(self),
             Err(error) if error.use_stderr() => Err(script::failure(&error)),
             Err(help) => {
-                help.print().map(|()| Next::Line).map_err(|error| Failure::io("stdout", error))
+                help.print().map(|()| Flow::Continue).map_err(|error| Failure::io("stdout", error))
             }
         }
     }
@@ -105,25 +105,26 @@ impl State {
         if matches!(&ended, Err(Failure::Client(error)) if is_login(error)) {
             context.close();
         }
-        if self.kind == Kind::Shell {
+        if self.kind == ScriptKind::Shell {
             context.output.end_line()?;
         }
         context.end(ended)
     }
 
     /// Runs a line of the history again.
-    fn redo(&mut self, number: usize) -> Result<Next, Failure> {
+    fn redo(&mut self, number: usize) -> Result<Flow, Failure> {
         let line = self.history.get(number).cloned();
         let line = line.ok_or_else(|| Failure::usage(format!("there is no line {number}")))?;
         self.run(words(&line)?)
     }
 
-    /// Uses other servers, or the same in a new session. Only the shell stays with the old ones if
-    /// they do not answer: the next lines of a script are not meant for those.
+    /// Connects to other servers, or to the same servers in a new session. If they do not answer,
+    /// only the shell keeps the old connection: the next lines of a script are not meant for the
+    /// old servers.
     fn connect(&mut self, servers: Option<&str>) -> Result<(), Failure> {
         let other = self.context.again(servers);
         let connected = other.client().map(drop);
-        if connected.is_ok() || self.kind != Kind::Shell {
+        if connected.is_ok() || self.kind != ScriptKind::Shell {
             self.context.close();
             self.context = other;
         }
@@ -146,9 +147,10 @@ impl State {
         spawned.map(drop).map_err(|error| Failure::io("signals", error))
     }
 
-    /// The shell continues with a new session after an interrupt, or when the old one has ended.
+    /// The shell continues with a new session after an interrupt, or when the old session has
+    /// ended.
     fn renew(&mut self) -> Result<(), Failure> {
-        if self.kind == Kind::Shell && self.context.is_closed() {
+        if self.kind == ScriptKind::Shell && self.context.is_closed() {
             self.context = self.context.again(None);
             self.context
                 .note("there is a new session; the ephemeral nodes of the old one are gone")?;

@@ -1,52 +1,53 @@
 //! Runs the lines of a script.
 //!
-//! If a script goes on after a failure, a line that is one request need not wait for the reply to
-//! the line before: a server performs the requests of a session in order. Each stays a request of
-//! its own, and results and failures are printed in the order of the lines. All replies are
-//! collected before any other kind of line, and before waiting for input.
+//! If a script continues after failures, lines that send one request each are pipelined: a server
+//! performs the requests of a session in order. Each line stays a separate request, and results and
+//! failures are printed in the order of the lines. All replies are collected before any other kind
+//! of line, and before waiting for input.
 
 use std::collections::VecDeque;
 
 use zookeeper_blocking::Error;
 
-use super::State;
-use super::line::{Next, ShellLine};
+use super::ShellState;
+use super::line::{Flow, ShellLine};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::request::{Request, Submit};
-use crate::script::{self, Refusal};
+use crate::script::{self, SplitError};
 use crate::text_file::Lines;
 use crate::zkcli;
 
 /// The rules of a script.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ScriptKind {
     /// Ends at the first failure.
     Batch,
-    /// Goes on after a failure. The exit code is that of the first.
+    /// Continues after a failure. The first failure decides the exit code.
     KeepGoing,
-    /// The same, and with a new session if the old one has ended. Data ends its line.
+    /// Like `KeepGoing`, but starts a new session if the session has ended, and ends printed data
+    /// with a newline.
     Shell,
-    /// Has the syntax of zkCli.sh, and goes on after a failure unless no server answers. The next
-    /// line makes up for a refusal by the server.
+    /// Has the syntax of zkCli.sh, and continues after a failure unless no server answers. A
+    /// refusal by the server decides the exit code only on the last line.
     ZkCli,
 }
 
-/// The most bytes in flight, so that the last request still has most of its timeout.
-const MAX_IN_FLIGHT: usize = 1 << 20;
-/// What a request counts at least: 128 are in flight.
-const MIN_SIZE: usize = MAX_IN_FLIGHT / 128;
-/// Requests overlap only after this many in a row were answered.
+/// The limit for bytes in flight, so that the last request still has most of its timeout.
+const MAX_IN_FLIGHT_BYTES: usize = 1 << 20;
+/// Each request counts as at least this size, so that at most 128 are in flight.
+const MIN_REQUEST_SIZE: usize = MAX_IN_FLIGHT_BYTES / 128;
+/// Requests are pipelined only after this many in a row were answered.
 const MIN_STREAK: usize = 32;
 
 /// Runs a file, or stdin if its name is `-`.
-pub(crate) fn run_script(context: &Context, file: &str, kind: Kind) -> Result<(), Failure> {
+pub(crate) fn run_script(context: &Context, file: &str, kind: ScriptKind) -> Result<(), Failure> {
     let mut runner = Runner {
-        state: State::new(context.for_script()?, kind),
+        state: ShellState::new(context.for_script()?, kind),
         in_flight: VecDeque::new(),
-        size: 0,
+        in_flight_bytes: 0,
         streak: 0,
-        overlaps: None,
+        can_pipeline: None,
         first_code: None,
         last_code: None,
     };
@@ -55,15 +56,15 @@ pub(crate) fn run_script(context: &Context, file: &str, kind: Kind) -> Result<()
 }
 
 struct Runner {
-    state: State,
-    /// With the numbers and the contexts of their lines.
+    state: ShellState,
+    /// The unanswered requests, each with the number and the context of its line.
     in_flight: VecDeque<(usize, Context, Request)>,
-    /// The sum of their sizes.
-    size: usize,
+    /// The total size of the requests in flight.
+    in_flight_bytes: usize,
     /// How many requests in a row the server has answered.
     streak: usize,
-    /// Whether requests may overlap, once that was decided for this streak.
-    overlaps: Option<bool>,
+    /// Whether requests may be pipelined. `None` until that is checked for this streak.
+    can_pipeline: Option<bool>,
     /// The exit code of the first failure that counts for the whole script.
     first_code: Option<u8>,
     /// The exit code of the last line, if it has failed.
@@ -78,41 +79,43 @@ impl Runner {
             }
             let Some(line) = lines.next() else { return self.finish_all() };
             let (number, text) = line.or_else(|failure| self.finish_all().and(Err(failure)))?;
-            if let Next::End = self.run_line(number, &text)? {
+            if let Flow::Quit = self.run_line(number, &text)? {
                 return Ok(());
             }
         }
     }
 
-    fn run_line(&mut self, number: usize, text: &str) -> Result<Next, Failure> {
+    fn run_line(&mut self, number: usize, text: &str) -> Result<Flow, Failure> {
         let words = match self.words(number, text)? {
-            Ok(words) if words.is_empty() => return Ok(Next::Line),
+            Ok(words) if words.is_empty() => return Ok(Flow::Continue),
             Ok(words) => words,
-            Err(failure) => return self.fail(number, failure).map(|()| Next::Line),
+            Err(failure) => return self.fail(number, failure).map(|()| Flow::Continue),
         };
         let line = self.state.parser.parse(words);
         if let Some((line, request)) = line.as_ref().ok().and_then(ShellLine::as_request) {
-            return self.submit(number, line, request).map(|()| Next::Line);
+            return self.submit(number, line, request).map(|()| Flow::Continue);
         }
         self.finish_all()?;
         // This line may set a quota, or choose other servers.
-        (self.streak, self.overlaps) = (0, None);
+        self.streak = 0;
+        self.can_pipeline = None;
         match self.state.run_parsed(line) {
-            Ok(Next::End) => Ok(Next::End),
-            ended => self.record(number, ended.map(drop)).map(|()| Next::Line),
+            Ok(Flow::Quit) => Ok(Flow::Quit),
+            ended => self.record(number, ended.map(drop)).map(|()| Flow::Continue),
         }
     }
 
-    /// The outer failure ends the script, the inner one is that of the line.
+    /// Splits a line into words. The outer failure ends the script; the inner failure only fails
+    /// the line.
     fn words(
         &mut self,
         number: usize,
         text: &str,
     ) -> Result<Result<Vec<String>, Failure>, Failure> {
-        if self.state.kind != Kind::ZkCli {
+        if self.state.kind != ScriptKind::ZkCli {
             return match script::split(text) {
                 // The next lines may be the rest of the data, and must not be taken for commands.
-                Err(open @ Refusal::OpenQuote) => {
+                Err(open @ SplitError::OpenQuote) => {
                     self.finish_all().and_then(|()| Err(Failure::from(open).at_line(number)))
                 }
                 words => Ok(words.map_err(Failure::from)),
@@ -134,14 +137,16 @@ impl Runner {
         line: &ShellLine,
         request: &dyn Submit,
     ) -> Result<(), Failure> {
-        while !self.in_flight.is_empty() && (self.size >= MAX_IN_FLIGHT || !self.may_overlap()) {
+        while !self.in_flight.is_empty()
+            && (self.in_flight_bytes >= MAX_IN_FLIGHT_BYTES || !self.may_pipeline())
+        {
             self.finish_next()?;
         }
         self.state.renew()?;
         let context = self.state.context.for_line(&line.output);
         match request.submit(&context) {
             Ok(request) => {
-                self.size += request.size.max(MIN_SIZE);
+                self.in_flight_bytes += request.size.max(MIN_REQUEST_SIZE);
                 self.in_flight.push_back((number, context, request));
                 Ok(())
             }
@@ -149,10 +154,10 @@ impl Runner {
         }
     }
 
-    fn may_overlap(&mut self) -> bool {
-        self.state.kind != Kind::Batch
+    fn may_pipeline(&mut self) -> bool {
+        self.state.kind != ScriptKind::Batch
             && self.streak >= MIN_STREAK
-            && *self.overlaps.get_or_insert_with(|| has_no_quotas(&self.state.context))
+            && *self.can_pipeline.get_or_insert_with(|| has_no_quotas(&self.state.context))
     }
 
     fn finish_all(&mut self) -> Result<(), Failure> {
@@ -164,7 +169,7 @@ impl Runner {
 
     fn finish_next(&mut self) -> Result<(), Failure> {
         let Some((number, context, request)) = self.in_flight.pop_front() else { return Ok(()) };
-        self.size -= request.size.max(MIN_SIZE);
+        self.in_flight_bytes -= request.size.max(MIN_REQUEST_SIZE);
         let ended = self.state.end(&context, request.finish(&context));
         let is_answered = ended.as_ref().err().is_none_or(is_refusal);
         self.streak = if is_answered { self.streak + 1 } else { 0 };
@@ -181,31 +186,36 @@ impl Runner {
     fn record(&mut self, number: usize, ended: Result<(), Failure>) -> Result<(), Failure> {
         self.last_code = None;
         if let Err(failure) = ended {
-            let counts = self.state.kind != Kind::ZkCli || !is_refusal(&failure);
-            let is_last = match self.state.kind {
-                Kind::Batch => true,
-                // Each further line would wait as long.
-                Kind::ZkCli => matches!(failure, Failure::Client(Error::Connect { .. })),
-                Kind::KeepGoing | Kind::Shell => false,
+            let decides_exit_code = self.state.kind != ScriptKind::ZkCli || !is_refusal(&failure);
+            let ends_script = match self.state.kind {
+                ScriptKind::Batch => true,
+                // Each further line would wait for the same connect timeout.
+                ScriptKind::ZkCli => matches!(failure, Failure::Client(Error::Connect { .. })),
+                ScriptKind::KeepGoing | ScriptKind::Shell => false,
             };
             let failure = failure.at_line(number);
-            if is_last {
+            if ends_script {
                 return Err(failure);
             }
-            self.last_code = Some(failure.report()).filter(|code| *code != 0);
-            self.first_code = self.first_code.or_else(|| self.last_code.filter(|_| counts));
+            let code = failure.report();
+            if code != 0 {
+                self.last_code = Some(code);
+                if decides_exit_code && self.first_code.is_none() {
+                    self.first_code = Some(code);
+                }
+            }
         }
         self.state.renew()
     }
 }
 
-/// Whether the server has answered no.
+/// Whether the server has answered, but refused the request.
 fn is_refusal(failure: &Failure) -> bool {
     matches!(failure, Failure::No | Failure::Client(Error::Refused { .. }))
 }
 
-/// A server checks a hard quota against the writes that it has completed, so writes that overlap
-/// would exceed it.
+/// A server checks a hard quota against the writes that it has completed, so pipelined writes would
+/// exceed it.
 fn has_no_quotas(context: &Context) -> bool {
     let quotas = |(client, _): (zookeeper_blocking::Client, _)| {
         client.get_children("/zookeeper/quota").is_ok_and(|names| names.is_empty())

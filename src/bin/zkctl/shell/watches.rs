@@ -16,7 +16,7 @@ pub(super) struct Watches {
 }
 
 #[derive(Serialize)]
-struct Record<'a> {
+struct WatchRecord<'a> {
     event: &'static str,
     path: &'a str,
 }
@@ -39,7 +39,7 @@ impl Watches {
                 _ => return,
             };
             if !is_quiet.load(Ordering::Relaxed) {
-                let record = Record { event, path: &path };
+                let record = WatchRecord { event, path: &path };
                 // The next line that prints reports a broken stdout.
                 let printed = output.record(&record, format_args!("{event} {path}"));
                 let _ = printed.and_then(|()| output.flush());
@@ -50,7 +50,7 @@ impl Watches {
 
     pub(super) fn remove(context: &Context, path: &str) -> Result<(), Failure> {
         match context.client()?.remove_watches(&context.path(path), WatcherType::Any) {
-            // It may be meant for `get -w`, which sets none here.
+            // The line may be meant for a watch of `get -w`, which sets none here.
             Err(error) if error.code() == Some(Code::NoWatcher) => Ok(()),
             removed => Ok(removed?),
         }

@@ -4,7 +4,7 @@
 
 use super::{check_path, tip};
 use crate::failure::Failure;
-use crate::script::{MAX_WORDS, Refusal};
+use crate::script::{MAX_WORDS, SplitError};
 
 /// A line in the words of zkctl.
 #[derive(Debug, Default)]
@@ -54,7 +54,7 @@ impl Line {
     pub(crate) fn read(text: &str) -> Result<Self, Failure> {
         let typed: Vec<&str> = split(text).take(MAX_WORDS + 1).collect();
         if typed.len() > MAX_WORDS {
-            return Err(Refusal::TooMany.into());
+            return Err(SplitError::TooMany.into());
         }
         // zkCli.sh has no comments, but it goes on after a command that it does not know.
         let Some((&command, rest)) = typed.split_first().filter(|(word, _)| !word.starts_with('#'))
