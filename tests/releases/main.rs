@@ -3,6 +3,8 @@
 
 #![allow(deprecated)]
 
+#[cfg(feature = "cli")]
+mod command_lines;
 mod configuration;
 mod fixtures;
 mod methods;
