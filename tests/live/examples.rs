@@ -12,11 +12,18 @@ use std::thread;
 use std::time::Duration;
 
 #[cfg(all(feature = "tls", feature = "sasl"))]
+use zookeeper_blocking::{Client, Sasl, Tls};
+
+#[cfg(all(feature = "tls", feature = "sasl"))]
 use crate::support::certificates::certificates;
+use crate::support::proxy::Proxy;
 #[cfg(all(feature = "tls", feature = "sasl"))]
 use crate::support::server::Options;
 use crate::support::server::{Ensemble, Server, fresh_chroot};
 use crate::support::wait::scaled;
+
+/// Ends a test whose example hangs. On a busy shared server, 1,000 calls can take minutes.
+const MAX_SILENCE: Duration = Duration::from_secs(600);
 
 /// An example that runs. Killed when dropped.
 struct Run {
@@ -51,7 +58,7 @@ impl Run {
     #[track_caller]
     fn line(&mut self) -> Option<&str> {
         use std::sync::mpsc::RecvTimeoutError::{Disconnected, Timeout};
-        match self.lines.recv_timeout(scaled(Duration::from_secs(60))) {
+        match self.lines.recv_timeout(scaled(MAX_SILENCE)) {
             Ok(line) => self.printed.push(line),
             Err(Disconnected) => return None,
             Err(Timeout) => panic!("{} is silent after {:#?}", self.name, self.printed),
@@ -192,7 +199,12 @@ fn main_loop() {
 #[test]
 fn secured() {
     let server = Server::with(&Options::new().mtls().sasl());
-    let files = certificates().ca.parent().expect("a directory");
+    // The example connects with the default timeout, and a new JVM is slow in its first handshake.
+    let all = certificates();
+    let tls = Tls::new().ca_file(&all.ca).identity_files(&all.client.certificate, &all.client.key);
+    let builder = Client::builder(&server.connect_string()).connect_timeout(MAX_SILENCE);
+    builder.tls(tls).sasl(Sasl::digest("alice", "alice-secret")).connect().expect("a session");
+    let files = all.ca.parent().expect("a directory");
     prints_what_it_promises(Run::start("secured", |command| {
         command.arg(server.connect_string()).env("ZK_CERTIFICATES", files);
     }));
@@ -200,14 +212,17 @@ fn secured() {
 
 #[test]
 fn session_events() {
+    // A JVM may need longer to restart than the example's session lasts.
     let server = Server::start();
+    let proxy = Proxy::start(server.address());
     let mut run = Run::start("session_events", |command| {
-        command.arg(server.connect_string());
+        command.arg(proxy.connect_string());
     });
     run.until("connected: stop the server now");
-    server.stop();
+    proxy.refuse();
+    proxy.cut();
     run.until("meanwhile: ");
-    server.launch();
+    proxy.accept();
     prints_what_it_promises(run);
 }
 
