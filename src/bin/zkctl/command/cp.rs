@@ -26,7 +26,8 @@ use crate::transfer::{
 /// neither copied nor deleted. Other files, such as .gitignore, are nodes unless they are excluded.
 /// A symbolic link is read only if it leads to a file in the directory, and is never written. Bytes
 /// are kept as they are, also a final newline, and null data becomes empty data. New files get your
-/// usual permissions, whatever their ACLs. A file may have 64 MiB, and its name 255 bytes.
+/// usual permissions, whatever their ACLs. A file may have 64 MiB, or as much as
+/// --max-buffer allows, and its name 255 bytes.
 ///
 /// What else a node has is in files of its directory. A node with one of their names, or .git, gets
 /// a % in front. zknode.data has its data, as with Solr; without that file, cp leaves the data of

@@ -15,8 +15,8 @@ use crate::transfer::{Location, Purpose, SelectionArgs, export};
 /// could be read. By it, `import` and `mirror` know that the file is whole.
 ///
 /// Ephemeral nodes and quotas are left out, with a note. Servers do not tell which nodes are
-/// containers or have a TTL, so they are exported like others. Versions and times are not kept. An
-/// export is no snapshot: nodes may change while it runs.
+/// containers or have a TTL, so they are exported like others. Versions and times are not kept. A
+/// node may have 90 MiB. An export is no snapshot: nodes may change while it runs.
 #[derive(Args, Debug)]
 pub(crate) struct Export {
     /// The node

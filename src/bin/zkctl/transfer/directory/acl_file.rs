@@ -51,7 +51,10 @@ impl DirectoryAcls {
 
     /// Returns the ACL of a child that has no file for it.
     pub(super) fn of_child(&self, name: &str) -> Option<&[Acl]> {
-        self.exceptions.get(name).or(self.own.as_ref()).map(Vec::as_slice)
+        match self.exceptions.get(name) {
+            Some(acl) => Some(acl),
+            None => self.own.as_deref(),
+        }
     }
 
     pub(super) fn to_text(&self) -> String {

@@ -11,7 +11,6 @@ use super::exclude_file;
 use super::layout::{COUNTER, DATA, Directory, GIT, NODE_FILES};
 use super::layout::{at, content_lines, invalid, list, node_file, node_name};
 use crate::failure::Failure;
-use crate::input::MAX_DATA;
 use crate::text_file;
 use crate::transfer::record::{Entry, Origin, Record};
 use crate::transfer::side::{Entries, Purpose};
@@ -20,11 +19,12 @@ use crate::transfer::side::{Entries, Purpose};
 pub(super) fn entries(
     directory: &Directory,
     purpose: Purpose,
+    max_data: usize,
 ) -> Result<Entries<'static>, Failure> {
     let root = &directory.path;
     let real_root = root.canonicalize().map_err(at(root))?;
     let above = Level { acls: DirectoryAcls::above(directory, purpose)?, children: Vec::new() };
-    let mut walk = DirectoryWalk { real_root, purpose, levels: vec![above] };
+    let mut walk = DirectoryWalk { real_root, purpose, max_data, levels: vec![above] };
     let first = walk.directory(root, String::new())?;
     Ok(Box::new(std::iter::once(Entry::Node(first)).chain(walk).map(Ok)))
 }
@@ -32,6 +32,7 @@ pub(super) fn entries(
 struct DirectoryWalk {
     real_root: PathBuf,
     purpose: Purpose,
+    max_data: usize,
     /// The directories that the walk is in.
     levels: Vec<Level>,
 }
@@ -64,7 +65,7 @@ impl DirectoryWalk {
             return Err(invalid(file, "this is neither a regular file nor a directory"));
         }
         let acl = self.inherited_acl(&path);
-        Ok(self.record(path, Some(data(file)?), acl))
+        Ok(self.record(path, Some(data(file, self.max_data)?), acl))
     }
 
     fn directory(&mut self, directory: &Path, path: String) -> Result<Record, Failure> {
@@ -73,7 +74,8 @@ impl DirectoryWalk {
             Some(acls) => acls,
             None => DirectoryAcls::new(self.inherited_acl(&path)),
         };
-        let data = node_file(directory, DATA)?.map(|file| data(&file)).transpose()?;
+        let data =
+            node_file(directory, DATA)?.map(|file| data(&file, self.max_data)).transpose()?;
         let mut record = self.record(path, data, acls.own.clone());
         record.has_children = children.iter().any(|(path, _)| !path.ends_with(NO_NODE));
         if let Some(file) = node_file(directory, COUNTER)? {
@@ -150,12 +152,13 @@ fn children(directory: &Path, path: &str) -> Result<Vec<(String, PathBuf)>, Fail
     Ok(children)
 }
 
-pub(super) fn data(path: &Path) -> Result<Vec<u8>, Failure> {
+pub(super) fn data(path: &Path, max_data: usize) -> Result<Vec<u8>, Failure> {
     let file = File::open(path).map_err(at(path))?;
     let mut data = Vec::new();
-    file.take(MAX_DATA as u64 + 1).read_to_end(&mut data).map_err(at(path))?;
-    if data.len() > MAX_DATA {
-        return Err(invalid(path, &format!("the file is larger than {} MiB", MAX_DATA >> 20)));
+    file.take(max_data as u64 + 1).read_to_end(&mut data).map_err(at(path))?;
+    if data.len() > max_data {
+        let why = format!("the file is larger than {} MiB (see --max-buffer)", max_data >> 20);
+        return Err(invalid(path, &why));
     }
     Ok(data)
 }

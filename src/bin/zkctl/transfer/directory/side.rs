@@ -9,6 +9,7 @@ use super::write::{DirectoryWriter, LINK_STAYS};
 use super::{exclude_file, read};
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::input::max_data;
 use crate::transfer::record::Record;
 use crate::transfer::side::{Completeness, Entries, OuterExcludes, Purpose, Scope};
 use crate::transfer::side::{Side, Target, Writer};
@@ -30,7 +31,7 @@ impl Side for DirectorySide {
         &self.directory.name
     }
 
-    fn read<'a>(&self, _: &'a Context, _: Scope) -> Result<Entries<'a>, Failure> {
+    fn read<'a>(&self, context: &'a Context, _: Scope) -> Result<Entries<'a>, Failure> {
         let root = &self.directory.path;
         if self.purpose == Purpose::Target {
             let is_missing = !root.try_exists().map_err(at(root))?;
@@ -39,7 +40,7 @@ impl Side for DirectorySide {
                 return Ok(Box::new(std::iter::empty()));
             }
         }
-        read::entries(&self.directory, self.purpose)
+        read::entries(&self.directory, self.purpose, max_data(context))
     }
 
     fn completeness(&self) -> Completeness {

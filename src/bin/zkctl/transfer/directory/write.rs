@@ -14,6 +14,7 @@ use super::layout::{ACL, COUNTER, DATA, Directory, EXCLUDE, child_names, invalid
 use super::{exclude_file, read};
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::input::max_data;
 use crate::transfer::record::{Record, is_below};
 use crate::transfer::side::{Ending, Purpose, Writer};
 use crate::transfer::step::{SkipReason, Step, Update};
@@ -244,7 +245,7 @@ impl Writer for DirectoryWriter<'_> {
         }
         self.leave(None)?;
         for (link, wanted) in &self.links {
-            if !read::data(link).is_ok_and(|data| hash(&data) == *wanted) {
+            if !read::data(link, max_data(context)).is_ok_and(|data| hash(&data) == *wanted) {
                 let why = format!("this differs from its node, but {LINK_STAYS}");
                 context.report(&invalid(link, &why))?;
             }

@@ -15,6 +15,8 @@ use crate::transfer::side::Purpose;
 
 /// The version of the format. Files of the first releases have none.
 const FORMAT: u32 = 1;
+/// The largest data whose line stays below the limit of a line, also in base64.
+pub(in crate::transfer) const MAX_DATA: usize = 90 << 20;
 
 /// A line of an export: `{"path":"/a","data":"x","acl":"world:anyone:r"}`.
 ///
@@ -79,8 +81,8 @@ impl<'a> Line<'a> {
     /// Returns the line for a node whose subtree has this root.
     pub(in crate::transfer) fn new(root: &str, record: &'a Record) -> Self {
         let (data, data_b64) = match record.data.as_deref().map(std::str::from_utf8).transpose() {
-            Ok(text) => (Some(text.map(Cow::from)), None),
-            Err(_) => (None, Some(STANDARD.encode(record.bytes()))),
+            Ok(text) if text.is_none_or(fits_as_text) => (Some(text.map(Cow::from)), None),
+            _ => (None, Some(STANDARD.encode(record.bytes()))),
         };
         Self {
             path: place(root, &record.path).into(),
@@ -198,6 +200,13 @@ impl<'a> Line<'a> {
     }
 }
 
+/// JSON needs up to six bytes for a character that it escapes.
+fn fits_as_text(text: &str) -> bool {
+    let is_escaped = |byte: &u8| matches!(byte, ..0x20 | b'"' | b'\\');
+    text.len() <= MAX_DATA / 6
+        || text.len() + 5 * text.bytes().filter(is_escaped).count() <= MAX_DATA
+}
+
 /// Whether a name is the name of a field but for one typo, its capitals and its underscores.
 fn resembles(name: &str, field: &str) -> bool {
     let plain = |name: &str| name.to_lowercase().replace(['_', '-', ' '], "");
@@ -256,6 +265,13 @@ mod tests {
             let line = Line::parse(&format!(r#"{{"path":"/a",{fields}}}"#));
             assert_eq!(line.is_ok(), is_accepted, "{fields}");
         }
+    }
+
+    #[test]
+    fn text_whose_escapes_would_make_the_line_too_long_is_base64() {
+        let record = Record { data: Some(vec![0; 16 << 20]), ..Record::new("/a".into()) };
+        assert!(Line::new("/", &record).data_b64.is_some());
+        const { assert!(MAX_DATA / 3 * 4 + (1 << 20) < zookeeper_blocking::text::MAX_LINE) };
     }
 
     #[test]

@@ -4,5 +4,5 @@ mod check;
 mod line;
 mod read;
 
-pub(super) use line::Line;
+pub(super) use line::{Line, MAX_DATA};
 pub(super) use read::ExportFile;
