@@ -4,11 +4,18 @@ use std::time::Duration;
 
 /// A TTL: as [`duration`], but a plain number is in milliseconds, as for zkCli.sh.
 pub(crate) fn ttl(text: &str) -> Result<Duration, String> {
-    text.parse().map(Duration::from_millis).or_else(|_| duration(text))
+    text.parse().map(Duration::from_millis).or_else(|_| exact_duration(text))
 }
+
+/// A century. A longer time means the same, and may overflow when it is added to the present time.
+const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// Reads `10s`, `1m 30s`, or a number of seconds.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    exact_duration(text).map(|time| time.min(MAX_DURATION))
+}
+
+fn exact_duration(text: &str) -> Result<Duration, String> {
     if let Ok(seconds) = text.parse::<f64>() {
         return Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string());
     }
@@ -42,6 +49,12 @@ fn size(text: &str) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn longest_time_can_be_added_to_the_present_time() {
+        let time = super::duration("1e19").unwrap();
+        assert!(std::time::Instant::now().checked_add(time).is_some());
+    }
+
     use super::buffer_size;
 
     #[test]

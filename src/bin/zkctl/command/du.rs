@@ -42,7 +42,7 @@ impl Du {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let root = context.path(&self.path);
         let mut totals = Ranking { top: self.top, by_count: self.by_count, ..Ranking::default() };
-        let max_depth = walk::depth(&root) + self.depth;
+        let max_depth = walk::depth(&root).saturating_add(self.depth);
         // The path from the root to the last visited node. The totals of these nodes still grow.
         let mut ancestors: Vec<SubtreeTotal> = Vec::new();
         walk::for_each(context, &root, None, |entry| {
