@@ -238,8 +238,36 @@ fn other_ways_to_name_a_node_mean_the_current_servers() {
         x
         $ cd $TMP; zkctl -z $ZKCTL_CONNECT/configs/a diff @conf . && zkctl -z $ZKCTL_CONNECT/configs/a mirror -y @conf .
         zkctl: /: 0 created, 0 changed, 0 deleted
+        $ cd $TMP; zkctl cp -r conf zk:/configs/b
+        zkctl: /conf: no such node (write @conf for the directory)
+        [3]
         $ cd $TMP; echo '<a/>' >a.xml; zkctl cp @a.xml /x
         zkctl: a.xml: line 1: [..]`zkctl set -c PATH @a.xml` stores a file as data)
+        [2]
+        "#,
+    );
+}
+
+#[test]
+fn only_the_same_source_or_a_mirror_completes_a_directory() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; zkctl set -c /a/x/y 1; zkctl set -c /b/z 2; (zkctl export /a | head -1 | zkctl cp -r - @out/; zkctl cp -r /b @out) 2>/dev/null
+        $ cd $TMP; cat out/zknode.incomplete
+        /a
+        $ cd $TMP; (zkctl cp /a/x @out/x/; zkctl mirror -y /a @out) 2>/dev/null; find out -type f
+        out/x/y
+        "#,
+    );
+}
+
+#[test]
+fn link_into_the_files_of_git_is_not_followed() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir -p in/.git; echo token >in/.git/config; ln -s .git/config in/link; zkctl cp -r @in /a
+        zkctl: in/link: the symbolic link leads to no file in the directory
+        zkctl: /a: 1 created, 0 changed, 0 deleted
         [2]
         "#,
     );

@@ -144,6 +144,8 @@ impl From<Error> for Failure {
 
 /// The exit code if the answer is "no".
 pub(crate) const NO: u8 = 1;
+/// The exit code if a node does not exist.
+pub(crate) const NO_NODE: u8 = 3;
 /// The exit code if a node exists already.
 pub(crate) const EXISTS: u8 = 4;
 /// The exit code if the user may not do something.
@@ -173,7 +175,7 @@ fn exit_code_of(error: &Error) -> u8 {
         }
         Error::SessionExpired { .. } | Error::Closed { .. } => 9,
         _ => match error.code() {
-            Some(Code::NoNode) => 3,
+            Some(Code::NoNode) => NO_NODE,
             Some(Code::NodeExists) => EXISTS,
             Some(Code::NotEmpty) => 5,
             Some(Code::BadVersion) => 6,

@@ -78,6 +78,19 @@ impl Pattern {
         positions.filter_map(|position| self.suffix(position)).collect()
     }
 
+    /// Returns the pattern that matches the same nodes, if its root is at `path` below another root.
+    pub(crate) fn above(&self, path: &str) -> Self {
+        let literal = |name: &str| Segment::Name {
+            text: name
+                .replace('\\', r"\\")
+                .replace('[', "[[]")
+                .replace('*', "[*]")
+                .replace('?', "[?]"),
+            glob: Glob::Literal(name.to_owned()),
+        };
+        Self::from_segments(names(path).map(literal).chain(self.segments.iter().cloned()).collect())
+    }
+
     /// A pattern that begins with a slash may also be the whole path of a node. Returns what it
     /// then means in subtrees with these roots.
     pub(crate) fn as_whole_path(&self, roots: &[&str]) -> Vec<Self> {
@@ -93,15 +106,19 @@ impl Pattern {
             return Some(self.clone());
         }
         let segments = self.segments.get(position..).filter(|rest| !rest.is_empty())?;
+        Some(Self::from_segments(segments.to_vec()))
+    }
+
+    fn from_segments(segments: Vec<Segment>) -> Self {
         let mut text = String::from(".");
-        for segment in segments {
+        for segment in &segments {
             text.push('/');
             text.push_str(match segment {
                 Segment::AnyDepth => "**",
                 Segment::Name { text, .. } => text,
             });
         }
-        Some(Self { text, segments: segments.to_vec() })
+        Self { text, segments }
     }
 
     /// Returns the positions of the segments that may match the first name.

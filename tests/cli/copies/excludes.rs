@@ -42,6 +42,9 @@ fn patterns_of_a_directory_hold_for_later_copies_to_it() {
         zkctl: /t/a: 0 created, 0 changed, 0 deleted
         $ cd $TMP; rm out/zknode.exclude; zkctl mirror /t @out
         zkctl: out: 3 created, 0 changed, 0 deleted
+        $ cd $TMP; zkctl mirror /t @out --exclude ./secret
+        zkctl: out/secret: excluded, but still in the directory
+        zkctl: out: 0 created, 0 changed, 0 deleted
         $ cd $TMP; seq 10001 >out/zknode.exclude; zkctl mirror @out /t
         zkctl: out/zknode.exclude: there may be at most 10000 patterns
         [2]
@@ -69,6 +72,27 @@ fn pattern_that_a_person_has_added_protects_what_it_matches_in_git() {
         $ cd $TMP; zkctl mirror /t @out/ 2>/dev/null; find out -name secret -delete; echo '**/secret' >out/zknode.exclude
         $ cd $TMP; zkctl mirror -y @out /t; zkctl mirror -y /t @out 2>/dev/null; find out -name secret
         zkctl: /t: 0 created, 0 changed, 0 deleted
+        "#,
+    );
+}
+
+#[test]
+fn patterns_of_a_deleted_part_hold_when_it_comes_back() {
+    terminal_with_secrets().shows(
+        r#"
+        $ cd $TMP; (zkctl cp -r /t/a @out/a/ --exclude secret; zkctl mv /t/a /away; zkctl mirror -y /t @out) 2>/dev/null; cat out/zknode.exclude
+        :(glob)./a/**/secret
+        $ cd $TMP; (zkctl mv /away /t/a; zkctl mirror -y /t @out) 2>/dev/null; find out -name secret
+        out/secret
+        "#,
+    );
+}
+
+#[test]
+fn pattern_of_an_export_hides_no_line_of_its_file() {
+    terminal_with_secrets().shows(
+        r#"
+        $ (zkctl export /t --exclude ./a; zkctl export /t/a) | zkctl import - /u 2>/dev/null; zkctl diff /t /u
         "#,
     );
 }

@@ -30,15 +30,29 @@ fn node_that_is_too_large_or_has_an_invalid_acl() {
         $ cd $TMP; mkdir -p in/{acl,large,new-acl}; touch in/{acl,large}/child; echo -n 1 | tee in/z >in/new-acl/zknode.data
         $ cd $TMP; head -c 2000000 /dev/zero >in/large/zknode.data; echo nosuch:id:r | tee in/acl/zknode.acl >in/new-acl/zknode.acl
         $ cd $TMP; zkctl set -c /t/new-acl old; zkctl cp -rf @in /t
+        zkctl: /t/large: 2000000 bytes of data do not fit [..]
         zkctl: set_acl /t/new-acl: [..]
         zkctl: create /t/acl: [..]
-        zkctl: [..]/t/large: [..]
         zkctl: /t: 1 created, 0 changed, 0 deleted
-        [125]
+        [2]
         $ zkctl ls /t; zkctl get /t/new-acl
         new-acl
         z
         old
+        "#,
+    );
+}
+
+#[test]
+fn old_data_keeps_its_acl_if_the_new_data_is_too_large() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir in; head -c 2000000 /dev/zero >in/zknode.data; echo world:anyone:cdrwa >in/zknode.acl; touch in/child
+        $ cd $TMP; zkctl create /t secret ip:127.0.0.1:cdrwa; zkctl cp -rf @in /t; zkctl acl get /t
+        /t
+        zkctl: /t: 2000000 bytes of data do not fit [..]
+        zkctl: /t: 1 created, 0 changed, 0 deleted
+        ip:127.0.0.1:cdrwa
         "#,
     );
 }

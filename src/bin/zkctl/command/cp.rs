@@ -29,17 +29,19 @@ use crate::transfer::{
 /// usual permissions, whatever their ACLs. A file may have 64 MiB, or as much as
 /// --max-buffer allows, and its name 255 bytes.
 ///
-/// What else a node has is in files of its directory. A node with one of their names, or .git, gets
-/// a % in front. zknode.data has its data, as with Solr; without that file, cp leaves the data of
-/// an existing node, and mirror empties it. zknode.counter has a sequence counter.
+/// Files named zknode.* describe the node of their directory. A node with such a name, or .git, is
+/// stored as %NAME. zknode.data has the data, as with Solr; without that file, cp leaves the data
+/// of an existing node, and mirror empties it. zknode.counter has a sequence counter.
 /// zknode.incomplete is there until a copy is whole.
 ///
 /// zknode.acl has the node's ACL, which also holds below it, except for a child with a line such as
-/// "NAME": ACL. Without any such file, existing nodes keep their ACLs.
+/// "NAME": ACL. It also holds for files that you add, or copy with --no-acl. Without any such
+/// file, existing nodes keep their ACLs.
 ///
 /// zknode.exclude collects the patterns that copies to the directory have left out, up to 10,000.
-/// They hold for each later copy from or to any part of it, until you delete their lines. Write
-/// :(glob) before a pattern there that has **, [^ or a backslash.
+/// They hold for each later copy from or to any part of it. Add the files that are no nodes, such as
+/// README.md; write :(glob) before a pattern with **, [^ or a backslash. To include a node again,
+/// delete its lines (a whole path has two), and copy to the directory before you mirror from it.
 #[derive(Args, Debug)]
 pub(crate) struct Cp {
     /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY
@@ -56,8 +58,8 @@ pub(crate) struct Cp {
     #[arg(short, long)]
     force: bool,
 
-    /// Take a file as it is: a line without data or acl erases the data or opens the ACL, as in
-    /// exports without a format. ACLs are not checked for passwords in place of hashes
+    /// Restore an export of an older zkctl whole: a line without data erases the node's data, and a
+    /// line without acl opens its ACL. Also accept an ACL with a password in place of its hash
     #[arg(long)]
     exact: bool,
 

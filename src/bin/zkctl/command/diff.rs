@@ -8,11 +8,11 @@ use crate::transfer::{Location, Purpose, SelectionArgs, diff};
 ///
 /// FIRST and SECOND are as for `cp`, so that an ensemble can be compared with another one, an
 /// export or a directory. Nodes with - are only in the first, those with + only in the second, and
-/// those with ~ differ. They are the nodes that `mirror --exact FIRST SECOND` would change; its
-/// --dry-run prints + for create, and - for delete.
+/// those with ~ differ. `mirror -n --exact FIRST SECOND` lists the same nodes, with + and - swapped.
 ///
-/// So these are not compared: ephemeral nodes and sequence counters, ACLs of which FIRST knows
-/// nothing (as a directory without zknode.acl), and parents that SECOND needs for what is left out.
+/// So these are not compared: ephemeral nodes, sequence counters, and ACLs of which FIRST knows
+/// nothing, as in a directory without zknode.acl. A node that only SECOND has is not listed if it
+/// has excluded or ephemeral nodes below it.
 #[derive(Args, Debug)]
 pub(crate) struct Diff {
     /// /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY

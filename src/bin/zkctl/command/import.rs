@@ -12,15 +12,16 @@ use crate::transfer::{
 /// that are there already and equal are passed over, so an import that was interrupted continues
 /// when it is started again, with credentials that may read them. An incomplete export is imported
 /// as far as it goes, with a warning and the exit code 0. For ACLs and sequence counters, see
-/// `zkctl cp --help`.
+/// `zkctl cp --help`. Nodes above 1 MiB need --max-buffer, and servers that accept them. import
+/// deletes nothing; `zkctl mirror @FILE PATH` does.
 ///
 /// The file may be written by hand, with the fields of `export`, and with container (true) or
 /// ttl_ms. Other fields are ignored, unless they look like a misspelt one of these. Lines may be
-/// added to an export, and several exports may follow a line for a node above them all.
+/// added to an export. To join exports, put a line for their common parent first.
 ///
 /// Where a line has no data or no acl, a new node gets no data and an open ACL, as do parents that
-/// have no line. An existing node keeps its own, and is named; --exact changes it. In an export
-/// with has_acls, a line without acl always means an open ACL. "data":null erases the data.
+/// have no line. An existing node keeps its data and ACL, and a warning names it; -f --exact
+/// changes it. In an export with has_acls, a line without acl always means an open ACL. "data":null erases the data.
 ///
 /// The lines may be in any order, with empty lines and # comments, in UTF-8 or UTF-16, and
 /// compressed with gzip. A line may have 128 MiB, a path 10,000 names, and a pipe 16 GiB. Lines in
@@ -37,8 +38,8 @@ pub(crate) struct Import {
     #[arg(short, long)]
     force: bool,
 
-    /// Take a file as it is: a line without data or acl erases the data or opens the ACL, as in
-    /// exports without a format. ACLs are not checked for passwords in place of hashes
+    /// Restore an export of an older zkctl whole: a line without data erases the node's data, and a
+    /// line without acl opens its ACL. Also accept an ACL with a password in place of its hash
     #[arg(long)]
     exact: bool,
 

@@ -13,9 +13,12 @@ use crate::transfer::{
 /// then writes nothing, unless it has --yes.
 ///
 /// Ephemeral nodes, excluded nodes, and nodes that cannot be read on either side stay as they are,
-/// and so do their parents. Nothing is deleted by an incomplete export or directory, nor by a
-/// directory without a selected file. What --exclude has left out of an export or a directory stays
-/// excluded.
+/// and so do their parents. What --exclude has left out of an export or a directory stays excluded;
+/// see zknode.exclude in `zkctl cp --help`.
+///
+/// Nothing is deleted if FROM is an incomplete export or directory, or a directory whose files are
+/// all excluded, or that has none. A file without a count of its nodes, written by hand or by an
+/// older zkctl, is taken as whole: try --dry-run first.
 #[derive(Args, Debug)]
 pub(crate) struct Mirror {
     /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY
@@ -33,8 +36,8 @@ pub(crate) struct Mirror {
     #[arg(long)]
     allow_incomplete: bool,
 
-    /// Take a file as it is: a line without data or acl erases the data or opens the ACL, as in
-    /// exports without a format. ACLs are not checked for passwords in place of hashes
+    /// Restore an export of an older zkctl whole: a line without data erases the node's data, and a
+    /// line without acl opens its ACL. Also accept an ACL with a password in place of its hash
     #[arg(long)]
     exact: bool,
 

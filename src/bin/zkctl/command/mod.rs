@@ -182,7 +182,7 @@ Subtrees:
   tree     draw a subtree                 find     nodes that meet conditions
   grep     the data that matches a regex  du       which part has the most data
   cp       copy, also to other servers    mirror   make a subtree like another
-  export   write a subtree to a file      import   create the nodes of an export
+  export   back up a subtree              import   restore an export
   diff     how two subtrees differ        quota    how large a subtree may be
   mv       move or rename a subtree
 

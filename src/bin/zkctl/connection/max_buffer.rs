@@ -13,7 +13,7 @@ use crate::units::buffer_size;
 pub(crate) const VARIABLE: &str = "ZKCTL_MAX_BUFFER";
 
 /// The servers' default `jute.maxbuffer`, which is also the client's default limit for requests.
-const DEFAULT_SIZE: usize = 0xf_ffff;
+pub(crate) const DEFAULT_SIZE: usize = 0xf_ffff;
 
 /// The client's default for replies, which a smaller buffer does not lower: a list of children is
 /// not bound by the servers' limit.

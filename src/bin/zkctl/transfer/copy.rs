@@ -3,12 +3,12 @@
 use clap::Args;
 
 use super::listing::{Listing, ListingStyle};
-use super::plan::{Goal, Plan};
+use super::plan::Plan;
 use super::record::{Record, place};
 use super::report::SkipReport;
 use super::selection::{Selection, SelectionArgs};
-use super::side::{Completeness, EmptySide, Ending, Side, Target};
-use super::step::{Role, SkipReason, Step, Update};
+use super::side::{Completeness, EmptySide, Ending, Side, Target, WriteOptions};
+use super::step::{Goal, Role, SkipReason, Step, Update};
 use super::summary::Summary;
 use crate::context::Context;
 use crate::failure::{EXISTS, Failure};
@@ -170,7 +170,12 @@ impl CopyJob<'_> {
     }
 
     fn write(&self, max_deletions: usize) -> Result<Summary, Failure> {
-        let mut writer = self.target.writer(self.context, self.rules.args.counter_steps)?;
+        let options = WriteOptions {
+            source_root: self.source.root(),
+            goal: self.goal(),
+            counter_steps: self.rules.args.counter_steps,
+        };
+        let mut writer = self.target.writer(self.context, options)?;
         let progress = Progress::new(self.context, format!("writing {}", self.root));
         let mut report = CopyReport::new(self);
         let applied = self.for_each_step(&progress, |step| {
@@ -204,10 +209,7 @@ impl CopyJob<'_> {
         progress: &Progress,
         mut take: impl FnMut(Step) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let goal = match self.rules.on_surplus {
-            OnSurplus::Keep => Goal::Merge,
-            OnSurplus::Delete { .. } => Goal::Mirror,
-        };
+        let goal = self.goal();
         let plan = Plan::new(self.context, self.source, self.target.side(), &self.selection, goal);
         let ended = plan.and_then(|mut plan| {
             plan.try_for_each(|step| {
@@ -220,6 +222,13 @@ impl CopyJob<'_> {
         });
         progress.end();
         ended
+    }
+
+    fn goal(&self) -> Goal {
+        match self.rules.on_surplus {
+            OnSurplus::Keep => Goal::Merge,
+            OnSurplus::Delete { .. } => Goal::Mirror,
+        }
     }
 
     /// Returns the failure for a step that would overwrite a node without `--force`.

@@ -1,11 +1,11 @@
 //! Prints the plan of a mirror as the difference of its two sides.
 
 use super::listing::{Listing, ListingStyle};
-use super::plan::{Goal, Plan};
+use super::plan::Plan;
 use super::report::SkipReport;
 use super::selection::{Selection, SelectionArgs};
 use super::side::Side;
-use super::step::Step;
+use super::step::{Goal, Step};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::counted;

@@ -12,16 +12,17 @@ const GIT_SYNTAX: &str = ":(glob)";
 #[derive(Clone, Debug)]
 pub(crate) struct Exclude {
     pub(super) pattern: Pattern,
-    pub(super) certainty: Certainty,
+    /// `None` for the second meaning of a text, which storing the first meaning preserves.
+    text: Option<String>,
+    pub(super) reach: Reach,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Certainty {
-    /// The pattern is what this stored text means.
-    StoredAs(String),
-    /// The pattern is what a text without the prefix means if a person has written it. It protects
-    /// the nodes that its side lacks, but hides none that its side has.
-    Guessed,
+/// Which of the matching nodes are left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reach {
+    All,
+    /// Only the nodes that the pattern's own side lacks.
+    Missing,
 }
 
 impl Exclude {
@@ -31,30 +32,41 @@ impl Exclude {
         if from_version_1(typed) != typed || typed.starts_with(GIT_SYNTAX) {
             text.insert_str(0, GIT_SYNTAX);
         }
-        Self { pattern, certainty: Certainty::StoredAs(text) }
+        Self { pattern, text: Some(text), reach: Reach::All }
     }
 
-    /// Returns the meanings of a stored text.
+    /// Returns the meanings of a stored text. A person may have added it without the prefix, so its
+    /// meaning in git protects the missing nodes too.
     pub(super) fn parse(text: &str) -> Result<Vec<Self>, String> {
-        let certainty = Certainty::StoredAs(text.to_owned());
+        let stored = |pattern| Self { pattern, text: Some(text.to_owned()), reach: Reach::All };
         if let Some(pattern) = text.strip_prefix(GIT_SYNTAX) {
-            return Ok(vec![Self { pattern: pattern.parse()?, certainty }]);
+            return Ok(vec![stored(pattern.parse()?)]);
         }
         let translated = from_version_1(text);
-        let mut meanings = vec![Self { pattern: translated.parse()?, certainty }];
+        let mut meanings = vec![stored(translated.parse()?)];
         if translated != text {
-            let guess = text.parse().map(|pattern| Self { pattern, certainty: Certainty::Guessed });
-            meanings.extend(guess);
+            let in_git = |pattern| Self { pattern, text: None, reach: Reach::Missing };
+            meanings.extend(text.parse().map(in_git));
         }
         Ok(meanings)
     }
 
-    /// Returns the text to store. A guess has none: the text of its other meaning includes it.
+    /// Returns the text to store.
     pub(super) fn text(&self) -> Option<&str> {
-        match &self.certainty {
-            Certainty::StoredAs(text) => Some(text),
-            Certainty::Guessed => None,
+        self.text.as_deref()
+    }
+
+    /// Returns the same exclusion for a root that has this pattern's node at `path`.
+    pub(super) fn above(&self, path: &str) -> Self {
+        self.with_pattern(self.pattern.above(path))
+    }
+
+    fn with_pattern(&self, pattern: Pattern) -> Self {
+        let mut exclude = Self { reach: self.reach, ..Self::new(pattern) };
+        if self.text.is_none() {
+            exclude.text = None;
         }
+        exclude
     }
 
     /// Returns the patterns for a subtree at `path` below this pattern's node. `roots` are the
@@ -67,10 +79,7 @@ impl Exclude {
         } else {
             patterns.extend(self.pattern.below(path));
         }
-        excludes.extend(patterns.into_iter().map(|pattern| match self.certainty {
-            Certainty::StoredAs(_) => Self::new(pattern),
-            Certainty::Guessed => Self { pattern, certainty: Certainty::Guessed },
-        }));
+        excludes.extend(patterns.into_iter().map(|pattern| self.with_pattern(pattern)));
         excludes
     }
 }

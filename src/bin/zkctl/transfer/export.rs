@@ -1,12 +1,12 @@
 //! Prints the plan of a copy to an empty target as the lines of an export.
 
 use super::export_file::{Line, MAX_DATA};
-use super::plan::{Goal, Plan};
+use super::plan::Plan;
 use super::record::{Record, place};
 use super::report::SkipReport;
 use super::selection::{Selection, SelectionArgs};
 use super::side::{EmptySide, Entries, Scope, Side};
-use super::step::{SkipReason, Step};
+use super::step::{Goal, SkipReason, Step};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::progress::Progress;

@@ -8,7 +8,7 @@ use super::export_file::ExportFile;
 use super::side::{Purpose, Side, Target};
 use crate::connect_string::split_servers;
 use crate::context::{Context, absolute_path};
-use crate::failure::Failure;
+use crate::failure::{Failure, NO_NODE};
 use crate::text_file;
 
 /// `/path`, `zk:/path`, `zk://servers/path`, `host:port/path`, `profile:/path`, `@file` or `@directory/`.
@@ -125,6 +125,14 @@ impl Location {
         to: &Self,
         purpose: Purpose,
     ) -> Result<Sides, Failure> {
+        if let Self::Here(path) = from {
+            let is_local = !context.is_line && path != "." && text_file::expand(path).is_dir();
+            let node = context.path(path);
+            if is_local && matches!(context.client()?.exists(&node), Ok(None)) {
+                let why = format!("{node}: no such node (write @{path} for the directory)");
+                return Err(Failure::Refused { code: NO_NODE, why });
+            }
+        }
         match (from, to) {
             (Self::File(one) | Self::Directory(one), Self::Directory(other)) => {
                 let one = Directory::new(one).real_path()?;

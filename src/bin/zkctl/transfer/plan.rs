@@ -10,16 +10,9 @@ use zookeeper_blocking::Acl;
 use super::record::{Entry, Origin, Record, is_below, order, same_entries};
 use super::selection::{Filter, Presence, Selection};
 use super::side::{Entries, Scope, Side};
-use super::step::{Fields, Role, SkipReason, Step, Update};
+use super::step::{Fields, Goal, Role, SkipReason, Step, Update};
 use crate::context::Context;
 use crate::failure::Failure;
-
-/// Whether a plan only adds to the target, or also deletes what the source lacks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Goal {
-    Merge,
-    Mirror,
-}
 
 pub(super) struct Plan<'a> {
     source: Cursor<'a>,
@@ -136,8 +129,17 @@ impl<'a> Plan<'a> {
             data: is_other_data && new.data_origin == origin,
             acl: is_other_acl && new.acl_origin == origin,
         };
-        let changed = differing(Origin::Stated);
+        let mut changed = differing(Origin::Stated);
         let kept = differing(Origin::Omitted);
+        if changed.data {
+            if let Err(failure) = self.target.side.check_data(&new) {
+                // The old data must not get the new ACL. The children are still copied.
+                changed = Fields::default();
+                let path = new.path.clone();
+                let reason = SkipReason::Failed(failure);
+                self.ready.push_back(Step::Skip { path, reason, is_in_source: true });
+            }
+        }
         if is_other_data && !changed.data {
             new.data.clone_from(&old.data);
         }

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 
 use clap::Args;
 
-use super::exclude::{Certainty, Exclude};
+use super::exclude::{Exclude, Reach};
 use super::record::{is_below, place};
 use super::side::{OuterExcludes, Scope, Side};
 use super::step::{Role, SkipReason};
@@ -23,8 +23,8 @@ pub(crate) struct SelectionArgs {
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<Pattern>,
 
-    /// Leave the ACLs out, which is faster. Everybody may do everything with new copies, and
-    /// existing nodes keep their ACLs
+    /// Neither read nor compare ACLs, which is faster. In a copy, everybody may do everything with
+    /// new nodes, and existing nodes keep their ACLs
     #[arg(long)]
     no_acl: bool,
 }
@@ -168,7 +168,7 @@ impl Rule {
             Role::Source => presence.source,
             Role::Target => presence.target,
         };
-        if self.exclude.certainty == Certainty::Guessed && is_on_own_side {
+        if self.exclude.reach == Reach::Missing && is_on_own_side {
             return false;
         }
         path.strip_prefix(&self.node).is_some_and(|below| self.exclude.pattern.matches(below))

@@ -4,7 +4,7 @@ use zookeeper_blocking::Acl;
 
 use super::exclude::Exclude;
 use super::record::{Entry, Record};
-use super::step::{Step, Update};
+use super::step::{Goal, Step, Update};
 use super::summary::Summary;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -85,6 +85,11 @@ pub(crate) trait Side {
         Ok(())
     }
 
+    /// Fails if this side is a target that cannot hold the new data of an existing node.
+    fn check_data(&self, _new: &Record) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Fails if this side is a target that must keep the node.
     fn check_delete(&self, _path: &str) -> Result<(), Failure> {
         Ok(())
@@ -116,12 +121,21 @@ pub(crate) trait Target {
     /// Whether a node differs only because a copy was killed. Then no `--force` is needed.
     fn is_unfinished(&self, update: &Update) -> Result<bool, Failure>;
 
-    /// Prepares the first write. At most `counter_steps` may be spent on the counters.
+    /// Prepares the first write.
     fn writer(
         &self,
         context: &Context,
-        counter_steps: u64,
+        options: WriteOptions<'_>,
     ) -> Result<Box<dyn Writer + '_>, Failure>;
+}
+
+/// What a writer needs to know beside the steps.
+#[derive(Clone, Copy)]
+pub(crate) struct WriteOptions<'a> {
+    pub(crate) source_root: &'a str,
+    pub(crate) goal: Goal,
+    /// How many steps may be spent on the sequence counters.
+    pub(crate) counter_steps: u64,
 }
 
 /// Applies the steps of a plan, while the plan still reads the target.

@@ -3,6 +3,13 @@
 use super::record::Record;
 use crate::failure::Failure;
 
+/// Whether a plan only adds to the target, or also deletes what the source lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Goal {
+    Merge,
+    Mirror,
+}
+
 /// What a copy does at one path. Steps come in the order of a walk, except that `Delete` and
 /// `Spare` come after the steps below their node.
 #[derive(Debug)]
@@ -15,7 +22,7 @@ pub(crate) enum Step {
     Delete(String),
     /// A surplus node stays, because something below it stays.
     Spare(String),
-    /// Nothing at this path or below it is written.
+    /// Nothing at this path is written, and nothing below it unless an `Update` for it follows.
     Skip {
         path: String,
         reason: SkipReason,

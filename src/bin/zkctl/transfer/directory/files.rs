@@ -9,29 +9,54 @@ use std::path::{Path, PathBuf};
 
 use super::layout::{DATA, INCOMPLETE, NODE_FILES, TEMPORARY, at, invalid, node_file};
 use crate::failure::Failure;
+use crate::text_file;
 
 pub(super) struct Files<'a> {
     root: &'a Path,
+    /// The line of this copy in the mark.
+    source: String,
     is_marked: bool,
 }
 
 impl<'a> Files<'a> {
-    pub(super) fn new(root: &'a Path) -> Self {
-        Self { root, is_marked: false }
+    pub(super) fn new(root: &'a Path, source_root: &str) -> Self {
+        Self { root, source: source_root.escape_debug().to_string(), is_marked: false }
     }
 
     /// Creates the root if it is missing, and marks it as incomplete.
     pub(super) fn mark(&mut self) -> Result<(), Failure> {
         if !self.is_marked {
             fs::create_dir_all(self.root).map_err(at(self.root))?;
-            replace(&self.root.join(INCOMPLETE), b"")?;
+            let lines = format!("{}{}\n", self.other_sources()?, self.source);
+            replace(&self.root.join(INCOMPLETE), lines.as_bytes())?;
             self.is_marked = true;
         }
         Ok(())
     }
 
+    /// Removes this copy from the mark. A copy from one source does not complete another source.
     pub(super) fn unmark(self) -> Result<(), Failure> {
-        remove(&self.root.join(INCOMPLETE))
+        let mark = self.root.join(INCOMPLETE);
+        match self.other_sources()?.as_str() {
+            "" => remove(&mark),
+            lines => replace(&mark, lines.as_bytes()),
+        }
+    }
+
+    /// Removes the mark of a node, whichever sources it names.
+    pub(super) fn remove_mark(&self, place: &Path) -> Result<(), Failure> {
+        remove(&place.join(INCOMPLETE))
+    }
+
+    /// Returns the lines of the root's mark that name other sources.
+    fn other_sources(&self) -> Result<String, Failure> {
+        let mut others = String::new();
+        if let Some(mark) = node_file(self.root, INCOMPLETE)? {
+            for line in text_file::read(mark)?.lines().filter(|line| *line != self.source) {
+                others.extend([line, "\n"]);
+            }
+        }
+        Ok(others)
     }
 
     /// Creates a node as a directory with these files of its own. The root may exist.

@@ -8,7 +8,7 @@
 //! | `zknode.data` | the data, as with Solr's `downconfig` | empty data; `cp` leaves an existing node's data |
 //! | `zknode.acl` | the ACL, also of all nodes below that have no such file: see [`acl_file`] | the parent's ACL |
 //! | `zknode.counter` | the number of the next sequential child | the number of children |
-//! | `zknode.incomplete` | nothing: a copy to here has not finished | |
+//! | `zknode.incomplete` | the sources whose copies to here have not finished, one in a line | |
 //! | `zknode.exclude` | the patterns that copies have left out below here, one in a line | none |
 //!
 //! All but the data and the counter also hold for a subtree that begins further down.

@@ -57,8 +57,7 @@ impl DirectoryWalk {
             return self.directory(file, path);
         }
         if kind.is_symlink() {
-            let is_inside = |real: PathBuf| real.starts_with(&self.real_root) && real.is_file();
-            if !file.canonicalize().is_ok_and(is_inside) {
+            if !file.canonicalize().is_ok_and(|real| self.is_inside(&real)) {
                 return Err(invalid(file, "the symbolic link leads to no file in the directory"));
             }
         } else if !kind.is_file() {
@@ -87,6 +86,12 @@ impl DirectoryWalk {
         }
         self.levels.push(Level { acls, children });
         Ok(record)
+    }
+
+    /// Whether a path without links is a file in the directory, and none of git's own files.
+    fn is_inside(&self, real: &Path) -> bool {
+        let Ok(below) = real.strip_prefix(&self.real_root) else { return false };
+        real.is_file() && !below.iter().any(|name| name.eq_ignore_ascii_case(GIT))
     }
 
     fn inherited_acl(&self, path: &str) -> Option<Vec<Acl>> {

@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::input::max_data;
 use crate::transfer::record::Record;
 use crate::transfer::side::{Completeness, Entries, OuterExcludes, Purpose, Scope};
-use crate::transfer::side::{Side, Target, Writer};
+use crate::transfer::side::{Side, Target, WriteOptions, Writer};
 use crate::transfer::step::Update;
 
 pub(in crate::transfer) struct DirectorySide {
@@ -132,8 +132,12 @@ impl Target for DirectorySide {
         Ok(update.old.path.is_empty() && is_empty(root)? && root.join(INCOMPLETE).exists())
     }
 
-    fn writer(&self, _: &Context, _: u64) -> Result<Box<dyn Writer + '_>, Failure> {
-        Ok(Box::new(DirectoryWriter::new(&self.directory)?))
+    fn writer(
+        &self,
+        _: &Context,
+        options: WriteOptions<'_>,
+    ) -> Result<Box<dyn Writer + '_>, Failure> {
+        Ok(Box::new(DirectoryWriter::new(&self.directory, options)?))
     }
 }
 

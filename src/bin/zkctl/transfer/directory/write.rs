@@ -10,14 +10,16 @@ use zookeeper_blocking::{Acl, path};
 
 use super::acl_file::{DirectoryAcls, same_acl};
 use super::files::Files;
-use super::layout::{ACL, COUNTER, DATA, Directory, EXCLUDE, child_names, invalid, node_file};
+use super::layout::{
+    ACL, COUNTER, DATA, Directory, EXCLUDE, INCOMPLETE, child_names, invalid, node_file,
+};
 use super::{exclude_file, read};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::max_data;
 use crate::transfer::record::{Record, is_below};
-use crate::transfer::side::{Ending, Purpose, Writer};
-use crate::transfer::step::{SkipReason, Step, Update};
+use crate::transfer::side::{Ending, Purpose, WriteOptions, Writer};
+use crate::transfer::step::{Goal, SkipReason, Step, Update};
 use crate::transfer::summary::Summary;
 
 pub(super) const LINK_STAYS: &str = "a symbolic link is neither changed nor deleted";
@@ -25,12 +27,17 @@ pub(super) const LINK_STAYS: &str = "a symbolic link is neither changed nor dele
 pub(super) struct DirectoryWriter<'a> {
     directory: &'a Directory,
     files: Files<'a>,
+    goal: Goal,
+    /// The root, and the nodes that earlier copies have marked as incomplete.
+    marked: Vec<PathBuf>,
     acls_above: DirectoryAcls,
     /// The last node that was created or updated, and its ancestors; the root first.
     open: Vec<OpenNode>,
     /// The symbolic links among the nodes, each with the hash of the data that it is to have. A
     /// link changes with its file, so it is compared at the end.
     links: Vec<(PathBuf, u64)>,
+    /// The first excluded node of the source that the directory has anyway.
+    excluded_file: Option<PathBuf>,
     /// Whether a node of the source could not be copied.
     lacks_nodes: bool,
 }
@@ -64,13 +71,19 @@ struct InheritedAcl {
 }
 
 impl<'a> DirectoryWriter<'a> {
-    pub(super) fn new(directory: &'a Directory) -> Result<Self, Failure> {
+    pub(super) fn new(
+        directory: &'a Directory,
+        options: WriteOptions<'_>,
+    ) -> Result<Self, Failure> {
         Ok(Self {
             directory,
-            files: Files::new(&directory.path),
+            files: Files::new(&directory.path, options.source_root),
+            goal: options.goal,
+            marked: vec![directory.path.clone()],
             acls_above: DirectoryAcls::above(directory, Purpose::Target)?,
             open: Vec::new(),
             links: Vec::new(),
+            excluded_file: None,
             lacks_nodes: false,
         })
     }
@@ -107,6 +120,9 @@ impl<'a> DirectoryWriter<'a> {
             return Ok(());
         }
         self.add_excludes(&node, &new)?;
+        if node_file(&node.place, INCOMPLETE)?.is_some() {
+            self.marked.push(node.place.clone());
+        }
         node.acl_file = DirectoryAcls::read(&node.place, Purpose::Target)?;
         if let Some(acls) = &node.acl_file {
             node.acls = acls.clone();
@@ -129,6 +145,18 @@ impl<'a> DirectoryWriter<'a> {
         }
         self.open.push(node);
         Ok(())
+    }
+
+    /// The node's patterns move to the root: they must hold if the node comes back.
+    fn delete(&mut self, path: &str) -> Result<(), Failure> {
+        let place = self.directory.place(path);
+        let excludes: Vec<_> =
+            exclude_file::read(&place)?.iter().map(|it| it.above(path)).collect();
+        if !excludes.is_empty() {
+            let root = &self.directory.path;
+            self.files.write_node_file(root, EXCLUDE, &exclude_file::extended(root, &excludes)?)?;
+        }
+        self.files.delete(&place)
     }
 
     /// A link can have no file for its ACL, so its parent's file names it.
@@ -224,11 +252,18 @@ impl Writer for DirectoryWriter<'_> {
         match step {
             Step::Create(new) => self.create(&new),
             Step::Update(update) => self.update(update),
-            Step::Delete(path) => self.files.delete(&self.directory.place(&path)),
+            Step::Delete(path) => self.delete(&path),
             Step::Skip { reason: SkipReason::Failed(_), is_in_source: true, path } => {
                 self.lacks_nodes = true;
                 // Without its root, the source gives no reason to create the directory.
                 if path.is_empty() { Ok(()) } else { self.files.mark() }
+            }
+            Step::Skip { reason: SkipReason::Excluded, is_in_source: true, path } => {
+                if self.excluded_file.is_none() {
+                    self.excluded_file =
+                        Some(self.directory.place(&path)).filter(|file| file.exists());
+                }
+                Ok(())
             }
             Step::Surplus(_) | Step::Spare(_) | Step::Skip { .. } => Ok(()),
         }
@@ -244,16 +279,25 @@ impl Writer for DirectoryWriter<'_> {
             return Ok(());
         }
         self.leave(None)?;
+        if let Some(file) = &self.excluded_file {
+            context
+                .note(format_args!("{}: excluded, but still in the directory", file.display()))?;
+        }
         for (link, wanted) in &self.links {
             if !read::data(link, max_data(context)).is_ok_and(|data| hash(&data) == *wanted) {
                 let why = format!("this differs from its node, but {LINK_STAYS}");
                 context.report(&invalid(link, &why))?;
             }
         }
-        if ending == Ending::Complete && !self.lacks_nodes {
-            self.files.unmark()?;
+        if ending != Ending::Complete || self.lacks_nodes {
+            return Ok(());
         }
-        Ok(())
+        match self.goal {
+            Goal::Merge => self.files.unmark(),
+            Goal::Mirror => {
+                self.marked.iter().rev().try_for_each(|place| self.files.remove_mark(place))
+            }
+        }
     }
 }
 

@@ -198,11 +198,8 @@ impl TreeReader<'_> {
         }
     }
 
-    /// Whether the server itself keeps the node.
     fn is_system(&self, path: &str) -> bool {
-        self.root == "/"
-            && self.client.chroot() == "/"
-            && (path == SYSTEM || is_below(path, SYSTEM))
+        is_system(&self.client, &self.root, path)
     }
 
     fn below_root(&self, path: String) -> String {
@@ -212,6 +209,11 @@ impl TreeReader<'_> {
             root => path.strip_prefix(root).map(str::to_owned).unwrap_or(path),
         }
     }
+}
+
+/// Whether the server itself keeps the node, so that it is no part of the subtree at `root`.
+pub(super) fn is_system(client: &Client, root: &str, path: &str) -> bool {
+    root == "/" && client.chroot() == "/" && (path == SYSTEM || is_below(path, SYSTEM))
 }
 
 /// A copy of an ACL that lacks its password hashes would lock everybody out.

@@ -7,10 +7,11 @@ use super::read;
 use super::servers::Ensemble;
 use super::write::{TreeWriter, needed_below};
 use crate::connect_string::split_servers;
+use crate::connection::max_buffer::DEFAULT_SIZE;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::transfer::record::{place, same_entries};
-use crate::transfer::side::{Entries, Purpose, Scope, Side, Target, Writer};
+use crate::transfer::record::{Record, place, same_entries};
+use crate::transfer::side::{Entries, Purpose, Scope, Side, Target, WriteOptions, Writer};
 use crate::transfer::step::Update;
 
 pub(in crate::transfer) struct Subtree {
@@ -65,6 +66,34 @@ impl Side for Subtree {
         Ok(self.access.expands(written, stored)?)
     }
 
+    fn check_create(&self, new: &Record) -> Result<(), Failure> {
+        let path = place(&self.root, &new.path);
+        if self.purpose == Purpose::Target
+            && read::is_system(&self.ensemble.client, &self.root, &path)
+        {
+            return Err(Failure::usage(format!(
+                "{path}: the servers keep this node for themselves"
+            )));
+        }
+        self.check_data(new)
+    }
+
+    /// The client checks the exact size, but only after the node has got its new ACL.
+    fn check_data(&self, new: &Record) -> Result<(), Failure> {
+        let Ensemble { client, connection } = &self.ensemble;
+        let limit = connection.buffer_size().unwrap_or(DEFAULT_SIZE);
+        let path_len =
+            client.chroot().trim_end_matches('/').len() + self.root.len() + new.path.len();
+        if self.purpose != Purpose::Target || MIN_REQUEST + path_len + new.bytes().len() <= limit {
+            return Ok(());
+        }
+        let path = place(&self.root, &new.path);
+        let len = new.bytes().len();
+        Err(Failure::usage(format!(
+            "{path}: {len} bytes of data do not fit into a request of {limit} bytes. If the servers' jute.maxbuffer is larger, raise the limit with --max-buffer SIZE, or with max_buffer in the profile"
+        )))
+    }
+
     fn note_losses(&self, context: &Context) -> Result<(), Failure> {
         // Many users may not read the quotas.
         let paths = self.quotas(context).unwrap_or_else(|failure| {
@@ -94,9 +123,12 @@ impl Target for Subtree {
     fn writer(
         &self,
         context: &Context,
-        counter_steps: u64,
+        options: WriteOptions<'_>,
     ) -> Result<Box<dyn Writer + '_>, Failure> {
         let Self { ensemble, root, access, .. } = self;
-        Ok(Box::new(TreeWriter::start(context, ensemble, root, access, counter_steps)?))
+        Ok(Box::new(TreeWriter::start(context, ensemble, root, access, options.counter_steps)?))
     }
 }
+
+/// The bytes of a request beside its path and its data, less one for a root that is `/`.
+const MIN_REQUEST: usize = 19;

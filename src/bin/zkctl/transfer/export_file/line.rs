@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use zookeeper_blocking::Acl;
 
 use crate::acl::{AclList, check_hashes};
-use crate::transfer::exclude::{Exclude, MAX_EXCLUDES};
+use crate::transfer::exclude::{Exclude, MAX_EXCLUDES, Reach};
 use crate::transfer::record::{NodeKind, Origin, Record, place};
 use crate::transfer::side::Purpose;
 
@@ -186,6 +186,10 @@ impl<'a> Line<'a> {
         }
         for text in &self.excluded {
             record.excludes.extend(Exclude::parse(text).map_err(|why| format!("excluded: {why}"))?);
+        }
+        // A line that matches was added, or belongs to another export in the file.
+        for exclude in &mut record.excludes {
+            exclude.reach = Reach::Missing;
         }
         record.kind = match self.ttl_ms {
             Some(ttl) => NodeKind::Ttl(Duration::from_millis(ttl)),
