@@ -45,6 +45,9 @@ fn patterns_of_a_directory_hold_for_later_copies_to_it() {
         $ cd $TMP; zkctl mirror /t @out --exclude ./secret
         zkctl: out/secret: excluded, but still in the directory
         zkctl: out: 0 created, 0 changed, 0 deleted
+        $ cd $TMP; for run in 1 2; do zkctl mirror /t @out --exclude 'a ' 2>/dev/null; done; cat out/zknode.exclude
+        ./secret
+        a[ ]
         $ cd $TMP; seq 10001 >out/zknode.exclude; zkctl mirror @out /t
         zkctl: out/zknode.exclude: there may be at most 10000 patterns
         [2]

@@ -53,7 +53,7 @@ impl AddWatch {
     }
 }
 
-/// zkctl rm, but it refuses the paths that zkCli.sh refuses
+/// zkctl rm, but it refuses empty names in a path, and . or .. in an absolute one
 #[derive(Args, Debug)]
 pub(crate) struct Delete {
     #[command(flatten)]

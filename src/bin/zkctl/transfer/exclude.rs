@@ -12,7 +12,7 @@ const GIT_SYNTAX: &str = ":(glob)";
 #[derive(Clone, Debug)]
 pub(crate) struct Exclude {
     pub(super) pattern: Pattern,
-    /// `None` for the second meaning of a text, which storing the first meaning preserves.
+    /// `None` if nothing needs to be stored, as for the second meaning of a text.
     text: Option<String>,
     pub(super) reach: Reach,
 }
@@ -28,7 +28,11 @@ pub(super) enum Reach {
 impl Exclude {
     pub(super) fn new(pattern: Pattern) -> Self {
         let typed = pattern.text();
-        let mut text = typed.to_owned();
+        // No name has a control character, and no line can hold a line break.
+        if typed.contains(char::is_control) {
+            return Self { pattern, text: None, reach: Reach::All };
+        }
+        let mut text = with_visible_ends(typed);
         if from_version_1(typed) != typed || typed.starts_with(GIT_SYNTAX) {
             text.insert_str(0, GIT_SYNTAX);
         }
@@ -38,6 +42,9 @@ impl Exclude {
     /// Returns the meanings of a stored text. A person may have added it without the prefix, so its
     /// meaning in git protects the missing nodes too.
     pub(super) fn parse(text: &str) -> Result<Vec<Self>, String> {
+        if text.contains(['\n', '\r']) {
+            return Ok(Vec::new());
+        }
         let stored = |pattern| Self { pattern, text: Some(text.to_owned()), reach: Reach::All };
         if let Some(pattern) = text.strip_prefix(GIT_SYNTAX) {
             return Ok(vec![stored(pattern.parse()?)]);
@@ -82,6 +89,24 @@ impl Exclude {
         excludes.extend(patterns.into_iter().map(|pattern| self.with_pattern(pattern)));
         excludes
     }
+}
+
+/// Writes a space at either end as a set, so that a trimmed line means the same.
+fn with_visible_ends(line: &str) -> String {
+    let mut visible = String::new();
+    for (at, ch) in line.char_indices() {
+        let is_at_end = at == 0 || at + ch.len_utf8() == line.len();
+        if !is_at_end || !ch.is_whitespace() {
+            visible.push(ch);
+            continue;
+        }
+        // A set needs no escape.
+        if (visible.len() - visible.trim_end_matches('\\').len()) % 2 == 1 {
+            visible.pop();
+        }
+        visible.extend(['[', ch, ']']);
+    }
+    visible
 }
 
 /// Returns the pattern that matches what a text matches in version 1.

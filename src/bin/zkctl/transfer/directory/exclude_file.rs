@@ -32,32 +32,11 @@ pub(super) fn extended(place: &Path, excludes: &[Exclude]) -> Result<String, Fai
         Some(file) => text_file::read(&file)?.to_string(),
         None => String::new(),
     };
-    // No name has a control character, so such a pattern matches nothing.
-    let lines = excludes.iter().filter_map(Exclude::text);
-    for line in lines.filter(|line| !line.contains(char::is_control)) {
-        text += &with_visible_ends(line);
-        text.push('\n');
+    for line in excludes.iter().filter_map(Exclude::text) {
+        text.extend([line, "\n"]);
     }
     check_count(&place.join(EXCLUDE), &text)?;
     Ok(text)
-}
-
-/// Writes a space at either end as a set, so that the trimmed line means the same.
-fn with_visible_ends(line: &str) -> String {
-    let mut visible = String::new();
-    for (at, ch) in line.char_indices() {
-        let is_at_end = at == 0 || at + ch.len_utf8() == line.len();
-        if !is_at_end || !ch.is_whitespace() {
-            visible.push(ch);
-            continue;
-        }
-        // A set needs no escape.
-        if (visible.len() - visible.trim_end_matches('\\').len()) % 2 == 1 {
-            visible.pop();
-        }
-        visible.extend(['[', ch, ']']);
-    }
-    visible
 }
 
 fn check_count(file: &Path, text: &str) -> Result<(), Failure> {
