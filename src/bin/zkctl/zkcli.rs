@@ -35,7 +35,8 @@ removewatches. For whole scripts, see `zkctl zkcli --help`. These are the names 
   stat -w PATH, get -w PATH       wait PATH --changed
 
 addWatch prints changes while the next lines run; -w has no effect. delete and deleteall refuse a
-path with an empty name, . or .., as in /app/$EMPTY, and deleteall refuses the root of the servers.";
+path with an empty name, as in /app/$EMPTY, and an absolute path with . or .. in it. deleteall also
+refuses a relative path, and the root of the servers.";
 
 /// Says what to do instead of a command of zkCli.sh that is unknown where it was used.
 pub(crate) fn tip(command: &str) -> Option<String> {
