@@ -255,6 +255,7 @@ fn only_the_same_source_or_a_mirror_completes_a_directory() {
         $ cd $TMP; zkctl set -c /a/x/y 1; zkctl set -c /b/z 2; (zkctl export /a | head -1 | zkctl cp -r - @out/; zkctl cp -r /b @out) 2>/dev/null
         $ cd $TMP; cat out/zknode.incomplete
         /a
+        $ cd $TMP; printf '/a \n\n' >out/zknode.incomplete; zkctl cp -r /a @out 2>/dev/null; test ! -e out/zknode.incomplete
         $ cd $TMP; (zkctl cp /a/x @out/x/; zkctl mirror -y /a @out) 2>/dev/null; find out -type f
         out/x/y
         "#,

@@ -20,7 +20,7 @@ pub(super) struct Files<'a> {
 
 impl<'a> Files<'a> {
     pub(super) fn new(root: &'a Path, source_root: &str) -> Self {
-        Self { root, source: source_root.escape_debug().to_string(), is_marked: false }
+        Self { root, source: source_root.trim().escape_debug().to_string(), is_marked: false }
     }
 
     /// Creates the root if it is missing, and marks it as incomplete.
@@ -52,7 +52,11 @@ impl<'a> Files<'a> {
     fn other_sources(&self) -> Result<String, Failure> {
         let mut others = String::new();
         if let Some(mark) = node_file(self.root, INCOMPLETE)? {
-            for line in text_file::read(mark)?.lines().filter(|line| *line != self.source) {
+            for line in text_file::read(mark)?
+                .lines()
+                .map(str::trim)
+                .filter(|line| !line.is_empty() && *line != self.source)
+            {
                 others.extend([line, "\n"]);
             }
         }
