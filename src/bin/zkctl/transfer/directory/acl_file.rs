@@ -58,7 +58,8 @@ impl DirectoryAcls {
     }
 
     pub(super) fn to_text(&self) -> String {
-        let mut text = AclList::text(self.own.as_deref().unwrap_or(&[Acl::open()])) + "\n";
+        let open = [Acl::open()];
+        let mut text = AclList::text(self.own.as_deref().unwrap_or(&open)) + "\n";
         for (name, acl) in &self.exceptions {
             text += &format!("{}: {}\n", serde_json::Value::from(&**name), AclList::text(acl));
         }
