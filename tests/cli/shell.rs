@@ -114,6 +114,8 @@ fn ctrl_c_ends_a_command_and_ctrl_d_the_shell() {
         ",
     );
     screen.press("l s C-c");
+    // The editor drops the keys that it has read together with Ctrl-C.
+    screen.shows("...\n127.0.0.1:[..]/> ls\n127.0.0.1:[..]/>");
     screen.run("pwd");
     screen.press("C-d");
     screen.shows(
