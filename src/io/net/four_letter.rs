@@ -191,7 +191,7 @@ mod tests {
         });
         let deadline = Instant::now() + Duration::from_millis(200);
         let error = query_any(&[holds], "isro", deadline, plain()).unwrap_err();
-        assert_eq!(error.to_string(), "timed out");
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         let error = query_any(&[holds], "isro", Instant::now(), plain()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }

@@ -38,7 +38,8 @@ mod tests {
 
     #[test]
     fn a_time_is_rounded_up_and_comes_back() {
-        let time = UNIX_EPOCH + Duration::from_nanos(1_000_001);
+        // Windows counts in steps of 100 ns.
+        let time = UNIX_EPOCH + Duration::from_nanos(1_000_100);
         assert_eq!(ms_of(time), Some(2));
         assert_eq!(time_of(2), UNIX_EPOCH + Duration::from_millis(2));
         assert_eq!(ms_of(UNIX_EPOCH), None);
