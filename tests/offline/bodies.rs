@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::{Applied, Code, Error, Transaction, Version, op as ops};
 
-use crate::fixtures::{hurried, yes, yes_server};
+use crate::fixtures::{BULK_TIMEOUT, hurried, yes, yes_server};
 use crate::support::scripted::Scripted;
 use crate::support::wire::{Out, Stat, code, op};
 use crate::wire::{connect, odd_answer};
@@ -77,7 +77,8 @@ fn every_error_code_is_a_value() {
         // The path is the code.
         peer.serve(|request| (7, request.path()[1..].parse().expect("a number"), Vec::new()));
     });
-    let client = connect(&server);
+    let builder = hurried(&server.connect_string()).call_timeout(BULK_TIMEOUT);
+    let client = builder.connect().expect("connects");
     let codes = (-32_768..32_768).step_by(7).chain([i32::MIN, i32::MAX, -127, -125, -14]);
     // These two say that the session is elsewhere or gone, and cost the connection.
     let codes: Vec<i32> = codes.filter(|code| ![0, -112, -118].contains(code)).collect();

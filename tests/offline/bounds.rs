@@ -11,7 +11,7 @@ use zookeeper_blocking::{
     CreateMode, Error, RetryPolicy, Transaction, Version, WhenDisconnected, WhenFull, op as ops,
 };
 
-use crate::fixtures::{hurried, soon, yes, yes_server};
+use crate::fixtures::{BULK_TIMEOUT, hurried, soon, yes, yes_server};
 use crate::support::ports;
 use crate::support::scripted::{Request, Scripted};
 use crate::support::wait::{eventually, scaled};
@@ -144,7 +144,7 @@ fn client_that_refuses_to_wait_for_room_still_writes_and_lists_large_numbers_of_
 fn client_that_refuses_to_wait_for_room_still_reads_more_nodes_than_may_be_in_flight() {
     let server = yes_server();
     let builder = hurried(&server.connect_string()).max_in_flight(300).when_full(WhenFull::Fail);
-    let client = builder.connect().expect("connects");
+    let client = builder.call_timeout(BULK_TIMEOUT).connect().expect("connects");
     let reads = client.get_many((0..20_000).map(|n| format!("/{n}"))).expect("there is room");
     assert_eq!(reads.len(), 20_000);
     let refused: Vec<_> = reads.into_iter().filter_map(Result::err).take(1).collect();

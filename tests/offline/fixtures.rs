@@ -88,6 +88,9 @@ pub(crate) fn hurried(connect_string: &str) -> ClientBuilder {
         .shuffle(false)
 }
 
+/// The call timeout for thousands of requests, which take minutes on an emulated machine.
+pub(crate) const BULK_TIMEOUT: Duration = Duration::from_secs(1800);
+
 /// The guard against hanging, for a step that takes milliseconds. A call that waits by mistake, for
 /// a timeout of [`hurried`], takes longer.
 pub(crate) fn soon() -> Duration {

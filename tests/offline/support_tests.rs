@@ -17,6 +17,10 @@ use crate::support::wire::{
     ConnectRequest, ConnectResponse, In, Out, Stat, code, event, op, read_frame, xid,
 };
 
+/// How a read from a socket fails when its timeout has passed.
+const READ_TIMEOUT: ErrorKind =
+    if cfg!(windows) { ErrorKind::TimedOut } else { ErrorKind::WouldBlock };
+
 /// A server on which every path exists, with "x" as its data.
 fn yes_server() -> Scripted {
     Scripted::start(|_, peer| {
@@ -258,7 +262,7 @@ fn proxy_hold_delivers_nothing_and_loses_nothing() {
     // counted it, depends on how far its reader had come when the hold began.
     server.wait_for(op::GET_DATA, 1);
     client.set_limit(Duration::from_millis(100));
-    assert_eq!(client.read().expect_err("held").kind(), ErrorKind::WouldBlock);
+    assert_eq!(client.read().expect_err("held").kind(), READ_TIMEOUT);
     proxy.release(Way::ToClient);
     client.set_limit(Duration::from_secs(30));
     assert!(client.read().expect("released").is_some());
@@ -370,7 +374,7 @@ fn proxy_tears_flips_loses_and_holds_the_chosen_frame() {
     client.send(&Out::new().i32(xid::PING).i32(op::PING).0).expect("sends");
     proxy.wait_caught(4);
     client.set_limit(Duration::from_millis(50));
-    assert_eq!(client.read().expect_err("held").kind(), ErrorKind::WouldBlock);
+    assert_eq!(client.read().expect_err("held").kind(), READ_TIMEOUT);
     proxy.release(Way::ToClient);
     client.set_limit(Duration::from_secs(30));
     assert!(client.read().expect("released").is_some());
@@ -444,9 +448,9 @@ fn proxy_black_hole_swallows_and_keeps_everybody_waiting() {
     let mut during = TcpStream::connect(proxy.address()).expect("accepted all the same");
     during.write_all(&Out(ConnectRequest::new().encode()).framed()).expect("swallowed");
     during.set_read_timeout(Some(Duration::from_millis(100))).expect("a socket");
-    assert_eq!(during.read(&mut [0]).expect_err("silence").kind(), ErrorKind::WouldBlock);
+    assert_eq!(during.read(&mut [0]).expect_err("silence").kind(), READ_TIMEOUT);
     before.set_limit(Duration::from_millis(1));
-    assert_eq!(before.read().expect_err("silence").kind(), ErrorKind::WouldBlock);
+    assert_eq!(before.read().expect_err("silence").kind(), READ_TIMEOUT);
     // The server receives neither the requests nor the client's close.
     drop(before);
     assert_eq!(server.connections(), 1);
@@ -470,7 +474,7 @@ fn proxy_loses_one_way_only() {
     client.send(&get_frame(1)).expect("sends");
     server.wait_for(op::GET_DATA, 1);
     client.set_limit(Duration::from_millis(50));
-    assert_eq!(client.read().expect_err("lost").kind(), ErrorKind::WouldBlock);
+    assert_eq!(client.read().expect_err("lost").kind(), READ_TIMEOUT);
     proxy.wait_lost();
     proxy.heal();
     client.set_limit(Duration::from_secs(30));
