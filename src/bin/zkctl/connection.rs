@@ -86,7 +86,7 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true, value_name = "FILE", env = "ZKCTL_JAAS", hide_env = true)]
     jaas: Option<PathBuf>,
 
-    /// Those of these options that are on the command line, such as `--cert`.
+    /// The options of this group that are on the command line, such as `--cert`.
     #[arg(skip)]
     pub(crate) typed: Vec<String>,
 
@@ -247,8 +247,8 @@ impl ConnectionArgs {
     }
 
     /// Reports that the profile's credentials are not sent. A user who names a profile expects its
-    /// login, and is told at once. With the default profile, other servers are common, so only the
-    /// message of a refusal mentions it.
+    /// login, and gets a note at once. With the default profile, other servers are common, so only
+    /// the message of a refusal mentions it.
     fn report_withheld(&self) {
         static ONCE: Once = Once::new();
         let (servers, _) = split_servers(self.servers());

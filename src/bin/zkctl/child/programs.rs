@@ -41,7 +41,7 @@ pub(super) fn tied(command: &[OsString]) -> io::Result<Command> {
 /// Linux only kills the first process of a [`tied`] command, and macOS none.
 pub(super) struct Watchdog(Child);
 
-/// Tells the watchdog to exit without killing the command.
+/// Makes the watchdog exit without killing the command.
 const DISARM_MESSAGE: &str = "ended";
 
 impl Watchdog {

@@ -40,7 +40,7 @@ pub(crate) struct Env {
     ignore_environment: bool,
 
     /// Leave out these nodes and all below them: a name such as 'admin_*' at any depth, or a path
-    /// such as 'db/password'. The patterns are those of `zkctl cp`; may be repeated
+    /// such as 'db/password'. Patterns work as in `zkctl cp`; may be repeated
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<Pattern>,
 

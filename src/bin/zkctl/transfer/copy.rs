@@ -248,7 +248,7 @@ impl CopyJob<'_> {
     }
 }
 
-/// Counts the steps of a copy, and tells the user where the target stays different.
+/// Counts the steps of a copy, and reports where the target stays different.
 struct CopyReport<'a> {
     job: &'a CopyJob<'a>,
     skips: SkipReport<'a>,

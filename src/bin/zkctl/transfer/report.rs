@@ -1,4 +1,4 @@
-//! Tells the user which nodes a plan leaves out.
+//! Reports the nodes that a plan leaves out.
 
 use super::step::{Role, SkipReason, Step};
 use crate::context::Context;

@@ -38,7 +38,7 @@ pub(super) struct TreeWriter<'a> {
 /// While it exists, a signal waits until the ACLs are restored.
 struct SignalGuard {
     _handler: CleanUp,
-    /// Its drop tells the handler that all is cleaned up.
+    /// Dropping it notifies the handler that the clean-up has ended.
     _ended: crossbeam_channel::Sender<()>,
 }
 
