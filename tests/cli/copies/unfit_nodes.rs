@@ -56,3 +56,14 @@ fn old_data_keeps_its_acl_if_the_new_data_is_too_large() {
         "#,
     );
 }
+
+#[test]
+fn node_with_the_name_of_the_servers_own_subtree() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir in; touch in/{zookeeper,zz}; zkctl serve -- zkctl cp -r @in / 2>&1 | tail -2
+        zkctl: /zookeeper: the servers keep this node for themselves
+        zkctl: /: 1 created, 0 changed, 0 deleted
+        "#,
+    );
+}

@@ -67,9 +67,9 @@ impl Side for Subtree {
     }
 
     fn check_create(&self, new: &Record) -> Result<(), Failure> {
-        let path = place(&self.root, &new.path);
+        let path = &new.path;
         if self.purpose == Purpose::Target
-            && read::is_system(&self.ensemble.client, &self.root, &path)
+            && read::is_system(&self.ensemble.client, &self.root, path)
         {
             return Err(Failure::usage(format!(
                 "{path}: the servers keep this node for themselves"
