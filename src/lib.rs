@@ -97,7 +97,8 @@
 // | `testing` | how the test server uses sockets, and which faults its proxies cause |
 // | `recipes` | who holds a lock, why a paused holder does no harm, what a cache reads again; how to add a recipe |
 // | `client` | what a call does: its deadline, its retries, its watch handle |
-// | `io` | what the threads do: sockets, TLS, callbacks, the limit on requests in flight |
+// | `io` | what the threads do: sockets, callbacks, the limit on requests in flight |
+// | `security` | how TLS, SASL and Kerberos are set up, and how a server's certificate is verified |
 // | `session` | when to ping, which server is next, which request a reply answers, which reads are merged, how watches are restored |
 // | `server` | what the test server answers, and how its members lag and fail |
 // | `proto` | how requests and replies are encoded |
@@ -137,6 +138,7 @@ pub mod path;
 mod proto;
 pub mod recipes;
 mod secret;
+mod security;
 #[cfg(feature = "testing")]
 mod server;
 mod session;
@@ -169,16 +171,6 @@ pub use io::monitor::metrics::MetricsMonitor;
 #[cfg(feature = "tracing")]
 pub use io::monitor::tracing::TracingMonitor;
 pub use io::monitor::{Monitor, RecipeChange, RecipeEvent, RequestEvent, SessionEvent};
-#[cfg(feature = "gssapi")]
-pub use io::security::gssapi::Kerberos;
-#[cfg(any(feature = "sasl", feature = "gssapi"))]
-pub use io::security::sasl::Sasl;
-#[cfg(feature = "tls")]
-pub use io::security::tls::fingerprint::Fingerprint;
-#[cfg(feature = "tls")]
-pub use io::security::tls::password::TlsPassword;
-#[cfg(feature = "tls")]
-pub use io::security::tls::settings::{Tls, TlsVersion, Verify};
 pub use io::session_lease::Loss;
 pub use io::when_disconnected::WhenDisconnected;
 pub use proto::acl::{Acl, ParseAclError, Permissions, digest_id};
@@ -187,6 +179,16 @@ pub use proto::code::Code;
 pub use proto::event::EventKind;
 pub use proto::stat::Stat;
 pub use secret::Secret;
+#[cfg(feature = "gssapi")]
+pub use security::gssapi::Kerberos;
+#[cfg(any(feature = "sasl", feature = "gssapi"))]
+pub use security::sasl::Sasl;
+#[cfg(feature = "tls")]
+pub use security::tls::fingerprint::Fingerprint;
+#[cfg(feature = "tls")]
+pub use security::tls::password::TlsPassword;
+#[cfg(feature = "tls")]
+pub use security::tls::settings::{Tls, TlsVersion, Verify};
 pub use session::counters::RequestOutcome;
 pub use session::event::WatchedEvent;
 pub use session::state::SessionState;

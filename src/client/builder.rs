@@ -23,14 +23,14 @@ use crate::io::handoff::event::StateCallback;
 use crate::io::io_thread::{FirstFailure, Setup};
 use crate::io::monitor::Monitor;
 use crate::io::monitor::dispatch::Monitors;
-#[cfg(any(feature = "sasl", feature = "gssapi"))]
-use crate::io::security::sasl::Sasl;
-#[cfg(feature = "tls")]
-use crate::io::security::tls::settings::Tls;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::io::{detached, random, threads};
 use crate::proto::request::AuthRequest;
 use crate::secret::Secret;
+#[cfg(any(feature = "sasl", feature = "gssapi"))]
+use crate::security::sasl::Sasl;
+#[cfg(feature = "tls")]
+use crate::security::tls::settings::Tls;
 use crate::session::Options;
 use crate::session::hosts::{ConnectString, HostList};
 use crate::session::state::SessionState;

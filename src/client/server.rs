@@ -9,8 +9,8 @@ use crate::client::builder::ClientBuilder;
 use crate::client::handle::deadline_after;
 use crate::error::{At, Error, FailedHost, Reason, Result};
 use crate::io::net::{four_letter, transport};
-use crate::io::security::Security;
 use crate::io::shared::Server;
+use crate::security::Security;
 use crate::session::hosts::ConnectString;
 
 /// The version of a server.

@@ -20,8 +20,7 @@
 //! | what can callers ask of the IO thread? | [`command`] |
 //! | when does a call time out? | `client/call/wait.rs`; with a callback, `sweep` in `io_thread/commands.rs` |
 //! | how does a caller get its reply, and who limits the requests in flight? | [`handoff`] |
-//! | how is a connection opened? | [`net`]; TLS and SASL: [`security`] |
-//! | how is a server's certificate verified? | `verifier` in `security/tls/source.rs` |
+//! | how is a connection opened? | [`net`]; TLS and SASL: [`security`](crate::security) |
 //! | what does a log line begin with? | [`logging`] |
 //! | who calls the program's monitors? | [`monitor`] |
 //! | what does `detach` wait for? | [`clean_ups`] |
@@ -48,7 +47,6 @@ pub(crate) mod net;
 pub(crate) mod pipeline;
 pub(crate) mod random;
 pub(crate) mod registry;
-pub(crate) mod security;
 pub(crate) mod session_lease;
 pub(crate) mod shared;
 pub(crate) mod task_thread;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use super::ClientBuilder;
 use crate::client::identities::Identities;
 use crate::io::logging::Label;
-use crate::io::security::Security;
+use crate::security::Security;
 #[cfg(any(feature = "sasl", feature = "gssapi"))]
-use crate::io::security::sasl::Sasl;
+use crate::security::sasl::Sasl;
 #[cfg(feature = "tls")]
-use crate::io::security::tls::{settings::Tls, source::Source};
+use crate::security::tls::{settings::Tls, source::Source};
 
 impl ClientBuilder {
     /// Notes who the client will be.

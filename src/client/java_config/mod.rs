@@ -16,11 +16,11 @@ use properties::{Properties, SECURE, TRUST_OF_JAVA};
 
 use crate::client::builder::ClientBuilder;
 use crate::error::{Error, Result};
-use crate::io::security::sasl::Sasl;
-use crate::io::security::tls::contents::CONVERT_STORE;
-use crate::io::security::tls::password::TlsPassword;
-use crate::io::security::tls::settings::{Tls, TlsVersion, Verify};
 use crate::secret::Secret;
+use crate::security::sasl::Sasl;
+use crate::security::tls::contents::CONVERT_STORE;
+use crate::security::tls::password::TlsPassword;
+use crate::security::tls::settings::{Tls, TlsVersion, Verify};
 use crate::text::{self, Latin1, TextError};
 
 impl ClientBuilder {

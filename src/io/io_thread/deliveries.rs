@@ -160,8 +160,8 @@ mod tests {
     use crate::io::handoff::in_flight_limit::InFlightLimit;
     use crate::io::handoff::slot::Slot;
     use crate::io::handoff::watch_events::watch_events;
-    use crate::io::security::Security;
     use crate::proto::event::EventKind;
+    use crate::security::Security;
     use crate::session::Failure;
     use crate::session::state::SessionState;
 

@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-use crate::io::security::{Security, Timed};
+use crate::security::{Security, Timed};
 use crate::session::hosts::Host;
 
 /// Sends `word` to a server and reads the whole reply, until `deadline`.

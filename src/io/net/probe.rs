@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 use crate::io::command::Command;
 use crate::io::detached;
 use crate::io::net::four_letter;
-use crate::io::security::Security;
 use crate::io::shared::Shared;
+use crate::security::Security;
 use crate::session::hosts::Host;
 use crate::session::probing::{Question, Verdict};
 

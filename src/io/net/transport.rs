@@ -8,9 +8,9 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 
 use crate::error::Reason;
-use crate::io::security::Prepared;
+use crate::security::Prepared;
 #[cfg(feature = "tls")]
-use crate::io::security::tls;
+use crate::security::tls;
 
 /// A non-blocking byte stream. Its descriptor is closed on `exec`, as all descriptors of std and
 /// mio are.

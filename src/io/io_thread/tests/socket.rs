@@ -5,7 +5,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 
 use super::*;
 use crate::io::net::transport::Progress;
-use crate::io::security::Prepared;
+use crate::security::Prepared;
 
 /// A client whose session is established, and the server's end of its connection.
 fn connected() -> (Bench, TcpStream) {
@@ -120,8 +120,8 @@ fn server_is_left_at_once_or_after_a_second_without_the_replies() {
 /// hangs would.
 #[cfg(feature = "tls")]
 fn preparing(listener: &TcpListener) -> (Bench, Command) {
-    use crate::io::security::tls::settings::{Tls, Verify};
-    use crate::io::security::tls::source::Source;
+    use crate::security::tls::settings::{Tls, Verify};
+    use crate::security::tls::source::Source;
 
     let host = Host { name: "127.0.0.1".into(), port: listener.local_addr().unwrap().port() };
     let tls = Tls::new().ca_file("ca.pem").verify(Verify::Pinned(Vec::new()));
@@ -177,7 +177,7 @@ fn slow_preparation_is_waited_for_until_its_time_limit() {
 #[cfg(feature = "tls")]
 fn request_that_tls_took_before_an_error_is_not_sent_again() {
     let (mut bench, _) = connected();
-    let (stream, _server) = crate::io::security::tls::stream::tests::connected();
+    let (stream, _server) = crate::security::tls::stream::tests::connected();
     stream.socket().shutdown(Shutdown::Write).unwrap();
     bench.io.connection.as_mut().unwrap().transport = Transport::Tls(Box::new(stream));
     let slot = bench.submit(5);

@@ -16,7 +16,7 @@ use std::time::Instant;
 
 use super::{ANSWER_TIMEOUT, Role, State};
 use crate::io::net::four_letter;
-use crate::io::security::Security;
+use crate::security::Security;
 use crate::session::hosts::Host;
 use crate::session::probing::Verdict;
 

@@ -5,7 +5,7 @@ use std::io;
 use rustls::{AlertDescription, CertificateError, Error};
 
 use crate::error::{ConnectFailure, Reason};
-use crate::io::security::tls::custom_verifiers::NOT_PINNED;
+use crate::security::tls::custom_verifiers::NOT_PINNED;
 
 /// Returns the reason if `error` comes from TLS.
 pub(crate) fn reason(error: &io::Error) -> Option<Reason> {

@@ -10,9 +10,9 @@ use parking_lot::Mutex;
 use crate::backoff::Backoff;
 use crate::error::{ConnectFailure, Reason};
 use crate::io::random;
-use crate::io::security::gssapi::known_server::KnownServer;
-use crate::io::security::gssapi::library::{self, Api, Context, GssError, Name, NameKind};
-use crate::io::security::gssapi::{GssApi, Kerberos, Stage};
+use crate::security::gssapi::known_server::KnownServer;
+use crate::security::gssapi::library::{self, Api, Context, GssError, Name, NameKind};
+use crate::security::gssapi::{GssApi, Kerberos, Stage};
 use crate::session::hosts::Host;
 
 /// A client's options, and what it remembers between its connections. Each connection attempt uses

@@ -4,8 +4,8 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use zeroize::Zeroizing;
 
-use crate::io::security::tls::keystore;
-use crate::io::security::tls::settings::Unlock;
+use crate::security::tls::keystore;
+use crate::security::tls::settings::Unlock;
 use crate::text::{self, Latin1, TextError};
 
 /// What is taken from a text. Sections of other kinds are skipped.

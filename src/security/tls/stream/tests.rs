@@ -8,8 +8,8 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use super::*;
 use crate::io::net::transport::Transport;
-use crate::io::security::tls::settings::{Tls, Verify};
-use crate::io::security::tls::source::Source;
+use crate::security::tls::settings::{Tls, Verify};
+use crate::security::tls::source::Source;
 use crate::session::hosts::Host;
 
 type Server = StreamOwned<ServerConnection, Blocking>;

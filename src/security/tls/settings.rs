@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use rustls::ClientConfig;
 
-use crate::io::security::tls::fingerprint::Fingerprint;
-use crate::io::security::tls::password::TlsPassword;
 use crate::secret::Secret;
+use crate::security::tls::fingerprint::Fingerprint;
+use crate::security::tls::password::TlsPassword;
 
 /// TLS settings for a client. Requires the feature `tls`.
 ///

@@ -11,7 +11,7 @@ use zeroize::{Zeroize, Zeroizing};
 
 use super::asn1::Element;
 use super::{Bytes, Fault};
-use crate::io::security::tls::contents::Entry;
+use crate::security::tls::contents::Entry;
 
 pub(super) struct Certificate<'a> {
     encoded: &'a [u8],

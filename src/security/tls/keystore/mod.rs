@@ -29,10 +29,10 @@ pub(super) use certificate::{has_common_name, with_public_key};
 pub(super) use choice::resolver;
 use encryption::Budget;
 
-use crate::io::security::tls::contents::{Entry, Format};
-use crate::io::security::tls::password::TlsPassword;
-use crate::io::security::tls::settings::Unlock;
 use crate::secret::Secret;
+use crate::security::tls::contents::{Entry, Format};
+use crate::security::tls::password::TlsPassword;
+use crate::security::tls::settings::Unlock;
 
 /// What a store contains.
 #[derive(Default)]

@@ -13,8 +13,8 @@ use rustls::{
     CertificateError, DigitallySignedStruct, Error, SignatureScheme, SupportedCipherSuite,
 };
 
-use crate::io::security::tls::fingerprint::Fingerprint;
-use crate::io::security::tls::keystore::has_common_name;
+use crate::security::tls::fingerprint::Fingerprint;
+use crate::security::tls::keystore::has_common_name;
 
 /// Accepts further names. The rest of the certificate is checked as usual.
 #[derive(Debug)]

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use crate::error::Reason;
 #[cfg(feature = "sasl")]
 use crate::io::random;
-#[cfg(feature = "gssapi")]
-use crate::io::security::gssapi::{Kerberos, Tickets};
 #[cfg(feature = "sasl")]
 use crate::secret::Secret;
+#[cfg(feature = "gssapi")]
+use crate::security::gssapi::{Kerberos, Tickets};
 #[cfg(feature = "sasl")]
 use crate::session::digest_md5::{self, DigestMd5};
 use crate::session::hosts::Host;

@@ -24,11 +24,11 @@ use std::sync::Arc;
 
 pub(crate) use self::tickets::Tickets;
 use crate::error::{ConnectFailure, Reason};
-use crate::io::security::gssapi::known_server::KnownServer;
-use crate::io::security::gssapi::library::{Context, GssError};
-use crate::io::security::gssapi::tickets::Cache;
 use crate::proto::code::Code;
 use crate::secret::Secret;
+use crate::security::gssapi::known_server::KnownServer;
+use crate::security::gssapi::library::{Context, GssError};
+use crate::security::gssapi::tickets::Cache;
 use crate::session::sasl::{Mechanism, Step, unavailable};
 
 /// Kerberos credentials for [`ClientBuilder::sasl`](crate::ClientBuilder::sasl). Requires the

@@ -6,9 +6,9 @@ use rustls::client::ResolvesClientCert;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
-use crate::io::security::tls::contents::{Entry, Format};
-use crate::io::security::tls::settings::Unlock;
 use crate::secret::Secret;
+use crate::security::tls::contents::{Entry, Format};
+use crate::security::tls::settings::Unlock;
 
 pub(super) fn authorities(
     format: Format,
@@ -58,8 +58,8 @@ fn refusal(format: Format) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::io::security::tls::settings::{Tls, Verify};
-    use crate::io::security::tls::source::Source;
+    use crate::security::tls::settings::{Tls, Verify};
+    use crate::security::tls::source::Source;
 
     #[test]
     fn error_names_the_feature() {

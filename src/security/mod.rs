@@ -3,6 +3,8 @@
 //! Both are new for each connection. To make them may take long: certificates are read from files,
 //! and a Kerberos ticket comes from another server, which may not answer for a minute. So that is
 //! done on a thread of its own before the connection is opened.
+//!
+//! `verifier` in `tls/source.rs` decides how a server's certificate is verified.
 
 #[cfg(feature = "gssapi")]
 pub(crate) mod gssapi;
@@ -24,9 +26,9 @@ use rustls::client::{ClientConnection, UnbufferedClientConnection};
 
 use crate::error::Reason;
 #[cfg(any(feature = "sasl", feature = "gssapi"))]
-use crate::io::security::sasl::Sasl;
+use crate::security::sasl::Sasl;
 #[cfg(feature = "tls")]
-use crate::io::security::tls::source::Source;
+use crate::security::tls::source::Source;
 use crate::session::hosts::Host;
 use crate::session::sasl::Mechanism;
 
@@ -195,7 +197,7 @@ mod tests {
     #[test]
     #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
     fn files_and_tickets_are_kept_from_the_io_thread() {
-        use crate::io::security::tls::settings::{Tls, Verify};
+        use crate::security::tls::settings::{Tls, Verify};
         let may_block = |tls: Tls, sasl| {
             let source = Source::new(tls.verify(Verify::Pinned(Vec::new()))).unwrap();
             Security { tls: Some(Arc::new(source)), sasl }.may_block()

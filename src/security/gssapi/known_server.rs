@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 
-use crate::io::security::gssapi::library::{GssError, Name};
+use crate::security::gssapi::library::{GssError, Name};
 
 /// See the [module](self).
 #[derive(Debug, Default)]

@@ -6,10 +6,10 @@ use std::path::Path;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::Zeroizing;
 
-use crate::io::security::tls::keystore;
-use crate::io::security::tls::password::TlsPassword;
-use crate::io::security::tls::pem::{Kind, Pem};
-use crate::io::security::tls::settings::{Tls, Unlock};
+use crate::security::tls::keystore;
+use crate::security::tls::password::TlsPassword;
+use crate::security::tls::pem::{Kind, Pem};
+use crate::security::tls::settings::{Tls, Unlock};
 use crate::text::{self, TextError};
 
 /// The bytes of a file, or those that the program has passed.

@@ -16,13 +16,14 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, Error, InconsistentKeys, NamedGroup, RootCertStore};
 
 use crate::error::{ConnectFailure, Reason};
+use crate::io::log_targets::CERTIFICATES;
 use crate::io::logging::{Label, client_log};
-use crate::io::security::tls::contents::{Contents, Entry};
-use crate::io::security::tls::custom_verifiers::{Names, OtherNames, Pinned};
-use crate::io::security::tls::failure::is_before_version_3;
-use crate::io::security::tls::keystore;
-use crate::io::security::tls::pem::Kind;
-use crate::io::security::tls::settings::{Identity, Tls, TlsVersion, Trust, Unlock, Verify};
+use crate::security::tls::contents::{Contents, Entry};
+use crate::security::tls::custom_verifiers::{Names, OtherNames, Pinned};
+use crate::security::tls::failure::is_before_version_3;
+use crate::security::tls::keystore;
+use crate::security::tls::pem::Kind;
+use crate::security::tls::settings::{Identity, Tls, TlsVersion, Trust, Unlock, Verify};
 use crate::session::hosts::Host;
 
 /// The TLS settings of a client, with the configuration that was last made from them.
@@ -98,13 +99,13 @@ impl Source {
                 current.seen = seen;
                 client_log!(
                     Info,
-                    self.label,
+                    self.label, target: CERTIFICATES,
                     "TLS: the certificate files have changed and were read again"
                 );
                 current.config = Arc::new(config);
             }
             Err(why) => {
-                client_log!(Warn, self.label, "TLS: the old certificates are still used: {why}")
+                client_log!(Warn, self.label, target: CERTIFICATES, "TLS: the old certificates are still used: {why}")
             }
         }
         current.config.clone()
@@ -286,7 +287,7 @@ fn keys(
         });
     };
     for why in problems {
-        client_log!(Warn, label, "TLS: a key is skipped: {why}");
+        client_log!(Warn, label, target: CERTIFICATES, "TLS: a key is skipped: {why}");
     }
     Ok(keystore::resolver(first, usable.collect()))
 }
