@@ -33,12 +33,14 @@ mod java_config;
 pub mod op;
 pub(crate) mod protected;
 pub(crate) mod retry;
+pub(crate) mod rules;
 pub(crate) mod scope;
 pub(crate) mod server;
 pub(crate) mod session;
 mod short_path;
 pub(crate) mod stats;
 mod system_nodes;
+pub(crate) mod task;
 pub(crate) mod transaction;
 pub(crate) mod watch;
 

@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::background::Background;
 use crate::client::call::read::Existence;
-use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, Created, Version};
+use crate::client::rules::retry::Repeat;
+use crate::client::task::background::Background;
 use crate::error::{Applied, Error, Result};
 use crate::io::random;
 use crate::path;
@@ -67,7 +67,7 @@ impl Client {
         // Unless the node is ephemeral, it outlives a session that this handle is bound to.
         let outlives = self.scope().pin.is_some() && !create.is_ephemeral();
         let unbound = outlives.then(|| self.scoped(|scope| scope.pin = None));
-        self.new_call("create_protected", create.path_ref()).patient().run(|call| {
+        self.new_call("create_protected", create.path_ref()).retry_until_deadline().run(|call| {
             loop {
                 let unique = curator_name("");
                 let create = create.clone().at(path::join(parent, &format!("{unique}{name}")));
@@ -132,7 +132,7 @@ impl Client {
         let version = version.into();
         let deleted = self.delete(path, version);
         deleted.map_err(|error| {
-            if !self.scope().goes_on(&error) {
+            if !self.scope().is_retryable(&error) {
                 return error;
             }
             Background::of(self).delete_guaranteed(path.to_owned(), version);
@@ -179,7 +179,7 @@ impl<'a> UniqueCreate<'a> {
         let exists = self.is_unsure && error.is_node_exists();
         self.is_unsure |= error.applied() == Applied::Unknown;
         let goes_on =
-            if exists || client.scope().goes_on(&error) { call.check() } else { Err(error) };
+            if exists || client.scope().is_retryable(&error) { call.check() } else { Err(error) };
         goes_on.inspect_err(|_| self.is_open = self.is_unsure)?;
         if !self.is_unsure {
             return Ok(None);

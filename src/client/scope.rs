@@ -81,7 +81,7 @@ impl Scope {
     }
 
     /// Whether a patient call or a background task continues after `error`.
-    pub(crate) fn goes_on(&self, error: &Error) -> bool {
+    pub(crate) fn is_retryable(&self, error: &Error) -> bool {
         error.is_transient() || self.is_renewed_after(error)
     }
 

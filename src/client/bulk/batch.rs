@@ -507,8 +507,10 @@ mod tests {
         assert!(ends_pipeline(2, |zk, count| zk.submit_all(reads(count)).unwrap()));
         // Two are queued, and the third finds no place.
         assert!(!ends_pipeline(3, |zk, count| {
-            let call =
-                zk.new_call("test", "").patient().until(Deadline::after(Duration::from_secs(1)));
+            let call = zk
+                .new_call("test", "")
+                .retry_until_deadline()
+                .until(Deadline::after(Duration::from_secs(1)));
             call.run(|call| call.submit_all(zk, reads(count))).unwrap()
         }));
     }

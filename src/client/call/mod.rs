@@ -10,8 +10,7 @@
 //! | how does a call read, and when is "nothing there" believed? | [`read`] |
 //! | when does a wait end? | [`wait`]; by another thread: [`cancel`] |
 //! | how does a program wait for a submitted request? | [`pending`] |
-//! | what continues after a call has ended? | [`background`] |
-//! | how do recipes work in the background without a thread each? | [`task`] |
+//! | how does a call create missing parents? | [`ensure_path`] |
 //!
 //! # Was it applied?
 //!
@@ -20,13 +19,12 @@
 //! [`Unknown`](crate::Applied::Unknown) if a write of the call succeeded, or lost its reply and was
 //! not [resolved](Call::resolved). [Auxiliary](Call::auxiliary) writes do not count.
 
-pub(crate) mod background;
 pub(crate) mod cancel;
+pub(crate) mod ensure_path;
 pub(crate) mod pending;
 pub(crate) mod read;
 pub(crate) mod repeat;
 pub(crate) mod submit;
-pub(crate) mod task;
 pub(crate) mod wait;
 
 use std::cell::Cell;
@@ -46,7 +44,7 @@ use crate::session::state::SessionState;
 #[must_use = "a call does nothing until it is run"]
 pub(crate) struct CallBuilder<'a> {
     client: &'a Client,
-    task: Task,
+    task: CallLabel,
     path: &'a str,
     started: Instant,
     deadline: Deadline,
@@ -84,7 +82,7 @@ pub(crate) struct Progress {
 
 /// The name of a call in its errors.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Task {
+pub(crate) struct CallLabel {
     /// The method that was called.
     op: &'static str,
     /// What the call waits for other clients to do: "timed out waiting for …". `None` if it waits
@@ -92,13 +90,13 @@ pub(crate) struct Task {
     awaited: Option<&'static str>,
 }
 
-impl From<&'static str> for Task {
+impl From<&'static str> for CallLabel {
     fn from(op: &'static str) -> Self {
         Self { op, awaited: None }
     }
 }
 
-impl From<(&'static str, &'static str)> for Task {
+impl From<(&'static str, &'static str)> for CallLabel {
     fn from((op, awaited): (&'static str, &'static str)) -> Self {
         Self { op, awaited: Some(awaited) }
     }
@@ -106,7 +104,11 @@ impl From<(&'static str, &'static str)> for Task {
 
 impl Client {
     /// Begins a call that follows this handle's timeout, retry policy and other options.
-    pub(crate) fn new_call<'a>(&'a self, task: impl Into<Task>, path: &'a str) -> CallBuilder<'a> {
+    pub(crate) fn new_call<'a>(
+        &'a self,
+        task: impl Into<CallLabel>,
+        path: &'a str,
+    ) -> CallBuilder<'a> {
         let (started, waits) = (Instant::now(), Waits::AsConfigured);
         let deadline = self.scope.deadline(started);
         CallBuilder {
@@ -129,7 +131,7 @@ impl<'a> CallBuilder<'a> {
 
     /// Makes it a call of a recipe. Whatever the handle's options say, it waits for a connection
     /// and a place, and repeats its requests until it ends.
-    pub(crate) fn patient(self) -> Self {
+    pub(crate) fn retry_until_deadline(self) -> Self {
         Self { waits: Waits::Always, ..self }
     }
 
@@ -145,7 +147,7 @@ impl<'a> CallBuilder<'a> {
         work(&call).map_err(|error| call.finish(error))
     }
 
-    /// Runs `work` as a [patient](Self::patient) call that `cancel` can end.
+    /// Runs `work` as a [patient](Self::retry_until_deadline) call that `cancel` can end.
     pub(crate) fn run_cancellable<T>(
         self,
         cancel: &Cancel,
@@ -153,7 +155,8 @@ impl<'a> CallBuilder<'a> {
     ) -> Result<T> {
         let cancellable = cancel.register(&self.client.shared().clean_ups);
         let progress = Progress::default();
-        let call = CallBuilder { cancel: Some(&cancellable), ..self.patient() }.resume(&progress);
+        let call = CallBuilder { cancel: Some(&cancellable), ..self.retry_until_deadline() }
+            .resume(&progress);
         work(&call).map_err(|error| call.finish(error))
     }
 
@@ -234,6 +237,10 @@ impl<'a> Call<'a> {
         })
     }
 
+    pub(in crate::client) fn client(&self) -> &'a Client {
+        self.settings.client
+    }
+
     pub(crate) fn deadline(&self) -> Deadline {
         self.settings.deadline
     }
@@ -287,10 +294,10 @@ impl<'a> Call<'a> {
         let error = if self.progress.has_applied.get() { error.unsure() } else { error };
         // Whichever request met the end of the session or the client, it has ended the whole call.
         let has_ended = error.is_terminal() || matches!(error, Error::SessionExpired { .. });
-        if has_ended && self.is_patient() { error.moved_to(self.at()) } else { error }
+        if has_ended && self.retries_until_deadline() { error.moved_to(self.at()) } else { error }
     }
 
-    fn is_patient(&self) -> bool {
+    fn retries_until_deadline(&self) -> bool {
         self.settings.waits == Waits::Always
     }
 

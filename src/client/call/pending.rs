@@ -271,7 +271,7 @@ impl<T> Pending<T> {
     }
 
     /// Whether the reply has arrived. Otherwise its arrival will schedule `task`.
-    pub(super) fn is_ready_for(&self, task: &TaskRef) -> bool {
+    pub(in crate::client) fn is_ready_for(&self, task: &TaskRef) -> bool {
         self.rest.iter().all(|rest| rest.slot.is_done_for(task))
     }
 

@@ -10,8 +10,8 @@
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::pending::Pending;
-use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, Operation};
+use crate::client::rules::retry::Repeat;
 use crate::client::watch::queue::WatchQueue;
 use crate::client::watch::{ArmedWatch, Watch, Watcher};
 use crate::error::{Error, Result};
@@ -258,7 +258,7 @@ impl Call<'_> {
     ) -> Result<T> {
         let found = read();
         // A server without a quorum cannot confirm anything, and is used as it is.
-        let is_doubtful = self.is_patient()
+        let is_doubtful = self.retries_until_deadline()
             && is_absent(&found)
             && !self.is_synced(client)
             && client.state() != SessionState::ReadOnly;

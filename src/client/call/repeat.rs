@@ -1,7 +1,7 @@
 //! Which requests are repeated, and after which pause.
 //!
 //! A call of the client repeats them as its handle's [`RetryPolicy`](crate::RetryPolicy) says. A
-//! [patient](super::CallBuilder::patient) call repeats them until it ends. After a lost connection
+//! [patient](super::CallBuilder::retry_until_deadline) call repeats them until it ends. After a lost connection
 //! it needs no pause, because the request waits for the next one. But a server that is overloaded,
 //! or has lost its quorum, refuses at once: then the call's next request waits for a pause.
 
@@ -14,39 +14,15 @@ use crate::client::call::Call;
 use crate::client::call::pending::{Pending, decode_waited};
 use crate::client::call::submit::with_size;
 use crate::client::op::Operation;
+use crate::client::rules::retry::Repeat;
 use crate::client::watch::ArmedWatch;
-use crate::client::{Armed, Client, Scope};
+use crate::client::{Armed, Client};
 use crate::deadline::Deadline;
 use crate::error::{Applied, At, Error, Result};
 use crate::io::handoff::completion::Completion;
 use crate::io::handoff::slot::Slot;
 use crate::proto::buffer::Buffer;
 use crate::proto::code::Code;
-
-/// Whether a request may be sent again after its reply was lost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Repeat {
-    /// Yes: it changes nothing.
-    Read,
-    /// Yes: a second attempt does no harm. If that one is refused, the first may be the reason, and
-    /// the error says [`Applied::Unknown`].
-    Idempotent,
-    /// No. The caller gets the error, which says [`Applied::Unknown`].
-    IfNotApplied,
-    /// No, and after no other failure either: the caller decides anew what to send.
-    Never,
-}
-
-impl Repeat {
-    /// Whether a patient call or a background request sends the request again after `error`.
-    pub(super) fn permits(self, scope: &Scope, error: &Error) -> bool {
-        match self {
-            Self::Read | Self::Idempotent => scope.goes_on(error),
-            Self::IfNotApplied => scope.goes_on(error) && error.applied() == Applied::No,
-            Self::Never => false,
-        }
-    }
-}
 
 impl Client {
     /// Performs `op` and waits for the reply.
@@ -122,7 +98,7 @@ impl Call<'_> {
                 lost = Some(error);
             }
             let scope = client.scope();
-            let waited = if self.is_patient() {
+            let waited = if self.retries_until_deadline() {
                 self.check()
             } else {
                 // The session may expire during the pause, when no request would notice it.
@@ -137,7 +113,7 @@ impl Call<'_> {
             scope.shared.counters.retries.increment();
         };
         Err(match repeat {
-            Repeat::Read if !self.is_patient() => error.after(lost),
+            Repeat::Read if !self.retries_until_deadline() => error.after(lost),
             Repeat::Idempotent | Repeat::IfNotApplied if lost.is_some() => error.unsure(),
             _ => error,
         })
@@ -152,7 +128,7 @@ impl Call<'_> {
         error: &Error,
     ) -> Option<Duration> {
         let scope = client.scope();
-        if self.is_patient() {
+        if self.retries_until_deadline() {
             return repeat.permits(scope, error).then_some(Duration::ZERO);
         }
         let (now, rng) = (Instant::now(), &mut fastrand::Rng::new());
@@ -173,7 +149,7 @@ impl Call<'_> {
         let mut frame = Buffer::default();
         let (encoded, decode_state) = op.encode(&client.scope.chroot, &mut frame)?;
         // Reading the clock again would cost as much as the wait itself.
-        let is_first = !self.progress.has_submitted.get() && !self.is_patient();
+        let is_first = !self.progress.has_submitted.get() && !self.retries_until_deadline();
         let slot = Slot::take();
         let token = Completion::slot(&slot);
         let len = frame.len().saturating_sub(4);
@@ -196,7 +172,7 @@ impl Call<'_> {
         };
         let at = || At::new(O::NAME, op.path());
         let result = decode_waited::<O>(waited, decode_state, &client.scope, at);
-        if self.is_patient() {
+        if self.retries_until_deadline() {
             self.note_reply(&result, sent);
         }
         report(result.as_ref().err());
@@ -225,7 +201,7 @@ impl Call<'_> {
     pub(crate) fn throttle(&self, client: &Client) -> Result<()> {
         let shared = client.shared();
         let has_caught_up = || shared.left_behind.load(Ordering::Relaxed) < MOST_LEFT_BEHIND;
-        if self.is_patient() && !has_caught_up() {
+        if self.retries_until_deadline() && !has_caught_up() {
             self.progress.replies.is_silent.set(true);
             self.wait_until(&[&shared.waiters], || has_caught_up().then_some(()))?;
         }
@@ -234,7 +210,7 @@ impl Call<'_> {
             let is_over = || code == Code::NotReadOnly && self.has_quorum() || self.has_ended();
             self.sleep(&[&shared.waiters], Deadline::after(pause), || is_over().then_some(()))?;
         }
-        if self.is_patient() { self.check() } else { Ok(()) }
+        if self.retries_until_deadline() { self.check() } else { Ok(()) }
     }
 }
 

@@ -91,7 +91,7 @@ impl Call<'_> {
             .enqueue(client, frame, encoded, token, O::NAME, op.path())
             .map_err(|error| self.report_unqueued(client, O::NAME, op.path(), error))?;
         // A recipe has a handle of the watch, which removes it when dropped. The program has none.
-        slot.stays = armed.is_some() && !self.is_patient();
+        slot.stays = armed.is_some() && !self.retries_until_deadline();
         Ok((Pending::new(op, decode_state, slot, self.deadline(), client.scope.clone()), armed))
     }
 
@@ -286,7 +286,7 @@ impl Scope {
 }
 
 /// Returns a callback that decodes an outcome, and passes the result to `done`.
-pub(super) fn decoding<O: Operation>(
+pub(in crate::client) fn decoding<O: Operation>(
     scope: Arc<Scope>,
     path: &str,
     decode_state: O::DecodeState,

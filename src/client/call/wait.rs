@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::backoff::Backoff;
 use crate::client::call::Call;
-use crate::client::call::background::Background;
 use crate::client::call::pending::{self, Pending, Waited, give_up};
+use crate::client::rules::reread::REREAD_INTERVAL;
 use crate::client::session::Session;
+use crate::client::task::background::Background;
 use crate::client::watch::Watch;
 use crate::client::{Client, Scope};
 use crate::deadline::Deadline;
@@ -52,12 +52,12 @@ impl Signal for Session {
 
 /// Why a wait for watches has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Woken {
+pub(crate) enum WakeReason {
     /// A watch has an event, or there was no watch.
     Event,
     /// The given time has come.
     Time,
-    /// There was no event for [`CHECK_AFTER`], or the client has reconnected. The caller must read
+    /// There was no event for [`REREAD_INTERVAL`], or the client has reconnected. The caller must read
     /// the nodes again.
     ///
     /// After a reconnect, the server reports only what is newer than the client's last transaction.
@@ -67,12 +67,12 @@ pub(crate) enum Woken {
 
 impl Call<'_> {
     /// Waits until one of the watches has an event, or the nodes must be read again without one.
-    pub(crate) fn wait_for(&self, watches: &[&Watch]) -> Result<Woken> {
+    pub(crate) fn wait_for(&self, watches: &[&Watch]) -> Result<WakeReason> {
         self.wait_for_until(watches, Deadline::NEVER)
     }
 
     /// Like [`wait_for`](Self::wait_for), but at most until the time `until`.
-    pub(crate) fn wait_for_until(&self, watches: &[&Watch], until: Deadline) -> Result<Woken> {
+    pub(crate) fn wait_for_until(&self, watches: &[&Watch], until: Deadline) -> Result<WakeReason> {
         self.wait_for_signals(watches, until)
     }
 
@@ -81,21 +81,21 @@ impl Call<'_> {
         &self,
         watches: &[&impl Signal],
         until: Deadline,
-    ) -> Result<Woken> {
+    ) -> Result<WakeReason> {
         let shared = self.settings.client.shared();
         let connection = shared.connection();
         let lists = watches.iter().map(|watch| watch.waiters());
         let lists: Vec<_> = lists.chain([&shared.waiters]).collect();
         let has_event = || watches.is_empty() || watches.iter().any(|watch| watch.is_set());
-        let end = until.min(Deadline::after(CHECK_AFTER));
+        let end = until.min(Deadline::after(REREAD_INTERVAL));
         let woken = || match has_event() {
-            true => Some(Woken::Event),
-            false => (shared.connection() != connection).then_some(Woken::Check),
+            true => Some(WakeReason::Event),
+            false => (shared.connection() != connection).then_some(WakeReason::Check),
         };
         Ok(match self.sleep(&lists, end, woken)? {
             Some(woken) => woken,
-            None if until.is_over() => Woken::Time,
-            None => Woken::Check,
+            None if until.is_over() => WakeReason::Time,
+            None => WakeReason::Check,
         })
     }
 
@@ -155,7 +155,7 @@ impl Call<'_> {
         sent: Instant,
         is_result: bool,
     ) -> Result<Waited> {
-        if !self.is_patient() {
+        if !self.retries_until_deadline() {
             // Nothing but the deadline ends it, so many callers can be woken together.
             return Ok(pending::wait(slot, self.deadline().0, sent, &scope.shared));
         }
@@ -271,28 +271,10 @@ impl Call<'_> {
         self.interrupt.map(Signal::waiters).into_iter().chain(state)
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    pub(in crate::client) fn has_ended(&self) -> bool {
         self.settings.client.state().is_terminal()
     }
 }
 
 /// How long the reply to a write may take, however soon the deadline of the call is.
 const WRITE_TIME: Duration = Duration::from_secs(1);
-
-/// After how long a node that this client may not read is checked again.
-///
-/// Servers since 3.8.4 and 3.9.2 do not report what happens to such a node, not even that it was
-/// created or deleted (CVE-2024-23944).
-pub(crate) const UNREPORTED: Duration = Duration::from_secs(2);
-
-/// After how long a node is read again although its watch has reported nothing.
-///
-/// Those servers report nothing of a node that this client may not read at that moment, and forget
-/// the watch all the same. If the node may be read again later, its watch would stay silent for
-/// ever.
-pub(crate) const CHECK_AFTER: Duration = Duration::from_secs(20);
-
-/// The pauses between attempts to read a node that this client may not read. No event reports a new
-/// ACL.
-pub(crate) const UNREADABLE: Backoff =
-    Backoff::new(Duration::from_secs(1), Duration::from_secs(30));

@@ -26,9 +26,10 @@ use crate::backoff::Backoff;
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::read::{Existence, UNKNOWN_CZXID};
-use crate::client::call::repeat::Repeat;
-use crate::client::call::wait::{CHECK_AFTER, UNREPORTED, Woken};
+use crate::client::call::wait::WakeReason;
 use crate::client::op::{self, CreateMode, Version};
+use crate::client::rules::reread::{REREAD_INTERVAL, UNREADABLE_POLL_INTERVAL};
+use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
@@ -220,7 +221,7 @@ impl DoubleBarrier {
     /// if the own node was deleted.
     fn wait_complete(&self, own: &Hold, call: &Call<'_>) -> Result<Option<i64>> {
         let (mut was_absent, mut was_made, mut own_watch) = (false, false, None);
-        let mut pause = UNREPORTED;
+        let mut pause = UNREADABLE_POLL_INTERVAL;
         loop {
             let watch = match self.status(own, was_absent, call)? {
                 Status::Pass(ready) => return Ok(Some(ready)),
@@ -248,8 +249,8 @@ impl DoubleBarrier {
             };
             // Another member may have created `ready` for itself alone: no event reports that.
             let watches: Vec<_> = watch.iter().chain([&*own_watch]).collect();
-            if call.wait_for_until(&watches, Deadline::after(pause))? != Woken::Event {
-                pause = Backoff::new(UNREPORTED, CHECK_AFTER).after(pause);
+            if call.wait_for_until(&watches, Deadline::after(pause))? != WakeReason::Event {
+                pause = Backoff::new(UNREADABLE_POLL_INTERVAL, REREAD_INTERVAL).after(pause);
             }
             was_made = watch
                 .iter()
@@ -321,7 +322,7 @@ impl DoubleBarrier {
     ) -> Result<Option<i64>> {
         let (node, ready) = (&*self.target.path, self.target.below(READY));
         let mut may_write = true;
-        let most = (self.count - 1).min(self.target.most_at_once(LONGEST_NAME)).min(MOST_CHECKED);
+        let most = (self.count - 1).min(self.target.max_batch_len(LONGEST_NAME)).min(MOST_CHECKED);
         let mut checked: Vec<_> = others.iter().take(most).collect();
         loop {
             let mut change = Transaction::new();

@@ -9,9 +9,9 @@ use std::time::Duration;
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::read::Existence;
-use crate::client::call::repeat::Repeat;
-use crate::client::call::wait::UNREPORTED;
 use crate::client::op;
+use crate::client::rules::reread::UNREADABLE_POLL_INTERVAL;
+use crate::client::rules::retry::Repeat;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::path;
@@ -103,7 +103,7 @@ impl Barrier {
                 Err(error) if error.code() == Some(Code::NoAuth) && find(path)?.exists() => {
                     return Ok(());
                 }
-                Err(error) if client.scope().goes_on(&error) => {
+                Err(error) if client.scope().is_retryable(&error) => {
                     if call.up_to_date(client, || find(path))?.exists() {
                         return Ok(());
                     }
@@ -144,7 +144,7 @@ impl Barrier {
             }
             match call.write(client, op::Delete::new(&**path), Repeat::IfNotApplied) {
                 Err(error) if error.is_no_node() => return Ok(true),
-                Err(error) if client.scope().goes_on(&error) => lost = Some((found, error)),
+                Err(error) if client.scope().is_retryable(&error) => lost = Some((found, error)),
                 done => return done.map(|()| true),
             }
         }
@@ -200,9 +200,12 @@ impl Barrier {
                         match call.watch_exists(client, path)? {
                             (Existence::Absent, _) => {}
                             (_, Some(watch)) => {
-                                call.wait_for_until(&[&watch], Deadline::after(UNREPORTED))?;
+                                call.wait_for_until(
+                                    &[&watch],
+                                    Deadline::after(UNREADABLE_POLL_INTERVAL),
+                                )?;
                             }
-                            (_, None) => call.pause(UNREPORTED)?,
+                            (_, None) => call.pause(UNREADABLE_POLL_INTERVAL)?,
                         }
                     }
                     Err(error) => return Err(error),

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::task::TaskHandle;
+use crate::client::task::TaskHandle;
 use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::recipes::cache::history::{GlobNews, History};
 use crate::recipes::cache::pattern::Pattern;
 use crate::recipes::cache::sync::{Tree, TreeSync, latest_zxid};
-use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::waitable::Waitable;
 
 /// Reports the changes of all nodes whose paths match a pattern, one transaction after the other,
 /// starting from any transaction. So a program that was restarted can continue where it stopped.
@@ -94,7 +94,7 @@ use crate::recipes::common::target::Target;
 #[derive(Clone)]
 pub struct Glob {
     target: Target,
-    tree: Arc<Monitor<Tree>>,
+    tree: Arc<Waitable<Tree>>,
     pattern: Arc<str>,
     /// Dropping it ends the task.
     _alive: Arc<TaskHandle>,
@@ -138,7 +138,7 @@ impl Glob {
         let parsed = Pattern::parse(pattern).map_err(|why| Error::invalid(op, pattern, why))?;
         let (root, parsed) = (Arc::<str>::from(parsed.root()), Arc::new(parsed));
         let history = History::new(parsed.clone(), root.clone());
-        let tree = Arc::new(Monitor::new(Tree::with_history(history)));
+        let tree = Arc::new(Waitable::new(Tree::with_history(history)));
         let alive = TreeSync::start(client, &root, tree.clone(), Some(parsed), is_awaited)?;
         let target = Target::of(client.clone(), root, [].into());
         Ok(Self { target, tree, pattern: pattern.into(), _alive: alive })

@@ -7,15 +7,15 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, unbounded};
 
 use crate::client::Client;
-use crate::client::call::task::TaskHandle;
+use crate::client::task::TaskHandle;
 use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::path;
 use crate::recipes::cache::nodes::CachedNode;
 use crate::recipes::cache::sync::tree::ChangedNode;
 use crate::recipes::cache::sync::{CacheEvent, Tree, TreeSync};
-use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::waitable::Waitable;
 use crate::recipes::watch::snapshot::NodeData;
 
 /// A node and everything below it, kept in memory and up to date. This is Curator's `CuratorCache`
@@ -81,7 +81,7 @@ use crate::recipes::watch::snapshot::NodeData;
 #[derive(Clone)]
 pub struct Cache {
     target: Target,
-    tree: Arc<Monitor<Tree>>,
+    tree: Arc<Waitable<Tree>>,
     /// Dropping it ends the task.
     _alive: Arc<TaskHandle>,
 }
@@ -122,7 +122,7 @@ impl Cache {
 
     fn of(client: &Client, path: &str, is_awaited: bool) -> Result<Self> {
         let target = Target::of(client.clone(), path.into(), [].into());
-        let tree = Arc::new(Monitor::new(Tree::default()));
+        let tree = Arc::new(Waitable::new(Tree::default()));
         let alive = TreeSync::start(client, &target.path, tree.clone(), None, is_awaited)?;
         Ok(Self { target, tree, _alive: alive })
     }
@@ -252,7 +252,7 @@ impl Cache {
 /// handle of the cache is dropped.
 pub struct CacheEvents {
     target: Target,
-    tree: Arc<Monitor<Tree>>,
+    tree: Arc<Waitable<Tree>>,
     events: Receiver<CacheEvent>,
 }
 

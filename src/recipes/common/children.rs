@@ -78,7 +78,9 @@ pub(crate) fn read_chosen(
     let mut children = Vec::with_capacity(reads.len());
     for (name, read) in reads {
         children.extend(match call.wait(read) {
-            Err(error) if target.client.scope().goes_on(&error) => read_one(target, call, name)?,
+            Err(error) if target.client.scope().is_retryable(&error) => {
+                read_one(target, call, name)?
+            }
             answer => child_of(target, call, name, answer)?,
         });
     }

@@ -18,12 +18,13 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::client::call::background::Background;
 use crate::client::call::read::Existence;
-use crate::client::call::wait::{CHECK_AFTER, Signal, UNREPORTED};
+use crate::client::call::wait::Signal;
 use crate::client::deletion::Deletion;
 use crate::client::op;
+use crate::client::rules::reread::{REREAD_INTERVAL, UNREADABLE_POLL_INTERVAL};
 use crate::client::session::Session;
+use crate::client::task::background::Background;
 use crate::client::watch::ArmedWatch;
 use crate::client::watch::queue::WatchQueue;
 use crate::deadline::Deadline;
@@ -201,7 +202,7 @@ impl HeldNode {
                     if !Existence::Present(stat).may_be(node.czxid) {
                         node.deletion.report();
                     }
-                    Instant::now() + CHECK_AFTER
+                    Instant::now() + REREAD_INTERVAL
                 }
                 Err(error) => {
                     if error.is_no_node() {
@@ -243,5 +244,5 @@ impl ConnectHook for Node {
 
 /// When to try again if the watch could not be set.
 fn retry_time() -> Instant {
-    Instant::now() + UNREPORTED
+    Instant::now() + UNREADABLE_POLL_INTERVAL
 }

@@ -12,7 +12,7 @@
 //! | [`children`] | reading a node's children with their data |
 //! | [`renewal`] | replacing a node whose sequence numbers are used up |
 //! | [`worker`] | a background thread that belongs to a handle |
-//! | [`monitor`] | a value that threads share, and whose changes they can wait for |
+//! | [`waitable`] | a value that threads share, and whose changes they can wait for |
 //! | [`clock`], [`json`] | the time of day; the JSON of Kazoo's and Curator's records |
 //!
 //! # Adding a recipe
@@ -34,11 +34,11 @@ pub(crate) mod clock;
 pub(crate) mod freshness;
 pub(crate) mod held_node;
 pub(crate) mod json;
-pub(crate) mod monitor;
 pub(crate) mod name_style;
 pub(crate) mod named_node;
 pub(crate) mod protected_node;
 pub(crate) mod renewal;
 pub(crate) mod stop;
 pub(crate) mod target;
+pub(crate) mod waitable;
 pub(crate) mod worker;

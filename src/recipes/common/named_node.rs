@@ -10,11 +10,11 @@
 use std::sync::Arc;
 
 use crate::client::call::Call;
-use crate::client::call::background::Background;
 use crate::client::call::read::Existence;
-use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, CreateMode};
+use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
+use crate::client::task::background::Background;
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::{Client, Pending};
 use crate::error::{Applied, Error, RecipeError, Result};
@@ -38,7 +38,7 @@ impl NamedNode {
     /// Begins to create the node in one transaction with `more`, whose members have the indexes
     /// from 2 on. Does not wait, so that several nodes can be created at a time.
     ///
-    /// The data is written twice, which makes the node's version [`WRITTEN_TWICE`]: a check of it
+    /// The data is written twice, which makes the node's version [`INITIAL_VERSION`]: a check of it
     /// fails for a node that another client created under the same name.
     pub(crate) fn begin(
         target: &Target,
@@ -47,7 +47,7 @@ impl NamedNode {
         data: &[u8],
         more: Transaction<'static>,
         call: &Call<'_>,
-    ) -> Result<Making> {
+    ) -> Result<PendingNode> {
         let all = written_twice(target, path, data, more.clone());
         let pending = call.submit_auxiliary(session, all)?;
         let node = Self {
@@ -57,7 +57,7 @@ impl NamedNode {
             data: data.into(),
             armed: true,
         };
-        Ok(Making { node, more, pending })
+        Ok(PendingNode { node, more, pending })
     }
 
     /// Searches for the node after a create whose answer was lost.
@@ -104,16 +104,16 @@ enum Found {
 
 /// The version of a node that [`NamedNode::begin`] creates. Other clients create theirs with
 /// version 0 and never write to them.
-pub(crate) const WRITTEN_TWICE: i32 = 1;
+pub(crate) const INITIAL_VERSION: i32 = 1;
 
 /// A node that is being created. Dropping this deletes it in the background.
-pub(crate) struct Making {
+pub(crate) struct PendingNode {
     node: NamedNode,
     more: Transaction<'static>,
     pending: Pending<Vec<OpResult>>,
 }
 
-impl Making {
+impl PendingNode {
     /// Waits until the node exists, and creates its parents if they are missing. `None` if another
     /// client has the name.
     ///

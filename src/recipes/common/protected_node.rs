@@ -5,15 +5,15 @@
 //! earlier session is about to be deleted.
 
 use crate::client::Client;
-use crate::client::bulk::tree::Missing;
 use crate::client::call::Call;
-use crate::client::call::background::Background;
+use crate::client::call::ensure_path::EnsurePath;
 use crate::client::call::read::Existence;
-use crate::client::call::repeat::Repeat;
-use crate::client::call::wait::Woken;
+use crate::client::call::wait::WakeReason;
 use crate::client::op::{self, CreateMode, Created, Version};
 use crate::client::protected::UniqueCreate;
+use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
+use crate::client::task::background::Background;
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
@@ -177,7 +177,8 @@ impl ProtectedNode {
     ) -> Result<Option<Self>> {
         if error.is_no_node() {
             // Nobody used the parent yet, or it was a container, or somebody deleted it.
-            let parent = Missing { data: options.parent_data, ..Missing::parents(options.acl) };
+            let parent =
+                EnsurePath { data: options.parent_data, ..EnsurePath::parents(options.acl) };
             parent.create(&call.auxiliary(), session, options.parent)?;
             return Ok(None);
         }
@@ -244,7 +245,7 @@ impl ProtectedNode {
         op: &'static str,
         hand_over: impl FnOnce(&Call<'_>) -> bool,
     ) -> Result<()> {
-        let call = self.session.new_call(op, &self.path).patient().until(deadline);
+        let call = self.session.new_call(op, &self.path).retry_until_deadline().until(deadline);
         let delete = |call: &Call<'_>| if hand_over(call) { Ok(()) } else { self.delete(call) };
         call.run(|call| unless_silent(&self.session, call, delete)).map_err(Error::continued)
     }
@@ -289,7 +290,7 @@ pub(crate) fn wait_for_other(
     call: &Call<'_>,
 ) -> Result<()> {
     while let Some((_, watch)) = watch_other(client, parent, name, call)? {
-        if call.wait_for(&[&watch])? == Woken::Event {
+        if call.wait_for(&[&watch])? == WakeReason::Event {
             break;
         }
     }

@@ -4,9 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::client::Client;
-use crate::client::bulk::tree::Missing;
 use crate::client::call::cancel::Cancel;
-use crate::client::call::{Call, Task};
+use crate::client::call::ensure_path::EnsurePath;
+use crate::client::call::{Call, CallLabel};
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::io::registry::Registered;
@@ -49,7 +49,7 @@ impl Target {
     }
 
     /// The same client, path and ACL. A cancel of one does not end the calls of the other.
-    pub(crate) fn apart(&self) -> Self {
+    pub(crate) fn with_own_cancel(&self) -> Self {
         Self { cancel: Cancel::default(), ..self.clone() }
     }
 
@@ -73,7 +73,7 @@ impl Target {
 
     /// How many operations on nodes below, with names of this length, fit into one transaction.
     /// Half of the request remains free for data.
-    pub(crate) fn most_at_once(&self, name: usize) -> usize {
+    pub(crate) fn max_batch_len(&self, name: usize) -> usize {
         let scope = self.client.scope();
         let path = scope.chroot.prefix().len() + self.path.len() + name;
         scope.max_request / 2 / (path + BESIDE_PATH)
@@ -98,7 +98,7 @@ impl Target {
     pub(crate) fn run<T>(
         &self,
         deadline: Deadline,
-        task: impl Into<Task>,
+        task: impl Into<CallLabel>,
         work: impl FnOnce(&Call<'_>) -> Result<T>,
     ) -> Result<T> {
         self.client.new_call(task, &self.path).until(deadline).run_cancellable(&self.cancel, work)
@@ -117,7 +117,7 @@ impl Target {
     /// Creates the node at `path`, as a parent of others, and the nodes above it, where they are
     /// missing. All are empty.
     pub(crate) fn ensure(&self, call: &Call<'_>, path: &str) -> Result<()> {
-        Missing::parents(&self.acl).create(&call.auxiliary(), &self.client, path)
+        EnsurePath::parents(&self.acl).create(&call.auxiliary(), &self.client, path)
     }
 
     /// Creates what is missing above `path`, the chroot included.

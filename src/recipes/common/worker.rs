@@ -1,6 +1,6 @@
 //! A background thread for a recipe that runs the program's code. It belongs to a handle, and works
 //! in rounds until the handle closes it or no further round can succeed. Other recipes use a
-//! [task](crate::client::call::task).
+//! [task](crate::client::task).
 //!
 //! A round that fails does not end the thread. What a server refuses now (no permission, a node
 //! that cannot be read) it may allow later, and nobody would start the thread again.
@@ -19,11 +19,11 @@ use crate::deadline::Deadline;
 use crate::error::{At, Error, RecipeError, Result};
 use crate::io::clean_ups::{CleanUp, CleanUps};
 use crate::io::handoff::waiters::{Waiters, sleep};
-use crate::recipes::common::monitor::Monitor;
+use crate::recipes::common::waitable::Waitable;
 
 /// The handle's side. Dropping it closes the thread without waiting for it.
 pub(crate) struct Worker {
-    work: Arc<Work>,
+    work: Arc<WorkerContext>,
     thread: ThreadId,
     /// Those of its client.
     clean_ups: Arc<CleanUps>,
@@ -31,11 +31,11 @@ pub(crate) struct Worker {
 
 /// The thread's side.
 #[derive(Default)]
-pub(crate) struct Work {
+pub(crate) struct WorkerContext {
     cancel: Cancel,
     /// Whether the user's code runs, which may take its time.
     in_user_code: AtomicBool,
-    progress: Monitor<Progress>,
+    progress: Waitable<Progress>,
 }
 
 #[derive(Default)]
@@ -56,9 +56,9 @@ impl Worker {
     pub(crate) fn start(
         name: &str,
         clean_ups: &Arc<CleanUps>,
-        run: impl FnOnce(&Work) -> Result<()> + Send + 'static,
+        run: impl FnOnce(&WorkerContext) -> Result<()> + Send + 'static,
     ) -> Result<Self> {
-        let work = Arc::new(Work::default());
+        let work = Arc::new(WorkerContext::default());
         let working = work.clone();
         let run = move || {
             let ended = catch_unwind(AssertUnwindSafe(|| run(&working)));
@@ -129,7 +129,7 @@ impl Drop for Worker {
     }
 }
 
-impl Work {
+impl WorkerContext {
     pub(crate) fn is_closed(&self) -> bool {
         self.progress.lock().is_closed
     }

@@ -11,10 +11,10 @@ use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::io::logging::client_log;
 use crate::io::session_lease::Loss;
-use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::protected_node::ProtectedNode;
 use crate::recipes::common::stop::StopRequest;
-use crate::recipes::common::worker::{Work, Worker};
+use crate::recipes::common::waitable::Waitable;
+use crate::recipes::common::worker::{Worker, WorkerContext};
 use crate::recipes::election::Leadership;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::queue::LockQueue;
@@ -78,7 +78,7 @@ pub enum CloseMode {
 struct Shared {
     silent: AtomicBool,
     stop: Arc<StopRequest>,
-    leadership: Monitor<Option<Arc<Leadership>>>,
+    leadership: Waitable<Option<Arc<Leadership>>>,
 }
 
 impl Latch {
@@ -86,17 +86,17 @@ impl Latch {
         queue: LockQueue,
         listener: impl FnMut(Option<&Leadership>) + Send + 'static,
     ) -> Result<Self> {
-        let queue = LockQueue { target: queue.target.apart(), ..queue };
+        let queue = LockQueue { target: queue.target.with_own_cancel(), ..queue };
         let shared = Arc::new(Shared {
             // As a drop is.
             silent: AtomicBool::new(true),
             stop: Arc::default(),
-            leadership: Monitor::default(),
+            leadership: Waitable::default(),
         });
         let running = shared.clone();
         let own = LockQueue { target: queue.target.non_owning(), ..queue.clone() };
         let clean_ups = &queue.target.client.shared().clean_ups;
-        let run = move |work: &Work| running.run(&own, work, listener);
+        let run = move |work: &WorkerContext| running.run(&own, work, listener);
         let worker = Worker::start("zk-latch", clean_ups, run)?;
         Ok(Self { queue, shared, worker })
     }
@@ -195,7 +195,7 @@ impl Shared {
     fn run(
         &self,
         queue: &LockQueue,
-        work: &Work,
+        work: &WorkerContext,
         listener: impl FnMut(Option<&Leadership>),
     ) -> Result<()> {
         let mut earlier = Vec::new();
@@ -210,7 +210,7 @@ impl Shared {
     fn run_terms(
         &self,
         queue: &LockQueue,
-        work: &Work,
+        work: &WorkerContext,
         earlier: &mut Vec<ProtectedNode>,
         mut listener: impl FnMut(Option<&Leadership>),
     ) -> Result<()> {

@@ -58,8 +58,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::client::Client;
-use crate::client::call::repeat::Repeat;
 use crate::client::op;
+use crate::client::rules::retry::Repeat;
 use crate::deadline::Deadline;
 use crate::error::{RecipeError, Result};
 use crate::proto::acl::Acl;
@@ -348,7 +348,7 @@ impl Leadership {
     pub fn proclaim(&self, value: impl AsRef<[u8]>) -> Result<()> {
         let (session, path) = (self.0.session(), self.0.path());
         let set = op::SetData::new(path, value.as_ref());
-        session.new_call("proclaim", path).patient().run(|call| {
+        session.new_call("proclaim", path).retry_until_deadline().run(|call| {
             match call.write(session, set, Repeat::Idempotent) {
                 Err(error) if error.is_no_node() => {
                     // Whatever became of a lost attempt, the node is gone.

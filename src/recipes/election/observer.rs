@@ -4,16 +4,16 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::client::call::Call;
-use crate::client::call::wait::CHECK_AFTER;
 use crate::client::op;
+use crate::client::rules::reread::REREAD_INTERVAL;
 use crate::client::session::Session;
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::proto::child_names::ChildNames;
 use crate::recipes::common::freshness::{Freshness, Reading};
-use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::protected_node::watch_other;
+use crate::recipes::common::waitable::Waitable;
 use crate::recipes::lock::queue::{Contender, LockQueue};
 use crate::recipes::lock::who_holds::{self, Decision};
 use crate::recipes::watch::try_recv::TryRecv;
@@ -43,7 +43,7 @@ use crate::recipes::watch::try_recv::TryRecv;
 /// ```
 pub struct Observer {
     queue: LockQueue,
-    memory: Monitor<Option<Memory>>,
+    memory: Waitable<Option<Memory>>,
     /// Not in the memory, which a waiting thread has.
     freshness: Freshness,
 }
@@ -66,7 +66,7 @@ impl Observer {
     pub(super) fn new(queue: LockQueue) -> Self {
         Self {
             queue,
-            memory: Monitor::new(Some(Memory::default())),
+            memory: Waitable::new(Some(Memory::default())),
             freshness: Freshness::default(),
         }
     }
@@ -141,7 +141,7 @@ impl Observer {
                     self.freshness.publish();
                     memory.connection = connection;
                     (memory.watch, memory.session_id) = (Some(watch), session.id());
-                    memory.check_at = Deadline::after(CHECK_AFTER);
+                    memory.check_at = Deadline::after(REREAD_INTERVAL);
                     if memory.reported.as_ref() != Some(&leader) {
                         memory.reported = Some(leader.clone());
                         return Ok(leader);

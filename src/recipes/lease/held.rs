@@ -3,14 +3,14 @@
 use std::time::Instant;
 
 use crate::client::call::Call;
-use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, Version};
+use crate::client::rules::retry::Repeat;
 use crate::client::transaction::Transaction;
 use crate::deadline::Deadline;
 use crate::error::{Applied, Error, RecipeError, Result};
 use crate::proto::stat::Stat;
 use crate::recipes::common::stop::unless_silent;
-use crate::recipes::common::worker::{Work, Worker};
+use crate::recipes::common::worker::{Worker, WorkerContext};
 use crate::recipes::lease::{Lease, is_overtaken};
 use crate::recipes::lock::guard::Hold;
 
@@ -101,8 +101,8 @@ impl HeldLease {
     fn release_in_background(mut self) -> Result<()> {
         // It may be the last handle, whose drop closes the client.
         let target = self.lease.queue.target.clone();
-        self.lease.queue.target = target.apart().non_owning();
-        let release = move |_: &Work| {
+        self.lease.queue.target = target.with_own_cancel().non_owning();
+        let release = move |_: &WorkerContext| {
             self.lease.run(Deadline(Some(self.end)), "release", |call| self.release_by(call))
         };
         // The drop does not end this call. It lets a `detach` wait for it.
@@ -116,7 +116,7 @@ impl HeldLease {
         let queue = &self.lease.queue;
         let mut is_unsure = false;
         queue.while_held(call, |lock| match self.delete(&lock, call) {
-            Err(error) if queue.target.client.scope().goes_on(&error) => {
+            Err(error) if queue.target.client.scope().is_retryable(&error) => {
                 is_unsure |= error.applied() == Applied::Unknown;
                 Ok(None)
             }

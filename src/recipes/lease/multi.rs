@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::repeat::Repeat;
 use crate::client::op;
+use crate::client::rules::retry::Repeat;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::path;

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, Operation, Version};
+use crate::client::rules::retry::Repeat;
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
@@ -203,7 +203,7 @@ impl Lease {
     fn held(&self, fence: i64, record: Vec<u8>, until: Instant) -> HeldLease {
         let mut lease = self.clone();
         // A cancel of the waits for a lease does not affect a holder that releases it.
-        lease.queue.target = lease.queue.target.apart();
+        lease.queue.target = lease.queue.target.with_own_cancel();
         HeldLease::new(lease, fence, record, until)
     }
 }

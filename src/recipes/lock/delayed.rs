@@ -19,11 +19,11 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::client::call::Call;
-use crate::client::call::background::Background;
-use crate::client::call::repeat::Repeat;
-use crate::client::call::wait::Woken;
+use crate::client::call::wait::WakeReason;
 use crate::client::op::{self, Version};
+use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
+use crate::client::task::background::Background;
 use crate::client::transaction::Transaction;
 use crate::deadline::Deadline;
 use crate::error::{Applied, Error, RecipeError, Result};
@@ -110,7 +110,8 @@ impl DelayedLock {
     /// [`cancel`](Self::cancel) on this handle does not affect clones of `lock`.
     pub fn new(lock: impl Borrow<Lock>, delay: Duration) -> Self {
         let queue = lock.borrow().clone().queue();
-        let queue = LockQueue { target: queue.target.apart(), record: Some(MARKER), ..queue };
+        let queue =
+            LockQueue { target: queue.target.with_own_cancel(), record: Some(MARKER), ..queue };
         Self { queue, delay, found: Arc::default() }
     }
 
@@ -208,7 +209,7 @@ impl DelayedLock {
             if !until.is_over() {
                 call.check_may_wait()?;
             }
-            if call.wait_for_until(&[&watch], until)? != Woken::Time {
+            if call.wait_for_until(&[&watch], until)? != WakeReason::Time {
                 continue;
             }
             let version = stat.version;
@@ -271,7 +272,7 @@ impl DelayedGuard {
     pub fn release(mut self) -> Result<()> {
         let session = self.hold.session().clone();
         let node = self.hold.path().to_owned();
-        let call = session.new_call("release", &node).patient();
+        let call = session.new_call("release", &node).retry_until_deadline();
         let released =
             call.run(|call| unless_silent(&session, call, |call| self.open(&session, &node, call)));
         // If this fails, the drop goes on in the background.

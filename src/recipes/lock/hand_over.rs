@@ -20,11 +20,11 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::client::call::Call;
-use crate::client::call::background::Background;
-use crate::client::call::repeat::Repeat;
-use crate::client::call::wait::{Signal, Woken};
+use crate::client::call::wait::{Signal, WakeReason};
 use crate::client::op::Version;
+use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
+use crate::client::task::background::Background;
 use crate::client::transaction::Transaction;
 use crate::deadline::Deadline;
 use crate::error::{Applied, Error, Result};
@@ -33,9 +33,9 @@ use crate::io::registry::Registered;
 use crate::io::shared::Shared;
 use crate::path;
 use crate::proto::code::Code;
-use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::protected_node::ProtectedNode;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::waitable::Waitable;
 use crate::recipes::lock::role::Role;
 use crate::recipes::lock::who_holds::{Contender, EXCLUSIVE};
 
@@ -44,7 +44,7 @@ use crate::recipes::lock::who_holds::{Contender, EXCLUSIVE};
 struct Contenders {
     by_number: Mutex<BTreeMap<i32, Arc<Entry>>>,
     /// How many have no number yet. Only the change to 0 wakes the waiters.
-    creating: Monitor<usize>,
+    creating: Waitable<usize>,
 }
 
 /// What a new contender knows of the others in its client, from before its create.
@@ -67,7 +67,7 @@ struct Entry {
     name: Arc<str>,
     role: Role,
     connection: u64,
-    state: Monitor<State>,
+    state: Waitable<State>,
 }
 
 struct State {
@@ -122,7 +122,7 @@ impl Siblings {
     pub(crate) fn join(mut self, name: &str) -> Option<Box<Place>> {
         let number = number_of(name)?;
         let (role, connection) = (self.role, self.connection);
-        let state = Monitor::new(State { stage: Stage::Waiting, next: None });
+        let state = Waitable::new(State { stage: Stage::Waiting, next: None });
         let entry = Arc::new(Entry { name: name.into(), role, connection, state });
         self.contenders.by_number.lock().insert(number, entry.clone());
         self.end_create();
@@ -251,8 +251,8 @@ impl Place {
                 Stage::Waiting | Stage::Releasing => Deadline::NEVER,
             };
             match call.wait_for_signals(&[&NextStage { sibling, stage, session }], until) {
-                Ok(Woken::Event) => {}
-                Ok(Woken::Time) => break Ok(Waited::MustWatch),
+                Ok(WakeReason::Event) => {}
+                Ok(WakeReason::Time) => break Ok(Waited::MustWatch),
                 waited => break waited.map(|_| Waited::MustList),
             }
         };

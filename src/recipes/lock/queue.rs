@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::repeat::Repeat;
 use crate::client::hold_report::WaitReport;
 use crate::client::op::{self, CreateMode, Version};
+use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
 use crate::client::transaction::Transaction;
 use crate::deadline::Deadline;

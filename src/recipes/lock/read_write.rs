@@ -10,9 +10,9 @@ use std::time::Duration;
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::read::{Existence, UNKNOWN_CZXID};
-use crate::client::call::repeat::Repeat;
 use crate::client::hold_report::WaitReport;
 use crate::client::op::{self, CreateMode, Version};
+use crate::client::rules::retry::Repeat;
 use crate::client::transaction::{OpResult, Transaction};
 use crate::error::{Error, RecipeError, Result};
 use crate::path;
@@ -243,7 +243,7 @@ impl WriteLock {
         let path = path::join(self.path(), &format!("{unique}{number:010}"));
         let reader = Hold::new(ProtectedNode { path, ..own_node.clone() });
         // If this fails, the drop of both holds deletes what is left of them.
-        let call = writer.session().new_call("downgrade", &own_node.path).patient();
+        let call = writer.session().new_call("downgrade", &own_node.path).retry_until_deadline();
         let (czxid, mut report) = call.run(|call| {
             let report =
                 WaitReport::begin(writer.session(), Role::Reader.recipe(), self.path(), call);

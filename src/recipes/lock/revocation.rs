@@ -14,11 +14,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::client::call::Call;
-use crate::client::call::background::Background;
-use crate::client::call::wait::{CHECK_AFTER, Signal, Woken};
+use crate::client::call::wait::{Signal, WakeReason};
 use crate::client::deletion::Deletion;
 use crate::client::op;
+use crate::client::rules::reread::REREAD_INTERVAL;
 use crate::client::session::Session;
+use crate::client::task::background::Background;
 use crate::client::watch::queue::WatchQueue;
 use crate::client::watch::{ArmedWatch, Watch};
 use crate::deadline::Deadline;
@@ -51,10 +52,10 @@ impl Revocation {
         let (session, deletion) = (&held.session, held.deletion().clone());
         let (watch, requested) = session
             .new_call("revocation", path)
-            .patient()
+            .retry_until_deadline()
             .run(|call| read(session, path, &deletion, call))?;
         held.stop_at(Arc::new(RevokeSignal::new(session, path, requested)));
-        let check_at = Deadline::after(CHECK_AFTER);
+        let check_at = Deadline::after(REREAD_INTERVAL);
         Ok(Self {
             session: session.clone(),
             path: path.to_owned(),
@@ -87,12 +88,13 @@ impl Revocation {
         // Fails if the session has ended, even if there is no time to wait.
         session.session()?;
         let until = Deadline::after(timeout);
-        session.new_call(op, path).patient().until(Deadline::NEVER).run(|call| {
+        session.new_call(op, path).retry_until_deadline().until(Deadline::NEVER).run(|call| {
             while !*requested {
                 let while_sure = call.interrupted_by(session);
                 let waited = while_sure.wait_for_until(&[watch], until.min(*check_at));
                 let has_event = watch.has_news();
-                let is_due = has_event || check_at.is_over() || matches!(waited, Ok(Woken::Check));
+                let is_due =
+                    has_event || check_at.is_over() || matches!(waited, Ok(WakeReason::Check));
                 // After an event, the read has the time of a call, however little is left of the
                 // wait.
                 let limit =
@@ -110,7 +112,7 @@ impl Revocation {
                     Err(Error::Timeout { .. }) if !has_event => {}
                     Err(error) => return Err(error),
                 }
-                *check_at = Deadline::after(CHECK_AFTER);
+                *check_at = Deadline::after(REREAD_INTERVAL);
             }
             Ok(true)
         })
@@ -192,7 +194,7 @@ impl Signal for RevokeSignal {
         let mut armed = self.armed.lock();
         let has_event = std::iter::from_fn(|| self.events.try_recv()).count() > 0;
         if self.replies.is_unread.swap(false, Ordering::SeqCst) || has_event || armed.1.is_over() {
-            *armed = (self.read(), Deadline::after(CHECK_AFTER));
+            *armed = (self.read(), Deadline::after(REREAD_INTERVAL));
         }
         false
     }

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::call::read::{Existence, UNKNOWN_CZXID};
-use crate::client::call::task::parents::MissingParents;
-use crate::client::call::task::{Polled, Stop, Turn};
-use crate::client::call::wait::{CHECK_AFTER, Signal, UNREPORTED};
+use crate::client::call::wait::Signal;
 use crate::client::op::{self, CreateMode, Operation, Version};
+use crate::client::rules::reread::{REREAD_INTERVAL, UNREADABLE_POLL_INTERVAL};
 use crate::client::session::Session;
+use crate::client::task::parents::MissingParents;
+use crate::client::task::{Polled, Stop, Turn};
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
@@ -256,11 +257,11 @@ impl Round {
         let pause = match turn.watch(&self.session, read)? {
             Ok((_, watch)) => {
                 self.watch = Some(watch);
-                CHECK_AFTER
+                REREAD_INTERVAL
             }
             Err(error) if error.is_no_node() => return Ok(Step::Done),
             // The watch may not report when the name is free.
-            Err(error) if error.code() == Some(Code::NoAuth) => UNREPORTED,
+            Err(error) if error.code() == Some(Code::NoAuth) => UNREADABLE_POLL_INTERVAL,
             Err(error) => return Err(error.into()),
         };
         self.kept.state.change(|state| {
@@ -311,11 +312,11 @@ impl Round {
             (state.is_taken, state.failed) = (false, None);
             (state.written, state.before) = (Some(plan.given), plan.data.clone());
         });
-        let pause = if let Kind::Ttl(ttl) = kept.kind { ttl / 2 } else { CHECK_AFTER };
+        let pause = if let Kind::Ttl(ttl) = kept.kind { ttl / 2 } else { REREAD_INTERVAL };
         Step::Sleep(Deadline::after(if self.watch.is_some() {
             pause
         } else {
-            pause.min(UNREPORTED)
+            pause.min(UNREADABLE_POLL_INTERVAL)
         }))
     }
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::background::Background;
 use crate::client::call::read::Existence;
 use crate::client::op;
 use crate::client::session::Session;
+use crate::client::task::background::Background;
 use crate::error::{Applied, Error, RecipeError, Result};
 use crate::proto::stat::Stat;
 use crate::recipes::common::named_node;

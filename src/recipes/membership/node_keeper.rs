@@ -16,14 +16,14 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::call::read::UNKNOWN_CZXID;
-use crate::client::call::task::{Polled, Stop, Task, TaskHandle, Turn};
 use crate::client::session::Session;
+use crate::client::task::{Polled, Stop, Task, TaskHandle, Turn};
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::io::logging::client_log;
 use crate::proto::acl::Acl;
-use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::waitable::Waitable;
 use crate::recipes::common::worker::FAILED;
 use crate::recipes::membership::keeper_round::Round;
 use crate::recipes::membership::leftover::{Leftover, PersistentRecord};
@@ -45,7 +45,7 @@ pub(crate) struct Kept {
     pub(crate) kind: Kind,
     /// Whether a call waits for the first node, and gets the error if that cannot be created.
     pub(crate) is_awaited: bool,
-    pub(crate) state: Monitor<State>,
+    pub(crate) state: Waitable<State>,
 }
 
 #[derive(Debug)]
@@ -101,7 +101,7 @@ impl Kept {
             acl: target.acl.clone(),
             kind,
             is_awaited,
-            state: Monitor::new(State {
+            state: Waitable::new(State {
                 before: data.clone(),
                 refused: None,
                 data,

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::wait::{Signal, Woken};
+use crate::client::call::wait::{Signal, WakeReason};
 use crate::client::op;
 use crate::client::session::Session;
 use crate::client::watch::{Watch, Watcher};
@@ -362,10 +362,10 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
                 None => Deadline::NEVER,
             };
             match (call.wait_for_until(&[&watch], settled)?, share) {
-                (Woken::Time, Some(share)) => {
+                (WakeReason::Time, Some(share)) => {
                     return Ok((share, PartyWatch::new(session, children, watch)));
                 }
-                (Woken::Event, _) => {
+                (WakeReason::Event, _) => {
                     *self.partitioner.unchanged.lock() = None;
                     // Otherwise each of N members that start together would list N names N times.
                     call.pause((self.partitioner.settle / 10).min(LONGEST_PAUSE))?;

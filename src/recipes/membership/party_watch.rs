@@ -2,7 +2,7 @@
 //!
 //! A watch alone is not enough: if the party changes while this client may not read it, servers
 //! forget the watch without an event. So each question also starts a comparison in the background,
-//! at most once in [`CHECK_AFTER`].
+//! at most once in [`REREAD_INTERVAL`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,10 +10,11 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use crate::client::call::background::Background;
-use crate::client::call::wait::{CHECK_AFTER, Signal};
+use crate::client::call::wait::Signal;
 use crate::client::op;
+use crate::client::rules::reread::REREAD_INTERVAL;
 use crate::client::session::Session;
+use crate::client::task::background::Background;
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::io::handoff::waiters::Waiters;
@@ -41,7 +42,7 @@ impl PartyWatch {
         Self {
             background: Background::of(session),
             listed: Arc::new(Listed { members, watch, is_outdated: AtomicBool::new(false) }),
-            check_at: Mutex::new(Instant::now() + CHECK_AFTER),
+            check_at: Mutex::new(Instant::now() + REREAD_INTERVAL),
         }
     }
 
@@ -54,7 +55,7 @@ impl PartyWatch {
         let (mut check_at, now) = (self.check_at.lock(), Instant::now());
         let is_due = *check_at <= now;
         if is_due {
-            *check_at = now + CHECK_AFTER;
+            *check_at = now + REREAD_INTERVAL;
         }
         is_due
     }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::submit::check_len;
-use crate::client::call::task::TaskHandle;
 use crate::client::op;
+use crate::client::task::TaskHandle;
 use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::proto::acl::Acl;
@@ -196,7 +196,7 @@ impl PersistentNode {
         }
         let kept = Kept::new(&self.target, self.kind, self.data.clone(), is_awaited);
         let keeper = node_keeper::start(&kept, &self.target.client, op)?;
-        Ok(KeptNode { target: self.target.apart(), kept, keeper })
+        Ok(KeptNode { target: self.target.with_own_cancel(), kept, keeper })
     }
 }
 

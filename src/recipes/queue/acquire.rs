@@ -10,8 +10,8 @@
 use std::time::Instant;
 
 use crate::client::call::Call;
-use crate::client::call::repeat::Repeat;
 use crate::client::op;
+use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
 use crate::client::transaction::Transaction;
 use crate::error::{At, Error, RecipeError, Result};
@@ -19,7 +19,7 @@ use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::held_node::HeldNode;
 use crate::recipes::common::name_style::NameStyle;
-use crate::recipes::common::named_node::{Making, NamedNode, WRITTEN_TWICE};
+use crate::recipes::common::named_node::{INITIAL_VERSION, NamedNode, PendingNode};
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::curator_format;
 use crate::recipes::queue::front::{Batch, Front, Reply};
@@ -147,7 +147,7 @@ impl Holding<'_> {
         let write = |own: Transaction<'static>, version: i32| {
             own.set_data(hold.clone(), mark.clone().into_bytes(), version)
         };
-        let own = (WRITTEN_TWICE..found.hold_version).fold(own.and(check.clone()), write);
+        let own = (INITIAL_VERSION..found.hold_version).fold(own.and(check.clone()), write);
         let making =
             NamedNode::begin(self.taken, self.session, &hold, mark.as_bytes(), own, self.call)?;
         Ok(Attempt { making, found, is_rewritten })
@@ -159,7 +159,7 @@ impl Holding<'_> {
         match making.finish(self.taken, self.call) {
             Ok(hold) => Ok(hold.map(|hold| HeldItem {
                 // A cancel of those who wait for items is none of an item that is held.
-                target: self.target.apart(),
+                target: self.target.with_own_cancel(),
                 held: HeldNode::new(&hold.session, &hold.path, hold.czxid),
                 hold,
                 hold_version: found.hold_version,
@@ -191,7 +191,7 @@ impl Holding<'_> {
 /// the numbers that a new queue soon reaches.
 fn hold_version(entry: &Entry, item: &Stat) -> i32 {
     let steps = if entry.sequence < FIRST_NUMBERS { item.czxid & 15 } else { 0 };
-    WRITTEN_TWICE + i32::try_from(steps).unwrap_or(0)
+    INITIAL_VERSION + i32::try_from(steps).unwrap_or(0)
 }
 
 /// An item that nobody held when it was listed.
@@ -208,7 +208,7 @@ struct Found {
 
 /// An item whose hold is being made.
 struct Attempt {
-    making: Making,
+    making: PendingNode,
     found: Found,
     is_rewritten: bool,
 }

@@ -20,7 +20,7 @@ use crate::io::logging::client_log;
 use crate::path;
 use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::target::Target;
-use crate::recipes::common::worker::{Work, Worker};
+use crate::recipes::common::worker::{Worker, WorkerContext};
 use crate::recipes::queue::consumer_error::{ConsumerError, ErrorMode};
 use crate::recipes::queue::held_item::HeldItem;
 use crate::recipes::queue::item::Item;
@@ -173,7 +173,7 @@ impl<I: 'static> ConsumerBuilder<I> {
     where
         I: Send,
     {
-        let target = self.supply.target().apart();
+        let target = self.supply.target().with_own_cancel();
         let own = target.non_owning();
         self.supply.make_non_owning();
         let clean_ups = &target.client.shared().clean_ups;
@@ -319,7 +319,7 @@ impl fmt::Debug for Consumer {
 
 struct Running<'a, I> {
     target: Target,
-    work: &'a Work,
+    work: &'a WorkerContext,
     stop: Arc<StopRequest>,
     builder: ConsumerBuilder<I>,
     /// The number of the first item that went back to the queue since the handler last succeeded.

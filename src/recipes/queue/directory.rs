@@ -13,8 +13,8 @@ use parking_lot::Mutex;
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::repeat::Repeat;
 use crate::client::op;
+use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
 use crate::client::transaction::Transaction;
 use crate::error::Result;

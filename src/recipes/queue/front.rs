@@ -249,7 +249,9 @@ impl<'a> Front<'a> {
     ) -> Result<Option<(Batch, Option<Stat>)>> {
         match self.try_fetch(wanted, window, confirms) {
             // Nothing is taken yet, whatever became of a write to the queue's node.
-            Err(error) if self.client.scope().goes_on(&error) => self.call.check().map(|()| None),
+            Err(error) if self.client.scope().is_retryable(&error) => {
+                self.call.check().map(|()| None)
+            }
             // A new list stays good, or frequent reconnects would keep the call from ending.
             Ok(_) if confirms && !self.view.is_from(self.connection()) => Ok(None),
             fetched => fetched.map(Some).map_err(|error| error.with_unsure(false)),

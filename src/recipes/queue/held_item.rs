@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use crate::client::call::Call;
 use crate::client::call::read::Existence;
-use crate::client::call::repeat::Repeat;
 use crate::client::call::wait::Signal;
 use crate::client::op::{self, CreateMode};
+use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
 use crate::client::transaction::{ClientTransaction, OpResult, Transaction};
 use crate::error::{Applied, Error, RecipeError, Result};

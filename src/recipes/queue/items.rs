@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use crate::client::bulk::tree::Missing;
 use crate::client::call::Call;
+use crate::client::call::ensure_path::EnsurePath;
 use crate::client::op::CreateMode;
 use crate::error::{Error, Result};
 use crate::recipes::common::clock;
@@ -47,7 +47,7 @@ impl Items {
     /// container: see [`directory`](super::directory).
     pub(crate) fn ensure(&self, call: &Call<'_>) -> Result<()> {
         let Target { client, path, acl, .. } = &self.target;
-        let nodes = Missing { mode: Some(CreateMode::Persistent), ..Missing::parents(acl) };
+        let nodes = EnsurePath { mode: Some(CreateMode::Persistent), ..EnsurePath::parents(acl) };
         nodes.create(&call.auxiliary(), client, path)
     }
 
@@ -75,14 +75,14 @@ impl Items {
     }
 
     /// How many operations on these items, and on their `holds`, one transaction can have.
-    pub(crate) fn most_at_once<'e>(
+    pub(crate) fn max_batch_len<'e>(
         &self,
         entries: impl IntoIterator<Item = &'e Entry>,
         holds: Option<&Target>,
     ) -> usize {
         let longest = entries.into_iter().map(|entry| entry.name.len()).max().unwrap_or(0);
         let fitting = [Some(&self.target), holds].into_iter().flatten();
-        let fitting = fitting.map(|target| target.most_at_once(longest)).min();
+        let fitting = fitting.map(|target| target.max_batch_len(longest)).min();
         fitting.unwrap_or(0).clamp(1, MOST_AT_ONCE)
     }
 

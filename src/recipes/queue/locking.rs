@@ -246,7 +246,7 @@ impl LockingQueue {
         handler: impl FnMut(&HeldItem) -> Result<(), E> + Send + 'static,
     ) -> ConsumerBuilder<HeldItem> {
         let mut holds = self.holds.clone();
-        holds.target = holds.target.apart();
+        holds.target = holds.target.with_own_cancel();
         ConsumerBuilder::new(holds, handler)
     }
 

@@ -221,7 +221,7 @@ impl Queue {
         handler: impl FnMut(&I) -> Result<(), E> + Send + 'static,
     ) -> ConsumerBuilder<I> {
         let mut items = self.items.clone();
-        items.target = items.target.apart();
+        items.target = items.target.with_own_cancel();
         ConsumerBuilder::new(items, handler)
     }
 

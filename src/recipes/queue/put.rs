@@ -13,8 +13,8 @@
 //! answer, however long the list is.
 
 use crate::client::call::Call;
-use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, CreateMode};
+use crate::client::rules::retry::Repeat;
 use crate::client::transaction::{OpResult, Transaction};
 use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};

@@ -8,8 +8,8 @@
 
 use crate::client::Client;
 use crate::client::call::read::Existence;
-use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, WatchMode};
+use crate::client::rules::retry::Repeat;
 use crate::error::{Error, Result};
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
@@ -118,7 +118,7 @@ impl Front<'_> {
         // Unlike `exists`, these reads are merged, and their replies have no data.
         let reads = usual.iter().map(|entry| op::GetChildren::new(target.below(&entry.name)));
         let replies = match call.submit_all(client, reads).and_then(|all| call.wait_all(all)) {
-            Err(error) if client.scope().goes_on(&error) => return Ok(false),
+            Err(error) if client.scope().is_retryable(&error) => return Ok(false),
             replies => replies?,
         };
         let exists = |reply: &Result<_>| reply.as_ref().err().is_none_or(is_no_auth);

@@ -14,8 +14,8 @@ use std::time::Instant;
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::read::Existence;
-use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, CreateMode, Version};
+use crate::client::rules::retry::Repeat;
 use crate::client::transaction::Transaction;
 use crate::deadline::Deadline;
 use crate::error::{Applied, At, Error, RecipeError, Result};
@@ -91,7 +91,7 @@ impl Items {
         call: &Call<'_>,
     ) -> Result<usize> {
         let (client, mut discarded) = (&self.target.client, 0);
-        let most = self.most_at_once(entries, holds) / OPS_WITH_HOLD;
+        let most = self.max_batch_len(entries, holds) / OPS_WITH_HOLD;
         for entries in entries.chunks(most.max(1)) {
             let whole = |entry: &Entry| Lot {
                 path: self.target.below(&entry.name),
@@ -147,7 +147,7 @@ impl Items {
     /// nothing was sent.
     fn take_from(&self, batch: Batch, most: usize, front: &mut Front<'_>) -> Result<Vec<Item>> {
         let Batch { session, check, mut items } = batch;
-        items.truncate(self.most_at_once(items.iter().map(|(entry, _)| entry), None));
+        items.truncate(self.max_batch_len(items.iter().map(|(entry, _)| entry), None));
         loop {
             let (taken, lots) = self.unpack(&items, most)?;
             // Curator can put nodes without any item.

@@ -6,8 +6,9 @@
 
 use std::time::{Duration, Instant};
 
-use crate::client::call::wait::{CHECK_AFTER, UNREPORTED, Woken};
+use crate::client::call::wait::WakeReason;
 use crate::client::op;
+use crate::client::rules::reread::{REREAD_INTERVAL, UNREADABLE_POLL_INTERVAL};
 use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::proto::stat::Stat;
@@ -111,7 +112,8 @@ impl Front<'_> {
         let Some(on_items) = on_items else { return Ok(()) };
         let watches: Vec<_> = [on_items].into_iter().chain(&self.on_holds).collect();
         // The persistent watch does not report an item that this client may not read.
-        let again = Instant::now() + if self.on_items.is_some() { CHECK_AFTER } else { UNREPORTED };
+        let again = Instant::now()
+            + if self.on_items.is_some() { REREAD_INTERVAL } else { UNREADABLE_POLL_INTERVAL };
         loop {
             let left = due.map(|due| due.saturating_sub(clock::now_ms()));
             let until = match left.map(u64::try_from) {
@@ -124,7 +126,7 @@ impl Front<'_> {
                 Some(_) => return Ok(()),
             };
             let woken = self.call.wait_for_until(&watches, Deadline(Some(until)))?;
-            if woken != Woken::Time || until == again {
+            if woken != WakeReason::Time || until == again {
                 return Ok(());
             }
         }

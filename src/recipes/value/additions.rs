@@ -12,11 +12,11 @@ use parking_lot::Mutex;
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::repeat::Repeat;
+use crate::client::rules::retry::Repeat;
 use crate::deadline::Deadline;
 use crate::error::{Applied, Error, RecipeError, Result};
 use crate::proto::stat::Stat;
-use crate::recipes::common::monitor::Monitor;
+use crate::recipes::common::waitable::Waitable;
 use crate::recipes::value::atomic::{AtomicValue, Change, pause};
 use crate::session::state::SessionState;
 
@@ -42,7 +42,7 @@ struct Addition {
     deadline: Deadline,
     /// The stage, and how many times another process was faster. The stage becomes `Waiting`, and
     /// stops being so, only under the lock of the [`State`].
-    progress: Monitor<(Stage, u32)>,
+    progress: Waitable<(Stage, u32)>,
 }
 
 #[derive(Clone)]
@@ -78,7 +78,7 @@ impl Additions {
         call: &Call<'_>,
         step: impl Fn(&[u8]) -> Result<Vec<u8>> + Send + Sync + 'static,
     ) -> Result<Change<Vec<u8>>> {
-        let progress = Monitor::new((Stage::Waiting, 0));
+        let progress = Waitable::new((Stage::Waiting, 0));
         let own = Arc::new(Addition { step: Box::new(step), deadline: call.deadline(), progress });
         loop {
             let sum = match self.wait(&own, &value.target().client, call)? {
@@ -185,7 +185,7 @@ impl Additions {
                 _ => state.take_back(others),
             }
             match written {
-                Err(error) if !client.scope().goes_on(&error) => return Err(error),
+                Err(error) if !client.scope().is_retryable(&error) => return Err(error),
                 Ok(None) if was_read => {
                     let all = state.waiting.iter().map(|other| &**other).chain([own]);
                     all.for_each(Addition::count_loss);

@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::read::Existence;
-use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, Version};
+use crate::client::rules::retry::Repeat;
 use crate::deadline::Deadline;
 use crate::error::{Applied, Error, Result};
 use crate::proto::acl::Acl;
@@ -387,7 +387,7 @@ impl AtomicValue {
                 match self.create(seed, &call.auxiliary()) {
                     Err(error) if error.is_node_exists() => {}
                     // Whether it was this create that made the node does not matter.
-                    Err(error) if self.target.client.scope().goes_on(&error) => {}
+                    Err(error) if self.target.client.scope().is_retryable(&error) => {}
                     made => made.map(drop)?,
                 }
             }

@@ -12,7 +12,7 @@ use crate::error::{At, Error, RecipeError, Result};
 use crate::io::logging::{Label, client_log};
 use crate::proto::code::Code;
 use crate::recipes::common::freshness::Freshness;
-use crate::recipes::common::monitor::Monitor;
+use crate::recipes::common::waitable::Waitable;
 use crate::recipes::watch::callback::{CallbackWatch, EndsAt};
 use crate::recipes::watch::node_watch::DataWatch;
 use crate::recipes::watch::snapshot::{Data, Mark, NodeData};
@@ -74,7 +74,7 @@ impl Drop for Following {
 }
 
 struct Shared<T> {
-    state: Monitor<State<T>>,
+    state: Waitable<State<T>>,
     freshness: Arc<Freshness>,
     /// Called on the event thread, one at a time.
     listeners: Mutex<Vec<Arc<Listener<T>>>>,
@@ -193,7 +193,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
         let (freshness, mut first_watch) = (watch.0.freshness.clone(), watch.0.take_watch());
         let shared = Arc::new(Shared {
             freshness: freshness.clone(),
-            state: Monitor::new(State { good: Arc::new(good), problem }),
+            state: Waitable::new(State { good: Arc::new(good), problem }),
             listeners: Mutex::default(),
             label: client.label().clone(),
         });

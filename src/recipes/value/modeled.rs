@@ -7,8 +7,8 @@ use std::time::Instant;
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::repeat::Repeat;
 use crate::client::op::{self, Version};
+use crate::client::rules::retry::Repeat;
 use crate::client::transaction::Transaction;
 use crate::error::{At, Error, RecipeError, Result};
 use crate::io::logging::client_log;

@@ -11,13 +11,14 @@ use std::time::{Duration, Instant};
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::read::Existence;
-use crate::client::call::wait::{CHECK_AFTER, Woken};
+use crate::client::call::wait::WakeReason;
+use crate::client::rules::reread::REREAD_INTERVAL;
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::recipes::common::freshness::{Freshness, Reading};
-use crate::recipes::common::monitor::Monitor;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::waitable::Waitable;
 use crate::recipes::watch::snapshot::{Mark, Snapshot};
 
 pub(crate) struct BlockingWatch<S: Snapshot> {
@@ -25,7 +26,7 @@ pub(crate) struct BlockingWatch<S: Snapshot> {
     /// Fails with `NoNode` instead of waiting for the node to be created.
     pub(crate) existing: bool,
     /// `None` while a thread uses it: one reads at a time, the others wait for their turn.
-    memory: Arc<Monitor<Option<Memory>>>,
+    memory: Arc<Waitable<Option<Memory>>>,
     /// Not in the memory, which a waiting thread has.
     pub(crate) freshness: Arc<Freshness>,
     snapshot: PhantomData<fn() -> S>,
@@ -54,7 +55,7 @@ impl<S: Snapshot> BlockingWatch<S> {
             "/" => Target::of(client.clone(), path.into(), [].into()),
             _ => Target::new(client, recipe, path)?,
         };
-        let memory = Arc::new(Monitor::new(Some(Memory::default())));
+        let memory = Arc::new(Waitable::new(Some(Memory::default())));
         Ok(Self {
             target,
             existing: false,
@@ -112,12 +113,12 @@ impl<S: Snapshot> BlockingWatch<S> {
                     loop {
                         let woken =
                             call.wait_for_until(memory.watch.as_ref().as_slice(), settled)?;
-                        if woken == Woken::Time {
+                        if woken == WakeReason::Time {
                             break;
                         }
                         let before = mark;
                         (state, mark) = self.read(memory, call)?;
-                        if woken == Woken::Event || mark != before {
+                        if woken == WakeReason::Event || mark != before {
                             settled = Deadline::after(quiet);
                         }
                     }
@@ -208,7 +209,7 @@ impl Memory {
 
     /// When to read the state again although the watch has reported nothing.
     fn check_at(&self) -> Option<Instant> {
-        self.since?.checked_add(CHECK_AFTER)
+        self.since?.checked_add(REREAD_INTERVAL)
     }
 
     /// Whether the state is still the one returned last, as far as the watch has reported.

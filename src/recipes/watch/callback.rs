@@ -20,10 +20,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::client::Client;
-use crate::client::call::background::Background;
 use crate::client::call::repeat::pause_after;
-use crate::client::call::wait::{CHECK_AFTER, UNREADABLE};
 use crate::client::op::{self, Operation};
+use crate::client::rules::reread::{REREAD_INTERVAL, UNREADABLE_BACKOFF};
+use crate::client::task::background::Background;
 use crate::client::watch::states::StateListener;
 use crate::client::watch::{ArmedWatch, Watcher};
 use crate::error::{Error, Result};
@@ -150,10 +150,10 @@ impl<S: Snapshot> CallbackWatch<S> {
         drop(garbage);
     }
 
-    /// Compares the state with the servers if that was not done for [`CHECK_AFTER`]. Does not wait.
+    /// Compares the state with the servers if that was not done for [`REREAD_INTERVAL`]. Does not wait.
     /// Returns false once the watch has ended.
     fn check(self: &Arc<Self>) -> bool {
-        let is_due = self.progress.lock().checked.elapsed() >= CHECK_AFTER;
+        let is_due = self.progress.lock().checked.elapsed() >= REREAD_INTERVAL;
         if is_due && self.client.state().is_connected() {
             self.compare();
         }
@@ -374,7 +374,7 @@ impl<S: Snapshot> CallbackWatch<S> {
         let mut progress = self.progress.lock();
         (progress.is_reading, progress.checked) = (false, Instant::now());
         progress.pause = match answer {
-            Err(error) if self.may_pass(error) => UNREADABLE.after(progress.pause),
+            Err(error) if self.may_pass(error) => UNREADABLE_BACKOFF.after(progress.pause),
             answer => pause_after(answer, progress.pause),
         };
         let armed = if self.is_stopped() { progress.armed.take() } else { None };

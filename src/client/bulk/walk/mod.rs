@@ -270,7 +270,8 @@ impl Replies<'_> {
             error,
             Error::Timeout { .. } | Error::Busy { .. } | Error::ConnectionLoss { sent: false, .. }
         );
-        if !is_final && self.client.scope().goes_on(&error) && !self.call.deadline().is_over() {
+        if !is_final && self.client.scope().is_retryable(&error) && !self.call.deadline().is_over()
+        {
             return Answer::Again;
         }
         match error {

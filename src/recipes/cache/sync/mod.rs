@@ -31,9 +31,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::Client;
-use crate::client::call::task::{Polled, Stop, Task, TaskHandle, Turn};
-use crate::client::call::wait::{CHECK_AFTER, UNREPORTED};
+use crate::client::rules::reread::{REREAD_INTERVAL, UNREADABLE_POLL_INTERVAL};
 use crate::client::session::Session;
+use crate::client::task::{Polled, Stop, Task, TaskHandle, Turn};
 use crate::deadline::Deadline;
 use crate::error::{At, Error, RecipeError, Result};
 use crate::io::logging::client_log;
@@ -43,7 +43,7 @@ use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::cache::nodes::Known;
 use crate::recipes::cache::pattern::Pattern;
-use crate::recipes::common::monitor::Monitor;
+use crate::recipes::common::waitable::Waitable;
 use crate::session::state::SessionState;
 use follow::Follower;
 use unreadable::Unreadable;
@@ -53,7 +53,7 @@ pub(crate) use tree::Tree;
 
 /// What the task knows across sessions.
 pub(crate) struct TreeSync {
-    tree: Arc<Monitor<Tree>>,
+    tree: Arc<Waitable<Tree>>,
     /// Does not keep the client alive.
     client: Client,
     root: Arc<str>,
@@ -143,7 +143,7 @@ impl TreeSync {
     pub(crate) fn start(
         client: &Client,
         root: &Arc<str>,
-        tree: Arc<Monitor<Tree>>,
+        tree: Arc<Waitable<Tree>>,
         pattern: Option<Arc<Pattern>>,
         is_awaited: bool,
     ) -> Result<Arc<TaskHandle>> {
@@ -174,7 +174,7 @@ impl TreeSync {
             let Self { client, root, .. } = self;
             client_log!(Warn, client.label(), "the cache of {root} gets no updates now: {error}");
         }
-        Ok(UNREPORTED)
+        Ok(UNREADABLE_POLL_INTERVAL)
     }
 
     /// Whether the node is to be read.
@@ -265,7 +265,7 @@ impl TreeSync {
     /// Returns when to compare every node with the server, if nothing else makes that necessary.
     fn next_check(&self) -> Deadline {
         let nodes = u32::try_from(self.tree.lock().nodes.len()).unwrap_or(u32::MAX);
-        Deadline::after(CHECK_AFTER.max(CHECK_PER_NODE.saturating_mul(nodes)))
+        Deadline::after(REREAD_INTERVAL.max(CHECK_PER_NODE.saturating_mul(nodes)))
     }
 
     /// Those of the nodes that a `Glob` which is being opened has not read.

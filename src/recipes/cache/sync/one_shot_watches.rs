@@ -16,10 +16,10 @@ use std::sync::Arc;
 
 use super::{TreeSync, WINDOW};
 use crate::client::call::Call;
-use crate::client::call::task::{Polled, Turn};
 use crate::client::chroot::Chroot;
 use crate::client::op;
 use crate::client::session::Session;
+use crate::client::task::{Polled, Turn};
 use crate::client::watch::ArmedWatch;
 use crate::client::watch::queue::WatchQueue;
 use crate::client::{Client, Pending};

@@ -14,7 +14,7 @@ use crate::proto::stat::Stat;
 use crate::recipes::cache::history::History;
 use crate::recipes::cache::nodes::{CachedNode, Nodes};
 use crate::recipes::common::freshness::is_current;
-use crate::recipes::common::monitor::Monitor;
+use crate::recipes::common::waitable::Waitable;
 use crate::recipes::watch::snapshot::{NodeData, is_same_data, is_same_node};
 
 /// A change of a node in a [`Cache`](crate::recipes::Cache).
@@ -239,7 +239,7 @@ impl Tree {
     }
 }
 
-impl Monitor<Tree> {
+impl Waitable<Tree> {
     /// Waits until everything was read once.
     pub(crate) fn wait_filled(&self, call: &Call<'_>) -> Result<()> {
         self.find(call, |tree| tree.is_filled.then_some(()))

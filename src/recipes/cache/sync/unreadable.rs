@@ -9,7 +9,7 @@ use std::iter::successors;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::client::call::wait::UNREADABLE;
+use crate::client::rules::reread::UNREADABLE_BACKOFF;
 use crate::path;
 
 #[derive(Default)]
@@ -25,7 +25,7 @@ impl Unreadable {
     pub(super) fn add(&mut self, path: &Arc<str>) -> bool {
         let is_new = self.paths.insert(path.clone());
         if is_new || self.at.is_none() {
-            self.pause = if is_new { UNREADABLE.first } else { self.pause };
+            self.pause = if is_new { UNREADABLE_BACKOFF.first } else { self.pause };
             // A new node must not put off the others.
             let at = Instant::now().checked_add(self.pause);
             self.at = self.at.into_iter().chain(at).min();
@@ -50,7 +50,7 @@ impl Unreadable {
         if self.at.is_none_or(|at| now < at) {
             return Vec::new();
         }
-        self.pause = UNREADABLE.after(self.pause);
+        self.pause = UNREADABLE_BACKOFF.after(self.pause);
         self.at = if self.paths.is_empty() { None } else { now.checked_add(self.pause) };
         self.paths.iter().cloned().collect()
     }
@@ -64,7 +64,7 @@ mod tests {
     fn unreadable_nodes_are_due_after_pauses_that_grow_and_begin_anew_with_a_new_one() {
         let mut nodes = Unreadable::default();
         let (one, other) = (Arc::from("/a"), Arc::from("/b"));
-        assert!(nodes.due(Instant::now() + UNREADABLE.longest).is_empty());
+        assert!(nodes.due(Instant::now() + UNREADABLE_BACKOFF.longest).is_empty());
         assert!(nodes.add(&one) && !nodes.add(&one));
         assert!(nodes.due(Instant::now()).is_empty());
         let mut now = Instant::now();
@@ -75,9 +75,9 @@ mod tests {
             nodes.add(&one);
         }
         assert!(nodes.add(&other));
-        assert_eq!(nodes.due(Instant::now() + UNREADABLE.first).len(), 2);
+        assert_eq!(nodes.due(Instant::now() + UNREADABLE_BACKOFF.first).len(), 2);
         assert!(nodes.remove("/a") && nodes.remove("/b") && !nodes.remove("/b"));
-        assert!(nodes.due(now + UNREADABLE.longest * 2).is_empty());
+        assert!(nodes.due(now + UNREADABLE_BACKOFF.longest * 2).is_empty());
         assert_eq!(nodes.at, None);
     }
 }

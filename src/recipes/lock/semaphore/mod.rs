@@ -11,12 +11,12 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::bulk::tree::Missing;
 use crate::client::call::Call;
+use crate::client::call::ensure_path::EnsurePath;
 use crate::client::call::read::Read;
-use crate::client::call::repeat::Repeat;
 use crate::client::hold_report::WaitReport;
 use crate::client::op::{self, CreateMode};
+use crate::client::rules::retry::Repeat;
 use crate::client::watch::{Watch, Watcher};
 use crate::client::{Client, Pending};
 use crate::deadline::Deadline;
@@ -311,7 +311,7 @@ impl Semaphore {
             let Target { client, path, acl, .. } = &self.target;
             if !call.exists(client, path)?.exists() {
                 let data = &self.limit.bytes(self.limit.own);
-                Missing { data, ..Missing::parents(acl) }.create(
+                EnsurePath { data, ..EnsurePath::parents(acl) }.create(
                     &call.auxiliary(),
                     client,
                     path,
@@ -407,7 +407,7 @@ impl Semaphore {
             }
             let Some(leased) = leased else {
                 let (data, acl) = (&self.leases_data(), &self.target.acl);
-                let parent = Missing { data, ..Missing::parents(acl) };
+                let parent = EnsurePath { data, ..EnsurePath::parents(acl) };
                 return parent.create(&call.auxiliary(), client, &leases_path).map(|()| None);
             };
             let mut view = View { max: self.limit.own, leased, watches };
@@ -433,8 +433,12 @@ impl Semaphore {
     }
 
     /// Describes the node that stores the maximum. It is never a container.
-    fn limit_node<'a>(&'a self, data: &'a [u8]) -> Missing<'a> {
-        Missing { mode: Some(CreateMode::Persistent), data, ..Missing::parents(&self.target.acl) }
+    fn limit_node<'a>(&'a self, data: &'a [u8]) -> EnsurePath<'a> {
+        EnsurePath {
+            mode: Some(CreateMode::Persistent),
+            data,
+            ..EnsurePath::parents(&self.target.acl)
+        }
     }
 
     /// The lock under which leases are taken.

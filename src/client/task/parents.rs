@@ -1,11 +1,11 @@
 //! Creates the missing nodes above a node in the turns of a task, as
-//! [`Missing::parents`](crate::client::bulk::tree::Missing::parents) does in a call.
+//! [`EnsurePath::parents`](crate::client::call::ensure_path::EnsurePath::parents) does in a call.
 
 use std::sync::Arc;
 
 use crate::client::Client;
-use crate::client::call::task::{Polled, Turn};
 use crate::client::op::{self, CreateMode};
+use crate::client::task::{Polled, Turn};
 use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::acl::Acl;

@@ -9,9 +9,9 @@ use crate::backoff::jittered;
 use crate::client::call::Call;
 use crate::client::call::read::Existence;
 use crate::client::call::repeat::pause_after;
-use crate::client::call::task::{Polled, Stop};
 use crate::client::op::{self, Operation};
 use crate::client::session::Session;
+use crate::client::task::{Polled, Stop};
 use crate::client::watch::{Watch, Watcher};
 use crate::client::{Client, Pending, PendingAll};
 use crate::deadline::Deadline;
@@ -78,7 +78,7 @@ impl<'a> Turn<'a> {
 
     /// Returns the current session.
     pub(crate) fn session(&self) -> Polled<Session> {
-        let client = self.call.settings.client;
+        let client = self.call.client();
         client.session().map_err(|error| match client.scope.is_renewed_after(&error) {
             true => Stop::Wait(Deadline::NEVER),
             false => error.into(),
@@ -223,7 +223,7 @@ impl<'a> Turn<'a> {
     }
 
     fn mark(&self) -> SessionMark {
-        SessionMark::of(self.call.settings.client.shared())
+        SessionMark::of(self.call.client().shared())
     }
 }
 

@@ -7,6 +7,7 @@
 //!
 //! A turn blocks only while the client may send no request at all, because too many are in flight.
 
+pub(crate) mod background;
 pub(crate) mod parents;
 mod turn;
 
@@ -125,7 +126,8 @@ impl<T: Task> Turns for Running<T> {
     fn take_turn(&mut self, own: &Arc<Entry>) -> Option<Deadline> {
         // Unless the turn returns.
         self.end = Some(End::Panicked);
-        let call = self.client.new_call(self.op, &self.path).until(Deadline::NEVER).patient();
+        let call =
+            self.client.new_call(self.op, &self.path).until(Deadline::NEVER).retry_until_deadline();
         let next = call.run(|call| {
             self.task.run(&mut Turn::new(call.interrupted_by(&**own), own, &mut self.requests))
         });
@@ -136,7 +138,7 @@ impl<T: Task> Turns for Running<T> {
 
 impl<T: Task> Drop for Running<T> {
     fn drop(&mut self) {
-        let call = self.client.new_call(self.op, &self.path).patient();
+        let call = self.client.new_call(self.op, &self.path).retry_until_deadline();
         let _ = call.until(Deadline::after(Duration::ZERO)).run(|call| {
             self.requests.abandon(call);
             Ok(())

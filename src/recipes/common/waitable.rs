@@ -10,12 +10,12 @@ use crate::error::Result;
 use crate::io::handoff::waiters::{Waiters, sleep};
 
 #[derive(Debug, Default)]
-pub(crate) struct Monitor<T> {
+pub(crate) struct Waitable<T> {
     value: Mutex<T>,
     pub(crate) waiters: Waiters,
 }
 
-impl<T> Monitor<T> {
+impl<T> Waitable<T> {
     pub(crate) fn new(value: T) -> Self {
         Self { value: Mutex::new(value), waiters: Waiters::default() }
     }
@@ -52,7 +52,7 @@ impl<T> Monitor<T> {
     }
 }
 
-impl<T> Monitor<Option<T>> {
+impl<T> Waitable<Option<T>> {
     /// Takes the value out while `work` runs, so that one thread at a time uses it.
     pub(crate) fn lend<U>(
         &self,

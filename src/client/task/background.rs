@@ -18,9 +18,10 @@ use std::time::Duration;
 
 use crate::backoff::{Backoff, jittered};
 use crate::client::call::read::{Existence, Read};
-use crate::client::call::repeat::{Repeat, pause_after};
+use crate::client::call::repeat::pause_after;
 use crate::client::call::submit::{Entry, decoding};
 use crate::client::op::{self, Operation, Version};
+use crate::client::rules::retry::Repeat;
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::ArmedWatch;
 use crate::client::{Client, Scope};
@@ -49,7 +50,7 @@ impl Background {
         Self::of_scope(client.scope().clone())
     }
 
-    pub(super) fn of_scope(scope: Arc<Scope>) -> Self {
+    pub(in crate::client) fn of_scope(scope: Arc<Scope>) -> Self {
         Self { scope, pause: Duration::ZERO }
     }
 
@@ -236,7 +237,7 @@ impl Background {
 
     /// Counts a request that was abandoned after it was sent. Requests are answered in order, so
     /// the server has caught up with it once it answers this read.
-    pub(super) fn count_left_behind(&self) {
+    pub(in crate::client) fn count_left_behind(&self) {
         self.scope.shared.left_behind.fetch_add(1, Ordering::Relaxed);
         self.send(op::Exists::new("/"), Repeat::Read, Duration::ZERO, |background, _| {
             background.scope.shared.left_behind.fetch_sub(1, Ordering::Relaxed);
