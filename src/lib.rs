@@ -51,9 +51,9 @@
 //!
 //! # Logging
 //!
-//! The client logs through the [`log`](https://docs.rs/log) facade. **The program's logger must not
-//! block**, because the client calls it on the IO thread.
-//! [`guide::monitoring`](guide::monitoring#the-log) lists what is logged.
+//! The client logs through the [`log`](https://docs.rs/log) facade. **Your logger must not block**,
+//! because the client calls it on the IO thread. [`guide::monitoring`](guide::monitoring#the-log)
+//! lists what is logged.
 //!
 //! # Features
 //!
@@ -87,8 +87,9 @@
     deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)
 )]
 
-// Where to find what. A layer uses only those below it, which `scripts/check-layers` checks. The
-// head of a layer's `mod.rs` lists questions, and the file that answers each.
+// Where to find what. A layer uses only the layers below it, and no files import each other in a
+// circle. `scripts/check-layers` checks both rules. The head of a layer's `mod.rs` lists questions,
+// and the file that answers each.
 //
 // | layer | what it decides |
 // |---|---|
@@ -102,7 +103,7 @@
 // | `session` | when to ping, which server is next, which request a reply answers, which reads are merged, how watches are restored |
 // | `server` | what the test server answers, and how its members lag and fail |
 // | `proto` | how requests and replies are encoded |
-// | `backoff.rs`, `deadline.rs` | how pauses grow, and when a wait ends |
+// | `backoff.rs`, `deadline.rs` | how the backoff grows, and when a wait ends |
 // | `error.rs` | whether a failed call may have been applied |
 // | `path.rs` | which paths are valid, and how the numbers of sequential nodes are sorted |
 // | `secret.rs` | how passwords are kept in memory |
@@ -111,9 +112,34 @@
 // | `sim` | how a program runs under a seed, in virtual time: a crate of its own, for tests |
 // | `internal` | what the fuzz targets, the counting gates and the examples of the documentation call |
 //
-// `tests/README.md` does the same for the tests.
+// `tests/README.md` does the same for the tests, and has the rules for style and commits.
+//
+// | term | meaning |
+// |---|---|
+// | caller | the user's code, or its thread, that calls this crate |
+// | handle | a `Client` value. The handles of one client share its session and its threads |
+// | call | one run of a blocking method, with one deadline. It may send many requests |
+// | request | one message to the server, which gets one reply |
+// | frame | a message on the wire: a length prefix and a body |
+// | xid | the client's number for a request. The reply repeats it |
+// | zxid | the position of a write in the ensemble's log. A node's czxid is the zxid of its create |
+// | in flight | submitted, and not answered yet |
+// | permit | the right to have one request in flight; the client has a limited number |
+// | slot | where a caller waits for the outcome of its request |
+// | batch | requests that are queued together, and whose replies are reported together |
+// | merged reads | separate reads that the client sends as one `multiRead` |
+// | applied | a write has taken effect. After a lost reply, that is unknown |
+// | transient | of an error: the same request may succeed later |
+// | backoff | the delay before a retry, which doubles after each failure |
+// | effect | an action that a state machine returns, and that the code around it performs |
+// | epoch | in the client, a count of its sessions; in the server, the term of one leader |
+// | session lease | the time until which the session is certainly alive, by the client's clock |
+// | guard | a value that holds a lock or a leadership, and releases it on drop |
+// | fence | the czxid of a holder's node, which is larger for each later holder |
+// | protected node | a node with a unique name, so that it can be found after a lost reply |
+// | task | background work of a recipe that never blocks. A client's tasks share one thread |
 
-// Here, so that the errors of the program do not follow.
+// Checked in the library, so that this message is not buried under the errors of `zkctl`.
 #[cfg(all(feature = "cli", not(any(target_os = "linux", target_os = "macos"))))]
 compile_error!("zkctl runs on Linux and macOS only; the library needs no feature `cli`");
 
