@@ -18,7 +18,7 @@ impl Deadline {
         self.0.is_some_and(|at| Instant::now() >= at)
     }
 
-    /// Returns the earlier of the two.
+    /// Returns the earlier deadline.
     pub(crate) fn min(self, other: Self) -> Self {
         Self(self.0.into_iter().chain(other.0).min())
     }

@@ -24,14 +24,14 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 /// The operation that failed, and its path.
 #[derive(Clone, PartialEq, Eq)]
 pub struct At {
-    /// The name of the operation, which is that of the method: `set_data`.
+    /// The name of the operation, which is the method's name: `set_data`.
     pub op: &'static str,
     /// The path as the caller wrote it. Empty if the operation has no path.
     pub path: Box<str>,
     /// The handle's chroot, if a missing chroot may be the reason.
     chroot: Option<Box<str>>,
-    /// Who made the call, if that may be the reason.
-    who: Option<Box<str>>,
+    /// The caller's identities, if they may be the reason.
+    identities: Option<Box<str>>,
     /// Why the connection or the credentials have failed, if that is known.
     cause: Option<Arc<str>>,
     /// Whether the call may have taken effect although its last request was refused or not sent.
@@ -46,7 +46,7 @@ impl At {
             op,
             path: path.into(),
             chroot: None,
-            who: None,
+            identities: None,
             cause: None,
             unsure: false,
             lost: false,
@@ -55,39 +55,38 @@ impl At {
 
     /// Adds the handle's chroot; an empty string means none.
     pub(crate) fn below(mut self: Box<Self>, chroot: &str) -> Box<Self> {
-        self.chroot = (!chroot.is_empty()).then(|| chroot.into());
+        self.chroot = if chroot.is_empty() { None } else { Some(chroot.into()) };
         self
     }
 
-    /// Notes whether the call was refused because something is no longer held.
+    /// Records whether the call was refused because its lock, lease or item is no longer held.
     pub(crate) fn lost(mut self: Box<Self>, is_lost: bool) -> Box<Self> {
         self.lost = is_lost;
         self
     }
 
-    /// Adds who made the call.
-    pub(crate) fn by(mut self: Box<Self>, who: String) -> Box<Self> {
-        self.who = Some(who.into());
+    /// Adds a description of the caller's identities.
+    pub(crate) fn by(mut self: Box<Self>, identities: String) -> Box<Self> {
+        self.identities = Some(identities.into());
         self
     }
 
-    /// Names who is not allowed to make the call, or the missing node if it is not the one at
-    /// `path`: the parent or the chroot. Says what makes an ACL invalid, and what the server lacks
-    /// or requires.
-    fn detail(&self, code: Code) -> String {
+    /// Returns the hint that follows `code` in the message: the caller's identities, the missing
+    /// parent or chroot, what makes an ACL invalid, or what the server lacks or requires.
+    fn hint(&self, code: Code) -> String {
         let parent = self.path.rsplit_once('/').map(|(parent, _)| parent);
-        let creates = self.op == "create";
+        let is_create = self.op == "create";
         match (&self.chroot, parent) {
-            _ if code == Code::NoAuth => self.who.as_deref().unwrap_or_default().into(),
-            _ if code == Code::InvalidAcl => INVALID_ACL.into(),
-            _ if code == Code::Unimplemented && creates => UNIMPLEMENTED_CREATE.into(),
-            _ if code == Code::Unimplemented && self.op == "add_watch" => NO_ADD_WATCH.into(),
-            _ if code == Code::SessionClosedRequireSaslAuth => LOGIN_REQUIRED.into(),
+            _ if code == Code::NoAuth => self.identities.as_deref().unwrap_or_default().into(),
+            _ if code == Code::InvalidAcl => INVALID_ACL_HINT.into(),
+            _ if code == Code::Unimplemented && is_create => UNIMPLEMENTED_CREATE_HINT.into(),
+            _ if code == Code::Unimplemented && self.op == "add_watch" => NO_ADD_WATCH_HINT.into(),
+            _ if code == Code::SessionClosedRequireSaslAuth => LOGIN_REQUIRED_HINT.into(),
             _ if code != Code::NoNode => String::new(),
-            (Some(chroot), Some("")) if creates || &*self.path == "/" => {
+            (Some(chroot), Some("")) if is_create || &*self.path == "/" => {
                 format!(": the chroot {chroot} does not exist, see `ensure_chroot`")
             }
-            (_, Some(parent)) if creates && !parent.is_empty() => {
+            (_, Some(parent)) if is_create && !parent.is_empty() => {
                 ": the parent does not exist, see `create_with_parents`".into()
             }
             (Some(chroot), _) => format!(" (below {chroot})"),
@@ -149,7 +148,7 @@ pub enum Applied {
 #[non_exhaustive]
 pub enum Error {
     /// The server refused the request. See `code`; a retry helps only if something has changed.
-    #[error("{at}: {code}{}", at.detail(*code))]
+    #[error("{at}: {code}{}", at.hint(*code))]
     #[non_exhaustive]
     Refused {
         /// The server's error code.
@@ -159,7 +158,7 @@ pub enum Error {
     },
 
     /// The server refused one operation of a transaction, so none of them was applied.
-    #[error("{at}: operation {index} of the transaction: {code}{}", at.detail(*code))]
+    #[error("{at}: operation {index} of the transaction: {code}{}", at.hint(*code))]
     #[non_exhaustive]
     Transaction {
         /// The index of the refused operation within the transaction, starting at 0.
@@ -171,7 +170,7 @@ pub enum Error {
     },
 
     /// The connection was lost before the reply arrived.
-    #[error("{at}: {}{}", lost_words(*sent, at), at.cause())]
+    #[error("{at}: {}{}", describe_connection_loss(*sent, at), at.cause())]
     #[non_exhaustive]
     ConnectionLoss {
         /// Whether the request had been handed to the socket. If not, it was not applied.
@@ -185,7 +184,7 @@ pub enum Error {
     ///
     /// If the servers are reachable, but a recipe times out waiting for other clients, the error is
     /// [`RecipeError::TimedOut`] instead: for example, because another client holds the lock.
-    #[error("{at}: deadline passed {}{}", sent_words(*sent), at.cause())]
+    #[error("{at}: deadline passed {}{}", describe_sent(*sent), at.cause())]
     #[non_exhaustive]
     Timeout {
         /// Whether the request had been handed to the socket. If not, it was not applied.
@@ -198,7 +197,7 @@ pub enum Error {
     ///
     /// The client opens a new session, unless it was built with
     /// [`ExpiryPolicy::Close`](crate::ExpiryPolicy::Close).
-    #[error("{at}: session expired {}", sent_words(*sent))]
+    #[error("{at}: session expired {}", describe_sent(*sent))]
     #[non_exhaustive]
     SessionExpired {
         /// Whether the request had been handed to the socket. If not, it was not applied.
@@ -240,7 +239,7 @@ pub enum Error {
 
     /// Too many requests are in flight, or too many bytes are waiting to be sent, and the client
     /// was built with [`WhenFull::Fail`](crate::WhenFull::Fail).
-    #[error("{at}: {limit} {}", if *bytes { BYTES_WAIT } else { "requests are already in flight" })]
+    #[error("{at}: {limit} {}", if *bytes { BYTE_LIMIT_MESSAGE } else { "requests are already in flight" })]
     #[non_exhaustive]
     Busy {
         /// The limit that was reached.
@@ -314,38 +313,38 @@ pub enum Error {
     },
 }
 
-fn sent_words(sent: bool) -> &'static str {
+fn describe_sent(sent: bool) -> &'static str {
     if sent { "after the request was sent" } else { "before the request was sent" }
 }
 
-fn lost_words(sent: bool, at: &At) -> String {
-    // The close of the client, which may have had no connection to lose.
+fn describe_connection_loss(sent: bool, at: &At) -> String {
+    // `Client::close` fails this way even if the client had no connection.
     if at.op == "close" && at.path.is_empty() {
         return "no server confirmed it; the session remains until it times out".into();
     }
-    format!("connection lost {}", sent_words(sent))
+    format!("connection lost {}", describe_sent(sent))
 }
 
-/// What servers answer [`Code::InvalidAcl`] to.
-const INVALID_ACL: &str =
+/// The possible causes of [`Code::InvalidAcl`].
+const INVALID_ACL_HINT: &str =
     ": it is empty, has an unknown scheme or id, or is for the creator, who has no credentials";
 
-/// What servers answer [`Code::Unimplemented`] to, in a create.
-const UNIMPLEMENTED_CREATE: &str = ": a TTL needs `extendedTypesEnabled=true` on the servers, and \
-                                    servers before 3.5 have only plain creates";
+/// The possible causes of [`Code::Unimplemented`] for a create.
+const UNIMPLEMENTED_CREATE_HINT: &str = ": a TTL needs `extendedTypesEnabled=true` on the \
+                                         servers, and servers before 3.5 have only plain creates";
 
-const NO_ADD_WATCH: &str = ": the server has no persistent watches: it is older than 3.6, or uses \
-                            `WatchManagerOptimized`";
+const NO_ADD_WATCH_HINT: &str = ": the server has no persistent watches: it is older than 3.6, or \
+                                 uses `WatchManagerOptimized`";
 
-const LOGIN_REQUIRED: &str = ": the server requires a login of some scheme, so a new client must log \
-                              in first, with `sasl`, `auth` or `add_auth`";
+const LOGIN_REQUIRED_HINT: &str = ": the server requires a login of some scheme, so a new client \
+                                   must log in first, with `sasl`, `auth` or `add_auth`";
 
-const BYTES_WAIT: &str = "bytes are already waiting to be sent";
+const BYTE_LIMIT_MESSAGE: &str = "bytes are already waiting to be sent";
 
 impl Error {
     /// Returns the error of a call that was made several times. `self` is the error of the last
-    /// attempt; `unsure` is that of an earlier attempt that may have taken effect. If the last
-    /// request was not sent, an earlier one may have been.
+    /// attempt; `unsure` is the error of an earlier attempt that may have taken effect. With such
+    /// an attempt, the call counts as sent even if its last request was not.
     pub(crate) fn after(mut self, unsure: Option<Self>) -> Self {
         let Some(unsure) = unsure else { return self };
         match &mut self {
@@ -360,8 +359,8 @@ impl Error {
         self
     }
 
-    /// Like [`after`](Self::after), for a write. A refusal says nothing about the earlier attempt
-    /// either: a missing node may have been deleted by it.
+    /// Like [`after`](Self::after), for a write. The outcome is unknown even if the last attempt
+    /// was refused: a retried delete gets `NoNode` if the earlier attempt has deleted the node.
     pub(crate) fn after_write(self, unsure: Option<Self>) -> Self {
         let may_have_happened = unsure.is_some();
         let error = self.after(unsure);
@@ -500,11 +499,11 @@ impl Error {
     }
 
     /// Replaces the operation and path, if the error has one.
-    pub(crate) fn moved_to(mut self, mut now: Box<At>) -> Self {
+    pub(crate) fn moved_to(mut self, mut new: Box<At>) -> Self {
         if let Some(at) = self.at_mut() {
-            now.unsure |= at.unsure;
-            now.cause = at.cause.take();
-            *at = now;
+            new.unsure |= at.unsure;
+            new.cause = at.cause.take();
+            *at = new;
         }
         self
     }
@@ -527,13 +526,13 @@ impl Error {
             if at.cause.is_none())
     }
 
-    /// Marks the call as one that may have taken effect despite this error: in an earlier attempt,
-    /// in part, or later in the background.
+    /// Records that the call may have taken effect despite this error: in an earlier attempt, in
+    /// part, or later in the background.
     pub(crate) fn unsure(self) -> Self {
         self.with_unsure(true)
     }
 
-    /// Sets or clears the mark of [`unsure`](Self::unsure).
+    /// Sets or clears the flag that [`unsure`](Self::unsure) sets.
     pub(crate) fn with_unsure(mut self, is_unsure: bool) -> Self {
         if let Some(at) = self.at_mut() {
             at.unsure = is_unsure;
@@ -541,8 +540,8 @@ impl Error {
         self
     }
 
-    /// Marks a release that continues in the background, unless the lock or the client is already
-    /// gone.
+    /// Records that a release continues in the background, so that its outcome is unknown, unless
+    /// the lock or the client is already gone.
     pub(crate) fn continued(self) -> Self {
         if self.is_lost() || self.is_terminal() { self } else { self.unsure() }
     }

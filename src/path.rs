@@ -151,21 +151,21 @@ pub fn validate(path: &str) -> Result<(), &'static str> {
     if is_plain(path.as_bytes()) { Ok(()) } else { validate_fully(path) }
 }
 
-/// Applies the complete rule.
+/// The slow path of [`validate`], which checks every rule.
 fn validate_fully(path: &str) -> Result<(), &'static str> {
     if path.is_empty() {
         return Err("the path is empty");
     }
-    let Some(below) = path.strip_prefix('/') else {
+    let Some(relative) = path.strip_prefix('/') else {
         return Err("the path must start with /");
     };
-    if below.is_empty() {
+    if relative.is_empty() {
         return Ok(());
     }
-    if below.ends_with('/') {
+    if relative.ends_with('/') {
         return Err("the path must not end with /");
     }
-    for name in below.split('/') {
+    for name in relative.split('/') {
         match name {
             "" => return Err("a name in the path is empty"),
             "." | ".." => return Err("the path must not contain . or .. as a name"),
@@ -174,17 +174,19 @@ fn validate_fully(path: &str) -> Result<(), &'static str> {
     }
     match path.chars().find(|c| is_forbidden(*c)) {
         Some('\0') => Err("the path contains the null character"),
-        Some(_) => Err(FORBIDDEN),
+        Some(_) => Err(FORBIDDEN_CHARACTER_MESSAGE),
         None => Ok(()),
     }
 }
 
-const FORBIDDEN: &str = "the path contains a character that ZooKeeper forbids";
+const FORBIDDEN_CHARACTER_MESSAGE: &str = "the path contains a character that ZooKeeper forbids";
 
-/// Adds the character to a reason of [`validate`], if a forbidden character is that reason.
+/// If `why` is the error for a forbidden character, appends the character's code point.
 pub(crate) fn with_character(why: Box<str>, path: &str) -> Box<str> {
     match path.chars().find(|c| is_forbidden(*c)) {
-        Some(c) if &*why == FORBIDDEN => format!("{why}: U+{:04X}", u32::from(c)).into(),
+        Some(c) if &*why == FORBIDDEN_CHARACTER_MESSAGE => {
+            format!("{why}: U+{:04X}", u32::from(c)).into()
+        }
         _ => why,
     }
 }
@@ -202,38 +204,37 @@ pub(crate) fn escaped(path: &str) -> String {
     text
 }
 
-/// Whether the path is of the usual form: printable ASCII, no empty name, no name that starts with
-/// a dot. This checks each byte once, while the complete rule checks each character several times.
-/// Every call pays for this check.
+/// The fast path of [`validate`]: whether the path is printable ASCII, and no name is empty or
+/// starts with a dot. Every call runs this check, so it reads each byte only once.
 fn is_plain(path: &[u8]) -> bool {
-    let Some((b'/', below)) = path.split_first() else { return false };
-    let mut most = ANYWHERE;
-    for byte in below {
-        let class = CLASSES.get(usize::from(*byte)).copied().unwrap_or(NOWHERE);
-        if class > most {
+    let Some((b'/', relative)) = path.split_first() else { return false };
+    let mut max_class = ORDINARY;
+    for byte in relative {
+        let class = BYTE_CLASSES.get(usize::from(*byte)).copied().unwrap_or(UNUSUAL);
+        if class > max_class {
             return false;
         }
-        most = if class == SLASH { ANYWHERE } else { SLASH };
+        max_class = if class == SLASH { ORDINARY } else { SLASH };
     }
-    most != ANYWHERE || below.is_empty()
+    max_class != ORDINARY || relative.is_empty()
 }
 
-// Where a byte may appear. A name must start with a byte of the first class.
-const ANYWHERE: u8 = 0;
+// The classes of bytes, from the least to the most restricted. A name must start with `ORDINARY`.
+const ORDINARY: u8 = 0;
 const DOT: u8 = 1;
 const SLASH: u8 = 2;
-const NOWHERE: u8 = 3;
+const UNUSUAL: u8 = 3;
 
 /// The class of each byte.
 #[allow(clippy::indexing_slicing, reason = "evaluated at compile time, where it would fail")]
-const CLASSES: [u8; 256] = {
-    let mut classes = [NOWHERE; 256];
+const BYTE_CLASSES: [u8; 256] = {
+    let mut classes = [UNUSUAL; 256];
     let mut byte = b' ';
     while byte <= b'~' {
         classes[byte as usize] = match byte {
             b'/' => SLASH,
             b'.' => DOT,
-            _ => ANYWHERE,
+            _ => ORDINARY,
         };
         byte += 1;
     }
@@ -268,17 +269,17 @@ pub(crate) fn parse_sequence(text: &str) -> Option<i32> {
     }
     let sequence: i32 = text.parse().ok()?;
     // `-000000000` and `-0999999999` are numbers too, but the server never writes them.
-    let printed_so = match text.len() {
+    let is_canonical = match text.len() {
         11 => sequence <= -1_000_000_000,
         _ => (sequence < 0) == digits.is_some(),
     };
-    printed_so.then_some(sequence)
+    if is_canonical { Some(sequence) } else { None }
 }
 
-/// Returns the two places where a name may be split, in the order in which to try them: before the
-/// last ten characters, and before the last eleven.
+/// Returns each way to split a name into a prefix and a sequence number: first with a number of ten
+/// characters, then with a number of eleven.
 ///
-/// A caller that knows the prefix can tell which one is right.
+/// A caller that knows the prefix can tell which split is right.
 pub(crate) fn sequence_cuts(name: &str) -> impl Iterator<Item = (&str, i32)> {
     [10, 11].into_iter().filter_map(move |len| {
         let (prefix, digits) = name.split_at_checked(name.len().checked_sub(len)?)?;

@@ -7,8 +7,8 @@ use zeroize::Zeroizing;
 /// Credentials: a password, `user:password`, or the password of a session.
 ///
 /// The content does not appear in `Debug` output, log lines or errors, and its memory is
-/// overwritten when the `Secret` is dropped. This does not cover copies that the program itself
-/// makes, nor the buffers of the kernel and of the TLS library.
+/// overwritten when the `Secret` is dropped. This does not cover copies that the caller makes, nor
+/// the buffers of the kernel and of the TLS library.
 ///
 /// You can pass text and bytes to every method that takes credentials. A [`String`] or [`Vec<u8>`]
 /// is moved into a `Secret`, so that no copy remains; a `&str` is copied.
@@ -28,7 +28,7 @@ impl Secret {
         &self.0
     }
 
-    /// Appends bytes. The memory that is left behind when the buffer has to grow is overwritten.
+    /// Appends bytes. If the buffer has to grow, the old buffer is zeroed.
     #[cfg(feature = "sasl")]
     pub(crate) fn push(&mut self, bytes: &[u8]) {
         if self.0.capacity() - self.0.len() < bytes.len() {
@@ -40,11 +40,12 @@ impl Secret {
     }
 }
 
-/// The time of the comparison does not depend on where two secrets of equal length differ.
+/// Compares secrets of equal length in constant time.
 impl PartialEq for Secret {
     fn eq(&self, other: &Self) -> bool {
-        let differ = |differ, (one, other): (&u8, &u8)| differ | (one ^ other);
-        self.0.len() == other.0.len() && self.0.iter().zip(other.0.iter()).fold(0, differ) == 0
+        let add_difference = |bits, (left, right): (&u8, &u8)| bits | (left ^ right);
+        self.0.len() == other.0.len()
+            && self.0.iter().zip(other.0.iter()).fold(0, add_difference) == 0
     }
 }
 

@@ -16,7 +16,8 @@ use crate::secret::Secret;
 /// The limit for a file that is read whole: settings, credentials and certificates.
 pub const MAX_FILE: usize = 16 << 20;
 
-/// The limit for a line. It may hold the data of a node, of which JSON writes a byte as up to six.
+/// The limit for a line. A line may hold a node's data, and JSON needs up to six bytes for each
+/// byte of data.
 pub const MAX_LINE: usize = 128 << 20;
 
 /// Why a text cannot be read. The message never quotes the text, which may be secret.
@@ -25,7 +26,7 @@ pub enum TextError {
     /// The file or the stream failed.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// The bytes are no text, or too many.
+    /// The input is not text, or is too long.
     #[error("line {line}: {why}")]
     Invalid {
         /// The number of the line, from 1.
@@ -35,18 +36,19 @@ pub enum TextError {
     },
 }
 
-/// What a line means that is not valid UTF-8.
+/// How to read a line that is not valid UTF-8.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Latin1 {
-    /// ISO 8859-1, as Java writes properties.
+    /// Read it as ISO 8859-1, in which Java writes properties.
     Everywhere,
-    /// An error, since its encoding is unknown, unless the line begins with `#`.
+    /// Read it as ISO 8859-1 if it begins with `#`. Otherwise fail, because its encoding is
+    /// unknown.
     InComments,
 }
 
 /// Reads a whole file, which may be secret.
 pub(crate) fn read_bytes(reader: impl Read) -> Result<Zeroizing<Vec<u8>>, TextError> {
-    // Large enough for files with secrets, so that it leaves no copy by growing.
+    // Large enough for a file with secrets, because a reallocation would leave a copy of them.
     let mut bytes = Zeroizing::new(Vec::with_capacity(1 << 16));
     reader.take(MAX_FILE as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > MAX_FILE {
@@ -56,7 +58,7 @@ pub(crate) fn read_bytes(reader: impl Read) -> Result<Zeroizing<Vec<u8>>, TextEr
     Ok(bytes)
 }
 
-/// Reads a password file: its first line, without the end.
+/// Reads a password file: its first line, without the line ending.
 pub fn read_password(reader: impl Read) -> Result<Secret, TextError> {
     Ok(read_all(reader, Latin1::Everywhere)?.lines().next().unwrap_or_default().into())
 }
@@ -69,7 +71,7 @@ pub fn read_all(reader: impl Read, latin1: Latin1) -> Result<Zeroizing<String>, 
         let (number, line) = line?;
         let line = Zeroizing::new(line);
         if line.contains('\0') {
-            return Err(invalid(number, NOT_TEXT));
+            return Err(invalid(number, NOT_TEXT_MESSAGE));
         }
         text.push_str(&line);
         text.push('\n');
@@ -77,7 +79,7 @@ pub fn read_all(reader: impl Read, latin1: Latin1) -> Result<Zeroizing<String>, 
     Ok(text)
 }
 
-/// The lines of a text with their numbers, without their ends. It ends after the first error.
+/// An iterator over numbered lines, without their line endings. It stops after the first error.
 ///
 /// It never waits for more input than a line, so another program can send lines one by one.
 #[derive(Debug)]
@@ -88,7 +90,7 @@ pub struct Lines<R> {
     /// The last line ended with CR, so an LF that follows belongs to it.
     after_cr: bool,
     has_failed: bool,
-    /// How many bytes the reader had left after the last line, which it returns without waiting.
+    /// The number of bytes after the last line that can be read without blocking.
     buffered: usize,
 }
 
@@ -98,7 +100,7 @@ enum Encoding {
     Utf16(fn([u8; 2]) -> u16),
 }
 
-const NOT_TEXT: &str = "this is not text in UTF-8 or UTF-16";
+const NOT_TEXT_MESSAGE: &str = "this is not text in UTF-8 or UTF-16";
 
 impl<R: BufRead> Lines<R> {
     /// Reads the first bytes, which show the encoding.
@@ -114,7 +116,7 @@ impl<R: BufRead> Lines<R> {
             reader.consume(len);
         }
         let encoding = match head.as_slice() {
-            [0, 0, ..] | [_, _, 0, 0] => return Err(invalid(1, NOT_TEXT)),
+            [0, 0, ..] | [_, _, 0, 0] => return Err(invalid(1, NOT_TEXT_MESSAGE)),
             [0xff, 0xfe, ..] | [_, 0, ..] => Encoding::Utf16(u16::from_le_bytes),
             [0xfe, 0xff, ..] | [0, _, ..] => Encoding::Utf16(u16::from_be_bytes),
             _ => Encoding::Utf8(latin1),
@@ -150,7 +152,7 @@ impl<R: BufRead> Lines<R> {
         }
     }
 
-    /// Returns the text up to the next CR or LF, and which of them it was.
+    /// Returns the text up to the next CR or LF, and that byte.
     fn utf8(&mut self, latin1: Latin1) -> Result<(String, Option<u8>), TextError> {
         let mut bytes = Vec::new();
         let end = loop {
@@ -159,7 +161,8 @@ impl<R: BufRead> Lines<R> {
             let (part, rest) = ready.split_at(len.unwrap_or(ready.len()));
             check_length(self.number, bytes.len() + part.len())?;
             bytes.extend_from_slice(part);
-            let (len, end) = (part.len(), rest.first().copied());
+            let len = part.len();
+            let end = rest.first().copied();
             self.buffered = rest.len().saturating_sub(1);
             self.reader.consume(len + usize::from(end.is_some()));
             if end.is_some() || len == 0 {
@@ -185,7 +188,7 @@ impl<R: BufRead> Lines<R> {
             }
             let mut pair = [0; 2];
             self.reader.read_exact(&mut pair).map_err(|error| match error.kind() {
-                io::ErrorKind::UnexpectedEof => invalid(self.number, BROKEN_UTF16),
+                io::ErrorKind::UnexpectedEof => invalid(self.number, BROKEN_UTF16_MESSAGE),
                 _ => error.into(),
             })?;
             match unit(pair) {
@@ -195,12 +198,13 @@ impl<R: BufRead> Lines<R> {
             }
             check_length(self.number, 2 * units.len())?;
         };
-        let line = String::from_utf16(&units).map_err(|_| invalid(self.number, BROKEN_UTF16))?;
+        let line =
+            String::from_utf16(&units).map_err(|_| invalid(self.number, BROKEN_UTF16_MESSAGE))?;
         Ok((line, end))
     }
 }
 
-const BROKEN_UTF16: &str = "the file begins as UTF-16, but this is not; save it as UTF-8";
+const BROKEN_UTF16_MESSAGE: &str = "the file begins as UTF-16, but this is not; save it as UTF-8";
 
 impl<R: BufRead> Iterator for Lines<R> {
     type Item = Result<(usize, String), TextError>;
@@ -215,11 +219,11 @@ impl<R: BufRead> Iterator for Lines<R> {
     }
 }
 
-/// Returns the bytes that are ready, and waits if there are none, also through a signal.
+/// Like `fill_buf`, but retries if a signal interrupts the read.
 fn fill(reader: &mut impl BufRead) -> io::Result<&[u8]> {
     loop {
         match reader.fill_buf() {
-            // Reading again would wait at a terminal.
+            // The end of the input. On a terminal, another read would block.
             Ok([]) => return Ok(&[]),
             Ok(_) => break,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -230,10 +234,10 @@ fn fill(reader: &mut impl BufRead) -> io::Result<&[u8]> {
 }
 
 fn check_length(line: usize, bytes: usize) -> Result<(), TextError> {
-    match bytes > MAX_LINE {
-        true => Err(invalid(line, format!("the line is longer than {} MiB", MAX_LINE >> 20))),
-        false => Ok(()),
+    if bytes > MAX_LINE {
+        return Err(invalid(line, format!("the line is longer than {} MiB", MAX_LINE >> 20)));
     }
+    Ok(())
 }
 
 fn invalid(line: usize, why: impl Into<String>) -> TextError {
@@ -297,10 +301,10 @@ mod tests {
     #[test]
     fn other_bytes_are_refused() {
         for bytes in [&b"\xff\xfe\0\0a\0\0\0"[..], b"\0\0\0a", b"a\0\0\0", b"abcd\0"] {
-            assert_eq!(read(bytes).unwrap_err(), format!("line 1: {NOT_TEXT}"));
+            assert_eq!(read(bytes).unwrap_err(), format!("line 1: {NOT_TEXT_MESSAGE}"));
         }
         for bytes in [&b"\xff\xfea\0\n\0b"[..], b"\xff\xfea\0\n\0\x00\xd8"] {
-            assert_eq!(read(bytes).unwrap_err(), format!("line 2: {BROKEN_UTF16}"));
+            assert_eq!(read(bytes).unwrap_err(), format!("line 2: {BROKEN_UTF16_MESSAGE}"));
         }
     }
 

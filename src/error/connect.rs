@@ -56,7 +56,7 @@ impl ConnectFailure {
         self == Self::Unreachable
     }
 
-    /// Whether the server answered that it does not accept who the client is.
+    /// Whether the server rejected the client's authentication.
     pub(crate) fn is_refusal(self) -> bool {
         matches!(self, Self::Credentials | Self::SaslRequired | Self::SaslUnavailable)
     }
@@ -71,7 +71,7 @@ pub(crate) fn tried_words(tried: &[FailedHost]) -> String {
     all.join(", ")
 }
 
-/// Describes a peer whose reply to the handshake starts with these bytes, which no ZooKeeper sends.
+/// Describes a peer that is not ZooKeeper, from the first bytes of its reply to the handshake.
 pub(crate) fn other_protocol_words(start: &[u8]) -> String {
     let port = match start {
         [b'H', b'T', b'T', b'P', b'/', ..] => "this is an HTTP port, not a ZooKeeper client port",
@@ -81,13 +81,13 @@ pub(crate) fn other_protocol_words(start: &[u8]) -> String {
     format!("{port}: its reply starts with \"{}\"", start.escape_ascii())
 }
 
-/// Names the scheme whose credentials a server has refused, which is one of `schemes`.
+/// Describes a refusal of credentials. `schemes` are the schemes that the server may have refused.
 pub(crate) fn refused_scheme_words(schemes: &[&str]) -> String {
     // Servers accept any credentials of these two schemes.
     let mut suspects = schemes.to_vec();
     suspects.retain(|scheme| !matches!(*scheme, "digest" | "ip"));
     let suspects = if suspects.is_empty() { schemes } else { &suspects };
-    // A program may have passed its credentials in place of the scheme.
+    // The caller may have passed its credentials as the scheme, and they must not be printed.
     let is_name = |scheme: &&str| scheme.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
     if suspects.is_empty() || !suspects.iter().all(is_name) {
         return "the server refused the scheme or its credentials".into();
@@ -103,7 +103,7 @@ pub(crate) fn refused_scheme_words(schemes: &[&str]) -> String {
     )
 }
 
-/// Why an attempt failed.
+/// Why a connection attempt failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Reason {
     pub(crate) failure: ConnectFailure,
@@ -116,7 +116,7 @@ impl Reason {
     }
 }
 
-/// A failure that may pass.
+/// A transient failure: the server is unreachable.
 impl<S: Into<String>> From<S> for Reason {
     fn from(why: S) -> Self {
         Self::new(ConnectFailure::Unreachable, why)

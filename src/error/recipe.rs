@@ -30,7 +30,7 @@ pub enum RecipeError {
         /// The number that this handle was created with.
         own: u32,
     },
-    /// 2^31 nodes were created under the recipe's node, so the sequence numbers of new ones no
+    /// 2^31 nodes were created under the recipe's node, so the sequence numbers of new nodes no
     /// longer show their order. The recipe could not re-create its node, because it still has
     /// children, or for lack of permission: that needs CREATE and DELETE on the node's parent, and
     /// ADMIN on the node if its ACL has `digest` entries. Delete the node while it is not in use,
@@ -43,7 +43,7 @@ pub enum RecipeError {
     /// The result would exceed the range of the node's number format. Nothing was written.
     #[error("the value would be out of range")]
     Overflow,
-    /// The program's own check rejected the node's value.
+    /// The caller's check rejected the node's value.
     #[error("the node's value was refused: {reason}")]
     #[non_exhaustive]
     Refused {

@@ -26,14 +26,14 @@ impl fmt::Debug for Property {
 /// Parses a Java properties file, such as zoo.cfg: lines of `key=value`, `key: value` or
 /// `key value`, with comments, escapes and continued lines.
 ///
-/// Returns the settings in their order. Of those with equal names, Java takes the last.
+/// Returns the settings in their order. If a name occurs several times, Java uses the last value.
 pub fn properties(text: &str) -> impl Iterator<Item = Result<Property, TextError>> {
     let mut lines = (1..).zip(text.lines().map(str::trim_start));
     iter::from_fn(move || {
         let (number, mut part) =
             lines.find(|(_, line)| !line.is_empty() && !line.starts_with(['#', '!']))?;
         let mut parts = Vec::new();
-        while let Some(start) = part.strip_suffix('\\').filter(|_| ends_with_backslash(part)) {
+        while let Some(start) = strip_continuation(part) {
             parts.push(start);
             part = lines.next().unwrap_or_default().1;
         }
@@ -49,9 +49,10 @@ pub fn properties(text: &str) -> impl Iterator<Item = Result<Property, TextError
     })
 }
 
-/// Whether the line continues: an odd number of backslashes ends it.
-fn ends_with_backslash(line: &str) -> bool {
-    line.bytes().rev().take_while(|b| *b == b'\\').count() % 2 == 1
+/// Returns the line without its last backslash, if an odd number of backslashes continues it.
+fn strip_continuation(line: &str) -> Option<&str> {
+    let backslashes = line.bytes().rev().take_while(|b| *b == b'\\').count();
+    if backslashes % 2 == 1 { line.strip_suffix('\\') } else { None }
 }
 
 /// Splits at the first separator that is not escaped.
@@ -67,7 +68,7 @@ fn split(line: &str) -> (&str, &str) {
     (key, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start())
 }
 
-/// `\u` is followed by a unit of UTF-16, which may be half of a character.
+/// Resolves escapes. `\u` is followed by a UTF-16 code unit, which may be half of a surrogate pair.
 fn unescape(text: &str) -> Option<Zeroizing<String>> {
     let mut units = Zeroizing::new(Vec::with_capacity(text.len()));
     let mut chars = text.chars();
@@ -90,7 +91,7 @@ fn unescape(text: &str) -> Option<Zeroizing<String>> {
         };
         units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
     }
-    // Large enough, so that it leaves no copy by growing.
+    // Allocated once, because a reallocation would leave a copy of a secret.
     let mut out = Zeroizing::new(String::with_capacity(3 * units.len()));
     let decoded = char::decode_utf16(units.iter().copied());
     out.extend(decoded.map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER)));
