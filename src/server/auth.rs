@@ -1,4 +1,4 @@
-//! Who a connection is, and what ACLs allow it.
+//! The identities of a connection, and the checks of ACLs against them.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -26,7 +26,7 @@ impl Identities {
         Self { address: address.to_canonical(), digests: Vec::new(), is_super: false }
     }
 
-    /// Answers an auth packet. Any password is accepted: a wrong one is just another identity.
+    /// Answers an auth packet. Any password is accepted: a wrong password is just another identity.
     pub(super) fn add(
         &mut self,
         scheme: &str,
@@ -51,42 +51,49 @@ impl Identities {
         Ok(())
     }
 
-    /// The schemes and users, for whoAmI.
+    /// Returns the scheme and user of each identity, for `whoAmI`.
     pub(super) fn list(&self) -> Vec<(&'static str, String)> {
         let mut list = vec![("ip", java_address(self.address))];
-        list.extend(self.is_super.then(|| ("super", String::new())));
+        if self.is_super {
+            list.push(("super", String::new()));
+        }
         list.extend(self.digests.iter().map(|id| ("digest", user(id).to_owned())));
         list
     }
 
     /// Succeeds if the ACL grants any one of the permissions.
     pub(super) fn check(&self, acl: &[Acl], any_of: Permissions) -> Result<(), Code> {
-        let grants = |entry: &Acl| entry.permissions.bits() & any_of.bits() != 0 && self.is(entry);
+        let grants =
+            |entry: &Acl| entry.permissions.bits() & any_of.bits() != 0 && self.matches(entry);
         if self.is_super || acl.iter().any(grants) { Ok(()) } else { Err(Code::NoAuth) }
     }
 
-    fn is(&self, entry: &Acl) -> bool {
+    fn matches(&self, entry: &Acl) -> bool {
         match entry.scheme.as_str() {
             "world" => true,
             "digest" => self.digests.contains(&entry.id),
-            "ip" => Network::parse(&entry.id).is_some_and(|network| network.contains(self.address)),
+            "ip" => {
+                IpNetwork::parse(&entry.id).is_some_and(|network| network.contains(self.address))
+            }
             _ => false,
         }
     }
 
-    /// Turns the ACL of a request into the one that is stored. Its bytes are taken from `room`,
-    /// because one entry of the scheme `auth` becomes one for each identity.
+    /// Validates the ACL of a request, and returns the ACL to store. An `auth` entry expands to one
+    /// entry for each identity, so the size of the result is subtracted from `byte_budget`.
     pub(super) fn resolve(
         &self,
         requested: &[Acl],
         release: Release,
-        room: &mut usize,
+        byte_budget: &mut usize,
     ) -> Result<Arc<[Acl]>, Code> {
         let mut seen = HashSet::new();
         let mut acl = Vec::new();
         for entry in requested.iter().filter(|entry| requested.len() == 1 || seen.insert(*entry)) {
             let mut push = |scheme: &str, id: &str| {
-                *room = room.checked_sub(12 + scheme.len() + id.len()).ok_or(Code::InvalidAcl)?;
+                *byte_budget = byte_budget
+                    .checked_sub(12 + scheme.len() + id.len())
+                    .ok_or(Code::InvalidAcl)?;
                 acl.push(Acl::new(entry.permissions, scheme, id));
                 Ok(())
             };
@@ -109,7 +116,7 @@ impl fmt::Debug for Identities {
     }
 }
 
-/// What getACL shows to a client that lacks the permission ADMIN.
+/// Hides the password hash, as `getACL` does for a client without the permission ADMIN.
 pub(super) fn without_hash(entry: &Acl) -> Acl {
     match entry.scheme.as_str() {
         "digest" => Acl::new(entry.permissions, "digest", format!("{}:x", user(&entry.id))),
@@ -117,7 +124,7 @@ pub(super) fn without_hash(entry: &Acl) -> Acl {
     }
 }
 
-/// Java does not shorten the zeros of an IPv6 address.
+/// Formats an address as Java does, which does not compress the zeros of an IPv6 address.
 pub(super) fn java_address(address: IpAddr) -> String {
     match address.to_canonical() {
         IpAddr::V4(address) => address.to_string(),
@@ -134,31 +141,31 @@ fn is_valid(entry: &Acl, release: Release) -> bool {
         "world" => entry.id == "anyone",
         // Apache's server ignores colons at the end.
         "digest" => entry.id.trim_end_matches(':').split(':').count() == 2,
-        "ip" => Network::parse(&entry.id)
+        "ip" => IpNetwork::parse(&entry.id)
             .is_some_and(|network| network.address.is_ipv4() || release >= Release::V3_9),
         _ => false,
     }
 }
 
 /// An id of the scheme `ip`: an address, and optionally the length of a prefix.
-struct Network {
+struct IpNetwork {
     address: IpAddr,
-    /// How many bits at the end may differ.
-    free_bits: u32,
+    /// The number of bits after the prefix.
+    host_bits: u32,
 }
 
-impl Network {
+impl IpNetwork {
     fn parse(id: &str) -> Option<Self> {
         let (address, prefix) = id.split_once('/').map_or((id, None), |(a, b)| (a, Some(b)));
         let (address, bits): (IpAddr, u32) = if address.contains('.') {
-            // Unlike the parser of std, Apache's accepts leading zeros.
+            // Unlike `std`, Apache's server accepts leading zeros.
             let octets: Option<Vec<u8>> = address.split('.').map(|n| n.parse().ok()).collect();
             (Ipv4Addr::from(<[u8; 4]>::try_from(octets?).ok()?).into(), 32)
         } else {
             (IpAddr::V6(address.parse().ok()?), 128)
         };
         let prefix = prefix.map_or(Some(bits), |prefix| prefix.parse().ok())?;
-        Some(Self { address, free_bits: bits.checked_sub(prefix)? })
+        Some(Self { address, host_bits: bits.checked_sub(prefix)? })
     }
 
     fn contains(&self, address: IpAddr) -> bool {
@@ -167,6 +174,6 @@ impl Network {
             (IpAddr::V6(ours), IpAddr::V6(theirs)) => ours.to_bits() ^ theirs.to_bits(),
             _ => return false,
         };
-        differing.checked_shr(self.free_bits).unwrap_or(0) == 0
+        differing.checked_shr(self.host_bits).unwrap_or(0) == 0
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::settings::{Release, Settings, millis};
 use super::transaction::{Change, NodeKind, Transaction};
-use super::watches::{Event, Trigger};
+use super::watches::{NodeEvent, NodeEventKind};
 use crate::path;
 use crate::proto::acl::Acl;
 use crate::proto::jute::length;
@@ -14,15 +14,15 @@ use crate::proto::stat::Stat;
 use crate::secret::Secret;
 
 /// The nodes that cannot be deleted, parents first.
-pub(super) const RESERVED: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", CONFIG];
-const CONFIG: &str = "/zookeeper/config";
+pub(super) const RESERVED_PATHS: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", CONFIG_PATH];
+const CONFIG_PATH: &str = "/zookeeper/config";
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Database {
     pub(super) zxid: i64,
-    /// Never iterated, because its order is not decided by the seed.
-    nodes: HashMap<Arc<str>, Box<Node>>,
-    pub(super) sessions: BTreeMap<i64, Session>,
+    /// Never iterated, because its order is random and would break determinism.
+    nodes: HashMap<Arc<str>, Box<DataNode>>,
+    pub(super) sessions: BTreeMap<i64, SessionRecord>,
     /// The containers and TTL nodes.
     sweepable: BTreeSet<Arc<str>>,
     /// The bytes of all paths and data.
@@ -30,7 +30,7 @@ pub(super) struct Database {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Node {
+pub(super) struct DataNode {
     pub(super) data: Option<Arc<[u8]>>,
     pub(super) acl: Arc<[Acl]>,
     pub(super) kind: NodeKind,
@@ -41,32 +41,32 @@ pub(super) struct Node {
     pub(super) mtime_ms: i64,
     pub(super) version: i32,
     pub(super) aversion: i32,
-    /// How many children were ever created, which is the number of the next sequential one.
+    /// The number of children ever created, which is also the next sequence number.
     pub(super) sequence: i32,
-    /// Whole paths, which share their memory with the keys of the nodes.
+    /// The full paths of the children. They share their memory with the keys of `Database::nodes`.
     pub(super) children: BTreeSet<Arc<str>>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Session {
-    /// The timeout that it was created with.
+pub(super) struct SessionRecord {
+    /// The timeout that the session was created with.
     pub(super) timeout: Duration,
     pub(super) password: Secret,
     pub(super) ephemerals: BTreeSet<Arc<str>>,
 }
 
-/// What follows from a transaction.
+/// The result of applying a transaction.
 #[derive(Debug, Default)]
-pub(super) struct Applied {
-    /// For each change, the stat of its node just after it, if there is one.
+pub(super) struct ApplyOutcome {
+    /// For each change, the node's new stat, or the default if the change returns no stat.
     pub(super) stats: Vec<Stat>,
-    pub(super) triggers: Vec<Trigger>,
+    pub(super) events: Vec<NodeEvent>,
 }
 
-/// Why a change does not fit the database. Only damaged files hold such changes.
-pub(super) type Misfit = &'static str;
+/// Why a change cannot be applied. Only corrupt files contain such changes.
+pub(super) type ApplyError = &'static str;
 
-impl Node {
+impl DataNode {
     fn new(data: Option<Arc<[u8]>>, acl: Arc<[Acl]>, kind: NodeKind, zxid: i64, time: i64) -> Self {
         Self {
             data,
@@ -93,7 +93,7 @@ impl Node {
             ctime_ms: self.ctime_ms,
             mtime_ms: self.mtime_ms,
             version: self.version,
-            // The creates and the deletes, which are the creates of children that are gone.
+            // cversion = creates + deletes, and deletes = creates - children.
             cversion: self.sequence.wrapping_mul(2).wrapping_sub(num_children),
             aversion: self.aversion,
             ephemeral_owner: if let NodeKind::Ephemeral(owner) = self.kind { owner } else { 0 },
@@ -115,12 +115,12 @@ impl Database {
     /// The database of a server that was just installed.
     pub(super) fn new(settings: &Settings) -> Self {
         let mut database = Self::default();
-        for path in RESERVED {
-            let acl = if path == CONFIG { Acl::read_open() } else { Acl::open() };
-            let mut node = Node::new(Some([].into()), [acl].into(), NodeKind::Persistent, 0, 0);
-            node.aversion = if path == CONFIG { -1 } else { 0 };
-            if path != CONFIG || settings.release > Release::V3_4 {
-                // Parents come first, so each one fits.
+        for path in RESERVED_PATHS {
+            let acl = if path == CONFIG_PATH { Acl::read_open() } else { Acl::open() };
+            let mut node = DataNode::new(Some([].into()), [acl].into(), NodeKind::Persistent, 0, 0);
+            node.aversion = if path == CONFIG_PATH { -1 } else { 0 };
+            if path != CONFIG_PATH || settings.release > Release::V3_4 {
+                // Cannot fail, because parents come first.
                 let _ = database.insert(path, node);
             }
         }
@@ -129,12 +129,12 @@ impl Database {
     }
 
     pub(super) fn publish_membership(&mut self, settings: &Settings) {
-        // 3.4 has no such node.
-        let _ = self.replace_data(CONFIG, Some(settings.membership().as_bytes().into()));
+        // Fails only for 3.4, which has no such node.
+        let _ = self.replace_data(CONFIG_PATH, Some(settings.membership().as_bytes().into()));
     }
 
     /// As on Apache's server, the empty path is another name of the root.
-    pub(super) fn node(&self, path: &str) -> Option<&Node> {
+    pub(super) fn node(&self, path: &str) -> Option<&DataNode> {
         self.nodes.get(if path.is_empty() { "/" } else { path }).map(|node| &**node)
     }
 
@@ -146,13 +146,16 @@ impl Database {
         self.size
     }
 
-    /// The node and all below it, parents first.
-    pub(super) fn walk<'a>(&'a self, top: &'a str) -> impl Iterator<Item = (&'a str, &'a Node)> {
-        let mut upcoming = vec![top];
+    /// Iterates over the subtree of `top`, parents first.
+    pub(super) fn walk<'a>(
+        &'a self,
+        top: &'a str,
+    ) -> impl Iterator<Item = (&'a str, &'a DataNode)> {
+        let mut stack = vec![top];
         std::iter::from_fn(move || {
-            let path = upcoming.pop()?;
+            let path = stack.pop()?;
             let node = self.node(path)?;
-            upcoming.extend(node.children.iter().rev().map(|child| &**child));
+            stack.extend(node.children.iter().rev().map(|child| &**child));
             Some((path, node))
         })
     }
@@ -161,9 +164,9 @@ impl Database {
         !self.sweepable.is_empty()
     }
 
-    /// The nodes that a sweep at this time deletes.
+    /// Returns the nodes that a sweep at `time_ms` deletes.
     pub(super) fn due_for_sweep(&self, time_ms: i64) -> Vec<String> {
-        let is_due = |node: &Node| match node.kind {
+        let is_due = |node: &DataNode| match node.kind {
             _ if !node.children.is_empty() => false,
             NodeKind::Ttl(ttl) => time_ms.saturating_sub(node.mtime_ms) > millis(ttl),
             _ => node.sequence > 0,
@@ -172,51 +175,53 @@ impl Database {
         due.map(|path| path.to_string()).collect()
     }
 
-    pub(super) fn apply(&mut self, transaction: &Transaction) -> Result<Applied, Misfit> {
+    pub(super) fn apply(&mut self, transaction: &Transaction) -> Result<ApplyOutcome, ApplyError> {
         self.zxid = transaction.zxid;
-        let mut applied = Applied::default();
+        let mut applied = ApplyOutcome::default();
         for change in &transaction.changes {
-            let stat = self.change(change, transaction.time_ms, &mut applied.triggers)?;
+            let stat = self.apply_change(change, transaction.time_ms, &mut applied.events)?;
             applied.stats.push(stat.unwrap_or_default());
         }
         Ok(applied)
     }
 
-    fn change(
+    fn apply_change(
         &mut self,
         change: &Change,
         time_ms: i64,
-        triggers: &mut Vec<Trigger>,
-    ) -> Result<Option<Stat>, Misfit> {
+        events: &mut Vec<NodeEvent>,
+    ) -> Result<Option<Stat>, ApplyError> {
         let zxid = self.zxid;
-        let mut trigger = |event, path: &str, node: &Node| {
-            triggers.push(Trigger { event, path: path.to_owned(), acl: Arc::clone(&node.acl) });
+        let mut trigger = |event, path: &str, node: &DataNode| {
+            events.push(NodeEvent { event, path: path.to_owned(), acl: Arc::clone(&node.acl) });
         };
         match change {
             Change::Create { path, data, acl, kind } => {
-                let node = Node::new(data.clone(), Arc::clone(acl), *kind, zxid, time_ms);
+                let node = DataNode::new(data.clone(), Arc::clone(acl), *kind, zxid, time_ms);
                 let stat = node.stat();
-                trigger(Event::Created, path, &node);
+                trigger(NodeEventKind::Created, path, &node);
                 self.insert(path, node)?;
                 let (parent_path, parent) = self.parent_mut(path)?;
-                // At the end of the numbers, Apache's counter sticks, and the pzxid with it.
+                // At `i32::MAX`, Apache's server updates neither the counter nor the pzxid.
                 if let Some(next) = parent.sequence.checked_add(1) {
-                    (parent.sequence, parent.pzxid) = (next, zxid);
+                    parent.sequence = next;
+                    parent.pzxid = zxid;
                 }
-                trigger(Event::ChildrenChanged, parent_path, parent);
+                trigger(NodeEventKind::ChildrenChanged, parent_path, parent);
                 return Ok(Some(stat));
             }
             Change::Delete { path } => {
-                trigger(Event::Deleted, path, &*self.remove(path)?);
+                trigger(NodeEventKind::Deleted, path, &*self.remove(path)?);
                 let (parent_path, parent) = self.parent_mut(path)?;
                 parent.pzxid = zxid;
-                trigger(Event::ChildrenChanged, parent_path, parent);
+                trigger(NodeEventKind::ChildrenChanged, parent_path, parent);
             }
             Change::SetData { path, data } => {
                 let node = self.replace_data(path, data.clone())?;
-                (node.mzxid, node.mtime_ms) = (zxid, time_ms);
+                node.mzxid = zxid;
+                node.mtime_ms = time_ms;
                 node.version = node.version.wrapping_add(1);
-                trigger(Event::DataChanged, path, node);
+                trigger(NodeEventKind::DataChanged, path, node);
                 return Ok(Some(node.stat()));
             }
             Change::SetAcl { path, acl } => {
@@ -243,13 +248,16 @@ impl Database {
         id: i64,
         timeout: Duration,
         password: Secret,
-    ) -> Result<(), Misfit> {
-        let session = Session { timeout, password, ephemerals: BTreeSet::new() };
-        self.sessions.insert(id, session).map_or(Ok(()), |_| Err("a session begins twice"))
+    ) -> Result<(), ApplyError> {
+        let session = SessionRecord { timeout, password, ephemerals: BTreeSet::new() };
+        if self.sessions.insert(id, session).is_some() {
+            return Err("a session begins twice");
+        }
+        Ok(())
     }
 
     /// Adds a node, and leaves the counters of its parent as they are.
-    pub(super) fn insert(&mut self, path: &str, mut node: Node) -> Result<(), Misfit> {
+    pub(super) fn insert(&mut self, path: &str, mut node: DataNode) -> Result<(), ApplyError> {
         if path::validate(path).is_err() || self.nodes.contains_key(path) {
             return Err("a new node has an invalid path, or exists already");
         }
@@ -260,13 +268,13 @@ impl Database {
                 return Err("an ephemeral node has a child");
             }
             parent.children.insert(Arc::clone(&key));
-            // Most nodes have the ACL of their parent, and need no memory for it.
+            // Most nodes have the ACL of their parent, so share its allocation.
             if parent.acl == node.acl {
                 node.acl = Arc::clone(&parent.acl);
             }
         }
         if let Some(index) = self.index_of(node.kind)? {
-            if RESERVED.contains(&path) {
+            if RESERVED_PATHS.contains(&path) {
                 return Err("a reserved node is not persistent");
             }
             index.insert(Arc::clone(&key));
@@ -276,9 +284,9 @@ impl Database {
         Ok(())
     }
 
-    fn remove(&mut self, path: &str) -> Result<Box<Node>, Misfit> {
-        let node = self.nodes.remove(path).ok_or(NO_NODE)?;
-        if !node.children.is_empty() || RESERVED.contains(&path) {
+    fn remove(&mut self, path: &str) -> Result<Box<DataNode>, ApplyError> {
+        let node = self.nodes.remove(path).ok_or(NO_NODE_ERROR)?;
+        if !node.children.is_empty() || RESERVED_PATHS.contains(&path) {
             return Err("a deleted node has children, or is reserved");
         }
         self.parent_mut(path)?.1.children.remove(path);
@@ -289,16 +297,20 @@ impl Database {
         Ok(node)
     }
 
-    fn replace_data(&mut self, path: &str, data: Option<Arc<[u8]>>) -> Result<&mut Node, Misfit> {
-        let node = self.nodes.get_mut(path).ok_or(NO_NODE)?;
+    fn replace_data(
+        &mut self,
+        path: &str,
+        data: Option<Arc<[u8]>>,
+    ) -> Result<&mut DataNode, ApplyError> {
+        let node = self.nodes.get_mut(path).ok_or(NO_NODE_ERROR)?;
         self.size -= node.data_len();
         node.data = data;
         self.size += node.data_len();
         Ok(node)
     }
 
-    /// The set that lists the nodes of this kind.
-    fn index_of(&mut self, kind: NodeKind) -> Result<Option<&mut BTreeSet<Arc<str>>>, Misfit> {
+    /// Returns the index of the nodes of this kind. Persistent nodes have no index.
+    fn index_of(&mut self, kind: NodeKind) -> Result<Option<&mut BTreeSet<Arc<str>>>, ApplyError> {
         Ok(match kind {
             NodeKind::Persistent => None,
             NodeKind::Container | NodeKind::Ttl(_) => Some(&mut self.sweepable),
@@ -309,20 +321,20 @@ impl Database {
         })
     }
 
-    fn node_mut(&mut self, path: &str) -> Result<&mut Node, Misfit> {
-        self.nodes.get_mut(path).map(|node| &mut **node).ok_or(NO_NODE)
+    fn node_mut(&mut self, path: &str) -> Result<&mut DataNode, ApplyError> {
+        self.nodes.get_mut(path).map(|node| &mut **node).ok_or(NO_NODE_ERROR)
     }
 
-    fn parent_mut<'a>(&mut self, path: &'a str) -> Result<(&'a str, &mut Node), Misfit> {
-        let parent = path::parent(path).ok_or(NO_NODE)?;
+    fn parent_mut<'a>(&mut self, path: &'a str) -> Result<(&'a str, &mut DataNode), ApplyError> {
+        let parent = path::parent(path).ok_or(NO_NODE_ERROR)?;
         Ok((parent, self.node_mut(parent)?))
     }
 }
 
-const NO_NODE: Misfit = "a node or its parent is missing";
+const NO_NODE_ERROR: ApplyError = "a node or its parent is missing";
 
-/// Puts a list into an order that the seed decides, where Apache's server has that of a hash
-/// table. A sorted list would hide the bugs of programs that forget to sort.
+/// Shuffles a list by the seed, to imitate the hash order of Apache's server. A sorted list would
+/// hide the bugs of clients that forget to sort.
 pub(super) fn shuffled<T>(items: impl Iterator<Item = T>, seed: u64, salt: i64) -> Vec<T> {
     let mut items: Vec<T> = items.collect();
     fastrand::Rng::with_seed(seed ^ (salt as u64).rotate_left(32)).shuffle(&mut items);

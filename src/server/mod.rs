@@ -24,7 +24,7 @@
 //! | what | limit | beyond it |
 //! |---|---|---|
 //! | a frame | [`Settings::max_frame`] | the connection is closed |
-//! | connections of a member | [`Settings::max_connections`] | the new one is closed |
+//! | connections of a member | [`Settings::max_connections`] | the new connection is closed |
 //! | watched paths of a connection | [`Settings::max_watches`] | the connection is closed |
 //! | time until the handshake | 10 s | the connection is closed |
 //! | identities of a connection | 1,000 | `AuthFailed`, and the connection is closed |
@@ -37,9 +37,10 @@
 //!
 //! * SASL, quotas and reconfiguration are missing. Each use is reported as
 //!   [`Effect::Unimplemented`].
-//! * A request that ends too early closes its connection. Apache's answers `MarshallingError`.
-//! * Text is sent as UTF-8. Apache's writes a character beyond U+FFFF as two surrogates.
-//! * `/zookeeper/config` cannot be created, as it can in 3.4.
+//! * A request that ends too early closes its connection. Apache's server answers
+//!   `MarshallingError`.
+//! * Text is sent as UTF-8. Apache's server writes a character beyond U+FFFF as two surrogates.
+//! * `/zookeeper/config` cannot be created. Apache's 3.4 allows that.
 //! * An election takes no time, and drops every write that was not committed.
 
 mod auth;

@@ -5,22 +5,22 @@ use std::borrow::Cow;
 use super::auth::{Identities, without_hash};
 use super::database::{Database, shuffled};
 use super::reply::{multi_end, multi_error, multi_item};
-use super::request::{NodeRead, Read, SENSELESS};
+use super::request::{INVALID_MULTI_CODE, NodeRead, ReadRequest};
 use super::settings::{Release, Settings};
-use super::watches::{ConnectionId, Event, WatchKind, Watches};
+use super::watches::{ConnectionId, NodeEventKind, WatchKind, WatchTable};
 use crate::proto::acl::{Acl, Permissions};
 use crate::proto::code::Code;
 use crate::proto::jute::{Writer, length};
 use crate::proto::opcode::OpCode;
 
-/// How many of the largest frames the reply to a multiRead may fill. Without a limit, one
-/// request could name a large node 50,000 times.
-const MULTI_READ_FRAMES: usize = 256;
+/// The size limit of a multiRead's reply, in multiples of `Settings::max_frame`. Without a limit,
+/// one request could name a large node 50,000 times.
+const MAX_MULTI_READ_FRAMES: usize = 256;
 
-pub(super) struct Reading<'a> {
+pub(super) struct ReadContext<'a> {
     pub(super) settings: &'a Settings,
     pub(super) database: &'a Database,
-    pub(super) watches: &'a mut Watches,
+    pub(super) watches: &'a mut WatchTable,
     pub(super) connection: ConnectionId,
     pub(super) session: i64,
     pub(super) identities: &'a Identities,
@@ -28,24 +28,25 @@ pub(super) struct Reading<'a> {
     pub(super) events: Vec<Vec<u8>>,
 }
 
-impl Reading<'_> {
+impl ReadContext<'_> {
     /// Appends the body of the reply.
-    pub(super) fn answer(&mut self, read: &Read<'_>, out: &mut Vec<u8>) -> Result<(), Code> {
-        let (id, release) = (self.connection, self.settings.release);
+    pub(super) fn answer(&mut self, read: &ReadRequest<'_>, out: &mut Vec<u8>) -> Result<(), Code> {
+        let id = self.connection;
+        let release = self.settings.release;
         let mut w = Writer::new(out);
         match read {
-            Read::Ping => {}
-            Read::Senseless { only_writes } => {
+            ReadRequest::Ping => {}
+            ReadRequest::Invalid { only_writes } => {
                 // Apache's server has begun its reply when it meets the first write.
                 if *only_writes {
                     multi_end(&mut w);
                 }
-                return Err(SENSELESS);
+                return Err(INVALID_MULTI_CODE);
             }
-            Read::Node(read) => self.node(read, &mut w)?,
-            Read::Multi(reads) => self.multi(reads, out)?,
-            Read::SetWatches { zxid, lists } => self.restore_watches(*zxid, lists),
-            Read::AddWatch { path, mode } => {
+            ReadRequest::Node(read) => self.node(read, &mut w)?,
+            ReadRequest::Multi(reads) => self.multi(reads, out)?,
+            ReadRequest::SetWatches { zxid, lists } => self.restore_watches(*zxid, lists),
+            ReadRequest::AddWatch { path, mode } => {
                 match mode {
                     0 => self.watch(path, WatchKind::Persistent),
                     1 => self.watch(path, WatchKind::Recursive),
@@ -53,20 +54,20 @@ impl Reading<'_> {
                 }
                 w.i32(Code::Ok.raw());
             }
-            Read::CheckWatches { path, watcher_type } => {
+            ReadRequest::CheckWatches { path, watcher_type } => {
                 self.watches.check(id, path, *watcher_type, release)?;
             }
-            Read::RemoveWatches { path, watcher_type } => {
+            ReadRequest::RemoveWatches { path, watcher_type } => {
                 self.watches.remove(id, path, *watcher_type, release)?;
             }
-            Read::Ephemerals { prefix } => {
+            ReadRequest::Ephemerals { prefix } => {
                 let wants_all = matches!(prefix.trim_matches(|c| c <= ' '), "" | "/");
                 let session = self.database.sessions.get(&self.session);
                 let all = session.into_iter().flat_map(|session| &session.ephemerals);
                 let wanted = all.filter(|path| wants_all || path.starts_with(&**prefix));
                 self.list(wanted.map(|path| &**path), 0, &mut w);
             }
-            Read::WhoAmI => {
+            ReadRequest::WhoAmI => {
                 let identities = self.identities.list();
                 w.count(identities.len());
                 for (scheme, user) in identities {
@@ -85,8 +86,10 @@ impl Reading<'_> {
             if path.contains('\0') {
                 return Err(Code::BadArguments);
             }
-            if let Some(node) = node.filter(|_| self.settings.release >= Release::V3_9) {
-                self.identities.check(&node.acl, Permissions::READ)?;
+            if self.settings.release >= Release::V3_9 {
+                if let Some(node) = node {
+                    self.identities.check(&node.acl, Permissions::READ)?;
+                }
             }
             if *watch {
                 self.watch(path, WatchKind::Data);
@@ -106,7 +109,7 @@ impl Reading<'_> {
                     Acl::encode_all(&node.acl.iter().map(without_hash).collect::<Vec<_>>(), w);
                 }
                 OpCode::GetAllChildrenNumber => w.i32(length(match &**path {
-                    // Apache's server counts the paths that begin with this one and a slash.
+                    // Apache's server counts the paths that begin with `path` and a slash.
                     "" => self.database.len(),
                     "/" => self.database.len() - 1,
                     _ => self.database.walk(path).skip(1).count(),
@@ -130,7 +133,7 @@ impl Reading<'_> {
         let header_len = out.len();
         for read in reads {
             let start = out.len();
-            if start / MULTI_READ_FRAMES > self.settings.max_frame {
+            if start / MAX_MULTI_READ_FRAMES > self.settings.max_frame {
                 out.truncate(header_len);
                 return Err(Code::MarshallingError);
             }
@@ -144,18 +147,23 @@ impl Reading<'_> {
         Ok(())
     }
 
-    /// Fires the one-time watches whose nodes have changed after `seen`, and sets all others.
-    fn restore_watches(&mut self, seen: i64, lists: &[Vec<Cow<'_, str>>; 5]) {
+    /// Fires the one-time watches whose nodes have changed after `client_zxid`, and sets all
+    /// others.
+    fn restore_watches(&mut self, client_zxid: i64, lists: &[Vec<Cow<'_, str>>; 5]) {
         use WatchKind::*;
         // `None` is the list of watches on missing nodes.
         let kinds = [Some(Data), None, Some(Children), Some(Persistent), Some(Recursive)];
         for (kind, paths) in kinds.into_iter().zip(lists) {
             for path in paths {
                 let missed = match (kind, self.database.node(path)) {
-                    (None, Some(_)) => Event::Created,
-                    (Some(Data | Children), None) => Event::Deleted,
-                    (Some(Data), Some(node)) if node.mzxid > seen => Event::DataChanged,
-                    (Some(Children), Some(node)) if node.pzxid > seen => Event::ChildrenChanged,
+                    (None, Some(_)) => NodeEventKind::Created,
+                    (Some(Data | Children), None) => NodeEventKind::Deleted,
+                    (Some(Data), Some(node)) if node.mzxid > client_zxid => {
+                        NodeEventKind::DataChanged
+                    }
+                    (Some(Children), Some(node)) if node.pzxid > client_zxid => {
+                        NodeEventKind::ChildrenChanged
+                    }
                     _ => {
                         self.watch(path, kind.unwrap_or(Data));
                         continue;

@@ -5,15 +5,15 @@ use crate::proto::frame::{begin_frame, end_frame};
 use crate::proto::header::ReplyHeader;
 use crate::proto::jute::{Writer, patch_i32};
 
-/// A reply that lacks only its zxid, which is that of the member at the time of sending.
-pub(super) struct Reply(Vec<u8>);
+/// A reply without its zxid. `finish` adds the member's last zxid when the reply is sent.
+pub(super) struct ReplyFrame(Vec<u8>);
 
-impl Reply {
-    /// If `body` fails, the reply has its code, and whatever it has written until then.
+impl ReplyFrame {
+    /// If `body` fails, the reply has that error code, and keeps the bytes that `body` has written.
     pub(super) fn new(xid: i32, body: impl FnOnce(&mut Vec<u8>) -> Result<(), Code>) -> Self {
         let mut frame = Self::begin(xid, Code::Ok, 128);
         if let Err(code) = body(&mut frame) {
-            // After the length, the xid and the zxid.
+            // The error code follows the length, the xid and the zxid.
             patch_i32(&mut frame, 16, code.raw());
         }
         Self(frame)

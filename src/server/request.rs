@@ -1,7 +1,7 @@
 //! Decodes what clients send.
 //!
-//! Bytes that end too early are a [`DecodeError`]. A request that is complete but makes no sense
-//! is decoded as one that is refused. As on Apache's server, bytes after its end are ignored.
+//! A truncated request is a [`DecodeError`]. A request that is complete but invalid is decoded, and
+//! refused later. As on Apache's server, trailing bytes are ignored.
 
 use std::borrow::Cow;
 
@@ -15,21 +15,21 @@ use crate::proto::opcode::OpCode;
 type Path<'a> = Cow<'a, str>;
 type Result<T> = std::result::Result<T, DecodeError>;
 
-pub(super) enum Request<'a> {
-    Read(Read<'a>),
-    Write(Write<'a>),
+pub(super) enum ClientRequest<'a> {
+    Read(ReadRequest<'a>),
+    Write(WriteRequest<'a>),
     Sync(Path<'a>),
     Auth { scheme: Cow<'a, str>, credentials: Option<&'a [u8]> },
     CloseSession,
     Unimplemented,
 }
 
-/// What a member answers from its own database.
-pub(super) enum Read<'a> {
+/// A request that a member answers from its own database.
+pub(super) enum ReadRequest<'a> {
     Ping,
     Node(NodeRead<'a>),
     Multi(Vec<NodeRead<'a>>),
-    /// The lists are those of data, exists, child, persistent and recursive watches.
+    /// `lists` has the paths of the data, exists, child, persistent and recursive watches.
     SetWatches {
         zxid: i64,
         lists: [Vec<Path<'a>>; 5],
@@ -50,8 +50,8 @@ pub(super) enum Read<'a> {
         prefix: Path<'a>,
     },
     WhoAmI,
-    /// A multiRead with an operation that is no read.
-    Senseless {
+    /// A multiRead with an operation that is not a read.
+    Invalid {
         only_writes: bool,
     },
 }
@@ -62,8 +62,8 @@ pub(super) struct NodeRead<'a> {
     pub(super) watch: bool,
 }
 
-/// What takes a zxid.
-pub(super) enum Write<'a> {
+/// A request that gets a zxid, even if it is refused.
+pub(super) enum WriteRequest<'a> {
     Node(NodeWrite<'a>),
     Multi(Vec<NodeWrite<'a>>),
     Refused(Code),
@@ -76,7 +76,7 @@ pub(super) struct NodeWrite<'a> {
 }
 
 pub(super) enum Action<'a> {
-    Create(Create<'a>),
+    Create(CreateArguments<'a>),
     Delete {
         version: i32,
     },
@@ -92,10 +92,10 @@ pub(super) enum Action<'a> {
         version: i32,
     },
     /// Fails the whole multi, unless an earlier operation fails.
-    Senseless,
+    Invalid,
 }
 
-pub(super) struct Create<'a> {
+pub(super) struct CreateArguments<'a> {
     pub(super) data: Option<&'a [u8]>,
     pub(super) acl: Vec<Acl>,
     pub(super) flags: i32,
@@ -105,17 +105,20 @@ pub(super) struct Create<'a> {
 
 /// The meaning of the flags of a create.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Mode {
+pub(super) struct CreateFlags {
     pub(super) ephemeral: bool,
     pub(super) sequential: bool,
     pub(super) container: bool,
     pub(super) ttl: bool,
 }
 
-impl Mode {
+impl CreateFlags {
     pub(super) fn from_flags(flags: i32, release: Release) -> Option<Self> {
-        let last = if release == Release::V3_4 { 3 } else { 6 };
-        (0..=last).contains(&flags).then_some(Self {
+        let max_flags = if release == Release::V3_4 { 3 } else { 6 };
+        if !(0..=max_flags).contains(&flags) {
+            return None;
+        }
+        Some(Self {
             ephemeral: matches!(flags, 1 | 3),
             sequential: matches!(flags, 2 | 3 | 6),
             container: flags == 4,
@@ -129,91 +132,97 @@ impl Mode {
 pub(super) fn handshake(body: &[u8]) -> Result<(ConnectRequest<'_>, bool)> {
     let mut r = Reader::new(body);
     let _protocol_version = r.i32()?;
-    let (last_zxid, timeout_ms, session_id) = (r.i64()?, r.i32()?, r.i64()?);
+    let last_zxid = r.i64()?;
+    let timeout_ms = r.i32()?;
+    let session_id = r.i64()?;
     let password = r.buffer()?.unwrap_or_default();
     let flag = r.bool().ok();
     let read_only = flag == Some(true);
     Ok((ConnectRequest { last_zxid, timeout_ms, session_id, password, read_only }, flag.is_some()))
 }
 
-/// The opcode and the path of a request with its length prefix, followed by those of its
-/// operations if it is a multi. A request without a path has the empty one. Bytes that are no
-/// request have no operations.
+/// Returns the opcode and path of the request in `frame`, which includes the length prefix. For a
+/// multi, the opcode and path of each operation follow. The path is empty if the request has none,
+/// and the list is empty if the frame cannot be decoded.
 pub(crate) fn operations(frame: &[u8]) -> Vec<(i32, String)> {
     let mut r = Reader::new(frame);
-    let (Ok(_len), Ok(_xid), Ok(opcode)) = (r.i32(), r.i32(), r.i32()) else { return Vec::new() };
-    let Ok(request) = Request::decode(opcode, &mut r, Release::default()) else {
+    let Ok(_len) = r.i32() else { return Vec::new() };
+    let Ok(_xid) = r.i32() else { return Vec::new() };
+    let Ok(opcode) = r.i32() else { return Vec::new() };
+    let Ok(request) = ClientRequest::decode(opcode, &mut r, Release::default()) else {
         return Vec::new();
     };
     let mut all = vec![(opcode, String::new())];
     match request {
-        Request::Read(Read::Multi(reads)) => {
+        ClientRequest::Read(ReadRequest::Multi(reads)) => {
             all.extend(reads.into_iter().map(|read| (read.op.raw(), read.path.into())));
         }
-        Request::Write(Write::Multi(writes)) => {
+        ClientRequest::Write(WriteRequest::Multi(writes)) => {
             all.extend(writes.into_iter().map(|write| (write.op.raw(), write.path.into())));
         }
-        Request::Sync(path)
-        | Request::Write(Write::Node(NodeWrite { path, .. }))
-        | Request::Read(
-            Read::Node(NodeRead { path, .. })
-            | Read::AddWatch { path, .. }
-            | Read::CheckWatches { path, .. }
-            | Read::RemoveWatches { path, .. }
-            | Read::Ephemerals { prefix: path },
+        ClientRequest::Sync(path)
+        | ClientRequest::Write(WriteRequest::Node(NodeWrite { path, .. }))
+        | ClientRequest::Read(
+            ReadRequest::Node(NodeRead { path, .. })
+            | ReadRequest::AddWatch { path, .. }
+            | ReadRequest::CheckWatches { path, .. }
+            | ReadRequest::RemoveWatches { path, .. }
+            | ReadRequest::Ephemerals { prefix: path },
         ) => all = vec![(opcode, path.into())],
         _ => {}
     }
     all
 }
 
-impl<'a> Request<'a> {
+impl<'a> ClientRequest<'a> {
     /// Decodes what follows the header.
     pub(super) fn decode(opcode: i32, r: &mut Reader<'a>, release: Release) -> Result<Self> {
         use OpCode::*;
-        let Some(op) = known(opcode, release) else { return Ok(Self::Unimplemented) };
+        let Some(op) = supported_opcode(opcode, release) else { return Ok(Self::Unimplemented) };
         Ok(match op {
             Create | Create2 | CreateContainer | CreateTtl | Delete | SetData | SetAcl => {
-                Self::Write(Write::Node(NodeWrite::decode(op, r)?))
+                Self::Write(WriteRequest::Node(NodeWrite::decode(op, r)?))
             }
             Exists | GetData | GetChildren | GetChildren2 => {
-                Self::Read(Read::Node(NodeRead { op, path: r.text()?, watch: r.bool()? }))
+                Self::Read(ReadRequest::Node(NodeRead { op, path: r.text()?, watch: r.bool()? }))
             }
             GetAcl | GetAllChildrenNumber => {
-                Self::Read(Read::Node(NodeRead { op, path: r.text()?, watch: false }))
+                Self::Read(ReadRequest::Node(NodeRead { op, path: r.text()?, watch: false }))
             }
-            Multi => {
-                Self::Write(multi(r, release)?.map_or(Write::Refused(SENSELESS), Write::Multi))
-            }
+            Multi => Self::Write(
+                multi(r, release)?
+                    .map_or(WriteRequest::Refused(INVALID_MULTI_CODE), WriteRequest::Multi),
+            ),
             MultiRead => Self::Read(multi_read(&mut r.clone())?.map_or_else(
-                || Read::Senseless { only_writes: matches!(multi(r, release), Ok(Some(_))) },
-                Read::Multi,
+                || ReadRequest::Invalid { only_writes: matches!(multi(r, release), Ok(Some(_))) },
+                ReadRequest::Multi,
             )),
             SetWatches | SetWatches2 => {
-                let (zxid, mut lists) = (r.i64()?, <[_; 5]>::default());
+                let zxid = r.i64()?;
+                let mut lists = <[_; 5]>::default();
                 for list in lists.iter_mut().take(if op == SetWatches { 3 } else { 5 }) {
                     *list = r.vector(4, Reader::text)?;
                 }
-                Self::Read(Read::SetWatches { zxid, lists })
+                Self::Read(ReadRequest::SetWatches { zxid, lists })
             }
-            AddWatch => Self::Read(Read::AddWatch { path: r.text()?, mode: r.i32()? }),
+            AddWatch => Self::Read(ReadRequest::AddWatch { path: r.text()?, mode: r.i32()? }),
             CheckWatches => {
-                Self::Read(Read::CheckWatches { path: r.text()?, watcher_type: r.i32()? })
+                Self::Read(ReadRequest::CheckWatches { path: r.text()?, watcher_type: r.i32()? })
             }
             RemoveWatches => {
-                Self::Read(Read::RemoveWatches { path: r.text()?, watcher_type: r.i32()? })
+                Self::Read(ReadRequest::RemoveWatches { path: r.text()?, watcher_type: r.i32()? })
             }
-            GetEphemerals => Self::Read(Read::Ephemerals { prefix: r.text()? }),
-            WhoAmI => Self::Read(Read::WhoAmI),
-            Ping => Self::Read(Read::Ping),
+            GetEphemerals => Self::Read(ReadRequest::Ephemerals { prefix: r.text()? }),
+            WhoAmI => Self::Read(ReadRequest::WhoAmI),
+            Ping => Self::Read(ReadRequest::Ping),
             Sync => Self::Sync(r.text()?),
             Auth => {
                 let _type = r.i32()?;
                 Self::Auth { scheme: r.text()?, credentials: r.buffer()? }
             }
             CloseSession => Self::CloseSession,
-            // Apache's answer, unless it is configured otherwise.
-            Reconfig => Self::Write(Write::Refused(Code::ReconfigDisabled)),
+            // Apache's server answers this by default.
+            Reconfig => Self::Write(WriteRequest::Refused(Code::ReconfigDisabled)),
             // A check exists only inside a multi.
             Check | Sasl => Self::Unimplemented,
         })
@@ -228,7 +237,7 @@ impl<'a> NodeWrite<'a> {
             OpCode::Check => Action::Check { version: r.i32()? },
             OpCode::SetData => Action::SetData { data: r.buffer()?, version: r.i32()? },
             OpCode::SetAcl => Action::SetAcl { acl: Acl::decode_all(r)?, version: r.i32()? },
-            _ => Action::Create(Create {
+            _ => Action::Create(CreateArguments {
                 data: r.buffer()?,
                 acl: Acl::decode_all(r)?,
                 flags: r.i32()?,
@@ -239,16 +248,19 @@ impl<'a> NodeWrite<'a> {
     }
 
     /// Inside a multi, Apache's server derives the operation of a create from its flags. Returns
-    /// `None` where that makes it refuse the whole request.
-    fn in_multi(mut self, release: Release) -> Option<Self> {
+    /// `None` if the flags make it refuse the whole request.
+    fn normalize_for_multi(mut self, release: Release) -> Option<Self> {
         let Action::Create(create) = &mut self.action else { return Some(self) };
         let keeps_op = release >= Release::V3_9 && self.op != OpCode::CreateTtl;
-        self.op = match Mode::from_flags(create.flags, release) {
-            Some(Mode { ttl: true, .. }) if self.op == OpCode::CreateTtl => return Some(self),
-            Some(Mode { ttl: true, .. }) => {
-                return (!keeps_op).then_some(Self { action: Action::Senseless, ..self });
+        self.op = match CreateFlags::from_flags(create.flags, release) {
+            Some(CreateFlags { ttl: true, .. }) if self.op == OpCode::CreateTtl => {
+                return Some(self);
             }
-            Some(Mode { container: true, .. }) => OpCode::CreateContainer,
+            Some(CreateFlags { ttl: true, .. }) if keeps_op => return None,
+            Some(CreateFlags { ttl: true, .. }) => {
+                return Some(Self { action: Action::Invalid, ..self });
+            }
+            Some(CreateFlags { container: true, .. }) => OpCode::CreateContainer,
             None if keeps_op => return None,
             _ if keeps_op => self.op,
             _ => OpCode::Create,
@@ -258,17 +270,19 @@ impl<'a> NodeWrite<'a> {
     }
 }
 
-/// The answer to a multi with an operation that does not belong there.
-pub(super) const SENSELESS: Code = Code::MarshallingError;
+/// The error code for a multi that contains an operation of the wrong kind.
+pub(super) const INVALID_MULTI_CODE: Code = Code::MarshallingError;
 
-fn known(opcode: i32, release: Release) -> Option<OpCode> {
+fn supported_opcode(opcode: i32, release: Release) -> Option<OpCode> {
     OpCode::from_raw(opcode).filter(|op| release > Release::V3_4 || !op.is_after_3_4())
 }
 
 /// The opcode of the next operation of a multi, or `None` at its end.
 fn next_opcode(r: &mut Reader<'_>) -> Result<Option<i32>> {
-    let (opcode, done, _err) = (r.i32()?, r.bool()?, r.i32()?);
-    Ok((!done).then_some(opcode))
+    let opcode = r.i32()?;
+    let done = r.bool()?;
+    let _err = r.i32()?;
+    Ok(if done { None } else { Some(opcode) })
 }
 
 fn multi<'a>(r: &mut Reader<'a>, release: Release) -> Result<Option<Vec<NodeWrite<'a>>>> {
@@ -276,11 +290,13 @@ fn multi<'a>(r: &mut Reader<'a>, release: Release) -> Result<Option<Vec<NodeWrit
     let mut writes = Vec::new();
     while let Some(opcode) = next_opcode(r)? {
         let Some(op @ (Create | Create2 | CreateContainer | CreateTtl | Delete | SetData | Check)) =
-            known(opcode, release)
+            supported_opcode(opcode, release)
         else {
             return Ok(None);
         };
-        let Some(write) = NodeWrite::decode(op, r)?.in_multi(release) else { return Ok(None) };
+        let Some(write) = NodeWrite::decode(op, r)?.normalize_for_multi(release) else {
+            return Ok(None);
+        };
         writes.push(write);
     }
     Ok(Some(writes))
@@ -293,7 +309,8 @@ fn multi_read<'a>(r: &mut Reader<'a>) -> Result<Option<Vec<NodeRead<'a>>>> {
             return Ok(None);
         };
         // Apache's server sets no watches here.
-        let (path, _watch) = (r.text()?, r.bool()?);
+        let path = r.text()?;
+        let _watch = r.bool()?;
         reads.push(NodeRead { op, path, watch: false });
     }
     Ok(Some(reads))

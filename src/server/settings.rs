@@ -1,4 +1,4 @@
-//! What an ensemble is started with, and why it refuses a setting or a verb.
+//! The settings of an ensemble, and the errors for invalid settings and commands.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,9 +11,9 @@ use crate::secret::Secret;
 pub enum Release {
     /// 3.4.14. It has no containers, TTL nodes, persistent watches or multiRead.
     V3_4,
-    /// 3.8.0 as Debian builds it, which sends events only to those who may read the node. `exists`
-    /// needs no permission, events carry no zxid, and a new watch replaces one of another mode on
-    /// the same path.
+    /// 3.8.0 as Debian builds it, which sends events only to clients that may read the node.
+    /// `exists` needs no permission, events carry no zxid, and a new watch replaces a watch of
+    /// another mode on the same path.
     V3_8_0,
     /// 3.9.5.
     #[default]
@@ -48,7 +48,7 @@ pub(crate) enum ServerError {
     /// Nothing can be committed, because no leader reaches a majority.
     #[error("the ensemble has no quorum")]
     NoQuorum,
-    /// The member is in a state in which this is not possible.
+    /// The member's state does not allow the command.
     #[error("{0}")]
     State(&'static str),
     /// A snapshot or a stored transaction cannot be read.
@@ -60,7 +60,7 @@ pub(super) type Result<T> = std::result::Result<T, ServerError>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    /// One member is a standalone server.
+    /// The number of members. A single member is a standalone server.
     pub(crate) members: usize,
     pub(crate) release: Release,
     /// Decides the order of children, and the passwords of sessions.
@@ -70,13 +70,14 @@ pub(crate) struct Settings {
     pub(crate) min_session_timeout: Option<Duration>,
     /// By default 20 ticks.
     pub(crate) max_session_timeout: Option<Duration>,
-    /// For how many ticks a member that is cut off goes on serving.
+    /// For how many ticks an isolated member keeps serving.
     pub(crate) sync_limit: u32,
-    /// How often the leader deletes containers and TTL nodes. With `None`, it waits to be told.
+    /// How often the leader deletes containers and TTL nodes. With `None`, only an explicit sweep
+    /// deletes them.
     pub(crate) sweep_interval: Option<Duration>,
     /// Apache's `jute.maxbuffer`.
     pub(crate) max_frame: usize,
-    /// For each member.
+    /// How many connections each member accepts.
     pub(crate) max_connections: usize,
     /// How many paths one connection may watch.
     pub(crate) max_watches: usize,
@@ -120,15 +121,16 @@ impl Default for Settings {
 
 impl Settings {
     pub(super) fn validate(&self) -> Result<()> {
-        let require = |holds: bool, rule| holds.then_some(()).ok_or(ServerError::Setting(rule));
-        let fits = |time: i64| (1..=i64::from(i32::MAX)).contains(&time);
+        let require =
+            |holds: bool, rule| if holds { Ok(()) } else { Err(ServerError::Setting(rule)) };
+        let is_valid_ms = |time: i64| (1..=i64::from(i32::MAX)).contains(&time);
         let (min, max) = self.session_timeouts();
         require((1..=9).contains(&self.members), "an ensemble must have 1 to 9 members")?;
         require((1..=3_600_000).contains(&self.tick_ms()), "a tick must last 1 ms to 1 hour")?;
-        require(fits(min) && fits(max), "a session timeout must be 1 ms to 24 days")?;
+        require(is_valid_ms(min) && is_valid_ms(max), "a session timeout must be 1 ms to 24 days")?;
         require(min <= max, "the shortest session timeout must not exceed the longest")?;
         require(self.sync_limit > 0, "the sync limit must be at least 1 tick")?;
-        let sweeps = self.sweep_interval.map(millis).is_none_or(fits);
+        let sweeps = self.sweep_interval.map(millis).is_none_or(is_valid_ms);
         require(sweeps, "the interval of sweeps must be 1 ms to 24 days")?;
         let frames = (1 << 10..=1 << 30).contains(&self.max_frame);
         require(frames, "the limit on frames must be 1 KiB to 1 GiB")?;
@@ -141,7 +143,7 @@ impl Settings {
         millis(self.tick)
     }
 
-    /// The shortest and the longest, in milliseconds.
+    /// Returns the minimum and maximum session timeout, in milliseconds.
     pub(super) fn session_timeouts(&self) -> (i64, i64) {
         let or_ticks = |given: Option<_>, ticks| {
             millis(given.unwrap_or_else(|| self.tick.saturating_mul(ticks)))
@@ -149,8 +151,8 @@ impl Settings {
         (or_ticks(self.min_session_timeout, 2), or_ticks(self.max_session_timeout, 20))
     }
 
-    /// The text of `/zookeeper/config`. Its form demands ports for the members' own traffic, so
-    /// it names the usual ones, although nothing listens there.
+    /// The text of `/zookeeper/config`. The format requires a quorum port and an election port, so
+    /// the text has the default ports, although nothing listens on them.
     pub(super) fn membership(&self) -> String {
         if self.members == 1 {
             return String::new();

@@ -1,14 +1,14 @@
 //! Snapshots and transactions as bytes, for a driver that keeps them in files.
 //!
-//! Both begin with four letters that say which of the two it is, and the version of the format.
-//! The rest is encoded as on the wire. They hold the passwords of sessions. Length prefixes and
-//! checksums are left to the writer of the file.
+//! Both begin with a magic number of four letters, and the version of the format. The rest is
+//! encoded as on the wire. They hold the passwords of sessions. Length prefixes and checksums are
+//! left to the writer of the file.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::database::{Database, Node};
+use super::database::{DataNode, Database};
 use super::settings::{ServerError, Settings, duration, millis};
 use super::transaction::{Change, NodeKind, Transaction};
 use crate::proto::acl::Acl;
@@ -16,16 +16,16 @@ use crate::proto::code::Code;
 use crate::proto::jute::{DecodeError, Reader, Writer};
 use crate::secret::Secret;
 
-const SNAPSHOT: [u8; 4] = *b"ZKsn";
-const TRANSACTION: [u8; 4] = *b"ZKtx";
-const VERSION: i32 = 1;
+const SNAPSHOT_MAGIC: [u8; 4] = *b"ZKsn";
+const TRANSACTION_MAGIC: [u8; 4] = *b"ZKtx";
+const FORMAT_VERSION: i32 = 1;
 
 type Result<T> = std::result::Result<T, DecodeError>;
 
 pub(super) fn snapshot(database: &Database) -> Vec<u8> {
-    let mut out = SNAPSHOT.to_vec();
+    let mut out = SNAPSHOT_MAGIC.to_vec();
     let w = &mut Writer::new(&mut out);
-    w.i32(VERSION);
+    w.i32(FORMAT_VERSION);
     w.i64(database.zxid);
     w.count(database.sessions.len());
     for (id, session) in &database.sessions {
@@ -45,9 +45,9 @@ pub(super) fn snapshot(database: &Database) -> Vec<u8> {
 }
 
 pub(super) fn transaction(transaction: &Transaction) -> Vec<u8> {
-    let mut out = TRANSACTION.to_vec();
+    let mut out = TRANSACTION_MAGIC.to_vec();
     let w = &mut Writer::new(&mut out);
-    w.i32(VERSION);
+    w.i32(FORMAT_VERSION);
     for field in [transaction.zxid, transaction.time_ms, transaction.session] {
         w.i64(field);
     }
@@ -61,14 +61,14 @@ pub(super) fn transaction(transaction: &Transaction) -> Vec<u8> {
     out
 }
 
-/// Builds the database from a snapshot, or from nothing, and the transactions after it.
+/// Builds the database from a snapshot, or from an empty database, and the transactions after it.
 pub(super) fn load<'a>(
     settings: &Settings,
     snapshot: Option<&[u8]>,
     transactions: impl IntoIterator<Item = &'a [u8]>,
 ) -> std::result::Result<Database, ServerError> {
     let mut database = match snapshot {
-        Some(bytes) => read(bytes, SNAPSHOT, read_snapshot)
+        Some(bytes) => read(bytes, SNAPSHOT_MAGIC, read_snapshot)
             .map_err(|why| ServerError::Data(format!("cannot read the snapshot: {why}")))?,
         None => Database::new(settings),
     };
@@ -81,8 +81,9 @@ pub(super) fn load<'a>(
 }
 
 fn replay(database: &mut Database, bytes: &[u8]) -> std::result::Result<(), String> {
-    let transaction = read(bytes, TRANSACTION, read_transaction)?;
-    let (last, zxid) = (database.zxid, transaction.zxid);
+    let transaction = read(bytes, TRANSACTION_MAGIC, read_transaction)?;
+    let last = database.zxid;
+    let zxid = transaction.zxid;
     if zxid <= last {
         return Ok(());
     }
@@ -95,14 +96,16 @@ fn replay(database: &mut Database, bytes: &[u8]) -> std::result::Result<(), Stri
 
 fn read<T>(
     bytes: &[u8],
-    letters: [u8; 4],
+    magic: [u8; 4],
     contents: fn(&mut Reader<'_>) -> Result<T>,
 ) -> std::result::Result<T, String> {
     let mut r = Reader::new(bytes);
     match (r.fixed(), r.i32()) {
-        (Some(found), Ok(VERSION)) if *found == letters => {}
-        (Some(found), Ok(version)) if *found == letters => {
-            return Err(format!("its format has version {version}, and only {VERSION} is known"));
+        (Some(found), Ok(FORMAT_VERSION)) if *found == magic => {}
+        (Some(found), Ok(version)) if *found == magic => {
+            return Err(format!(
+                "its format has version {version}, and only {FORMAT_VERSION} is known"
+            ));
         }
         _ => return Err("it is something else".to_owned()),
     }
@@ -119,7 +122,7 @@ fn read_snapshot(r: &mut Reader<'_>) -> Result<Database> {
     }
     for _ in 0..r.i32()? {
         let path = r.text()?;
-        let node = Node {
+        let node = DataNode {
             data: r.buffer()?.map(Arc::from),
             acl: Acl::decode_all(r)?.into(),
             kind: read_kind(r)?,

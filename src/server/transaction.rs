@@ -7,17 +7,17 @@ use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::secret::Secret;
 
-/// What ends the life of a node, apart from a delete.
+/// The kind of a node, which decides when the server deletes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum NodeKind {
-    /// Nothing.
+    /// Only a client deletes the node.
     Persistent,
-    /// The end of the session with this id.
+    /// The node is deleted when the session with this id ends.
     Ephemeral(i64),
-    /// A sweep, once it has had children and has none left.
+    /// A sweep deletes the node once it has had children and has none left.
     Container,
-    /// A sweep, once it has no children and has not been written for this long.
+    /// A sweep deletes the node once it has no children and has not been written for this long.
     Ttl(Duration),
 }
 
@@ -33,8 +33,8 @@ pub struct Transaction {
     pub session: i64,
     /// The number that the client gave to the request, or 0.
     pub xid: i32,
-    /// The operation of the request, as on the wire. -10 opens a session, -11 ends one, 20 is the
-    /// delete of a sweep, and 0 sets a sequence counter.
+    /// The operation of the request, as on the wire. -10 opens a session, -11 ends a session, 20 is
+    /// the delete of a sweep, and 0 sets a sequence counter.
     pub opcode: i32,
     /// [`Code::Ok`], or why the write was refused.
     pub code: Code,
@@ -48,32 +48,32 @@ pub struct Transaction {
 pub enum Change {
     /// A node was created.
     Create {
-        /// With the number, if the node is sequential.
+        /// The node's path, including the number of a sequential node.
         path: String,
-        /// `None` is null, which differs from empty.
+        /// The data. `None` is null, which differs from empty.
         data: Option<Arc<[u8]>>,
-        /// With the scheme `auth` expanded.
+        /// The ACL, with entries of the scheme `auth` expanded.
         acl: Arc<[Acl]>,
-        /// What ends its life.
+        /// The node's kind.
         kind: NodeKind,
     },
     /// A node was deleted.
     Delete {
-        /// The node.
+        /// The node's path.
         path: String,
     },
     /// The data of a node was written.
     SetData {
-        /// The node.
+        /// The node's path.
         path: String,
-        /// `None` is null, which differs from empty.
+        /// The data. `None` is null, which differs from empty.
         data: Option<Arc<[u8]>>,
     },
     /// The ACL of a node was written.
     SetAcl {
-        /// The node.
+        /// The node's path.
         path: String,
-        /// With the scheme `auth` expanded.
+        /// The ACL, with entries of the scheme `auth` expanded.
         acl: Arc<[Acl]>,
     },
     /// A test set the counter for the sequential children of a node.
@@ -85,16 +85,16 @@ pub enum Change {
     },
     /// A session began.
     OpenSession {
-        /// Its id.
+        /// The session's id.
         id: i64,
         /// The timeout that the server granted.
         timeout: Duration,
-        /// What a client must show to continue it.
+        /// The password that a client needs to resume the session.
         password: Secret,
     },
     /// A session was closed or expired. The deletes of its ephemeral nodes come before this.
     CloseSession {
-        /// Its id.
+        /// The session's id.
         id: i64,
     },
 }

@@ -1,7 +1,7 @@
 //! The watches that the connections of one member have set.
 //!
-//! Apache's server has one table for data watches and one for child watches. A persistent watch
-//! is in both, and so is a recursive one before 3.9. Here they are two groups of bits.
+//! Apache's server has one table for data watches and one for child watches. A persistent watch is
+//! in both, and so is a recursive watch before 3.9. Here each table is a group of bits in one mask.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::proto::frame::{begin_frame, end_frame};
 use crate::proto::header::{ReplyHeader, XID_NOTIFICATION};
 use crate::proto::jute::Writer;
 
-/// Names a connection of a client. No number is used twice.
+/// Identifies a client's connection. Never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ConnectionId(pub(crate) u64);
 
@@ -35,7 +35,7 @@ pub enum WatchKind {
 
 /// The discriminants are the numbers on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Event {
+pub(super) enum NodeEventKind {
     Created = 1,
     Deleted = 2,
     DataChanged = 3,
@@ -44,35 +44,35 @@ pub(super) enum Event {
 
 /// A change that watches may wait for.
 #[derive(Debug)]
-pub(super) struct Trigger {
-    pub(super) event: Event,
+pub(super) struct NodeEvent {
+    pub(super) event: NodeEventKind,
     pub(super) path: String,
-    /// Decides who may hear of it.
+    /// The node's ACL. Only clients that may read the node get the event.
     pub(super) acl: Arc<[Acl]>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Watches {
-    by_path: BTreeMap<Arc<str>, BTreeMap<ConnectionId, Modes>>,
+pub(super) struct WatchTable {
+    by_path: BTreeMap<Arc<str>, BTreeMap<ConnectionId, ModeMask>>,
     by_connection: BTreeMap<ConnectionId, BTreeSet<Arc<str>>>,
-    /// While there are none, a change need not look at the paths above it.
+    /// The number of recursive watches. While it is 0, `fire` skips the ancestors of a path.
     recursive: usize,
 }
 
-type Modes = u8;
-const DATA: Modes = 1;
-const PERSISTENT_DATA: Modes = 2;
-const RECURSIVE: Modes = 4;
-const CHILDREN: Modes = 8;
-const PERSISTENT_CHILDREN: Modes = 16;
-const RECURSIVE_CHILDREN: Modes = 32;
-const ANY_RECURSIVE: Modes = RECURSIVE | RECURSIVE_CHILDREN;
-const DATA_TABLE: Modes = DATA | PERSISTENT_DATA | RECURSIVE;
-const CHILD_TABLE: Modes = CHILDREN | PERSISTENT_CHILDREN | RECURSIVE_CHILDREN;
-const ANY: Modes = DATA_TABLE | CHILD_TABLE;
+type ModeMask = u8;
+const DATA: ModeMask = 1;
+const PERSISTENT_DATA: ModeMask = 2;
+const RECURSIVE: ModeMask = 4;
+const CHILDREN: ModeMask = 8;
+const PERSISTENT_CHILDREN: ModeMask = 16;
+const RECURSIVE_CHILDREN: ModeMask = 32;
+const ANY_RECURSIVE: ModeMask = RECURSIVE | RECURSIVE_CHILDREN;
+const DATA_TABLE: ModeMask = DATA | PERSISTENT_DATA | RECURSIVE;
+const CHILD_TABLE: ModeMask = CHILDREN | PERSISTENT_CHILDREN | RECURSIVE_CHILDREN;
+const ALL_MODES: ModeMask = DATA_TABLE | CHILD_TABLE;
 
 impl WatchKind {
-    fn modes(self) -> Modes {
+    fn modes(self) -> ModeMask {
         match self {
             Self::Data => DATA,
             Self::Children => CHILDREN,
@@ -82,7 +82,7 @@ impl WatchKind {
     }
 }
 
-impl Event {
+impl NodeEventKind {
     pub(super) fn frame(self, path: &str, zxid: i64) -> Vec<u8> {
         const CONNECTED: i32 = 3;
         let mut out = Vec::with_capacity(32 + path.len());
@@ -95,14 +95,14 @@ impl Event {
     }
 }
 
-impl Watches {
+impl WatchTable {
     pub(super) fn add(&mut self, id: ConnectionId, path: &str, kind: WatchKind, release: Release) {
         // Before 3.9, a table has one mode for each connection and path.
         let (replaced, added) = match kind {
             _ if release >= Release::V3_9 => (0, kind.modes() & !RECURSIVE_CHILDREN),
             WatchKind::Data => (DATA_TABLE, DATA),
             WatchKind::Children => (CHILD_TABLE, CHILDREN),
-            WatchKind::Persistent | WatchKind::Recursive => (ANY, kind.modes()),
+            WatchKind::Persistent | WatchKind::Recursive => (ALL_MODES, kind.modes()),
         };
         self.set(id, path, self.get(id, path) & !replaced | added);
     }
@@ -115,20 +115,25 @@ impl Watches {
         watcher_type: i32,
         release: Release,
     ) -> Result<(), Code> {
-        let wanted = selection(watcher_type, release)?;
+        let wanted = modes_of_watcher_type(watcher_type, release)?;
         let present = if release >= Release::V3_9 {
             self.get(id, path)
         } else if path.is_empty() {
             0
         } else {
-            // Older servers do not look whose watch it is. And they fail at the top of a relative
-            // path, to which they climb in a table with recursive watches and none on the path.
+            // Older servers do not check which connection owns the watch. If a table has recursive
+            // watches but no watch on the path, they search the ancestors, which fails for a
+            // relative path.
             let present = self.watchers(path).fold(0, |all, (_, modes)| all | modes);
-            let climbs = |table: Modes| {
+            let searches_ancestors = |table: ModeMask| {
                 let has_recursive = || self.entries().any(|it| it.2 & table & ANY_RECURSIVE != 0);
                 wanted & table != 0 && present & table == 0 && has_recursive()
             };
-            let fails = || !path.contains('/') || climbs(DATA_TABLE) || climbs(CHILD_TABLE);
+            let fails = || {
+                !path.contains('/')
+                    || searches_ancestors(DATA_TABLE)
+                    || searches_ancestors(CHILD_TABLE)
+            };
             if !path.starts_with('/') && fails() {
                 return Err(Code::MarshallingError);
             }
@@ -145,7 +150,8 @@ impl Watches {
         watcher_type: i32,
         release: Release,
     ) -> Result<(), Code> {
-        let (wanted, present) = (selection(watcher_type, release)?, self.get(id, path));
+        let wanted = modes_of_watcher_type(watcher_type, release)?;
+        let present = self.get(id, path);
         self.set(id, path, present & !wanted);
         if present & wanted == 0 { Err(Code::NoWatcher) } else { Ok(()) }
     }
@@ -156,20 +162,20 @@ impl Watches {
         }
     }
 
-    /// Spends the one-time watches, and returns who gets the event.
-    pub(super) fn fire(&mut self, event: Event, path: &str) -> BTreeSet<ConnectionId> {
+    /// Removes the one-time watches that fire, and returns the connections that get the event.
+    pub(super) fn fire(&mut self, event: NodeEventKind, path: &str) -> BTreeSet<ConnectionId> {
         let tables = match event {
-            Event::Created | Event::DataChanged => DATA_TABLE,
-            Event::ChildrenChanged => CHILDREN | PERSISTENT_CHILDREN,
-            Event::Deleted => ANY,
+            NodeEventKind::Created | NodeEventKind::DataChanged => DATA_TABLE,
+            NodeEventKind::ChildrenChanged => CHILDREN | PERSISTENT_CHILDREN,
+            NodeEventKind::Deleted => ALL_MODES,
         };
         let mut fired: BTreeSet<_> = self.matching(path, tables).collect();
         for &id in &fired {
             self.set(id, path, self.get(id, path) & !(tables & (DATA | CHILDREN)));
         }
-        if self.recursive > 0 && event != Event::ChildrenChanged {
-            for above in std::iter::successors(path::parent(path), |path| path::parent(path)) {
-                fired.extend(self.matching(above, tables & ANY_RECURSIVE));
+        if self.recursive > 0 && event != NodeEventKind::ChildrenChanged {
+            for ancestor in std::iter::successors(path::parent(path), |path| path::parent(path)) {
+                fired.extend(self.matching(ancestor, tables & ANY_RECURSIVE));
             }
         }
         fired
@@ -188,7 +194,8 @@ impl Watches {
         })
     }
 
-    /// The entries of Apache's table of data watches, which is all that its `wch` words show.
+    /// The entries of Apache's table of data watches, which is all that `wchs`, `wchc` and `wchp`
+    /// show.
     pub(super) fn data_table(&self) -> impl Iterator<Item = (&str, ConnectionId)> {
         let entries = self.entries().filter(|(_, _, modes)| modes & DATA_TABLE != 0);
         entries.map(|(path, id, _)| (path, id))
@@ -200,26 +207,26 @@ impl Watches {
         self.data_table().count() + children.count()
     }
 
-    fn entries(&self) -> impl Iterator<Item = (&str, ConnectionId, Modes)> {
+    fn entries(&self) -> impl Iterator<Item = (&str, ConnectionId, ModeMask)> {
         self.by_path.iter().flat_map(|(path, watchers)| {
             watchers.iter().map(move |(id, modes)| (&**path, *id, *modes))
         })
     }
 
-    fn watchers(&self, path: &str) -> impl Iterator<Item = (&ConnectionId, &Modes)> {
+    fn watchers(&self, path: &str) -> impl Iterator<Item = (&ConnectionId, &ModeMask)> {
         self.by_path.get(path).into_iter().flatten()
     }
 
-    fn matching(&self, path: &str, wanted: Modes) -> impl Iterator<Item = ConnectionId> {
+    fn matching(&self, path: &str, wanted: ModeMask) -> impl Iterator<Item = ConnectionId> {
         self.watchers(path).filter(move |(_, modes)| *modes & wanted != 0).map(|(id, _)| *id)
     }
 
-    fn get(&self, id: ConnectionId, path: &str) -> Modes {
+    fn get(&self, id: ConnectionId, path: &str) -> ModeMask {
         self.by_path.get(path).and_then(|watchers| watchers.get(&id)).copied().unwrap_or(0)
     }
 
-    /// The only place that changes the tables, so that they agree.
-    fn set(&mut self, id: ConnectionId, path: &str, modes: Modes) {
+    /// The only place that changes the tables, so that they stay consistent.
+    fn set(&mut self, id: ConnectionId, path: &str, modes: ModeMask) {
         self.recursive += usize::from(modes & ANY_RECURSIVE != 0);
         self.recursive -= usize::from(self.get(id, path) & ANY_RECURSIVE != 0);
         if modes != 0 {
@@ -239,13 +246,13 @@ impl Watches {
     }
 }
 
-fn selection(watcher_type: i32, release: Release) -> Result<Modes, Code> {
+fn modes_of_watcher_type(watcher_type: i32, release: Release) -> Result<ModeMask, Code> {
     match (watcher_type, release >= Release::V3_9) {
         (1, true) => Ok(CHILDREN),
         (1, false) => Ok(CHILD_TABLE),
         (2, true) => Ok(DATA),
         (2, false) => Ok(DATA_TABLE),
-        (3, _) => Ok(ANY),
+        (3, _) => Ok(ALL_MODES),
         (4, true) => Ok(WatchKind::Persistent.modes()),
         (5, true) => Ok(RECURSIVE),
         _ => Err(Code::MarshallingError),

@@ -1,18 +1,18 @@
-//! Decides who carries out a request: the member by itself, or the leader.
+//! Routes a request: the member answers reads, and the leader commits writes.
 
-use super::connection::{Progress, Turn};
-use super::quorum::Status;
-use super::{Effect, Ensemble, Origin, Timer};
+use super::connection::{DispatchOutcome, Response};
+use super::quorum::MemberStatus;
+use super::{Effect, Ensemble, RequestOrigin, Timer};
 use crate::proto::code::Code;
 use crate::proto::header::XID_PING;
 use crate::proto::jute::{DecodeError, Reader, Writer};
 use crate::proto::opcode::OpCode;
-use crate::server::read::Reading;
-use crate::server::reply::Reply;
-use crate::server::request::{Read, Request, Write};
+use crate::server::read::ReadContext;
+use crate::server::reply::ReplyFrame;
+use crate::server::request::{ClientRequest, ReadRequest, WriteRequest};
 use crate::server::transaction::Change;
 use crate::server::watches::ConnectionId;
-use crate::server::write::{self, Draft};
+use crate::server::write::{self, TransactionDraft};
 
 impl Ensemble {
     pub(super) fn dispatch(
@@ -20,72 +20,80 @@ impl Ensemble {
         id: ConnectionId,
         body: &[u8],
         refusal: Option<Code>,
-    ) -> Progress {
-        let Some(connection) = self.connections.get(&id) else { return Progress::Done };
-        let (number, must_wait) = (connection.member, connection.has_turns());
+    ) -> DispatchOutcome {
+        let Some(connection) = self.connections.get(&id) else { return DispatchOutcome::Done };
+        let number = connection.member;
+        let must_wait = connection.has_queued_responses();
         let Some(session) = connection.session else { return self.handshake(id, number, body) };
         let (xid, opcode, request) = match self.decode(body) {
             Ok(decoded) => decoded,
             Err(error) => {
                 self.reject(id, format!("bad request: {error}"));
-                return Progress::Done;
+                return DispatchOutcome::Done;
             }
         };
-        self.count(id, xid, opcode);
-        let origin = Origin { session, xid, opcode };
+        self.record_request(id, xid, opcode);
+        let origin = RequestOrigin { session, xid, opcode };
         let read_only = self.is_read_only(number);
-        let can_commit = || self.is_linked(number) && self.has_quorum();
-        let empty = |code| Turn::Reply(Reply::empty(xid, code));
+        let can_commit = || self.reaches_leader(number) && self.has_quorum();
+        let empty = |code| Response::Reply(ReplyFrame::empty(xid, code));
         if let Some(code) = refusal {
             self.enqueue(id, 0, empty(code));
-            return Progress::Done;
+            return DispatchOutcome::Done;
         }
         match request {
-            Request::Unimplemented => self.unimplemented(id, origin),
-            Request::Auth { scheme, credentials } => {
+            ClientRequest::Unimplemented => self.unimplemented(id, origin),
+            ClientRequest::Auth { scheme, credentials } => {
                 self.authenticate(id, xid, &scheme, credentials)
             }
             // A follower does not know that a session has moved, but the leader does.
-            Request::Read(_) if self.leader == Some(number) && self.has_moved(session, number) => {
-                self.enqueue(id, 0, Turn::Close);
+            ClientRequest::Read(_)
+                if self.leader == Some(number) && self.has_moved(session, number) =>
+            {
+                self.enqueue(id, 0, Response::Close);
             }
-            Request::Read(_) if must_wait => self.enqueue(id, 0, Turn::Read(body.to_vec())),
-            Request::Read(read) => self.answer(id, xid, &read),
-            Request::Write(_) | Request::Sync(_) if read_only => {
+            ClientRequest::Read(_) if must_wait => {
+                self.enqueue(id, 0, Response::Read(body.to_vec()))
+            }
+            ClientRequest::Read(read) => self.answer(id, xid, &read),
+            ClientRequest::Write(_) | ClientRequest::Sync(_) if read_only => {
                 self.enqueue(id, 0, empty(Code::NotReadOnly));
             }
-            Request::CloseSession if read_only => {
+            ClientRequest::CloseSession if read_only => {
                 self.timers.cancel(Timer::LocalSession(number, session));
                 self.enqueue(id, 0, empty(Code::Ok));
-                self.enqueue(id, 0, Turn::Close);
+                self.enqueue(id, 0, Response::Close);
             }
-            Request::Sync(path) => return self.sync(id, number, xid, &path),
-            Request::Write(_) | Request::CloseSession if !can_commit() => {
-                return Progress::NeedsLeader;
+            ClientRequest::Sync(path) => return self.sync(id, number, xid, &path),
+            ClientRequest::Write(_) | ClientRequest::CloseSession if !can_commit() => {
+                return DispatchOutcome::NeedsLeader;
             }
-            Request::Write(write) => self.write(id, origin, &write),
-            Request::CloseSession => {
+            ClientRequest::Write(write) => self.write(id, origin, &write),
+            ClientRequest::CloseSession => {
                 if let Some(connection) = self.connections.get_mut(&id) {
                     connection.closing = true;
                 }
                 self.end_session(session, xid);
                 self.enqueue(id, self.database.zxid, empty(Code::Ok));
-                self.enqueue(id, 0, Turn::Close);
+                self.enqueue(id, 0, Response::Close);
             }
         }
-        Progress::Done
+        DispatchOutcome::Done
     }
 
-    fn decode<'a>(&self, body: &'a [u8]) -> Result<(i32, i32, Request<'a>), DecodeError> {
+    fn decode<'a>(&self, body: &'a [u8]) -> Result<(i32, i32, ClientRequest<'a>), DecodeError> {
         let mut r = Reader::new(body);
-        let (xid, opcode) = (r.i32()?, r.i32()?);
-        Ok((xid, opcode, Request::decode(opcode, &mut r, self.settings.release)?))
+        let xid = r.i32()?;
+        let opcode = r.i32()?;
+        Ok((xid, opcode, ClientRequest::decode(opcode, &mut r, self.settings.release)?))
     }
 
-    fn count(&mut self, id: ConnectionId, xid: i32, opcode: i32) {
+    fn record_request(&mut self, id: ConnectionId, xid: i32, opcode: i32) {
         if let Some(counters) = self.connections.get_mut(&id).map(|it| &mut it.counters) {
             counters.last_opcode = Some(opcode);
-            counters.last_xid = if xid >= 0 { Some(xid) } else { counters.last_xid };
+            if xid >= 0 {
+                counters.last_xid = Some(xid);
+            }
         }
     }
 
@@ -93,38 +101,47 @@ impl Ensemble {
         self.owners.get(&session).is_some_and(|owner| *owner != number)
     }
 
-    fn unimplemented(&mut self, id: ConnectionId, Origin { xid, opcode, .. }: Origin) {
+    fn unimplemented(
+        &mut self,
+        id: ConnectionId,
+        RequestOrigin { xid, opcode, .. }: RequestOrigin,
+    ) {
         let release = self.settings.release;
         self.effects.push_back(Effect::Unimplemented(match OpCode::from_raw(opcode) {
             Some(OpCode::Sasl) => "SASL is not implemented".to_owned(),
             Some(op) => format!("the operation {op:?} is not implemented in {}", release.number()),
             None => format!("the operation {opcode} is not implemented"),
         }));
-        self.enqueue(id, 0, Turn::Frame(Reply::empty(xid, Code::Unimplemented).finish(-1)));
-        self.enqueue(id, 0, Turn::Close);
+        self.enqueue(
+            id,
+            0,
+            Response::Frame(ReplyFrame::empty(xid, Code::Unimplemented).finish(-1)),
+        );
+        self.enqueue(id, 0, Response::Close);
     }
 
-    /// As on Apache's server, the reply has no zxid, and does not wait for earlier ones.
+    /// Handles an auth packet. As on Apache's server, the reply has no zxid, and overtakes the
+    /// queued replies.
     fn authenticate(&mut self, id: ConnectionId, xid: i32, scheme: &str, secret: Option<&[u8]>) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let outcome = connection.identities.add(scheme, secret, &self.settings);
-        self.send(id, Reply::new(xid, |_| outcome).finish(0));
+        self.send(id, ReplyFrame::new(xid, |_| outcome).finish(0));
         if outcome.is_err() {
             self.reject(id, "authentication failed; the schemes are digest and ip".to_owned());
         }
     }
 
     /// Answers a read that had to wait.
-    pub(super) fn answer_late(&mut self, id: ConnectionId, body: &[u8]) {
-        if let Ok((xid, _, Request::Read(read))) = self.decode(body) {
+    pub(super) fn answer_queued_read(&mut self, id: ConnectionId, body: &[u8]) {
+        if let Ok((xid, _, ClientRequest::Read(read))) = self.decode(body) {
             self.answer(id, xid, &read);
         }
     }
 
-    fn answer(&mut self, id: ConnectionId, xid: i32, read: &Read<'_>) {
+    fn answer(&mut self, id: ConnectionId, xid: i32, read: &ReadRequest<'_>) {
         let Some(connection) = self.connections.get(&id) else { return };
         let Some(member) = self.members.get_mut(&connection.member) else { return };
-        let mut reading = Reading {
+        let mut context = ReadContext {
             settings: &self.settings,
             database: member.copy.as_ref().unwrap_or(&self.database),
             watches: &mut member.watches,
@@ -133,9 +150,10 @@ impl Ensemble {
             identities: &connection.identities,
             events: Vec::new(),
         };
-        let xid = if matches!(read, Read::Ping) { XID_PING } else { xid };
-        let reply = Reply::new(xid, |out| reading.answer(read, out)).finish(member.zxid);
-        let (events, limit) = (reading.events, self.settings.max_watches);
+        let xid = if matches!(read, ReadRequest::Ping) { XID_PING } else { xid };
+        let reply = ReplyFrame::new(xid, |out| context.answer(read, out)).finish(member.zxid);
+        let events = context.events;
+        let limit = self.settings.max_watches;
         if member.watches.count(id) > limit {
             return self.reject(id, format!("more than {limit} paths are watched"));
         }
@@ -144,57 +162,59 @@ impl Ensemble {
         }
     }
 
-    /// A sync asks no quorum. So a leader answers it even after another has been elected.
-    fn sync(&mut self, id: ConnectionId, number: usize, xid: i32, path: &str) -> Progress {
+    /// A sync needs no quorum, so a deposed leader still answers it.
+    fn sync(&mut self, id: ConnectionId, number: usize, xid: i32, path: &str) -> DispatchOutcome {
         let after = match self.status(number) {
-            Status::Outdated { was_leader: true } => 0,
-            _ if self.is_linked(number) => self.database.zxid,
-            _ => return Progress::NeedsLeader,
+            MemberStatus::Outdated { was_leader: true } => 0,
+            _ if self.reaches_leader(number) => self.database.zxid,
+            _ => return DispatchOutcome::NeedsLeader,
         };
-        let reply = Reply::new(xid, |out| {
+        let reply = ReplyFrame::new(xid, |out| {
             Writer::new(out).string(path);
             Ok(())
         });
-        self.enqueue(id, after, Turn::Reply(reply));
-        Progress::Done
+        self.enqueue(id, after, Response::Reply(reply));
+        DispatchOutcome::Done
     }
 
-    fn write(&mut self, id: ConnectionId, origin: Origin, request: &Write<'_>) {
+    fn write(&mut self, id: ConnectionId, origin: RequestOrigin, request: &WriteRequest<'_>) {
         let Some(connection) = self.connections.get(&id) else { return };
-        let Origin { session, xid, opcode } = origin;
+        let RequestOrigin { session, xid, opcode } = origin;
         if self.has_moved(session, connection.member) {
             self.commit(origin, Err(Code::SessionMoved));
-            return self.enqueue(id, self.database.zxid, Turn::Close);
+            return self.enqueue(id, self.database.zxid, Response::Close);
         }
-        let draft = Draft::new(&self.settings, &self.database, session, &connection.identities);
+        let draft =
+            TransactionDraft::new(&self.settings, &self.database, session, &connection.identities);
         let is_alive = self.database.sessions.contains_key(&session);
         let outcome =
             if is_alive { draft.prepare(request) } else { Err(Code::SessionExpired.into()) };
         let reply = match outcome {
             Ok(changes) => {
                 if changes.iter().any(sets_quota) {
-                    self.effects.push_back(Effect::Unimplemented(NO_QUOTAS.to_owned()));
+                    self.effects.push_back(Effect::Unimplemented(NO_QUOTAS_MESSAGE.to_owned()));
                 }
                 let (transaction, stats) = self.commit(origin, Ok(changes));
-                Reply::new(xid, |out| {
+                ReplyFrame::new(xid, |out| {
                     write::success(request, &transaction.changes, &stats, &mut Writer::new(out));
                     Ok(())
                 })
             }
             Err(refusal) => {
                 if opcode == OpCode::Reconfig.raw() {
-                    self.effects.push_back(Effect::Unimplemented(NO_RECONFIG.to_owned()));
+                    self.effects.push_back(Effect::Unimplemented(NO_RECONFIG_MESSAGE.to_owned()));
                 }
                 self.commit(origin, Err(refusal.code));
-                Reply::new(xid, |out| write::failure(request, refusal, &mut Writer::new(out)))
+                ReplyFrame::new(xid, |out| write::failure(request, refusal, &mut Writer::new(out)))
             }
         };
-        self.enqueue(id, self.database.zxid, Turn::Reply(reply));
+        self.enqueue(id, self.database.zxid, Response::Reply(reply));
     }
 }
 
-const NO_QUOTAS: &str = "quotas are not implemented: they are stored, but nothing is counted";
-const NO_RECONFIG: &str = "reconfiguration is not implemented, and is refused as disabled";
+const NO_QUOTAS_MESSAGE: &str =
+    "quotas are not implemented: they are stored, but nothing is counted";
+const NO_RECONFIG_MESSAGE: &str = "reconfiguration is not implemented, and is refused as disabled";
 
 fn sets_quota(change: &Change) -> bool {
     matches!(change, Change::Create { path, .. }

@@ -1,40 +1,41 @@
-//! The four-letter words, in the form of Apache's server. No time passes inside a request, so
-//! all latencies are 0.
+//! The four-letter words, in the format of Apache's server. No time passes inside a request, so all
+//! latencies are 0.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use super::connection::{Connection, Counters};
+use super::connection::{ClientConnection, ConnectionStats};
 use super::inspect::Role;
-use super::quorum::Member;
+use super::quorum::EnsembleMember;
 use super::{Effect, Ensemble};
 use crate::proto::opcode::OpCode;
 use crate::server::auth::java_address;
 use crate::server::settings::Release;
 use crate::server::watches::ConnectionId;
 
-const WORDS: [&str; 18] = [
+const FOUR_LETTER_WORDS: [&str; 18] = [
     "conf", "cons", "crst", "dirs", "dump", "envi", "gtmk", "hash", "isro", "mntr", "ruok", "srst",
     "srvr", "stat", "stmk", "wchc", "wchp", "wchs",
 ];
 
 impl Ensemble {
-    /// If these first bytes of a connection are a word, answers it and closes the connection.
+    /// If a connection starts with a four-letter word, answers it, closes the connection and
+    /// returns true.
     pub(super) fn four_letter_word(&mut self, id: ConnectionId, bytes: &[u8; 4]) -> bool {
-        let Some(word) = WORDS.into_iter().find(|word| word.as_bytes() == bytes) else {
+        let Some(word) = FOUR_LETTER_WORDS.into_iter().find(|word| word.as_bytes() == bytes) else {
             return false;
         };
         let Some(connection) = self.connections.get_mut(&id) else { return false };
         let number = connection.member;
         connection.counters.received += 1;
-        self.note_word(number, word);
+        self.update_statistics(number, word);
         let answer = self.members.get(&number).and_then(|member| {
-            Report { ensemble: self, number, member, role: self.role(number) }.answer(word)
+            MemberReport { ensemble: self, number, member, role: self.role(number) }.answer(word)
         });
         let answer = answer.unwrap_or_else(|| {
             let what = format!("the four-letter word {word} is not implemented");
             self.effects.push_back(Effect::Unimplemented(what));
-            // Programs know this sentence as the refusal of a word.
+            // Clients recognise a refused word by this sentence.
             format!("{word} is not executed because it is not in the whitelist.\n")
         });
         self.send(id, answer.into_bytes());
@@ -42,29 +43,31 @@ impl Ensemble {
         true
     }
 
-    /// Counts a word, or resets the counters if it asks for that.
-    fn note_word(&mut self, number: usize, word: &str) {
+    /// Counts the word as a received packet. `srst` and `crst` reset the statistics.
+    fn update_statistics(&mut self, number: usize, word: &str) {
         let Some(member) = self.members.get_mut(&number) else { return };
         member.received += 1;
         if word == "srst" {
-            (member.received, member.sent) = (0, 0);
+            member.received = 0;
+            member.sent = 0;
         } else if word == "crst" {
             for connection in self.connections.values_mut().filter(|it| it.member == number) {
                 let established_ms = connection.counters.established_ms;
-                connection.counters = Counters { established_ms, ..Counters::default() };
+                connection.counters =
+                    ConnectionStats { established_ms, ..ConnectionStats::default() };
             }
         }
     }
 }
 
-struct Report<'a> {
+struct MemberReport<'a> {
     ensemble: &'a Ensemble,
     number: usize,
-    member: &'a Member,
+    member: &'a EnsembleMember,
     role: Role,
 }
 
-impl Report<'_> {
+impl MemberReport<'_> {
     fn answer(&self, word: &str) -> Option<String> {
         Some(match (word, self.role) {
             ("ruok", _) => "imok".to_owned(),
@@ -90,7 +93,7 @@ impl Report<'_> {
         })
     }
 
-    /// Go's client demands this form of the date.
+    /// Returns the version line. Go's client requires this date format.
     fn version(&self) -> String {
         let number = self.ensemble.settings.release.number();
         format!("{number}-zookeeper-blocking-testing, built on 01/01/1970 00:00 UTC")
@@ -109,21 +112,23 @@ impl Report<'_> {
         if self.ensemble.settings.release == Release::V3_4 { "0" } else { "0.0" }
     }
 
-    /// Apache's server counts the root twice, as it has two names.
+    /// Apache's server counts the root twice, as `/` and as the empty path.
     fn node_count(&self) -> usize {
         self.ensemble.view(self.member).len() + 1
     }
 
-    fn connections(&self) -> impl Iterator<Item = &Connection> {
+    fn connections(&self) -> impl Iterator<Item = &ClientConnection> {
         self.member.connections.iter().filter_map(|id| self.ensemble.connections.get(id))
     }
 
     fn outstanding(&self) -> usize {
-        self.connections().map(Connection::waiting_requests).sum()
+        self.connections().map(ClientConnection::waiting_requests).sum()
     }
 
     fn environment(&self) -> String {
-        let (version, os, arch) = (self.version(), std::env::consts::OS, std::env::consts::ARCH);
+        let version = self.version();
+        let os = std::env::consts::OS;
+        let arch = std::env::consts::ARCH;
         format!(
             "Environment:\nzookeeper.version={version}\nhost.name=localhost\njava.version=<NA>\n\
              os.name={os}\nos.arch={arch}\n"
@@ -131,7 +136,7 @@ impl Report<'_> {
     }
 
     fn status(&self, clients: &str) -> String {
-        let Member { received, sent, zxid, .. } = self.member;
+        let EnsembleMember { received, sent, zxid, .. } = self.member;
         let (notice, proposals) = match self.role {
             Role::ReadOnly => ("READ-ONLY mode; serving only read-only clients\n", ""),
             Role::Leader => ("", "Proposal sizes last/min/max: -1/-1/-1\n"),
@@ -150,24 +155,27 @@ impl Report<'_> {
         )
     }
 
-    fn clients(&self, in_full: bool) -> String {
-        let line = |connection: &Connection| {
-            let Counters { received, sent, .. } = connection.counters;
-            let (host, port) = (java_address(connection.peer.ip()), connection.peer.port());
+    fn clients(&self, with_sessions: bool) -> String {
+        let line = |connection: &ClientConnection| {
+            let ConnectionStats { received, sent, .. } = connection.counters;
+            let host = java_address(connection.peer.ip());
+            let port = connection.peer.port();
             let host = if host.contains(':') { format!("[{host}]") } else { host };
             let interest = u8::from(connection.session.is_some());
             let queued = connection.waiting_requests();
-            let session = connection.session.filter(|_| in_full);
-            let more = session.map(|id| self.session_fields(connection, id)).unwrap_or_default();
+            let details = match connection.session {
+                Some(id) if with_sessions => self.session_fields(connection, id),
+                _ => String::new(),
+            };
             format!(
-                " /{host}:{port}[{interest}](queued={queued},recved={received},sent={sent}{more})\n"
+                " /{host}:{port}[{interest}](queued={queued},recved={received},sent={sent}{details})\n"
             )
         };
         self.connections().map(line).collect::<String>() + "\n"
     }
 
-    fn session_fields(&self, connection: &Connection, session: i64) -> String {
-        let Counters { established_ms, last_opcode, last_xid, .. } = connection.counters;
+    fn session_fields(&self, connection: &ClientConnection, session: i64) -> String {
+        let ConnectionStats { established_ms, last_opcode, last_xid, .. } = connection.counters;
         format!(
             ",sid={session:#x},lop={},est={established_ms},to={},lcxid={:#x},lzxid={:#x},lresp={},\
              llat=0,minlat=0,avglat=0,maxlat=0",
@@ -175,12 +183,13 @@ impl Report<'_> {
             connection.timeout,
             last_xid.unwrap_or(0),
             self.member.zxid,
-            self.ensemble.start_unix_ms.saturating_add(connection.heard),
+            self.ensemble.start_unix_ms.saturating_add(connection.last_frame_at),
         )
     }
 
     fn metrics(&self) -> String {
-        let (ensemble, member) = (self.ensemble, self.member);
+        let ensemble = self.ensemble;
+        let member = self.member;
         let database = ensemble.view(member);
         let ephemerals: usize = database.sessions.values().map(|it| it.ephemerals.len()).sum();
         let mut metrics = vec![
@@ -202,7 +211,7 @@ impl Report<'_> {
         ];
         if self.role == Role::Leader {
             let others = ensemble.members.keys().filter(|number| **number != self.number);
-            let followers = others.filter(|number| ensemble.is_linked(**number)).count();
+            let followers = others.filter(|number| ensemble.reaches_leader(**number)).count();
             let is_old = ensemble.settings.release == Release::V3_4;
             metrics.push((if is_old { "followers" } else { "learners" }, followers.to_string()));
             metrics.push(("synced_followers", followers.to_string()));
@@ -214,7 +223,8 @@ impl Report<'_> {
     fn configuration(&self) -> String {
         let settings = &self.ensemble.settings;
         let port = settings.addresses.get(self.number - 1).map_or(0, SocketAddr::port);
-        let (tick, (min, max)) = (settings.tick_ms(), settings.session_timeouts());
+        let tick = settings.tick_ms();
+        let (min, max) = settings.session_timeouts();
         let id = if settings.members == 1 { 0 } else { self.number };
         let mut text = format!(
             "clientPort={port}\nsecureClientPort=-1\ndataDir=\ndataDirSize=0\ndataLogDir=\n\
@@ -223,7 +233,8 @@ impl Report<'_> {
             settings.max_connections,
         );
         if settings.members > 1 {
-            let (limit, membership) = (settings.sync_limit, settings.membership());
+            let limit = settings.sync_limit;
+            let membership = settings.membership();
             text += &format!(
                 "initLimit={limit}\nsyncLimit={limit}\nelectionAlg=3\nelectionPort=3888\n\
                  quorumPort=2888\npeerType=0\nmembership: \n{membership}"
@@ -256,12 +267,14 @@ impl Report<'_> {
     fn watch_summary(&self) -> String {
         let table = || self.member.watches.data_table();
         let (paths, connections): (BTreeSet<_>, BTreeSet<_>) = table().unzip();
-        let (connections, paths, total) = (connections.len(), paths.len(), table().count());
+        let connections = connections.len();
+        let paths = paths.len();
+        let total = table().count();
         format!("{connections} connections watching {paths} paths\nTotal watches:{total}\n")
     }
 }
 
-/// Each heading on a line, and its items indented below it.
+/// Formats each heading on a line, with its items indented below it.
 fn grouped(items: impl Iterator<Item = (String, String)>) -> String {
     let mut groups = BTreeMap::<String, String>::new();
     for (heading, item) in items {

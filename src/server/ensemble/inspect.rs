@@ -1,18 +1,19 @@
-//! What a test can look at. Nodes and sessions are the committed ones, whichever members lag.
+//! The state that a test can inspect. It shows the committed nodes and sessions, even if members
+//! lag.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Ensemble;
-use super::quorum::{Member, Status};
+use super::quorum::{EnsembleMember, MemberStatus};
 use crate::proto::acl::Acl;
 use crate::proto::stat::Stat;
-use crate::server::database::{Database, Node};
+use crate::server::database::{DataNode, Database};
 use crate::server::settings::{Result, ServerError};
 use crate::server::transaction::{NodeKind, Transaction};
 use crate::server::watches::{ConnectionId, WatchKind};
 
-/// What a member takes itself for. One that is cut off keeps its role until it notices.
+/// The role that a member believes it has. An isolated member keeps its role until it notices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Role {
@@ -22,7 +23,7 @@ pub enum Role {
     Leader,
     /// It answers reads, and passes writes on to the leader.
     Follower,
-    /// It has no quorum, and answers the reads of clients that accept that.
+    /// It has no quorum, and answers the reads of clients that allow a read-only server.
     ReadOnly,
     /// It has no quorum, and answers only four-letter words.
     Looking,
@@ -34,11 +35,11 @@ pub enum Role {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberInfo {
-    /// What it takes itself for.
+    /// The role that the member believes it has.
     pub role: Role,
     /// The last transaction that it has applied.
     pub zxid: i64,
-    /// How many connections of clients it has.
+    /// The number of client connections.
     pub connections: usize,
     /// Whether it was told to lag.
     pub lagging: bool,
@@ -50,13 +51,13 @@ pub struct MemberInfo {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeInfo {
-    /// `None` is null, which differs from empty.
+    /// The node's data. `None` is null, which differs from empty.
     pub data: Option<Vec<u8>>,
-    /// What a client would get.
+    /// The node's stat.
     pub stat: Stat,
-    /// With the hashes of passwords.
+    /// The node's ACL, including password hashes.
     pub acl: Vec<Acl>,
-    /// What ends its life. Clients cannot tell containers and TTL nodes from persistent ones.
+    /// The node's kind. Clients cannot tell containers and TTL nodes from persistent nodes.
     pub kind: NodeKind,
 }
 
@@ -64,11 +65,11 @@ pub struct NodeInfo {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SessionInfo {
-    /// Its id.
+    /// The session's id.
     pub id: i64,
     /// The timeout that it was created with.
     pub timeout: Duration,
-    /// The member of its newest connection, if it has one.
+    /// The member that the session connected to last, or `None` if it has no connection.
     pub member: Option<usize>,
     /// The paths of its ephemeral nodes, sorted.
     pub ephemerals: Vec<String>,
@@ -82,14 +83,14 @@ pub struct WatchInfo {
     pub session: i64,
     /// The member that holds it.
     pub member: usize,
-    /// What it watches.
+    /// The watched path.
     pub path: String,
-    /// What it waits for.
+    /// The changes that trigger the watch.
     pub kind: WatchKind,
 }
 
 impl NodeInfo {
-    fn of(node: &Node) -> Self {
+    fn of(node: &DataNode) -> Self {
         let data = node.data.as_deref().map(<[u8]>::to_vec);
         Self { data, stat: node.stat(), acl: node.acl.to_vec(), kind: node.kind }
     }
@@ -120,7 +121,7 @@ impl Ensemble {
         self.database.node(path).map(NodeInfo::of)
     }
 
-    /// Sorted.
+    /// Returns the sorted names of a node's children.
     pub(crate) fn children(&self, path: &str) -> Option<Vec<String>> {
         Some(self.database.node(path)?.child_names().map(str::to_owned).collect())
     }
@@ -129,7 +130,7 @@ impl Ensemble {
         self.database.walk("/").map(|(path, node)| (path.to_owned(), NodeInfo::of(node))).collect()
     }
 
-    /// Without the sessions of read-only members, which the ensemble does not know.
+    /// Returns the global sessions. The local sessions of read-only members are not included.
     pub(crate) fn sessions(&self) -> Vec<SessionInfo> {
         let member_of = |id| {
             let connected =
@@ -159,25 +160,26 @@ impl Ensemble {
         all.collect()
     }
 
-    /// Empty, unless the settings ask for it. After a restore, its zxids may go back.
+    /// Returns all transactions, if `Settings::history` is set. After a restore, zxids may
+    /// decrease.
     pub(crate) fn history(&self) -> &[Transaction] {
         &self.history
     }
 
     pub(super) fn role(&self, number: usize) -> Role {
         match self.status(number) {
-            Status::Stopped => Role::Stopped,
-            Status::Looking if self.is_read_only(number) => Role::ReadOnly,
-            Status::Looking => Role::Looking,
-            Status::Joined if self.members.len() == 1 => Role::Standalone,
-            Status::Joined if self.leader == Some(number) => Role::Leader,
-            Status::Outdated { was_leader: true } => Role::Leader,
-            Status::Joined | Status::Outdated { .. } => Role::Follower,
+            MemberStatus::Stopped => Role::Stopped,
+            MemberStatus::Looking if self.is_read_only(number) => Role::ReadOnly,
+            MemberStatus::Looking => Role::Looking,
+            MemberStatus::Joined if self.members.len() == 1 => Role::Standalone,
+            MemberStatus::Joined if self.leader == Some(number) => Role::Leader,
+            MemberStatus::Outdated { was_leader: true } => Role::Leader,
+            MemberStatus::Joined | MemberStatus::Outdated { .. } => Role::Follower,
         }
     }
 
     /// The database that a member answers from.
-    pub(super) fn view<'a>(&'a self, member: &'a Member) -> &'a Database {
+    pub(super) fn view<'a>(&'a self, member: &'a EnsembleMember) -> &'a Database {
         member.copy.as_ref().unwrap_or(&self.database)
     }
 }

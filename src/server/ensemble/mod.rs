@@ -12,28 +12,29 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
-use self::connection::Connection;
-use self::quorum::Member;
+use self::connection::ClientConnection;
+use self::quorum::EnsembleMember;
 use super::database::Database;
 use super::settings::{Release, Result, ServerError, Settings, duration, millis};
 use super::storage;
 use super::timers::Timers;
 use super::transaction::{Change, Transaction};
-use super::watches::{ConnectionId, Trigger};
+use super::watches::{ConnectionId, NodeEvent};
 use crate::proto::acl::Permissions;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 
-/// What the driver has to do, in this order.
+/// An action for the driver. The driver must perform effects in the order in which it gets them.
 #[derive(PartialEq, Eq)]
 pub(crate) enum Effect {
     /// One frame with its length prefix, or the whole answer to a four-letter word.
     Send(ConnectionId, Vec<u8>),
-    /// Close it once everything is sent. The ensemble has forgotten it already.
+    /// Close the connection once its output is sent. The ensemble has already removed it.
     Close(ConnectionId),
-    /// A transaction for [`Ensemble::restore`]. It comes before any frame that shows it.
+    /// Store this transaction for [`Ensemble::restore`]. It precedes every frame that depends on
+    /// it.
     Committed(Vec<u8>),
-    /// A client asked for something that Apache's server has and this one lacks.
+    /// A client asked for a feature of Apache's server that this server lacks.
     Unimplemented(String),
     /// Why the connection is about to be closed.
     Rejected(ConnectionId, String),
@@ -52,41 +53,41 @@ impl fmt::Debug for Effect {
     }
 }
 
-/// Members are numbered from 1. Every method that takes the time first does what is due by then.
+/// Members are numbered from 1. Every method with a parameter `now` first fires the expired timers.
 pub(crate) struct Ensemble {
     settings: Settings,
     start: Instant,
     start_unix_ms: i64,
-    /// Milliseconds since the start, as are all times of timers.
+    /// Milliseconds since `start`. The timers use the same scale.
     now: i64,
     timers: Timers<Timer>,
     /// Everything that is committed.
     database: Database,
     history: Vec<Transaction>,
-    members: BTreeMap<usize, Member>,
+    members: BTreeMap<usize, EnsembleMember>,
     leader: Option<usize>,
     /// The member at which each session has connected last, as the leader knows it.
     owners: BTreeMap<i64, usize>,
     last_session: i64,
-    connections: BTreeMap<ConnectionId, Connection>,
+    connections: BTreeMap<ConnectionId, ClientConnection>,
     last_connection: ConnectionId,
     effects: VecDeque<Effect>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
-    /// A member has been out of touch for too long.
-    GiveUp(usize),
+    /// A member has been without a leader or a quorum for `sync_limit` ticks.
+    SyncLimit(usize),
     Session(i64),
-    /// A session of a read-only member. It exists as long as its timer does.
+    /// The expiry of a read-only member's session. This timer is the only record of the session.
     LocalSession(usize, i64),
     Handshake(ConnectionId),
     Sweep,
 }
 
-/// Who asked for a transaction.
+/// The request that caused a transaction.
 #[derive(Clone, Copy, Default)]
-struct Origin {
+struct RequestOrigin {
     session: i64,
     xid: i32,
     opcode: i32,
@@ -110,7 +111,9 @@ impl Ensemble {
             timers: Timers::new(),
             database: Database::new(&settings),
             history: Vec::new(),
-            members: (1..=settings.members).map(|number| (number, Member::default())).collect(),
+            members: (1..=settings.members)
+                .map(|number| (number, EnsembleMember::default()))
+                .collect(),
             leader: None,
             owners: BTreeMap::new(),
             last_session: 0,
@@ -133,7 +136,7 @@ impl Ensemble {
         self.effects.pop_front()
     }
 
-    /// When [`Self::tick`] has something to do.
+    /// Returns when the next timer expires, so that [`Self::tick`] must be called.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.start.checked_add(duration(self.timers.earliest()?))
     }
@@ -142,19 +145,19 @@ impl Ensemble {
         self.now = self.now.max(millis(now.saturating_duration_since(self.start)));
         while let Some(timer) = self.timers.pop(self.now) {
             match timer {
-                Timer::GiveUp(number) => self.give_up(number),
+                Timer::SyncLimit(number) => self.on_sync_limit(number),
                 Timer::Session(id) if self.has_quorum() => self.end_session(id, 0),
                 Timer::Session(_) => self.timers.set(timer, self.now + self.settings.tick_ms()),
                 Timer::LocalSession(number, id) => self.disconnect_session(number, id),
                 Timer::Handshake(id) => self.reject(id, "no handshake in time".to_owned()),
-                // Without a quorum there is no sweep, and the next commit plans one again.
+                // Without a quorum there is no sweep, and the next commit schedules another.
                 Timer::Sweep => drop(self.sweep_now()),
             }
         }
     }
 
     /// Deletes the containers and TTL nodes that are due, and returns how many. As on Apache's
-    /// server, a container that becomes empty by this stays until the next sweep.
+    /// server, a container that this sweep empties stays until the next sweep.
     pub(crate) fn sweep(&mut self, now: Instant) -> Result<usize> {
         self.tick(now);
         self.sweep_now()
@@ -167,18 +170,21 @@ impl Ensemble {
         if path.is_empty() || self.database.node(path).is_none() {
             return Err(ServerError::NoNode(path.to_owned()));
         }
-        self.commit(Origin::default(), Ok(vec![Change::SetSequence { path: path.into(), next }]));
+        self.commit(
+            RequestOrigin::default(),
+            Ok(vec![Change::SetSequence { path: path.into(), next }]),
+        );
         Ok(())
     }
 
-    /// The nodes, the sessions and the zxid, for [`Self::restore`].
+    /// Encodes the nodes, the sessions and the zxid, for [`Self::restore`].
     pub(crate) fn snapshot(&self) -> Vec<u8> {
         storage::snapshot(&self.database)
     }
 
-    /// Starts all running members again from a snapshot, or from nothing, and the transactions
-    /// of [`Effect::Committed`]. Those that the snapshot holds already are skipped. After an
-    /// error, nothing has changed.
+    /// Restarts all running members from a snapshot, or from an empty database, and replays the
+    /// transactions of [`Effect::Committed`]. Skips the transactions that the snapshot already
+    /// contains. On an error, nothing changes.
     pub(crate) fn restore<'a>(
         &mut self,
         snapshot: Option<&[u8]>,
@@ -201,27 +207,32 @@ impl Ensemble {
         let due = self.database.due_for_sweep(self.unix_ms());
         let count = due.len();
         for path in due {
-            let origin = Origin { opcode: DELETE_CONTAINER, ..Origin::default() };
+            let origin = RequestOrigin { opcode: DELETE_CONTAINER, ..RequestOrigin::default() };
             self.commit(origin, Ok(vec![Change::Delete { path }]));
         }
-        self.plan_sweep();
+        self.schedule_sweep();
         Ok(count)
     }
 
-    fn plan_sweep(&mut self) {
-        match self.settings.sweep_interval.map(millis).filter(|_| self.database.has_sweepable()) {
-            Some(interval) => self.timers.set(Timer::Sweep, (self.now / interval + 1) * interval),
-            None => self.timers.cancel(Timer::Sweep),
+    fn schedule_sweep(&mut self) {
+        match self.settings.sweep_interval.map(millis) {
+            Some(interval) if self.database.has_sweepable() => {
+                self.timers.set(Timer::Sweep, (self.now / interval + 1) * interval);
+            }
+            _ => self.timers.cancel(Timer::Sweep),
         }
     }
 
     /// Commits changes or a refusal under the next zxid. There must be a quorum.
     fn commit(
         &mut self,
-        origin: Origin,
+        origin: RequestOrigin,
         outcome: std::result::Result<Vec<Change>, Code>,
     ) -> (Arc<Transaction>, Vec<Stat>) {
-        let (code, changes) = outcome.map_or_else(|code| (code, Vec::new()), |all| (Code::Ok, all));
+        let (code, changes) = match outcome {
+            Ok(changes) => (Code::Ok, changes),
+            Err(code) => (code, Vec::new()),
+        };
         let transaction = Arc::new(self.transaction(self.database.zxid + 1, origin, code, changes));
         if self.settings.history {
             self.history.push(Transaction::clone(&transaction));
@@ -233,11 +244,11 @@ impl Ensemble {
     fn transaction(
         &self,
         zxid: i64,
-        from: Origin,
+        from: RequestOrigin,
         code: Code,
         changes: Vec<Change>,
     ) -> Transaction {
-        let Origin { session, xid, opcode } = from;
+        let RequestOrigin { session, xid, opcode } = from;
         Transaction { zxid, time_ms: self.unix_ms(), session, xid, opcode, code, changes }
     }
 
@@ -247,26 +258,26 @@ impl Ensemble {
             self.effects.push_back(Effect::Committed(storage::transaction(transaction)));
         }
         let up_to_date = self.distribute(transaction);
-        // The changes were checked against this database, so they fit.
+        // Cannot fail, because the changes were validated against this database.
         let applied = self.database.apply(transaction).unwrap_or_default();
         for number in up_to_date {
-            self.announce(number, transaction, &applied.triggers);
+            self.notify_clients(number, transaction, &applied.events);
         }
         if self.timers.get(Timer::Sweep).is_some() != self.database.has_sweepable() {
-            self.plan_sweep();
+            self.schedule_sweep();
         }
         applied.stats
     }
 
-    /// Lets the clients of a member see a transaction that it has just applied.
-    fn announce(&mut self, number: usize, transaction: &Transaction, triggers: &[Trigger]) {
+    /// Notifies a member's clients of a transaction that the member has just applied.
+    fn notify_clients(&mut self, number: usize, transaction: &Transaction, events: &[NodeEvent]) {
         let release = self.settings.release;
         let zxid = if release >= Release::V3_9 { transaction.zxid } else { -1 };
-        for Trigger { event, path, acl } in triggers {
+        for NodeEvent { event, path, acl } in events {
             let Some(member) = self.members.get_mut(&number) else { return };
             for id in member.watches.fire(*event, path) {
                 let may_read =
-                    |to: &Connection| to.identities.check(acl, Permissions::READ).is_ok();
+                    |to: &ClientConnection| to.identities.check(acl, Permissions::READ).is_ok();
                 if release == Release::V3_4 || self.connections.get(&id).is_some_and(may_read) {
                     self.send(id, event.frame(path, zxid));
                 }

@@ -1,26 +1,26 @@
-//! Who leads, who serves, and who is behind.
+//! Leader election, quorum and replication lag.
 //!
-//! There is no protocol between the members. A verb changes what is true of one member, and
-//! [`Ensemble::settle`] draws the consequences, which take no time. Only a member that is cut off
-//! takes `sync_limit` ticks to notice, as Apache's do.
+//! There is no protocol between the members. A command changes the state of one member, and
+//! [`Ensemble::settle`] updates the others at once. The exception is an isolated member: as in
+//! Apache's ensemble, it takes `sync_limit` ticks to notice.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::{Ensemble, Origin, Timer};
+use super::{Ensemble, RequestOrigin, Timer};
 use crate::proto::code::Code;
 use crate::server::database::Database;
 use crate::server::settings::{Result, ServerError};
 use crate::server::transaction::Transaction;
-use crate::server::watches::{ConnectionId, Watches};
+use crate::server::watches::{ConnectionId, WatchTable};
 
 /// How a member lags. It answers reads from old data, and its watches fire late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Lag {
-    /// A write, a sync or a new session at this member makes it apply everything up to that
-    /// point. Then it lags on.
+    /// A write, a sync or a new session at this member makes it apply everything up to that point.
+    /// Then it continues to lag.
     UntilNeeded,
     /// Writes, syncs and new sessions at this member take effect, but their replies wait until the
     /// test lets it catch up. So do the later requests and the pings of these clients.
@@ -28,31 +28,31 @@ pub enum Lag {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Status {
+pub(super) enum MemberStatus {
     Stopped,
     /// It runs, and has no leader.
     #[default]
     Looking,
     /// It is the current leader, or follows it.
     Joined,
-    /// It is cut off, and does not know yet that its epoch has ended.
+    /// It is isolated, and does not know yet that its epoch has ended.
     Outdated {
         was_leader: bool,
     },
 }
 
 #[derive(Default)]
-pub(super) struct Member {
-    pub(super) status: Status,
+pub(super) struct EnsembleMember {
+    pub(super) status: MemberStatus,
     pub(super) isolated: bool,
     pub(super) lag: Option<Lag>,
     /// The last transaction that it has applied.
     pub(super) zxid: i64,
-    /// Its own database, if it may have to answer from another than the committed one.
+    /// The member's own database, while it may be behind the committed database.
     pub(super) copy: Option<Database>,
-    /// What is committed, and not yet applied to the copy.
+    /// The committed transactions that are not yet applied to `copy`.
     backlog: VecDeque<Arc<Transaction>>,
-    pub(super) watches: Watches,
+    pub(super) watches: WatchTable,
     pub(super) connections: BTreeSet<ConnectionId>,
     pub(super) sessions: BTreeMap<i64, ConnectionId>,
     /// The connections whose next reply waits for the backlog.
@@ -61,18 +61,18 @@ pub(super) struct Member {
     pub(super) sent: u64,
 }
 
-impl Member {
+impl EnsembleMember {
     pub(super) fn is_serving(&self) -> bool {
-        matches!(self.status, Status::Joined | Status::Outdated { .. })
+        matches!(self.status, MemberStatus::Joined | MemberStatus::Outdated { .. })
     }
 
     fn is_reachable(&self) -> bool {
-        self.status != Status::Stopped && !self.isolated
+        self.status != MemberStatus::Stopped && !self.isolated
     }
 }
 
 impl Ensemble {
-    /// The member applies nothing more, until it catches up, stops or sees an election.
+    /// Stops the member from applying transactions, until it catches up, stops or sees an election.
     pub(crate) fn lag(&mut self, member: usize, lag: Lag, now: Instant) -> Result<()> {
         self.change_member(member, now, |member| {
             if !member.is_serving() {
@@ -83,10 +83,10 @@ impl Ensemble {
         })
     }
 
-    /// A member that lags applies at most so many transactions, and lags on.
+    /// Lets a lagging member apply up to `count` transactions. It continues to lag.
     pub(crate) fn advance(&mut self, member: usize, count: usize, now: Instant) -> Result<()> {
         self.change_member(member, now, |_| Ok(()))?;
-        if !self.is_linked(member) {
+        if !self.reaches_leader(member) {
             return Err(ServerError::State("the member is not in touch with a leader"));
         }
         self.apply_backlog(member, count, i64::MAX);
@@ -100,19 +100,21 @@ impl Ensemble {
         })
     }
 
-    /// Closes its connections. If it led, and a majority is left, another one leads at once.
+    /// Stops a member. If it was the leader and a majority is left, another member leads at once.
     pub(crate) fn stop(&mut self, member: usize, now: Instant) -> Result<()> {
         self.change_member(member, now, |_| Ok(()))?;
-        self.leave(member, Status::Stopped);
+        self.reset_member(member, MemberStatus::Stopped);
         self.settle();
         Ok(())
     }
 
-    /// Does nothing to a member that runs.
+    /// Starts a member, unless it is running.
     pub(crate) fn start(&mut self, member: usize, now: Instant) -> Result<()> {
         self.change_member(member, now, |member| {
-            if member.status == Status::Stopped {
-                (member.status, member.received, member.sent) = (Status::Looking, 0, 0);
+            if member.status == MemberStatus::Stopped {
+                member.status = MemberStatus::Looking;
+                member.received = 0;
+                member.sent = 0;
             }
             Ok(())
         })
@@ -137,12 +139,14 @@ impl Ensemble {
         })
     }
 
-    /// Begins a new epoch under this member. All members that hear of it close their connections.
-    /// A standalone server has no epochs, and only closes its connections.
+    /// Begins a new epoch with this member as the leader. All reachable members close their
+    /// connections. A standalone server has no epochs, and only closes its connections.
     pub(crate) fn elect(&mut self, member: usize, now: Instant) -> Result<()> {
         self.change_member(member, now, |member| {
-            let refusal = ServerError::State("a member that is stopped or isolated cannot lead");
-            member.is_reachable().then_some(()).ok_or(refusal)
+            if !member.is_reachable() {
+                return Err(ServerError::State("a member that is stopped or isolated cannot lead"));
+            }
+            Ok(())
         })?;
         if !self.is_majority(|_, member| member.is_reachable()) {
             return Err(ServerError::NoQuorum);
@@ -157,7 +161,7 @@ impl Ensemble {
         &mut self,
         number: usize,
         now: Instant,
-        change: impl FnOnce(&mut Member) -> Result<()>,
+        change: impl FnOnce(&mut EnsembleMember) -> Result<()>,
     ) -> Result<()> {
         self.tick(now);
         change(self.members.get_mut(&number).ok_or(ServerError::NoMember(number))?)?;
@@ -165,38 +169,42 @@ impl Ensemble {
         Ok(())
     }
 
-    /// Whether the member is the leader, or in touch with it.
-    pub(super) fn is_linked(&self, number: usize) -> bool {
-        let hears = |number| self.members.get(&number).is_some_and(|member| !member.isolated);
-        self.status(number) == Status::Joined
-            && self.leader.is_some_and(|leader| leader == number || hears(leader) && hears(number))
+    /// Whether the member is the leader, or connected to the leader.
+    pub(super) fn reaches_leader(&self, number: usize) -> bool {
+        let is_connected =
+            |number| self.members.get(&number).is_some_and(|member| !member.isolated);
+        self.status(number) == MemberStatus::Joined
+            && self.leader.is_some_and(|leader| {
+                leader == number || is_connected(leader) && is_connected(number)
+            })
     }
 
     pub(super) fn has_quorum(&self) -> bool {
-        self.is_majority(|number, _| self.is_linked(number))
+        self.is_majority(|number, _| self.reaches_leader(number))
     }
 
     pub(super) fn require_quorum(&self) -> Result<()> {
         if self.has_quorum() { Ok(()) } else { Err(ServerError::NoQuorum) }
     }
 
-    pub(super) fn status(&self, number: usize) -> Status {
-        self.members.get(&number).map_or(Status::Stopped, |member| member.status)
+    pub(super) fn status(&self, number: usize) -> MemberStatus {
+        self.members.get(&number).map_or(MemberStatus::Stopped, |member| member.status)
     }
 
     pub(super) fn is_read_only(&self, number: usize) -> bool {
-        self.settings.read_only && self.status(number) == Status::Looking
+        self.settings.read_only && self.status(number) == MemberStatus::Looking
     }
 
-    fn is_majority(&self, counts: impl Fn(usize, &Member) -> bool) -> bool {
+    fn is_majority(&self, counts: impl Fn(usize, &EnsembleMember) -> bool) -> bool {
         let count = self.members.iter().filter(|(number, member)| counts(**number, member)).count();
         2 * count > self.members.len()
     }
 
-    /// Draws the consequences of what is true of the members now.
+    /// Updates the leader, the followers and the timers after a member's state has changed.
     pub(super) fn settle(&mut self) {
-        let leader_left = self.leader.is_some_and(|leader| self.status(leader) != Status::Joined);
-        if leader_left || !self.is_majority(|_, member| member.status != Status::Stopped) {
+        let leader_left =
+            self.leader.is_some_and(|leader| self.status(leader) != MemberStatus::Joined);
+        if leader_left || !self.is_majority(|_, member| member.status != MemberStatus::Stopped) {
             self.end_epoch();
         }
         if self.leader.is_none() && self.is_majority(|_, member| member.is_reachable()) {
@@ -207,83 +215,86 @@ impl Ensemble {
         }
         self.admit_members();
         for number in 1..=self.members.len() {
-            self.watch_over(number);
+            self.update_sync_timer(number);
             self.apply_needed(number);
         }
-        self.plan_sweep();
+        self.schedule_sweep();
         self.resume_connections();
     }
 
-    /// The members that can reach the leader join it, with all that is committed.
+    /// Makes each member that can reach the leader a follower, and brings it up to date.
     fn admit_members(&mut self) {
         for number in 1..=self.members.len() {
-            let reachable = |number| self.members.get(&number).is_some_and(Member::is_reachable);
-            let joins = self.status(number) != Status::Joined
+            let reachable =
+                |number| self.members.get(&number).is_some_and(EnsembleMember::is_reachable);
+            let joins = self.status(number) != MemberStatus::Joined
                 && reachable(number)
                 && self.leader.is_some_and(reachable);
             if joins {
-                self.leave(number, Status::Joined);
+                self.reset_member(number, MemberStatus::Joined);
                 if let Some(member) = self.members.get_mut(&number) {
-                    (member.copy, member.zxid) = (None, self.database.zxid);
+                    member.copy = None;
+                    member.zxid = self.database.zxid;
                 }
             }
         }
     }
 
-    /// Starts or stops the time after which a member that is out of touch gives up.
-    fn watch_over(&mut self, number: usize) {
-        let timer = Timer::GiveUp(number);
-        let is_content = match self.status(number) {
-            Status::Stopped | Status::Looking => true,
+    /// Starts a member's sync limit timer if it has lost the leader or the quorum, and cancels the
+    /// timer once it has them again.
+    fn update_sync_timer(&mut self, number: usize) {
+        let timer = Timer::SyncLimit(number);
+        let is_healthy = match self.status(number) {
+            MemberStatus::Stopped | MemberStatus::Looking => true,
             _ if self.leader == Some(number) => self.has_quorum(),
-            _ => self.is_linked(number),
+            _ => self.reaches_leader(number),
         };
-        match (is_content, self.timers.get(timer)) {
-            (true, Some(_)) => {
-                self.timers.cancel(timer);
-                self.report_sessions(number);
-            }
-            (false, None) => {
-                let patience = self.settings.tick_ms() * i64::from(self.settings.sync_limit);
-                self.timers.set(timer, self.now + patience);
-            }
-            _ => {}
+        let is_timer_set = self.timers.get(timer).is_some();
+        if is_healthy && is_timer_set {
+            self.timers.cancel(timer);
+            self.renew_sessions_of(number);
+        } else if !is_healthy && !is_timer_set {
+            let timeout = self.settings.tick_ms() * i64::from(self.settings.sync_limit);
+            self.timers.set(timer, self.now + timeout);
         }
     }
 
-    pub(super) fn give_up(&mut self, number: usize) {
-        self.leave(number, Status::Looking);
+    pub(super) fn on_sync_limit(&mut self, number: usize) {
+        self.reset_member(number, MemberStatus::Looking);
         self.settle();
     }
 
-    /// The member closes its connections, and forgets all that belongs to its role.
-    fn leave(&mut self, number: usize, status: Status) {
+    /// Sets a member's status, closes its connections, and clears the state of its former role.
+    fn reset_member(&mut self, number: usize, status: MemberStatus) {
         let Some(member) = self.members.get_mut(&number) else { return };
-        (member.status, member.lag, member.backlog) = (status, None, VecDeque::new());
+        member.status = status;
+        member.lag = None;
+        member.backlog = VecDeque::new();
         if !self.settings.read_only {
             member.copy = None;
         }
         for id in member.connections.clone() {
             self.close(id);
         }
-        self.timers.cancel(Timer::GiveUp(number));
+        self.timers.cancel(Timer::SyncLimit(number));
         self.timers.retain(|timer| !matches!(timer, Timer::LocalSession(of, _) if of == number));
     }
 
     fn end_epoch(&mut self) {
         let leader = self.leader.take();
         for number in 1..=self.members.len() {
-            let joined = self.members.get_mut(&number).filter(|it| it.status == Status::Joined);
+            let joined =
+                self.members.get_mut(&number).filter(|it| it.status == MemberStatus::Joined);
             match joined {
                 Some(member) if member.isolated => {
-                    member.status = Status::Outdated { was_leader: leader == Some(number) };
+                    member.status = MemberStatus::Outdated { was_leader: leader == Some(number) };
                     member.backlog.clear();
                 }
-                Some(_) => self.leave(number, Status::Looking),
+                Some(_) => self.reset_member(number, MemberStatus::Looking),
                 None => {}
             }
         }
-        self.forget_sessions();
+        self.cancel_session_timers();
     }
 
     fn begin_epoch(&mut self, leader: usize) {
@@ -291,45 +302,56 @@ impl Ensemble {
         self.admit_members();
         if self.members.len() > 1 {
             let zxid = ((self.database.zxid >> 32) + 1) << 32;
-            self.append(&Arc::new(self.transaction(zxid, Origin::default(), Code::Ok, Vec::new())));
+            self.append(&Arc::new(self.transaction(
+                zxid,
+                RequestOrigin::default(),
+                Code::Ok,
+                Vec::new(),
+            )));
         }
-        self.adopt_sessions();
+        self.restart_session_timers();
     }
 
     pub(super) fn restart_from(&mut self, database: Database) {
         for number in 1..=self.members.len() {
-            let is_stopped = self.status(number) == Status::Stopped;
-            self.leave(number, if is_stopped { Status::Stopped } else { Status::Looking });
+            let is_stopped = self.status(number) == MemberStatus::Stopped;
+            self.reset_member(
+                number,
+                if is_stopped { MemberStatus::Stopped } else { MemberStatus::Looking },
+            );
         }
         self.end_epoch();
         for member in self.members.values_mut() {
-            (member.copy, member.zxid) = (None, database.zxid);
+            member.copy = None;
+            member.zxid = database.zxid;
         }
         self.database = database;
         self.settle();
     }
 
-    /// Returns the members that apply the transaction at once. The others keep the database as it
-    /// is before it, if they may still answer reads.
+    /// Returns the members that apply the transaction at once. Each other member that may still
+    /// answer reads gets a copy of the database from before the transaction.
     pub(super) fn distribute(&mut self, transaction: &Arc<Transaction>) -> Vec<usize> {
         let mut up_to_date = Vec::new();
         for (number, member) in &mut self.members {
-            let is_joined = member.status == Status::Joined;
+            let is_joined = member.status == MemberStatus::Joined;
             if is_joined && !member.isolated && member.lag.is_none() && member.copy.is_none() {
                 member.zxid = transaction.zxid;
                 up_to_date.push(*number);
             } else if member.is_serving() || self.settings.read_only {
                 member.copy.get_or_insert_with(|| self.database.clone());
-                member.backlog.extend(is_joined.then(|| Arc::clone(transaction)));
+                if is_joined {
+                    member.backlog.push_back(Arc::clone(transaction));
+                }
             }
         }
         up_to_date
     }
 
-    /// The member applies as much as its lag allows.
+    /// Applies as much of a member's backlog as its [`Lag`] allows.
     pub(super) fn apply_needed(&mut self, number: usize) {
         let Some(member) = self.members.get(&number) else { return };
-        if member.copy.is_none() || !self.is_linked(number) {
+        if member.copy.is_none() || !self.reaches_leader(number) {
             return;
         }
         match member.lag {
@@ -342,27 +364,27 @@ impl Ensemble {
             None => {
                 self.apply_backlog(number, usize::MAX, i64::MAX);
                 if let Some(member) = self.members.get_mut(&number) {
-                    (member.copy, member.backlog) = (None, VecDeque::new());
+                    member.copy = None;
+                    member.backlog = VecDeque::new();
                 }
             }
         }
     }
 
-    /// Answers what waits after each transaction, so that a read does not see the later writes of
-    /// its own session.
+    /// Applies up to `count` transactions, up to the zxid `through`. Sends the queued responses
+    /// after each transaction, so that a read does not see the later writes of its own session.
     fn apply_backlog(&mut self, number: usize, count: usize, through: i64) {
         for _ in 0..count {
             let member = self.members.get_mut(&number).filter(|member| member.zxid < through);
             let Some(member) = member else { return };
-            let (Some(copy), Some(next)) = (&mut member.copy, member.backlog.pop_front()) else {
-                return;
-            };
+            let Some(next) = member.backlog.pop_front() else { return };
+            let Some(copy) = &mut member.copy else { return };
             let applied = copy.apply(&next).unwrap_or_default();
             member.zxid = next.zxid;
             let waiting = member.waiting.clone();
-            self.announce(number, &next, &applied.triggers);
+            self.notify_clients(number, &next, &applied.events);
             for id in waiting {
-                self.answer_waiting(id);
+                self.send_ready_responses(id);
             }
         }
     }

@@ -1,12 +1,12 @@
-//! Handshakes, and the life of sessions.
+//! Handshakes, and the creation, renewal and expiry of sessions.
 //!
-//! Only the leader expires sessions. It hears of a session through the member that the client
-//! talks to, as long as the two are in touch.
+//! Only the leader expires sessions. A client's requests renew its session only while its member is
+//! connected to the leader.
 
 use std::time::Instant;
 
-use super::connection::{Progress, Turn};
-use super::{Ensemble, Origin, Timer};
+use super::connection::{DispatchOutcome, Response};
+use super::{Ensemble, RequestOrigin, Timer};
 use crate::proto::connect::{ConnectRequest, ConnectResponse};
 use crate::proto::frame::{begin_frame, end_frame};
 use crate::proto::opcode::OpCode;
@@ -17,7 +17,7 @@ use crate::server::settings::{Result, ServerError, duration, millis};
 use crate::server::transaction::Change;
 use crate::server::watches::ConnectionId;
 
-const CREATE_SESSION: i32 = -10;
+const CREATE_SESSION_OPCODE: i32 = -10;
 const PASSWORD_LEN: usize = 16;
 
 impl Ensemble {
@@ -40,24 +40,30 @@ impl Ensemble {
         Ok(())
     }
 
-    pub(super) fn handshake(&mut self, id: ConnectionId, number: usize, body: &[u8]) -> Progress {
-        let (request, has_flag) = match self.admit(number, body) {
+    pub(super) fn handshake(
+        &mut self,
+        id: ConnectionId,
+        number: usize,
+        body: &[u8],
+    ) -> DispatchOutcome {
+        let (request, has_read_only_flag) = match self.check_handshake(number, body) {
             Ok(admitted) => admitted,
             Err(why) => {
                 self.reject(id, why);
-                return Progress::Done;
+                return DispatchOutcome::Done;
             }
         };
-        let (is_new, read_only) = (request.session_id == 0, self.is_read_only(number));
-        if !(read_only || self.is_linked(number) && (!is_new || self.has_quorum())) {
-            return Progress::NeedsLeader;
+        let is_new = request.session_id == 0;
+        let read_only = self.is_read_only(number);
+        if !(read_only || self.reaches_leader(number) && (!is_new || self.has_quorum())) {
+            return DispatchOutcome::NeedsLeader;
         }
         let (min, max) = self.settings.session_timeouts();
         let timeout = i64::from(request.timeout_ms).clamp(min, max);
         let granted = if is_new {
             Some(self.open_session(number, timeout))
         } else {
-            // Apache's server does this before it looks at the password.
+            // Apache's server closes the old connection before it checks the password.
             let member = self.members.get(&number);
             if let Some(old) = member.and_then(|member| member.sessions.get(&request.session_id)) {
                 self.close(*old);
@@ -68,11 +74,12 @@ impl Ensemble {
             timeout_ms: 0,
             session_id: 0,
             password: vec![0; PASSWORD_LEN],
-            read_only: has_flag.then_some(read_only),
+            read_only: if has_read_only_flag { Some(read_only) } else { None },
         };
         if let Some((session, password)) = &granted {
             response.timeout_ms = i32::try_from(timeout).unwrap_or(i32::MAX);
-            (response.session_id, response.password) = (*session, password.expose().to_vec());
+            response.session_id = *session;
+            response.password = password.expose().to_vec();
             self.attach(id, number, *session, timeout);
         }
         let mut frame = Vec::new();
@@ -80,15 +87,15 @@ impl Ensemble {
         response.encode(&mut frame);
         end_frame(&mut frame, start);
         let after = if is_new && !read_only { self.database.zxid } else { 0 };
-        self.enqueue(id, after, Turn::Frame(frame));
+        self.enqueue(id, after, Response::Frame(frame));
         if granted.is_none() {
-            self.enqueue(id, after, Turn::Close);
+            self.enqueue(id, after, Response::Close);
         }
-        Progress::Done
+        DispatchOutcome::Done
     }
 
-    /// Decodes a handshake, or says why the member closes the connection without a word.
-    fn admit<'a>(
+    /// Decodes a handshake, or returns why the member closes the connection without a reply.
+    fn check_handshake<'a>(
         &self,
         number: usize,
         body: &'a [u8],
@@ -96,34 +103,37 @@ impl Ensemble {
         let read_only = self.is_read_only(number);
         let member = self.members.get(&number).filter(|member| member.is_serving() || read_only);
         let member = member.ok_or("the member has no quorum")?;
-        let (request, has_flag) =
+        let (request, has_read_only_flag) =
             request::handshake(body).map_err(|error| format!("bad handshake: {error}"))?;
-        let (seen, zxid) = (request.last_zxid, member.zxid);
+        let client_zxid = request.last_zxid;
+        let zxid = member.zxid;
         if read_only && !request.read_only {
             Err("the member is read-only, and the client does not accept that".to_owned())
-        } else if seen > zxid {
-            Err(format!("the client has seen zxid {seen:#x}, and the member only {zxid:#x}"))
+        } else if client_zxid > zxid {
+            Err(format!("the client has seen zxid {client_zxid:#x}, and the member only {zxid:#x}"))
         } else if read_only && self.view(member).sessions.contains_key(&request.session_id) {
             Err("a read-only member cannot continue a session of the ensemble".to_owned())
         } else {
-            Ok((request, has_flag))
+            Ok((request, has_read_only_flag))
         }
     }
 
     fn open_session(&mut self, number: usize, timeout: i64) -> (i64, Secret) {
-        // As in Apache's ids, the member is in the first byte, and the time in the next five. So
-        // a server that is started again does not hand out the ids of its last run.
+        // As in Apache's ids, the member is in the first byte, and the time in the next five. So a
+        // restarted server does not reuse the ids of its last run.
         let id = loop {
-            self.last_session = (self.last_session + 1).max((self.unix_ms() << 16) & LOWER_BYTES);
-            let id = (number as i64) << 56 | self.last_session & LOWER_BYTES;
+            self.last_session =
+                (self.last_session + 1).max((self.unix_ms() << 16) & SESSION_COUNTER_MASK);
+            let id = (number as i64) << 56 | self.last_session & SESSION_COUNTER_MASK;
             if !self.database.sessions.contains_key(&id) {
                 break id;
             }
         };
         let password = self.password_of(id);
         if !self.is_read_only(number) {
-            let (timeout, password) = (duration(timeout), password.clone());
-            let origin = Origin { session: id, xid: 0, opcode: CREATE_SESSION };
+            let timeout = duration(timeout);
+            let password = password.clone();
+            let origin = RequestOrigin { session: id, xid: 0, opcode: CREATE_SESSION_OPCODE };
             self.commit(origin, Ok(vec![Change::OpenSession { id, timeout, password }]));
         }
         (id, password)
@@ -142,16 +152,14 @@ impl Ensemble {
         } else {
             self.database.sessions.get(&id)?.password.clone()
         };
-        (password.expose() == request.password).then_some((id, password))
+        if password.expose() == request.password { Some((id, password)) } else { None }
     }
 
     fn attach(&mut self, id: ConnectionId, number: usize, session: i64, timeout: i64) {
-        let (Some(connection), Some(member)) =
-            (self.connections.get_mut(&id), self.members.get_mut(&number))
-        else {
-            return;
-        };
-        (connection.session, connection.timeout) = (Some(session), timeout);
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(member) = self.members.get_mut(&number) else { return };
+        connection.session = Some(session);
+        connection.timeout = timeout;
         member.sessions.insert(session, id);
         if !self.is_read_only(number) {
             self.owners.insert(session, number);
@@ -164,41 +172,44 @@ impl Ensemble {
         if self.is_read_only(number) { Timer::LocalSession(number, id) } else { Timer::Session(id) }
     }
 
-    /// Rounds up to a tick, so that a session never expires before its timeout.
-    fn expiry(&self, heard: i64, timeout: i64) -> i64 {
+    /// Returns when a session expires. Rounds up to a tick, so that a session never expires before
+    /// its timeout.
+    fn expiry(&self, last_frame_at: i64, timeout: i64) -> i64 {
         let tick = self.settings.tick_ms();
-        ((heard + timeout) / tick + 1) * tick
+        ((last_frame_at + timeout) / tick + 1) * tick
     }
 
-    /// Counts the last frame of a connection as a sign of life, if the leader can hear of it.
+    /// Extends a session from its connection's last frame, if the member can reach the leader or is
+    /// read-only.
     pub(super) fn renew(&mut self, id: ConnectionId) {
         let Some(connection) = self.connections.get(&id) else { return };
         let Some(session) = connection.session else { return };
         let timer = self.session_timer(connection.member, session);
-        let due = self.expiry(connection.heard, connection.timeout);
-        let is_heard = self.is_linked(connection.member) || self.is_read_only(connection.member);
-        if is_heard && self.timers.get(timer).is_some_and(|old| old < due) {
+        let due = self.expiry(connection.last_frame_at, connection.timeout);
+        let can_renew =
+            self.reaches_leader(connection.member) || self.is_read_only(connection.member);
+        if can_renew && self.timers.get(timer).is_some_and(|old| old < due) {
             self.timers.set(timer, due);
         }
     }
 
-    /// A member that is in touch again tells the leader whom it has heard meanwhile.
-    pub(super) fn report_sessions(&mut self, number: usize) {
+    /// Renews the sessions of a member that has reconnected to the leader.
+    pub(super) fn renew_sessions_of(&mut self, number: usize) {
         let connections = self.members.get(&number).map(|member| member.connections.clone());
         for id in connections.unwrap_or_default() {
             self.renew(id);
         }
     }
 
-    /// A new leader gives each session the whole timeout that it was created with.
-    pub(super) fn adopt_sessions(&mut self) {
+    /// Restarts each session's timer with its original timeout, as a new leader does.
+    pub(super) fn restart_session_timers(&mut self) {
         for (id, session) in &self.database.sessions {
             self.timers.set(Timer::Session(*id), self.expiry(self.now, millis(session.timeout)));
         }
     }
 
-    /// Without a leader, nothing expires.
-    pub(super) fn forget_sessions(&mut self) {
+    /// Cancels the sessions' timers, because no session expires without a leader.
+    pub(super) fn cancel_session_timers(&mut self) {
         self.timers.retain(|timer| !matches!(timer, Timer::Session(_)));
         self.owners.clear();
     }
@@ -211,7 +222,10 @@ impl Ensemble {
         let deletes = nodes.map(|path| Change::Delete { path: path.to_string() });
         let mut changes = shuffled(deletes, self.settings.seed, self.database.zxid);
         changes.push(Change::CloseSession { id });
-        self.commit(Origin { session: id, xid, opcode: OpCode::CloseSession.raw() }, Ok(changes));
+        self.commit(
+            RequestOrigin { session: id, xid, opcode: OpCode::CloseSession.raw() },
+            Ok(changes),
+        );
     }
 
     /// Closes the connection of a session that has ended, unless it awaits its last reply.
@@ -223,4 +237,4 @@ impl Ensemble {
     }
 }
 
-const LOWER_BYTES: i64 = (1 << 56) - 1;
+const SESSION_COUNTER_MASK: i64 = (1 << 56) - 1;

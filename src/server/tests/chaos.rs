@@ -1,4 +1,4 @@
-//! Random requests and verbs, and what must hold whatever they are.
+//! Random requests and commands, and what must hold whatever they are.
 
 use fastrand::Rng;
 
@@ -30,9 +30,10 @@ fn request(rng: &mut Rng) -> Op {
     }
 }
 
-fn verb(w: &mut World, rng: &mut Rng) {
-    let (member, now) = (rng.usize(1..=w.zk.settings().members), w.now);
-    // A verb may not fit the state of the moment.
+fn command(w: &mut World, rng: &mut Rng) {
+    let member = rng.usize(1..=w.zk.settings().members);
+    let now = w.now;
+    // A command fails if the member's state does not allow it.
     let _ = match rng.u8(..17) {
         0 => w.zk.lag(member, Lag::Held, now),
         1 => w.zk.lag(member, Lag::UntilNeeded, now),
@@ -68,14 +69,16 @@ fn listen(w: &mut World, open: &mut BTreeMap<ConnectionId, Seen>, trace: &mut Ve
 
 fn run(seed: u64) -> Vec<Heard> {
     let rng = &mut Rng::with_seed(seed);
-    let (members, read_only) = ([1, 2, 3, 3, 5][rng.usize(..5)], rng.bool());
+    let members = [1, 2, 3, 3, 5][rng.usize(..5)];
+    let read_only = rng.bool();
     let settings = Settings { members, read_only, seed, journal: true, ..Settings::default() };
     let mut w = World::new(settings.clone());
-    let (mut open, mut trace) = (BTreeMap::<ConnectionId, Seen>::new(), Vec::new());
+    let mut open = BTreeMap::<ConnectionId, Seen>::new();
+    let mut trace = Vec::new();
     for _ in 0..600 {
         let chosen = rng.usize(..6);
         match (rng.u8(..12), open.iter_mut().nth(chosen)) {
-            (0, _) => verb(&mut w, rng),
+            (0, _) => command(&mut w, rng),
             (1, _) => w.pass(rng.u64(..2000)),
             (_, None) => {
                 let id = w.dial(rng.usize(1..=members), &hello(None, 0, true));

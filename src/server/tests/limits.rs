@@ -39,7 +39,8 @@ fn the_largest_frame_passes_in_any_pieces() {
 #[test]
 fn connections_and_watches_are_limited() {
     let mut w = World::new(Settings { max_connections: 2, max_watches: 2, ..Settings::default() });
-    let (a, silent) = (w.connect(1), w.dial(1, b""));
+    let a = w.connect(1);
+    let silent = w.dial(1, b"");
     assert!(w.try_connect(1, &hello(None, 0, false)).is_none());
     w.pass_pinging(10, &[&a]);
     assert_eq!(w.heard(silent), [Heard::Closed]);

@@ -6,7 +6,8 @@ use super::*;
 /// Three members, of which the third leads, and a client at the first and at the second.
 fn world(settings: Settings) -> (World, Client, Client) {
     let mut w = World::new(Settings { members: 3, ..settings });
-    let (a, b) = (w.connect(1), w.connect(2));
+    let a = w.connect(1);
+    let b = w.connect(2);
     w.ok(&a, &create("/x", 0));
     w.ok(&a, &set("/x", "old"));
     (w, a, b)

@@ -1,5 +1,5 @@
-//! The rules of the ensemble, in virtual time. Whether single replies equal those of Apache's
-//! server is decided by the differential test in `tests/kit`.
+//! The rules of the ensemble, in virtual time. The differential test in `tests/kit` compares single
+//! replies with Apache's server.
 
 mod chaos;
 mod limits;
@@ -166,7 +166,8 @@ impl Heard {
         if header.xid != -1 {
             return format!("{:?}", Code::from_raw(header.err));
         }
-        let (kind, _state) = (r.i32().unwrap(), r.i32().unwrap());
+        let kind = r.i32().unwrap();
+        let _state = r.i32().unwrap();
         format!("event {kind} {}", r.string().unwrap())
     }
 

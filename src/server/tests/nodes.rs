@@ -1,4 +1,4 @@
-//! The rules for nodes that depend on time, the seed, the release or a verb.
+//! The rules for nodes that depend on time, the seed, the release or a command.
 
 use super::*;
 use crate::proto::acl::{Permissions, digest_id};
@@ -62,7 +62,8 @@ fn a_multi_sees_its_own_changes_and_leaves_none_if_it_fails() {
     w.ok(&a, &with_number(OpCode::AddWatch, "/", 1));
     let mut ops =
         vec![create("/a", 0), create("/a/b", 0), set("/a", ""), delete("/a"), delete("/a/b")];
-    let (tree, zxid) = (w.zk.tree(), w.zk.zxid());
+    let tree = w.zk.tree();
+    let zxid = w.zk.zxid();
     let reply = w.ok(&a, &multi(OpCode::Multi, &ops));
     let results = crate::proto::multi::results(reply.reply().1.rest()).unwrap();
     assert_eq!(crate::proto::multi::culprit(&results), Some((3, Code::NotEmpty)));
