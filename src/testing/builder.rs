@@ -2,25 +2,23 @@
 
 use std::fmt;
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use mio::Poll;
 
-use super::driver::{Driver, State, io_error};
+use super::driver::{Driver, DriverState, io_error};
 use super::ensemble::Ensemble;
 use super::journal::{Journal, Record};
 use super::link::Route;
 use super::network::Network;
-use super::sockets::{self, Sockets};
+use super::sockets::{self, FREE_PORT, Sockets};
 use crate::recipes::common::clock;
 use crate::server::{self, Release, Settings};
 
-/// Checked before any port is bound.
+/// The size limit of an ensemble. It is checked before any port is bound.
 const MAX_MEMBERS: usize = 9;
-/// A port of the loopback interface that the system chooses.
-pub(super) const FREE_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// The settings of an [`Ensemble`]. [`start`](Self::start) checks them.
 ///
@@ -44,8 +42,23 @@ pub struct Builder {
     recovered: Option<(Vec<u8>, Vec<Vec<u8>>)>,
 }
 
+impl Ensemble {
+    /// Starts 1 to 9 servers with an empty tree, on free ports of 127.0.0.1. The last one leads.
+    ///
+    /// # Errors
+    /// See [`Builder::start`].
+    pub fn start(members: usize) -> io::Result<Self> {
+        Self::builder().members(members).start()
+    }
+
+    /// Returns a builder with the default settings.
+    pub fn builder() -> Builder {
+        Builder::new()
+    }
+}
+
 impl Builder {
-    pub(super) fn new() -> Self {
+    fn new() -> Self {
         let settings = Settings { history: true, ..Settings::default() };
         Self { settings, split_replies: true, journal: None, recovered: None }
     }
@@ -87,8 +100,8 @@ impl Builder {
         self
     }
 
-    /// Sets for how many ticks an [isolated](super::Member::isolate) member goes on serving.
-    /// Defaults to 5.
+    /// Sets for how many ticks an [isolated](super::Member::isolate) member keeps serving. Defaults
+    /// to 5.
     #[doc(alias = "syncLimit")]
     pub fn sync_limit(mut self, ticks: u32) -> Self {
         self.settings.sync_limit = ticks;
@@ -101,7 +114,7 @@ impl Builder {
         self
     }
 
-    /// Sets whether nodes can have a TTL. Defaults to true; on Apache's servers, to false.
+    /// Sets whether nodes can have a TTL. Defaults to true, unlike on Apache's servers.
     #[doc(alias = "extendedTypesEnabled")]
     pub fn ttl_nodes(mut self, allowed: bool) -> Self {
         self.settings.ttl_nodes = allowed;
@@ -131,13 +144,14 @@ impl Builder {
         self
     }
 
-    /// Sets how many connections each member takes. Defaults to 10,000. Further ones are closed.
+    /// Sets how many connections each member accepts. Defaults to 10,000. Further connections are
+    /// closed.
     pub fn max_connections(mut self, connections: usize) -> Self {
         self.settings.max_connections = connections;
         self
     }
 
-    /// Sets the seed for the order of children, the passwords of sessions, and the places where
+    /// Sets the seed for the order of children, the passwords of sessions, and the offsets at which
     /// replies are split. Defaults to 0.
     pub fn seed(mut self, seed: u64) -> Self {
         self.settings.seed = seed;
@@ -203,7 +217,8 @@ impl Builder {
         settings.addresses.clone_from(&addresses);
 
         let poll = Poll::new()?;
-        let splits = split_replies.then(|| fastrand::Rng::with_seed(settings.seed));
+        let splits =
+            if split_replies { Some(fastrand::Rng::with_seed(settings.seed)) } else { None };
         let mut sockets = Sockets::new(poll.registry(), splits)?;
         for (member, listener) in (1..).zip(listeners) {
             sockets.add(listener, Route { member, proxy: None })?;
@@ -215,14 +230,14 @@ impl Builder {
             let transactions = transactions.iter().map(Vec::as_slice);
             ensemble.restore(Some(&snapshot), transactions, now).map_err(io_error)?;
         }
-        let state = State::new(Network::new(ensemble), sockets, journal);
+        let state = DriverState::new(Network::new(ensemble), sockets, journal);
         let (driver, thread) = Driver::start(state, poll)?;
         Ok(Ensemble::new(driver, thread, &addresses))
     }
 }
 
-/// Returns when the current millisecond of the wall clock began, and its number. The monotonic clock
-/// is read first, so that the server's wall clock is never behind that of its clients.
+/// Returns when the current millisecond of the wall clock began, and its Unix time. The monotonic
+/// clock is read first, so that the server's wall clock is never behind its clients' wall clock.
 fn start_of_this_millisecond() -> (Instant, i64) {
     let now = Instant::now();
     let wall = clock::after(Duration::ZERO).duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -1,7 +1,7 @@
 //! The server's thread, and the state that it shares with the handles.
 //!
-//! Whoever holds the lock drives the server. A verb changes the state and then takes a turn itself,
-//! so its effects have reached the journal and the sockets when it returns.
+//! Whoever holds the lock drives the server. A test's command changes the state and then runs the
+//! event loop once, so its effects have reached the journal and the sockets when it returns.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -21,18 +21,19 @@ use super::sockets::Sockets;
 use crate::deadline::Deadline;
 use crate::server::{self, ServerError};
 
-pub(super) struct State {
+pub(super) struct DriverState {
     pub(super) network: Network,
     /// `None` after the ensemble was dropped.
     pub(super) sockets: Option<Sockets>,
     pub(super) journal: Option<Journal>,
-    /// A message starts the action, and dropping the sender cancels it.
+    /// The armed actions of `Proxy::before`. A message starts an action, and dropping its sender
+    /// cancels it.
     pub(super) actions: BTreeMap<(ProxyId, FaultId), Sender<FaultId>>,
     /// Why the server has ended.
     end: Option<io::Error>,
 }
 
-impl State {
+impl DriverState {
     pub(super) fn new(network: Network, sockets: Sockets, journal: Option<Journal>) -> Self {
         Self { network, sockets: Some(sockets), journal, actions: BTreeMap::new(), end: None }
     }
@@ -51,11 +52,11 @@ impl State {
         }
     }
 
-    /// Does all that is due, and returns when the next turn is.
-    fn turn(&mut self, now: Instant) -> io::Result<Option<Instant>> {
+    /// Runs one iteration of the event loop, and returns when the next iteration is due.
+    fn run_once(&mut self, now: Instant) -> io::Result<Option<Instant>> {
         self.check()?;
         self.network.run(now);
-        // The server counts as ended meanwhile, and stays so if the journal panics.
+        // Mark the server as ended during the call, so that it stays ended if the journal panics.
         self.end = Some(ErrorKind::Other.into());
         let stored = self.handle_notices();
         self.end = None;
@@ -74,7 +75,9 @@ impl State {
         for notice in self.network.notices.drain(..) {
             match notice {
                 Notice::Committed(record) => {
-                    self.journal.as_mut().map_or(Ok(()), |journal| journal.append(&record))?;
+                    if let Some(journal) = &mut self.journal {
+                        journal.append(&record)?;
+                    }
                 }
                 Notice::Action(proxy, id) => {
                     if let Some(start) = self.actions.remove(&(proxy, id)) {
@@ -85,23 +88,25 @@ impl State {
                 Notice::Rejected(peer, why) => log::info!("closed the connection of {peer}: {why}"),
             }
         }
-        let ensemble = &self.network.ensemble;
-        self.journal.as_mut().map_or(Ok(()), |journal| journal.snapshot_if_due(ensemble))
+        if let Some(journal) = &mut self.journal {
+            journal.snapshot_if_due(&self.network.ensemble)?;
+        }
+        Ok(())
     }
 }
 
-/// A handle of the state.
+/// A shared handle to the server's state.
 #[derive(Clone)]
-pub(super) struct Driver(Arc<Mutex<State>>);
+pub(super) struct Driver(Arc<Mutex<DriverState>>);
 
 impl Driver {
-    /// Takes the first turn, and starts the thread.
-    pub(super) fn start(mut state: State, poll: Poll) -> io::Result<(Self, JoinHandle<()>)> {
-        let next_turn = state.turn(Instant::now())?;
+    /// Runs the event loop once, and starts the thread.
+    pub(super) fn start(mut state: DriverState, poll: Poll) -> io::Result<(Self, JoinHandle<()>)> {
+        let next_run = state.run_once(Instant::now())?;
         let driver = Self(Arc::new(Mutex::new(state)));
-        let serving = Serving(driver.clone());
+        let server_thread = ServerThread(driver.clone());
         let thread = thread::Builder::new().name("zk-server".to_owned());
-        Ok((driver, thread.spawn(move || serving.run(poll, next_turn))?))
+        Ok((driver, thread.spawn(move || server_thread.run(poll, next_run))?))
     }
 
     /// Ends the thread, and closes all descriptors. Returns whether the thread ended without a
@@ -112,38 +117,38 @@ impl Driver {
         let mut state = self.0.lock();
         state.sockets = None;
         let journal = state.journal.take();
-        // The journal's destructor is the program's code.
+        // The journal's destructor is the caller's code, so it runs without the lock.
         drop(state);
         drop(journal);
         result.is_ok()
     }
 
-    /// Gives access to the state, for what causes no effects.
-    pub(super) fn look<T>(&self, look: impl FnOnce(&mut State) -> T) -> T {
-        look(&mut self.0.lock())
+    /// Calls `inspect` with the state locked. `inspect` must cause no effects.
+    pub(super) fn inspect<T>(&self, inspect: impl FnOnce(&mut DriverState) -> T) -> T {
+        inspect(&mut self.0.lock())
     }
 
     /// Changes the state, and carries out the effects.
-    pub(super) fn act<T>(
+    pub(super) fn mutate<T>(
         &self,
-        act: impl FnOnce(&mut State, Instant) -> io::Result<T>,
+        mutate: impl FnOnce(&mut DriverState, Instant) -> io::Result<T>,
     ) -> io::Result<T> {
         let mut state = self.0.lock();
         state.check()?;
         let now = Instant::now();
-        let result = act(&mut state, now);
-        // The thread's deadline may be out of date. It gets the lock after this turn.
+        let result = mutate(&mut state, now);
+        // Wake the server's thread, because its deadline may be out of date.
         state.sockets.iter().for_each(Sockets::wake);
-        state.turn(now)?;
+        state.run_once(now)?;
         result
     }
 
-    /// Calls a verb of the ensemble.
+    /// Runs a command on the ensemble, and carries out its effects.
     pub(super) fn command<T>(
         &self,
-        verb: impl FnOnce(&mut server::Ensemble, Instant) -> Result<T, ServerError>,
+        command: impl FnOnce(&mut server::Ensemble, Instant) -> Result<T, ServerError>,
     ) -> io::Result<T> {
-        self.act(|state, now| verb(&mut state.network.ensemble, now).map_err(io_error))
+        self.mutate(|state, now| command(&mut state.network.ensemble, now).map_err(io_error))
     }
 
     /// Calls `is_done`, without the lock, until it returns true.
@@ -154,9 +159,9 @@ impl Driver {
         mut is_done: impl FnMut() -> bool,
     ) -> io::Result<()> {
         let deadline = Deadline::after(timeout);
-        let mut pause = Duration::from_micros(100);
+        let mut backoff = Duration::from_micros(100);
         loop {
-            // Read first, so that the last call comes after the deadline.
+            // Check the deadline first, so that `is_done` is called once more after it.
             let is_over = deadline.is_over();
             if is_done() {
                 return Ok(());
@@ -165,20 +170,20 @@ impl Driver {
             if is_over {
                 return Err(io::Error::new(ErrorKind::TimedOut, format!("{what} in {timeout:?}")));
             }
-            thread::sleep(pause);
-            pause = (2 * pause).min(Duration::from_millis(10));
+            thread::sleep(backoff);
+            backoff = (2 * backoff).min(Duration::from_millis(10));
         }
     }
 }
 
-/// The thread's handle. However the thread ends, the sockets are closed.
-struct Serving(Driver);
+/// The server's thread. Its drop closes the sockets, even after a panic.
+struct ServerThread(Driver);
 
-impl Serving {
-    fn run(&self, mut poll: Poll, mut next_turn: Option<Instant>) {
+impl ServerThread {
+    fn run(&self, mut poll: Poll, mut next_run: Option<Instant>) {
         let mut events = Events::with_capacity(256);
         loop {
-            let timeout = next_turn.map(|time| time.saturating_duration_since(Instant::now()));
+            let timeout = next_run.map(|time| time.saturating_duration_since(Instant::now()));
             let polled = poll.poll(&mut events, timeout);
             let state = &mut *self.0.0.lock();
             if let Some(error) = polled.err().filter(|error| error.kind() != ErrorKind::Interrupted)
@@ -187,17 +192,18 @@ impl Serving {
                 state.end(error);
             }
             if let Some(sockets) = &mut state.sockets {
-                events.iter().for_each(|event| sockets.note(event));
+                events.iter().for_each(|event| sockets.record_event(event));
                 sockets.read(&mut state.network, Instant::now());
             }
-            // Taken after the reads, so that no request is handled at a time before it was sent.
-            let Ok(next) = state.turn(Instant::now()) else { return };
-            next_turn = next;
+            // Read the clock again after the sockets, so that no request is handled at a time
+            // before it was sent.
+            let Ok(next) = state.run_once(Instant::now()) else { return };
+            next_run = next;
         }
     }
 }
 
-impl Drop for Serving {
+impl Drop for ServerThread {
     fn drop(&mut self) {
         self.0.0.lock().end(io::Error::other("its thread has panicked"));
     }

@@ -1,13 +1,14 @@
-//! The handles of a whole ensemble and of a single server.
+//! The handle of an ensemble.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::ops::Deref;
+
 use std::thread::JoinHandle;
 use std::time::Duration;
 use std::{fmt, io};
 
-use super::builder::Builder;
+#[cfg(doc)]
+use super::Builder;
 use super::driver::{Driver, fail_test, io_error};
 use super::journal::Journal;
 use super::member::{self, Member};
@@ -15,51 +16,6 @@ use super::proxy::Proxy;
 use super::{HistoryEntry, NodeInfo, SessionInfo, WatchInfo};
 use crate::client::Client;
 use crate::server;
-
-/// A standalone ZooKeeper server on a free port of 127.0.0.1. Dropping it stops it.
-///
-/// It has all methods of [`Ensemble`]. For other settings, use [`Ensemble::builder`].
-#[derive(Debug)]
-#[doc(alias = "TestingServer")]
-pub struct Server {
-    ensemble: Ensemble,
-    member: Member,
-}
-
-impl Server {
-    /// Starts a server with an empty tree. It accepts connections when this returns.
-    ///
-    /// # Errors
-    /// If the system has no port, descriptor or thread left.
-    pub fn start() -> io::Result<Self> {
-        let ensemble = Ensemble::start(1)?;
-        let member = ensemble.members.first().cloned().ok_or(io::ErrorKind::NotFound)?;
-        Ok(Self { ensemble, member })
-    }
-
-    /// Returns the address on which the server listens.
-    pub fn address(&self) -> SocketAddr {
-        self.member.address()
-    }
-
-    /// Stops the server, as [`Member::stop`] does.
-    pub fn stop(&self) -> io::Result<()> {
-        self.member.stop()
-    }
-
-    /// Restarts the server with its nodes and sessions, as [`Member::restart`] does.
-    pub fn restart(&self) -> io::Result<()> {
-        self.member.restart()
-    }
-}
-
-impl Deref for Server {
-    type Target = Ensemble;
-
-    fn deref(&self) -> &Ensemble {
-        &self.ensemble
-    }
-}
 
 /// One or more ZooKeeper servers in one thread of this process. Dropping it ends the thread and
 /// closes all ports.
@@ -99,19 +55,6 @@ impl Ensemble {
         Self { members: members.collect(), driver, thread: Some(thread) }
     }
 
-    /// Starts 1 to 9 servers with an empty tree, on free ports of 127.0.0.1. The last one leads.
-    ///
-    /// # Errors
-    /// See [`Builder::start`].
-    pub fn start(members: usize) -> io::Result<Self> {
-        Self::builder().members(members).start()
-    }
-
-    /// Returns a builder with the default settings.
-    pub fn builder() -> Builder {
-        Builder::new()
-    }
-
     /// Returns the addresses of all members, as `host:port,host:port`.
     pub fn connect_string(&self) -> String {
         member::connect_string(self.members.iter().map(Member::address))
@@ -132,7 +75,7 @@ impl Ensemble {
 
     /// Returns the leader, if there is one.
     pub fn leader(&self) -> Option<&Member> {
-        let id = self.look(server::Ensemble::leader)?;
+        let id = self.inspect(server::Ensemble::leader)?;
         self.members.iter().find(|member| member.id() == id)
     }
 
@@ -149,8 +92,8 @@ impl Ensemble {
     ///
     /// The client finds out when it reconnects. Until then it may believe that it holds its locks,
     /// which a real expiry allows only if its process was paused. To let a session run out as it
-    /// does in an outage, use [`Proxy::partition`]. A holder that watches its node may first see
-    /// that deleted, and report this as the cause.
+    /// does in an outage, use [`Proxy::partition`]. A holder that watches its node may see the
+    /// deletion first, and report it as the cause.
     ///
     /// # Errors
     /// [`io::ErrorKind::NotFound`] if there is no such session. Fails without a quorum.
@@ -159,7 +102,7 @@ impl Ensemble {
     }
 
     /// Deletes empty containers and expired TTL nodes now, and returns their number. A container
-    /// that becomes empty by this stays until the next sweep.
+    /// that this sweep empties stays until the next sweep.
     ///
     /// # Errors
     /// Fails without a quorum.
@@ -178,19 +121,20 @@ impl Ensemble {
     /// Returns a copy of all nodes and sessions, for [`restore`](Self::restore) or
     /// [`Builder::recover`].
     pub fn snapshot(&self) -> Vec<u8> {
-        self.look(server::Ensemble::snapshot)
+        self.inspect(server::Ensemble::snapshot)
     }
 
     /// Goes back to a [`snapshot`](Self::snapshot), as an operator does with a backup, and closes
     /// all connections.
     ///
-    /// The zxid goes back too. Like Apache's, a single server then rejects clients that have seen a
-    /// later one. Several members begin a new epoch, which may be ahead of those clients again.
+    /// The zxid goes back too. Like Apache's server, a standalone server then rejects clients that
+    /// have seen a later zxid. An ensemble of several members begins a new epoch, whose zxids may
+    /// be ahead of those clients again.
     ///
     /// # Errors
     /// [`io::ErrorKind::InvalidData`] if the bytes are not a snapshot. Nothing changes then.
     pub fn restore(&self, snapshot: &[u8]) -> io::Result<()> {
-        self.driver.act(|state, now| {
+        self.driver.mutate(|state, now| {
             state.network.ensemble.restore(Some(snapshot), [], now).map_err(io_error)?;
             state.journal.iter_mut().for_each(Journal::reset);
             Ok(())
@@ -199,33 +143,33 @@ impl Ensemble {
 
     /// Returns the node at `path`, if it exists.
     pub fn node(&self, path: &str) -> Option<NodeInfo> {
-        self.look(|ensemble| ensemble.node(path))
+        self.inspect(|ensemble| ensemble.node(path))
     }
 
     /// Returns the sorted names of the children of `path`, if it exists.
     pub fn children(&self, path: &str) -> Option<Vec<String>> {
-        self.look(|ensemble| ensemble.children(path))
+        self.inspect(|ensemble| ensemble.children(path))
     }
 
-    /// Returns all nodes by path, including `/` and those of `/zookeeper`.
+    /// Returns all nodes by path, including `/` and the subtree `/zookeeper`.
     pub fn tree(&self) -> BTreeMap<String, NodeInfo> {
-        self.look(server::Ensemble::tree)
+        self.inspect(server::Ensemble::tree)
     }
 
     /// Returns the open sessions.
     pub fn sessions(&self) -> Vec<SessionInfo> {
-        self.look(server::Ensemble::sessions)
+        self.inspect(server::Ensemble::sessions)
     }
 
     /// Returns the watches of all connections.
     pub fn watches(&self) -> Vec<WatchInfo> {
-        self.look(server::Ensemble::watches)
+        self.inspect(server::Ensemble::watches)
     }
 
     /// Returns all transactions in their order, refused writes included. Empty if
     /// [`Builder::keep_history`] is off.
     pub fn history(&self) -> Vec<HistoryEntry> {
-        self.look(|ensemble| ensemble.history().to_vec())
+        self.inspect(|ensemble| ensemble.history().to_vec())
     }
 
     /// Waits until `condition` returns true. Calls it at least every 10 ms, on this thread; it may
@@ -237,8 +181,8 @@ impl Ensemble {
         self.driver.wait(timeout, "the condition did not become true", condition)
     }
 
-    fn look<T>(&self, look: impl FnOnce(&server::Ensemble) -> T) -> T {
-        self.driver.look(|state| look(&state.network.ensemble))
+    fn inspect<T>(&self, inspect: impl FnOnce(&server::Ensemble) -> T) -> T {
+        self.driver.inspect(|state| inspect(&state.network.ensemble))
     }
 }
 

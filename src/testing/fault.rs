@@ -7,7 +7,7 @@ use crate::proto::code::Code;
 use crate::proto::opcode::OpCode;
 
 /// The path of the requests that this crate's client sends by itself.
-pub(super) const OWN_PATH: &str = "/zookeeper";
+pub(super) const HEARTBEAT_PATH: &str = "/zookeeper";
 
 /// A direction of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -38,8 +38,8 @@ pub enum Fault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Operation {
-    /// Any request but those with which a client keeps its session: pings, credentials, the
-    /// restoring of watches, and `CloseSession`.
+    /// Any request except those that maintain the session: pings, credentials, the restoring of
+    /// watches, and `CloseSession`.
     Any,
     /// Creates a node, in any mode. The path of a sequential node does not have its number yet.
     Create,
@@ -128,7 +128,7 @@ impl Trigger {
     /// Selects the next request with this operation and path.
     ///
     /// The path is the one that the server sees, so it includes the client's chroot. A `*` at its
-    /// end stands for any rest, slashes included.
+    /// end matches any suffix, slashes included.
     pub fn new(operation: Operation, path: &str) -> Self {
         Self { operation, path: path.to_owned(), skip: 0 }
     }
@@ -148,19 +148,24 @@ impl Trigger {
         OpCode::from_raw(*op).is_some_and(|op| self.operation.includes(op)) && self.has_path(path)
     }
 
-    fn find_in_transaction(&self, operations: &[(i32, String)]) -> Option<Part> {
+    /// Returns `part` if the trigger matches `operation`.
+    fn select(&self, operation: &(i32, String), part: RequestPart) -> Option<RequestPart> {
+        if self.matches(operation) { Some(part) } else { None }
+    }
+
+    fn find_in_transaction(&self, operations: &[(i32, String)]) -> Option<RequestPart> {
         if self.operation.includes(OpCode::Multi) {
             let has_path = operations.iter().any(|(_, path)| self.has_path(path));
-            return (has_path || self.has_path("")).then_some(Part::Whole);
+            return if has_path || self.has_path("") { Some(RequestPart::Whole) } else { None };
         }
         let index = operations.iter().position(|operation| self.matches(operation))?;
-        Some(Part::Write { index, count: operations.len() })
+        Some(RequestPart::Write { index, count: operations.len() })
     }
 }
 
 /// The part of a request that a trigger has selected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum RequestPart {
     Whole,
     /// One of the `count` operations of a transaction.
     Write {
@@ -173,21 +178,21 @@ pub(super) enum Part {
     },
 }
 
-/// Identifies an armed fault among those of its proxy.
+/// Identifies an armed fault within its proxy.
 pub(super) type FaultId = u64;
 
 /// A trigger that has fired.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Hit {
+pub(super) struct FaultHit {
     pub(super) id: FaultId,
-    /// `None`: the request waits for an action of the test.
+    /// The fault to inject, or `None` if the request waits for an action of `Proxy::before`.
     pub(super) fault: Option<Fault>,
-    pub(super) part: Part,
+    pub(super) part: RequestPart,
 }
 
 /// The lasting faults of one direction.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Flow {
+pub(super) struct FlowConditions {
     pub(super) is_held: bool,
     pub(super) delay: Duration,
 }
@@ -195,13 +200,13 @@ pub(super) struct Flow {
 /// The lasting faults of a proxy. The default is a healthy network.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Conditions {
-    pub(super) to_server: Flow,
-    pub(super) to_client: Flow,
+    pub(super) to_server: FlowConditions,
+    pub(super) to_client: FlowConditions,
     pub(super) is_partitioned: bool,
 }
 
 impl Conditions {
-    pub(super) fn flow(&mut self, direction: Direction) -> &mut Flow {
+    pub(super) fn flow(&mut self, direction: Direction) -> &mut FlowConditions {
         match direction {
             Direction::ToServer => &mut self.to_server,
             Direction::ToClient => &mut self.to_client,
@@ -213,7 +218,7 @@ impl Conditions {
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     pub(super) conditions: Conditions,
-    /// In the order in which they were armed.
+    /// The armed faults, oldest first.
     armed: Vec<(FaultId, Trigger, Option<Fault>)>,
     happened: BTreeSet<FaultId>,
     next_id: FaultId,
@@ -228,8 +233,11 @@ impl Faults {
 
     /// Returns whether the fault was armed.
     pub(super) fn disarm(&mut self, id: FaultId) -> bool {
-        let at = self.armed.iter().position(|(armed, ..)| *armed == id);
-        at.map(|at| self.armed.remove(at)).is_some()
+        let Some(index) = self.armed.iter().position(|(armed, ..)| *armed == id) else {
+            return false;
+        };
+        self.armed.remove(index);
+        true
     }
 
     pub(super) fn is_armed(&self) -> bool {
@@ -255,35 +263,36 @@ impl Faults {
 
     /// Returns the faults that hit a request, and disarms them. `operations` is the result of
     /// [`crate::server::operations`].
-    pub(super) fn hits(&mut self, operations: &[(i32, String)]) -> Vec<Hit> {
+    pub(super) fn hits(&mut self, operations: &[(i32, String)]) -> Vec<FaultHit> {
         let Some((request, parts)) = operations.split_first() else { return Vec::new() };
         match OpCode::from_raw(request.0) {
-            Some(OpCode::Sync) if request.1 == OWN_PATH => Vec::new(),
-            Some(OpCode::MultiRead) if matches!(parts, [(_, path)] if path == OWN_PATH) => {
+            Some(OpCode::Sync) if request.1 == HEARTBEAT_PATH => Vec::new(),
+            Some(OpCode::MultiRead) if matches!(parts, [(_, path)] if path == HEARTBEAT_PATH) => {
                 Vec::new()
             }
             // Timing decides which reads are merged, so each counts as a request of its own.
             Some(OpCode::MultiRead) => (parts.iter().enumerate())
                 .filter_map(|(index, read)| {
-                    self.fire(|trigger| trigger.matches(read).then_some(Part::Read { index }))
+                    self.fire(|trigger| trigger.select(read, RequestPart::Read { index }))
                 })
                 .collect(),
             Some(OpCode::Multi) => {
                 Vec::from_iter(self.fire(|trigger| trigger.find_in_transaction(parts)))
             }
-            _ => {
-                Vec::from_iter(self.fire(|trigger| trigger.matches(request).then_some(Part::Whole)))
-            }
+            _ => Vec::from_iter(self.fire(|trigger| trigger.select(request, RequestPart::Whole))),
         }
     }
 
-    /// Counts a request for each trigger that finds it, up to the first one that fires.
-    fn fire(&mut self, find: impl Fn(&Trigger) -> Option<Part>) -> Option<Hit> {
+    /// Offers a request to the triggers, oldest first, and disarms the first trigger that fires. A
+    /// matching trigger that must still skip requests counts this request instead.
+    fn fire(&mut self, find: impl Fn(&Trigger) -> Option<RequestPart>) -> Option<FaultHit> {
         let hit = self.armed.iter_mut().find_map(|(id, trigger, fault)| {
             let part = find(trigger)?;
-            let is_due = trigger.skip == 0;
-            trigger.skip = trigger.skip.saturating_sub(1);
-            is_due.then_some(Hit { id: *id, fault: *fault, part })
+            if trigger.skip > 0 {
+                trigger.skip -= 1;
+                return None;
+            }
+            Some(FaultHit { id: *id, fault: *fault, part })
         })?;
         self.disarm(hit.id);
         Some(hit)

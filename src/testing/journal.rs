@@ -1,11 +1,11 @@
-//! Hands the ensemble's state to the program that stores it.
+//! Hands the ensemble's state to the caller's store.
 
 use std::io;
 
 use crate::server;
 
-/// A snapshot replaces the transactions once they are larger than this, and than the last snapshot.
-const MIN_LOG: usize = 16 << 20;
+/// A snapshot is due once the logged transactions exceed both this size and the last snapshot.
+const MIN_LOG_BYTES: usize = 16 << 20;
 
 /// What a [journal](super::Builder::journal) has to store.
 ///
@@ -28,40 +28,41 @@ impl std::fmt::Debug for Record<'_> {
     }
 }
 
-type Store = Box<dyn FnMut(Record<'_>) -> io::Result<()> + Send>;
+type JournalStore = Box<dyn FnMut(Record<'_>) -> io::Result<()> + Send>;
 
 pub(super) struct Journal {
-    store: Store,
-    /// The bytes of transactions until the next snapshot is due.
-    room: usize,
+    store: JournalStore,
+    /// The number of bytes that may be logged before the next snapshot is due.
+    bytes_until_snapshot: usize,
 }
 
 impl Journal {
     /// Creates a journal whose first snapshot is due.
-    pub(super) fn new(store: Store) -> Self {
-        Self { store, room: 0 }
+    pub(super) fn new(store: JournalStore) -> Self {
+        Self { store, bytes_until_snapshot: 0 }
     }
 
     pub(super) fn append(&mut self, transaction: &[u8]) -> io::Result<()> {
-        // The snapshot that is due will contain it. It may not fit the earlier records.
-        if self.room == 0 {
+        // The due snapshot will contain this transaction, which may not follow from the earlier
+        // records.
+        if self.bytes_until_snapshot == 0 {
             return Ok(());
         }
-        self.room = self.room.saturating_sub(transaction.len());
+        self.bytes_until_snapshot = self.bytes_until_snapshot.saturating_sub(transaction.len());
         (self.store)(Record::Transaction(transaction))
     }
 
     /// Makes a snapshot due, because the state no longer follows from the earlier records.
     pub(super) fn reset(&mut self) {
-        self.room = 0;
+        self.bytes_until_snapshot = 0;
     }
 
     pub(super) fn snapshot_if_due(&mut self, ensemble: &server::Ensemble) -> io::Result<()> {
-        if self.room > 0 {
+        if self.bytes_until_snapshot > 0 {
             return Ok(());
         }
         let snapshot = ensemble.snapshot();
-        self.room = snapshot.len().max(MIN_LOG);
+        self.bytes_until_snapshot = snapshot.len().max(MIN_LOG_BYTES);
         (self.store)(Record::Snapshot(&snapshot))
     }
 }

@@ -3,18 +3,18 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use super::fault::{Conditions, FaultId, Hit};
+use super::fault::{Conditions, FaultHit, FaultId};
 use super::pipe::Pipe;
 use super::reply::ReplyFault;
 use crate::proto::jute::Reader;
 use crate::server::{self, ConnectionId};
 
-/// Input is read ahead up to here, or to the end of a larger request.
-const READ_AHEAD: usize = 64 * 1024;
-/// Requests wait while the client has so many bytes to read.
-const OUTPUT_PAUSE: usize = 1 << 20;
+/// The number of input bytes to buffer, unless the next request is larger.
+const READ_AHEAD_BYTES: usize = 64 * 1024;
+/// Backpressure: requests wait while the client has this many unread bytes.
+const BACKPRESSURE_BYTES: usize = 1 << 20;
 /// The time that a client has for reading the rest, after the server has closed the connection.
-const LINGER: Duration = Duration::from_secs(10);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Identifies a proxy. Never reused.
 pub(super) type ProxyId = u64;
@@ -26,10 +26,10 @@ pub(super) struct Route {
     pub(super) proxy: Option<ProxyId>,
 }
 
-/// How the ensemble sees a link.
+/// The state of a link's connection at the ensemble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
-    /// It has not heard of it.
+pub(super) enum LinkState {
+    /// The ensemble has not accepted the connection yet.
     New,
     Open(ConnectionId),
     Closed {
@@ -39,7 +39,7 @@ pub(super) enum Stage {
 
 /// What a link can do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum LinkStep {
     Open,
     /// Pass on a frame of this length.
     Frame(ConnectionId, usize),
@@ -49,13 +49,23 @@ pub(super) enum Step {
     End,
 }
 
+/// What the length prefix at the start of the input announces.
+enum NextFrame {
+    /// The prefix has not arrived yet.
+    Unknown,
+    /// A frame of this size, including the prefix.
+    Len(usize),
+    /// The prefix is negative or exceeds the limit, so the bytes are not a frame.
+    Invalid,
+}
+
 #[derive(Debug)]
-pub(super) struct Link {
+pub(super) struct ClientLink {
     pub(super) route: Route,
     pub(super) peer: SocketAddr,
-    /// A copy of the proxy's.
+    /// A copy of the proxy's conditions.
     pub(super) conditions: Conditions,
-    pub(super) stage: Stage,
+    pub(super) stage: LinkState,
     pub(super) input: Pipe,
     pub(super) output: Pipe,
     /// Whether the first frame, the handshake, has been passed on.
@@ -64,21 +74,21 @@ pub(super) struct Link {
     pub(super) has_replied: bool,
     /// Whether the client's side is gone, so that output is discarded.
     pub(super) is_broken: bool,
-    /// The faults that have hit the next request, once the triggers have seen it.
-    pub(super) hits: Option<Vec<Hit>>,
-    /// The actions of the test for which that request waits.
+    /// The faults that hit the next request, or `None` until the triggers have been checked.
+    pub(super) hits: Option<Vec<FaultHit>>,
+    /// The actions of the test for which the next request waits.
     pub(super) actions: Vec<FaultId>,
-    /// By xid, each with the faults that have happened once it is applied.
+    /// The faults for outstanding replies: the xid, the fault, and the ids to mark as happened.
     pub(super) reply_faults: Vec<(i32, ReplyFault, Vec<FaultId>)>,
 }
 
-impl Link {
+impl ClientLink {
     pub(super) fn new(route: Route, peer: SocketAddr, conditions: Conditions) -> Self {
         Self {
             route,
             peer,
             conditions,
-            stage: Stage::New,
+            stage: LinkState::New,
             input: Pipe::default(),
             output: Pipe::default(),
             has_handshake: false,
@@ -90,32 +100,44 @@ impl Link {
         }
     }
 
-    /// Returns the size of the next frame with its length field, or 0 for bytes that are no frame.
-    fn frame_len(&self, max_frame: usize) -> Option<usize> {
-        let len = Reader::new(self.input.arrived()).i32().ok()?;
-        Some(usize::try_from(len).ok().filter(|len| *len <= max_frame).map_or(0, |len| len + 4))
+    /// Classifies the start of the input by its length prefix.
+    fn next_frame(&self, max_frame: usize) -> NextFrame {
+        let Ok(len) = Reader::new(self.input.arrived()).i32() else { return NextFrame::Unknown };
+        match usize::try_from(len) {
+            Ok(len) if len <= max_frame => NextFrame::Len(len + 4),
+            _ => NextFrame::Invalid,
+        }
     }
 
     pub(super) fn wants_input(&self, max_frame: usize) -> bool {
-        let wanted = self.frame_len(max_frame).unwrap_or(0).max(READ_AHEAD);
+        let wanted = match self.next_frame(max_frame) {
+            NextFrame::Len(len) => len.max(READ_AHEAD_BYTES),
+            NextFrame::Unknown | NextFrame::Invalid => READ_AHEAD_BYTES,
+        };
         !self.input.is_closed() && self.input.len() < wanted
     }
 
-    pub(super) fn next_step(&self, ensemble: &server::Ensemble) -> Option<Step> {
+    pub(super) fn next_step(&self, ensemble: &server::Ensemble) -> Option<LinkStep> {
         if self.conditions.to_server.is_held || !self.actions.is_empty() {
             return None;
         }
         let connection = match self.stage {
-            Stage::New => return Some(Step::Open),
-            Stage::Open(connection) => connection,
-            Stage::Closed { .. } => return None,
+            LinkState::New => return Some(LinkStep::Open),
+            LinkState::Open(connection) => connection,
+            LinkState::Closed { .. } => return None,
         };
-        let step = match self.frame_len(ensemble.settings().max_frame) {
-            Some(0) => Step::Other(connection),
-            Some(len) if len <= self.input.arrived().len() => Step::Frame(connection, len),
-            _ => return self.input.has_ended().then_some(Step::End),
+        let step = match self.next_frame(ensemble.settings().max_frame) {
+            NextFrame::Invalid => LinkStep::Other(connection),
+            NextFrame::Len(len) if len <= self.input.arrived().len() => {
+                LinkStep::Frame(connection, len)
+            }
+            _ if self.input.has_ended() => return Some(LinkStep::End),
+            _ => return None,
         };
-        (self.output.len() < OUTPUT_PAUSE && ensemble.wants_input(connection)).then_some(step)
+        if self.output.len() >= BACKPRESSURE_BYTES || !ensemble.wants_input(connection) {
+            return None;
+        }
+        Some(step)
     }
 
     /// Returns the bytes that the client can be sent now.
@@ -126,14 +148,14 @@ impl Link {
     /// Whether the link has nothing to do until the client or the ensemble sends something.
     pub(super) fn is_idle(&self) -> bool {
         let is_empty = self.input.len() == 0 && self.output.len() == 0;
-        matches!(self.stage, Stage::Open(_)) && is_empty && !self.input.is_closed()
+        matches!(self.stage, LinkState::Open(_)) && is_empty && !self.input.is_closed()
     }
 
-    /// Returns when a client that does not read the rest is given up.
+    /// Returns when to drop a closed link whose client does not read the remaining output.
     fn linger_deadline(&self) -> Option<Instant> {
-        let Stage::Closed { since } = self.stage else { return None };
+        let LinkState::Closed { since } = self.stage else { return None };
         let flow = self.conditions.to_client;
-        (!flow.is_held).then(|| since + flow.delay + LINGER)
+        if flow.is_held { None } else { Some(since + flow.delay + LINGER_TIMEOUT) }
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -146,6 +168,7 @@ impl Link {
         let is_delivered =
             self.output.len() == 0 && self.output.has_ended() && !self.conditions.to_client.is_held;
         let is_late = self.linger_deadline().is_some_and(|deadline| deadline <= now);
-        matches!(self.stage, Stage::Closed { .. }) && (self.is_broken || is_delivered || is_late)
+        matches!(self.stage, LinkState::Closed { .. })
+            && (self.is_broken || is_delivered || is_late)
     }
 }

@@ -38,9 +38,9 @@ impl Member {
         connect_string([self.address])
     }
 
-    /// Returns the member's role, and how far it has got.
+    /// Returns the member's role, its last zxid, and its other state.
     pub fn info(&self) -> io::Result<MemberInfo> {
-        self.driver.look(|state| {
+        self.driver.inspect(|state| {
             state.check()?;
             state.network.ensemble.member(self.id).map_err(io_error)
         })
@@ -48,7 +48,8 @@ impl Member {
 
     /// Stops applying transactions. The member answers reads with old data, and its watches fire
     /// late. With [`Lag::UntilNeeded`], each write, sync and new session there makes it catch up
-    /// once, so connect a reader before the write that it shall miss. With [`Lag::Held`], they wait.
+    /// once, so connect a reader before the write that it should miss. With [`Lag::Held`], they
+    /// wait.
     ///
     /// The heartbeat of a client that holds a lock is a `sync`, which needs the member to catch up.
     /// [`sync_heartbeats`](crate::ClientBuilder::sync_heartbeats) turns that off.

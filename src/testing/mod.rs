@@ -37,7 +37,7 @@
 //! |---|---|
 //! | a request | [`Builder::max_request`], just under 1 MiB by default |
 //! | connections of a member | [`Builder::max_connections`], 10,000 by default |
-//! | bytes that a client has not read | from 1 MiB its requests wait; at 64 MiB it is closed |
+//! | bytes that a client has not read | from 1 MiB the client's requests wait; at 64 MiB its connection is closed |
 //! | time to read the rest, after the server has closed a connection | 10 s |
 
 // | question | file |
@@ -64,14 +64,16 @@ mod pipe;
 mod proxy;
 mod reply;
 mod sockets;
+mod standalone;
 mod trace;
 
 pub use builder::Builder;
-pub use ensemble::{Ensemble, Server};
+pub use ensemble::Ensemble;
 pub use fault::{Direction, Fault, Operation, Trigger};
 pub use journal::Record;
 pub use member::Member;
 pub use proxy::{Armed, Proxy};
+pub use standalone::Server;
 
 pub use crate::server::{
     Change, Lag, MemberInfo, NodeInfo, NodeKind, Release, Role, SessionInfo,

@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use super::fault::{Conditions, Fault, FaultId, Faults, Hit, Part};
-use super::link::{Link, ProxyId, Route, Stage, Step};
+use super::fault::{Conditions, Fault, FaultHit, FaultId, Faults, RequestPart};
+use super::link::{ClientLink, LinkState, LinkStep, ProxyId, Route};
 use super::reply::{self, ReplyFault};
 use super::trace;
 use crate::proto::opcode::OpCode;
 use crate::server::{self, ConnectionId, Effect};
 
-/// A connection with more unread bytes than this, besides one reply, is closed. Only events and
-/// the replies of a member that catches up can pile up so far.
-const MAX_OUTPUT: usize = 64 << 20;
+/// A connection is closed if its unread output exceeds this size by more than one frame. Only
+/// events, and the replies of a member that catches up, can accumulate that much.
+const MAX_OUTPUT_BYTES: usize = 64 << 20;
 
 /// Identifies a link. Never reused.
 pub(super) type LinkId = usize;
@@ -32,9 +32,9 @@ pub(super) struct Network {
     /// Call [`Network::run`] after changing it.
     pub(super) ensemble: server::Ensemble,
     pub(super) notices: Vec<Notice>,
-    links: BTreeMap<LinkId, Link>,
+    links: BTreeMap<LinkId, ClientLink>,
     connections: BTreeMap<ConnectionId, LinkId>,
-    /// The links that may not be idle. No other link is visited.
+    /// The links that may have work to do. `run` and `flush` visit only these links.
     busy: BTreeSet<LinkId>,
     proxies: BTreeMap<ProxyId, Faults>,
     next_proxy: ProxyId,
@@ -58,10 +58,10 @@ impl Network {
 
     // ---- the clients' side ----
 
-    /// Adds a connection, and returns whether there was room for it.
+    /// Adds a connection, and returns whether it was within the limit.
     pub(super) fn accept(&mut self, id: LinkId, route: Route, peer: SocketAddr) -> bool {
-        // The ensemble limits the connections that it knows. This limits those that are held before
-        // it, or that it has closed.
+        // The ensemble limits its open connections. This limit also covers the links that a proxy
+        // holds back, and the closed links that linger.
         let settings = self.ensemble.settings();
         if self.links.len() >= settings.max_connections.saturating_mul(2 * settings.members) {
             self.notices.push(Notice::Rejected(peer, "too many connections".to_owned()));
@@ -69,7 +69,7 @@ impl Network {
         }
         let faults = route.proxy.and_then(|proxy| self.proxies.get(&proxy));
         let conditions = faults.map(|faults| faults.conditions).unwrap_or_default();
-        self.links.insert(id, Link::new(route, peer, conditions));
+        self.links.insert(id, ClientLink::new(route, peer, conditions));
         self.busy.insert(id);
         true
     }
@@ -81,7 +81,7 @@ impl Network {
 
     pub(super) fn received(&mut self, id: LinkId, bytes: &[u8], now: Instant) {
         let Some(link) = self.links.get_mut(&id) else { return };
-        if !matches!(link.stage, Stage::Closed { .. }) {
+        if !matches!(link.stage, LinkState::Closed { .. }) {
             link.input.push(bytes, link.conditions.to_server.delay, now);
             self.busy.insert(id);
         }
@@ -96,18 +96,18 @@ impl Network {
             link.is_broken = true;
             link.output.discard();
         }
-        // Nobody is left to send again what the partition has swallowed.
+        // The client is gone, so it cannot retransmit the bytes that the partition has dropped.
         if link.conditions.is_partitioned {
             link.input.discard();
-            if link.stage == Stage::New {
+            if link.stage == LinkState::New {
                 self.close(id, now);
             }
         }
     }
 
-    /// Offers the output of each link to `send`, with whether it consists of frames. `send` returns
-    /// how many bytes it took, or `None` if the connection is broken. Returns the links that have
-    /// ended.
+    /// Offers the output of each link to `send`, with a flag that is true if the output consists of
+    /// frames. `send` returns how many bytes it took, or `None` if the connection is broken.
+    /// Returns the links that have ended.
     pub(super) fn flush(
         &mut self,
         now: Instant,
@@ -158,13 +158,13 @@ impl Network {
             if link.conditions.to_client.delay.is_zero() {
                 link.output.end_delays();
             }
-            if let Stage::Closed { since } = &mut link.stage {
+            if let LinkState::Closed { since } = &mut link.stage {
                 *since = now;
             }
         }
     }
 
-    /// Closes all connections of a proxy on both sides, and drops what is on its way.
+    /// Closes all connections of a proxy on both sides, and drops the bytes in transit.
     pub(super) fn cut(&mut self, proxy: ProxyId, now: Instant) {
         let links = self.links.iter().filter(|(_, link)| link.route.proxy == Some(proxy));
         for id in links.map(|(id, _)| *id).collect::<Vec<_>>() {
@@ -173,7 +173,7 @@ impl Network {
         }
     }
 
-    /// Lets the request go on that has waited for this action.
+    /// Resumes the request that has waited for this action.
     pub(super) fn action_ended(&mut self, proxy: ProxyId, action: FaultId) {
         if let Some(faults) = self.proxies.get_mut(&proxy) {
             faults.set_happened(action);
@@ -185,7 +185,7 @@ impl Network {
 
     // ---- the ensemble's side ----
 
-    /// Does all that is due.
+    /// Fires the expired timers, and passes all available input to the ensemble.
     pub(super) fn run(&mut self, now: Instant) {
         self.ensemble.tick(now);
         self.take_effects(now);
@@ -204,26 +204,26 @@ impl Network {
     pub(super) fn deadline(&self, now: Instant) -> Option<Instant> {
         let links = self.busy.iter().filter_map(|id| self.links.get(id));
         let times = links.filter_map(|link| {
-            link.next_step(&self.ensemble).map(|_| now).or_else(|| link.deadline())
+            if link.next_step(&self.ensemble).is_some() { Some(now) } else { link.deadline() }
         });
         times.chain(self.ensemble.deadline()).min()
     }
 
-    /// Takes the next step of a link, if it has one.
+    /// Takes the next step of a link. Returns `None` if the link has nothing to do.
     fn step(&mut self, id: LinkId, now: Instant) -> Option<()> {
         let link = self.links.get_mut(&id)?;
         match link.next_step(&self.ensemble)? {
-            Step::Open => {
+            LinkStep::Open => {
                 let connection = self.ensemble.accept(link.route.member, link.peer, now);
-                link.stage = Stage::Open(connection);
+                link.stage = LinkState::Open(connection);
                 self.connections.insert(connection, id);
             }
-            Step::Frame(connection, len) => self.pass_frame(id, connection, len, now)?,
-            Step::Other(connection) => {
+            LinkStep::Frame(connection, len) => self.pass_frame(id, connection, len, now)?,
+            LinkStep::Other(connection) => {
                 self.ensemble.receive(connection, link.input.arrived(), now);
                 link.input.take(usize::MAX);
             }
-            Step::End => self.close(id, now),
+            LinkStep::End => self.close(id, now),
         }
         Some(())
     }
@@ -256,12 +256,12 @@ impl Network {
             self.close(id, now);
             return Some(());
         }
-        if trace::is_on() {
+        if trace::is_enabled() {
             trace::request(link.route.member, self.ensemble.session_of(connection), frame);
         }
         match hits.first() {
-            Some(&Hit { fault: Some(Fault::Refuse(code)), part, .. })
-                if !matches!(part, Part::Read { .. }) =>
+            Some(&FaultHit { fault: Some(Fault::Refuse(code)), part, .. })
+                if !matches!(part, RequestPart::Read { .. }) =>
             {
                 self.ensemble.refuse(connection, frame, code, now);
             }
@@ -278,8 +278,10 @@ impl Network {
 
     fn take_effects(&mut self, now: Instant) {
         let history = self.ensemble.history();
-        let new = history.iter().skip(std::mem::replace(&mut self.traced, history.len()));
-        new.filter(|_| trace::is_on()).for_each(trace::transaction);
+        if trace::is_enabled() {
+            history.iter().skip(self.traced).for_each(trace::transaction);
+        }
+        self.traced = history.len();
         while let Some(effect) = self.ensemble.next_effect() {
             match effect {
                 Effect::Send(connection, frame) => _ = self.send(connection, frame, now),
@@ -302,7 +304,7 @@ impl Network {
         let id = *self.connections.get(&connection)?;
         let link = self.links.get_mut(&id)?;
         // The first frame is the handshake, which has no header.
-        if std::mem::replace(&mut link.has_replied, true) && trace::is_on() {
+        if std::mem::replace(&mut link.has_replied, true) && trace::is_enabled() {
             self.ensemble.session_of(connection).and_then(|id| trace::reply(id, &frame));
         }
         let fault = link.reply_faults.iter().position(|(xid, ..)| reply::xid(&frame) == Some(*xid));
@@ -319,7 +321,9 @@ impl Network {
         match frame {
             None => self.close(id, now),
             Some(_) if link.is_broken => {}
-            Some(_) if link.output.len() > MAX_OUTPUT + self.ensemble.settings().max_frame => {
+            Some(_)
+                if link.output.len() > MAX_OUTPUT_BYTES + self.ensemble.settings().max_frame =>
+            {
                 self.notices.push(Notice::Rejected(link.peer, "it does not read".to_owned()));
                 self.input_ended(id, true, now);
                 self.close(id, now);
@@ -336,14 +340,14 @@ impl Network {
     fn close(&mut self, id: LinkId, now: Instant) {
         let Some(link) = self.links.get_mut(&id) else { return };
         match link.stage {
-            Stage::New => {}
-            Stage::Open(connection) => {
+            LinkState::New => {}
+            LinkState::Open(connection) => {
                 self.connections.remove(&connection);
                 self.ensemble.disconnected(connection, now);
             }
-            Stage::Closed { .. } => return,
+            LinkState::Closed { .. } => return,
         }
-        link.stage = Stage::Closed { since: now };
+        link.stage = LinkState::Closed { since: now };
         link.input.discard();
         link.output.close(link.conditions.to_client.delay, now);
         self.busy.insert(id);
@@ -351,7 +355,7 @@ impl Network {
 }
 
 /// Returns what the faults that have hit `request` do to its reply.
-fn reply_fault(hits: &[Hit], request: &[u8]) -> Option<ReplyFault> {
+fn reply_fault(hits: &[FaultHit], request: &[u8]) -> Option<ReplyFault> {
     if hits.iter().any(|hit| hit.fault == Some(Fault::LoseReply)) {
         return Some(ReplyFault::Lose);
     }
@@ -360,14 +364,15 @@ fn reply_fault(hits: &[Hit], request: &[u8]) -> Option<ReplyFault> {
         _ => None,
     });
     match refusals.clone().next()? {
-        (Part::Whole, _) => None,
-        (Part::Write { index, count }, code) => {
+        (RequestPart::Whole, _) => None,
+        (RequestPart::Write { index, count }, code) => {
             Some(ReplyFault::FailTransaction { index, count, code })
         }
-        (Part::Read { .. }, _) => {
+        (RequestPart::Read { .. }, _) => {
             let reads = server::operations(request).into_iter().skip(1).enumerate();
             let reads = reads.map(|(index, (op, _))| {
-                let refusal = refusals.clone().find(|(part, _)| *part == Part::Read { index });
+                let refusal =
+                    refusals.clone().find(|(part, _)| *part == RequestPart::Read { index });
                 Some((OpCode::from_raw(op)?, refusal.map(|(_, code)| code)))
             });
             reads.collect::<Option<_>>().map(ReplyFault::FailReads)
@@ -375,7 +380,7 @@ fn reply_fault(hits: &[Hit], request: &[u8]) -> Option<ReplyFault> {
     }
 }
 
-/// Such a fault has not happened until there is a reply.
-fn loses_reply(hit: &Hit) -> bool {
+/// Whether the fault drops the reply. Such a fault counts as happened only once there is a reply.
+fn loses_reply(hit: &FaultHit) -> bool {
     hit.fault == Some(Fault::LoseReply)
 }

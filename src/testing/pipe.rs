@@ -1,10 +1,10 @@
-//! One direction of a connection: the bytes on their way, and when they arrive.
+//! One direction of a connection: the bytes in transit, and when they arrive.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// An empty pipe keeps at most so much memory.
-const KEPT: usize = 128 * 1024;
+/// The capacity that an empty pipe keeps.
+const MAX_IDLE_CAPACITY: usize = 128 * 1024;
 
 #[derive(Debug, Default)]
 pub(super) struct Pipe {
@@ -13,13 +13,13 @@ pub(super) struct Pipe {
     start: usize,
     /// When each delayed piece arrives, and its length. The end of the stream has the length 0.
     delayed: VecDeque<(Instant, usize)>,
-    /// The sum of those lengths.
+    /// The total length of the delayed pieces.
     delayed_len: usize,
     is_closed: bool,
 }
 
 impl Pipe {
-    /// Adds bytes that arrive after `delay`, but not before those that were added earlier.
+    /// Adds bytes that arrive after `delay`, but not before the earlier bytes.
     pub(super) fn push(&mut self, bytes: &[u8], delay: Duration, now: Instant) {
         self.bytes.extend_from_slice(bytes);
         if !delay.is_zero() || !self.delayed.is_empty() {
@@ -34,7 +34,7 @@ impl Pipe {
         self.is_closed = true;
     }
 
-    /// Lets the pieces arrive that are due.
+    /// Delivers the delayed pieces that are due.
     pub(super) fn advance(&mut self, now: Instant) {
         while let Some(&(_, len)) = self.delayed.front().filter(|(due, _)| *due <= now) {
             self.delayed_len -= len;
@@ -42,7 +42,7 @@ impl Pipe {
         }
     }
 
-    /// Lets all pieces arrive.
+    /// Delivers all delayed pieces.
     pub(super) fn end_delays(&mut self) {
         self.delayed.clear();
         self.delayed_len = 0;
@@ -57,24 +57,24 @@ impl Pipe {
         self.bytes.get(self.start..self.bytes.len() - self.delayed_len).unwrap_or_default()
     }
 
-    /// Removes the first `len` bytes of those that have arrived.
+    /// Removes up to `len` bytes that have arrived.
     pub(super) fn take(&mut self, len: usize) {
         self.start += len.min(self.arrived().len());
         if self.start >= self.len() {
             self.bytes.drain(..self.start);
             self.start = 0;
             if self.bytes.is_empty() {
-                self.bytes.shrink_to(KEPT);
+                self.bytes.shrink_to(MAX_IDLE_CAPACITY);
             }
         }
     }
 
-    /// Drops all bytes, delayed ones included.
+    /// Drops all bytes, including the delayed bytes.
     pub(super) fn discard(&mut self) {
         *self = Self { is_closed: self.is_closed, ..Self::default() };
     }
 
-    /// Returns the number of bytes, delayed ones included.
+    /// Returns the number of bytes, including the delayed bytes.
     pub(super) fn len(&self) -> usize {
         self.bytes.len() - self.start
     }
@@ -96,7 +96,9 @@ mod tests {
 
     #[test]
     fn nothing_overtakes_delayed_bytes() {
-        let (mut pipe, now, second) = (Pipe::default(), Instant::now(), Duration::from_secs(1));
+        let mut pipe = Pipe::default();
+        let now = Instant::now();
+        let second = Duration::from_secs(1);
         pipe.push(b"ab", Duration::ZERO, now);
         pipe.push(b"cd", second, now);
         pipe.push(b"ef", Duration::ZERO, now);

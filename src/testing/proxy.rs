@@ -9,14 +9,14 @@ use std::{fmt, io};
 use crossbeam_channel::{Receiver, bounded};
 use parking_lot::Mutex;
 
-use super::builder::FREE_PORT;
-use super::driver::{Driver, State, fail_test};
+use super::driver::{Driver, DriverState, fail_test};
 use super::fault::{Conditions, Direction, Fault, FaultId, Faults, Trigger};
 use super::link::{ProxyId, Route};
-use super::{member, sockets};
+use super::member;
+use super::sockets::{self, FREE_PORT};
 use crate::client::Client;
 
-/// The longest delay.
+/// The limit for [`Proxy::delay`].
 const MAX_DELAY: Duration = Duration::from_secs(24 * 3600);
 /// How long the drop waits for actions: twice the default timeout of a call.
 const ACTION_TIMEOUT: Duration = Duration::from_secs(60);
@@ -41,8 +41,8 @@ const ACTION_TIMEOUT: Duration = Duration::from_secs(60);
 ///
 /// [`partition`](Self::partition), [`hold`](Self::hold) and [`delay`](Self::delay) affect present
 /// and future connections until [`heal`](Self::heal). [`once`](Self::once) and
-/// [`before`](Self::before) affect one request. If several select the same request, the one that
-/// was armed first takes it, and the others wait for the next.
+/// [`before`](Self::before) affect one request. If several triggers select the same request, the
+/// oldest trigger fires, and the others wait for the next request.
 ///
 /// # Panics
 /// Dropping the proxy closes its ports and connections. It then panics if an armed fault has never
@@ -52,21 +52,22 @@ pub struct Proxy {
     driver: Driver,
     id: ProxyId,
     addresses: Vec<SocketAddr>,
-    actions: Mutex<Vec<Action>>,
+    actions: Mutex<Vec<ActionThread>>,
 }
 
 /// The thread of an action, and the channel on which it reports whether the action has panicked.
-struct Action(JoinHandle<()>, Receiver<bool>);
+struct ActionThread(JoinHandle<()>, Receiver<bool>);
 
 impl Proxy {
     pub(super) fn open(driver: Driver, members: usize) -> io::Result<Self> {
-        let id = driver.look(|state| state.network.add_proxy());
+        let id = driver.inspect(|state| state.network.add_proxy());
         let mut proxy = Self { driver, id, addresses: Vec::new(), actions: Mutex::default() };
         for member in 1..=members {
             let (listener, address) = sockets::listen(FREE_PORT)?;
             let route = Route { member, proxy: Some(id) };
-            proxy.driver.act(|state, _| {
-                state.sockets.as_mut().map_or(Ok(()), |sockets| sockets.add(listener, route))
+            proxy.driver.mutate(|state, _| match &mut state.sockets {
+                Some(sockets) => sockets.add(listener, route),
+                None => Ok(()),
             })?;
             proxy.addresses.push(address);
         }
@@ -94,8 +95,8 @@ impl Proxy {
     /// Makes the network silent: neither bytes nor the end of a connection arrive, and new
     /// connections get no answer.
     ///
-    /// As with TCP, a connection that outlasts the partition loses nothing. If the client gives it
-    /// up earlier, the server never gets the requests that were on their way.
+    /// As with TCP, a connection that outlasts the partition loses nothing. If the client closes
+    /// the connection earlier, the server never gets the requests that were in transit.
     pub fn partition(&self) {
         self.change(|conditions| {
             conditions.is_partitioned = true;
@@ -121,15 +122,15 @@ impl Proxy {
         self.change(|conditions| *conditions = Conditions::default());
     }
 
-    /// Closes all connections on both sides, and drops what was held or delayed. Sessions live on,
-    /// and clients can connect again.
+    /// Closes all connections on both sides, and drops what was held or delayed. Sessions stay
+    /// open, and clients can connect again.
     pub fn cut(&self) {
-        act(&self.driver, |state, now| state.network.cut(self.id, now));
+        mutate(&self.driver, |state, now| state.network.cut(self.id, now));
     }
 
     /// Arms a fault for the request that `trigger` selects.
     pub fn once(&self, trigger: Trigger, fault: Fault) -> Armed {
-        self.driver.look(|state| self.arm(state, trigger, Some(fault)))
+        self.driver.inspect(|state| self.arm(state, trigger, Some(fault)))
     }
 
     /// Runs `action` just before the server gets the request that `trigger` selects. This puts
@@ -163,35 +164,37 @@ impl Proxy {
         trigger: Trigger,
         action: impl FnOnce() + Send + 'static,
     ) -> io::Result<Armed> {
-        let ((start, started), (report, reported)) = (bounded(1), bounded(1));
-        let (driver, proxy) = (self.driver.clone(), self.id);
+        let (start, started) = bounded(1);
+        let (report, reported) = bounded(1);
+        let driver = self.driver.clone();
+        let proxy = self.id;
         let thread = thread::Builder::new().name("zk-action".to_owned()).spawn(move || {
             let Ok(id) = started.recv() else { return };
             let has_panicked = catch_unwind(AssertUnwindSafe(action)).is_err();
             let _ = report.send(has_panicked);
-            act(&driver, |state, _| state.network.action_ended(proxy, id));
+            mutate(&driver, |state, _| state.network.action_ended(proxy, id));
         })?;
-        self.actions.lock().push(Action(thread, reported));
-        Ok(self.driver.look(|state| {
+        self.actions.lock().push(ActionThread(thread, reported));
+        Ok(self.driver.inspect(|state| {
             let armed = self.arm(state, trigger, None);
             state.actions.insert((self.id, armed.id), start);
             armed
         }))
     }
 
-    fn arm(&self, state: &mut State, trigger: Trigger, fault: Option<Fault>) -> Armed {
+    fn arm(&self, state: &mut DriverState, trigger: Trigger, fault: Option<Fault>) -> Armed {
         let id = state.network.faults(self.id).map_or(0, |faults| faults.arm(trigger, fault));
         Armed { driver: self.driver.clone(), proxy: self.id, id }
     }
 
     fn change(&self, how: impl Fn(&mut Conditions)) {
-        act(&self.driver, |state, now| state.network.change(self.id, now, how));
+        mutate(&self.driver, |state, now| state.network.change(self.id, now, how));
     }
 }
 
-/// Changes the network. A server that has ended has no connection left to affect.
-fn act(driver: &Driver, change: impl FnOnce(&mut State, Instant)) {
-    let _ = driver.act(|state, now| {
+/// Changes the network. Does nothing if the server has ended, because it has no connections then.
+fn mutate(driver: &Driver, change: impl FnOnce(&mut DriverState, Instant)) {
+    let _ = driver.mutate(|state, now| {
         change(state, now);
         Ok(())
     });
@@ -199,7 +202,7 @@ fn act(driver: &Driver, change: impl FnOnce(&mut State, Instant)) {
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        let unused = self.driver.look(|state| {
+        let unused = self.driver.inspect(|state| {
             state.sockets.iter_mut().for_each(|sockets| sockets.remove(self.id));
             state.actions.retain(|(proxy, _), _| *proxy != self.id);
             state.network.faults(self.id).map(Faults::disarm_all).unwrap_or_default()
@@ -207,7 +210,7 @@ impl Drop for Proxy {
         self.cut();
         let deadline = Instant::now() + ACTION_TIMEOUT;
         let mut failure = None;
-        for Action(thread, reported) in self.actions.get_mut().drain(..) {
+        for ActionThread(thread, reported) in self.actions.get_mut().drain(..) {
             // An action can own the last handle of its proxy.
             if thread.thread().id() == thread::current().id() {
                 continue;
@@ -247,12 +250,12 @@ pub struct Armed {
 impl Armed {
     /// Returns whether the fault has hit its request, or the action has returned.
     pub fn has_happened(&self) -> bool {
-        self.driver.look(|state| {
+        self.driver.inspect(|state| {
             state.network.faults(self.proxy).is_some_and(|faults| faults.has_happened(self.id))
         })
     }
 
-    /// Waits until it [has happened](Self::has_happened).
+    /// Waits until the fault [has happened](Self::has_happened).
     ///
     /// # Errors
     /// [`io::ErrorKind::TimedOut`] after `timeout`.
@@ -260,10 +263,10 @@ impl Armed {
         self.driver.wait(timeout, "the fault did not happen", || self.has_happened())
     }
 
-    /// Takes it back, so that it neither happens nor fails the test. Returns false if that is too
-    /// late, because its request has come.
+    /// Cancels the fault, so that it neither happens nor fails the test. Returns false if its
+    /// request has already arrived.
     pub fn disarm(&self) -> bool {
-        self.driver.look(|state| {
+        self.driver.inspect(|state| {
             state.actions.remove(&(self.proxy, self.id));
             state.network.faults(self.proxy).is_some_and(|faults| faults.disarm(self.id))
         })

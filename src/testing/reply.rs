@@ -11,7 +11,7 @@ use crate::proto::opcode::OpCode;
 #[derive(Debug)]
 pub(super) enum ReplyFault {
     Lose,
-    /// The ensemble has refused a transaction as a whole; the reply is to blame one operation.
+    /// The ensemble has refused a whole transaction. Rewrite the reply so that one operation fails.
     FailTransaction {
         index: usize,
         count: usize,
@@ -21,7 +21,7 @@ pub(super) enum ReplyFault {
     FailReads(Vec<(OpCode, Option<Code>)>),
 }
 
-/// Returns the xid of a request or a reply, given with its length.
+/// Returns the xid of a request or a reply, from a frame with its length prefix.
 pub(super) fn xid(frame: &[u8]) -> Option<i32> {
     Reader::new(frame.get(4..)?).i32().ok()
 }
@@ -52,13 +52,13 @@ impl ReplyFault {
                 Some(())
             }),
         };
-        // A reply without results has refused all reads already.
+        // A reply without results already fails all reads, so it stays unchanged.
         Some(changed.unwrap_or(reply))
     }
 }
 
-/// Returns a reply with the xid and zxid of `reply`, and the results that `write` makes of its
-/// body.
+/// Returns a reply with the xid and zxid of `reply`, and the results that `write` derives from the
+/// body of `reply`.
 fn with_results(
     reply: &[u8],
     write: impl FnOnce(&mut Vec<u8>, &[u8]) -> Option<()>,

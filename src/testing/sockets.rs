@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{Shutdown, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr};
 use std::time::{Duration, Instant};
 
 use mio::event::Event;
@@ -12,25 +12,28 @@ use mio::{Interest, Registry, Token, Waker};
 use super::link::{ProxyId, Route};
 use super::network::Network;
 
+/// A port of the loopback interface that the system chooses.
+pub(super) const FREE_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+
 const WAKER: Token = Token(0);
-/// The reads of one socket in a turn, or the connections that one listener accepts. Then the others
-/// get their turn.
-const BATCH: usize = 64;
-/// The pause after `accept` has failed, as it does when the process has no descriptor left.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The number of reads or accepts on one socket in a row. The limit keeps a busy socket from
+/// starving the others.
+const MAX_BATCH: usize = 64;
+/// The backoff after `accept` has failed, as it does when the process has no descriptor left.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 pub(super) struct Sockets {
     registry: Registry,
     waker: Waker,
-    /// By token. The token of a stream is the id of its link.
+    /// The sockets by token. The token of a stream is also the id of its link.
     listeners: BTreeMap<usize, (TcpListener, Route)>,
     streams: BTreeMap<usize, TcpStream>,
     last_token: usize,
-    /// The sockets that have not answered `WouldBlock` since their last event.
+    /// The sockets that have not returned `WouldBlock` since their last event.
     readable: BTreeSet<usize>,
-    accept_again: Option<Instant>,
+    retry_accept_at: Option<Instant>,
     buffer: Vec<u8>,
-    /// Chooses where replies are split, if they are.
+    /// Chooses where replies are split. `None` if splitting is off.
     splits: Option<fastrand::Rng>,
 }
 
@@ -52,7 +55,7 @@ impl Sockets {
             streams: BTreeMap::new(),
             last_token: WAKER.0,
             readable: BTreeSet::new(),
-            accept_again: None,
+            retry_accept_at: None,
             buffer: vec![0; 32 * 1024],
             splits,
         })
@@ -88,7 +91,7 @@ impl Sockets {
         std::mem::take(&mut self.streams).into_values().for_each(close_stream);
     }
 
-    pub(super) fn note(&mut self, event: &Event) {
+    pub(super) fn record_event(&mut self, event: &Event) {
         if event.is_readable() || event.is_read_closed() || event.is_error() {
             self.readable.insert(event.token().0);
         }
@@ -98,17 +101,17 @@ impl Sockets {
     pub(super) fn deadline(&self, network: &Network, now: Instant) -> Option<Instant> {
         let is_ready =
             |token: &usize| self.listeners.contains_key(token) || network.wants_input(*token);
-        if self.readable.iter().any(is_ready) { Some(now) } else { self.accept_again }
+        if self.readable.iter().any(is_ready) { Some(now) } else { self.retry_accept_at }
     }
 
-    /// Accepts connections, and reads what the network has room for.
+    /// Accepts connections, and reads as much input as the network accepts.
     pub(super) fn read(&mut self, network: &mut Network, now: Instant) {
-        if self.accept_again.take_if(|time| *time <= now).is_some() {
+        if self.retry_accept_at.take_if(|time| *time <= now).is_some() {
             self.readable.extend(self.listeners.keys());
         }
         for token in std::mem::take(&mut self.readable) {
             let has_more = if self.listeners.contains_key(&token) {
-                (0..BATCH).all(|_| self.accept(token, network, now))
+                (0..MAX_BATCH).all(|_| self.accept(token, network, now))
             } else {
                 self.read_stream(token, network)
             };
@@ -126,12 +129,13 @@ impl Sockets {
             Err(error) if error.kind() == ErrorKind::WouldBlock => return false,
             Err(error) => {
                 log::warn!("the test server cannot accept a connection: {error}");
-                self.accept_again = Some(now + ACCEPT_PAUSE);
+                self.retry_accept_at = Some(now + ACCEPT_BACKOFF);
                 return false;
             }
         };
         self.last_token += 1;
-        let (id, interest) = (self.last_token, Interest::READABLE | Interest::WRITABLE);
+        let id = self.last_token;
+        let interest = Interest::READABLE | Interest::WRITABLE;
         let _ = stream.set_nodelay(true);
         match self.registry.register(&mut stream, Token(id), interest) {
             Ok(()) if network.accept(id, *route, peer) => _ = self.streams.insert(id, stream),
@@ -144,11 +148,12 @@ impl Sockets {
     /// Reads from a connection, and returns whether there may be more.
     fn read_stream(&mut self, id: usize, network: &mut Network) -> bool {
         let Some(stream) = self.streams.get_mut(&id) else { return false };
-        for _ in 0..BATCH {
+        for _ in 0..MAX_BATCH {
             if !network.wants_input(id) {
                 break;
             }
-            let (read, now) = (stream.read(&mut self.buffer), Instant::now());
+            let read = stream.read(&mut self.buffer);
+            let now = Instant::now();
             match read {
                 Ok(len @ 1..) => {
                     network.received(id, self.buffer.get(..len).unwrap_or_default(), now);
@@ -164,13 +169,16 @@ impl Sockets {
         true
     }
 
-    /// Sends what the sockets have room for, and closes those that have ended.
+    /// Writes as much output as the sockets accept, and closes the sockets of finished links.
     pub(super) fn write(&mut self, network: &mut Network, now: Instant) {
         let finished = network.flush(now, |id, bytes, are_frames| {
             let stream = self.streams.get_mut(&id)?;
-            // Not the answer to a four-letter word, which many clients read with a single call.
-            let split = self.splits.as_mut().filter(|_| are_frames && bytes.len() > 1);
-            let first = split.map_or(0, |random| random.usize(1..bytes.len()));
+            // Split only frames, because many clients read the answer to a four-letter word with a
+            // single call.
+            let first = match &mut self.splits {
+                Some(random) if are_frames && bytes.len() > 1 => random.usize(1..bytes.len()),
+                _ => 0,
+            };
             write_pieces(stream, bytes, first).ok()
         });
         for id in finished {
@@ -190,7 +198,8 @@ fn close_stream(stream: TcpStream) {
     }
 }
 
-/// Writes the `first` bytes and then the rest, until the stream is full. Returns how many it took.
+/// Writes the `first` bytes and then the rest, until the stream is full. Returns the number of
+/// bytes written.
 fn write_pieces(stream: &mut impl Write, bytes: &[u8], first: usize) -> io::Result<usize> {
     let mut sent = 0;
     while sent < bytes.len() {

@@ -1,4 +1,5 @@
-//! The server's log of requests, replies and transactions, at the level `debug`. It has no data.
+//! The server's log of requests, replies and transactions, at the level `debug`. It omits node
+//! data.
 
 use std::fmt::Write;
 
@@ -10,26 +11,34 @@ use crate::proto::jute::Reader;
 use crate::proto::opcode::OpCode;
 use crate::server::{self, Change, Transaction};
 
-/// The xid of an event. Pings, credentials and restored watches have negative ones too.
-const EVENT: i32 = -1;
+/// The xid of an event. Pings, credentials and restored watches have negative xids too.
+const EVENT_XID: i32 = -1;
 
-pub(super) fn is_on() -> bool {
+pub(super) fn is_enabled() -> bool {
     log::log_enabled!(log::Level::Debug)
 }
 
 pub(super) fn request(member: usize, session: Option<i64>, frame: &[u8]) {
-    let (operations, xid) = (server::operations(frame), reply::xid(frame).unwrap_or(0));
+    let operations = server::operations(frame);
+    let xid = reply::xid(frame).unwrap_or(0);
     let is_heartbeat = |(op, path): &(i32, String)| {
-        *op == OpCode::Ping.raw() || (*op == OpCode::Sync.raw() && path == super::fault::OWN_PATH)
+        *op == OpCode::Ping.raw()
+            || (*op == OpCode::Sync.raw() && path == super::fault::HEARTBEAT_PATH)
     };
-    let Some(session) = session.filter(|_| !operations.iter().all(is_heartbeat)) else { return };
+    let Some(session) = session else { return };
+    if operations.iter().all(is_heartbeat) {
+        return;
+    }
     let mut text = String::new();
     for (op, path) in &operations {
         let _ = match OpCode::from_raw(*op) {
             Some(op) => write!(text, " {op:?}"),
             None => write!(text, " {op}"),
         };
-        text.extend([" ", path].into_iter().filter(|_| !path.is_empty()));
+        if !path.is_empty() {
+            text.push(' ');
+            text.push_str(path);
+        }
     }
     log::debug!("member {member} gets from {session:#x} #{xid}:{text}");
 }
@@ -38,8 +47,10 @@ pub(super) fn request(member: usize, session: Option<i64>, frame: &[u8]) {
 pub(super) fn reply(session: i64, frame: &[u8]) -> Option<()> {
     let mut r = Reader::new(frame.get(4..)?);
     let header = ReplyHeader::decode(&mut r).ok()?;
-    if header.xid == EVENT {
-        let (kind, _state, path) = (EventKind::from_raw(r.i32().ok()?), r.i32(), r.text().ok()?);
+    if header.xid == EVENT_XID {
+        let kind = EventKind::from_raw(r.i32().ok()?);
+        let _state = r.i32();
+        let path = r.text().ok()?;
         log::debug!("event for {session:#x}: {kind:?} {path}");
     } else if header.err != 0 {
         log::debug!("reply to {session:#x} #{}: {:?}", header.xid, Code::from_raw(header.err));
