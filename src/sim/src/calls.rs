@@ -1,28 +1,30 @@
-//! What the replaced functions of libc do, without their pointers.
+//! The behaviour of the replaced libc functions, in safe Rust.
 
 use std::net::SocketAddr;
 
 use libc::{EAGAIN, EINPROGRESS, ETIMEDOUT};
 
-use crate::kernel::clock::{Face, NEVER, Nanos};
-use crate::kernel::files::{FIRST_FD, Fd, Result};
+use crate::kernel::clock::{ClockKind, NEVER, Nanos};
+use crate::kernel::fd::{FIRST_FD, Fd, Result};
 use crate::kernel::scheduler::Wait;
 use crate::kernel::{self, Kernel};
 use crate::{ending, threads};
 
-pub(crate) fn now(face: Face) -> Nanos {
-    let time = kernel::with(|kernel| kernel.processes[kernel.owner()].clock.read(face, kernel.now));
-    // Afterwards, so that the time can be old when the caller gets it.
+pub(crate) fn now(clock_kind: ClockKind) -> Nanos {
+    let time =
+        kernel::with(|kernel| kernel.processes[kernel.owner()].clock.read(clock_kind, kernel.now));
+    // Preempt after the read, so that the time can be stale when the caller gets it.
     threads::preempt();
     time
 }
 
-/// Returns the true time at which the caller's clock has counted `time`, or its `face` shows it.
-pub(crate) fn deadline(time: Nanos, face: Option<Face>) -> Nanos {
+/// Converts a timeout on the caller's clock to a deadline in true time. With `absolute_on`, `time`
+/// is a reading of that clock. Without it, `time` is a duration from now.
+pub(crate) fn deadline(time: Nanos, absolute_on: Option<ClockKind>) -> Nanos {
     kernel::with(|kernel| {
         let clock = kernel.processes[kernel.owner()].clock;
-        let shown = face.map_or(0, |face| clock.read(face, kernel.now));
-        if time == NEVER { NEVER } else { clock.after(time.saturating_sub(shown), kernel.now) }
+        let reading = absolute_on.map_or(0, |clock_kind| clock.read(clock_kind, kernel.now));
+        if time == NEVER { NEVER } else { clock.after(time.saturating_sub(reading), kernel.now) }
     })
 }
 
@@ -42,8 +44,8 @@ pub(crate) fn futex_wait(address: usize, until: Nanos) -> Result<usize> {
     if is_woken { Ok(0) } else { Err(ETIMEDOUT) }
 }
 
-pub(crate) fn futex_wake(address: usize, most: usize) -> usize {
-    let woken = kernel::with(|kernel| kernel.wake_futex(address, most));
+pub(crate) fn futex_wake(address: usize, max_count: usize) -> usize {
+    let woken = kernel::with(|kernel| kernel.wake_futex(address, max_count));
     threads::preempt();
     woken
 }
@@ -54,12 +56,12 @@ pub(crate) fn fill_random(bytes: &mut [u8]) -> usize {
 }
 
 /// Repeats `attempt` after each wake-up, until it does not fail with `EAGAIN` or time is up.
-fn repeat<T>(
+fn retry_while_blocked<T>(
     wait: Wait,
     until: Nanos,
     attempt: &mut dyn FnMut(&mut Kernel) -> Result<T>,
 ) -> Result<T> {
-    threads::stop_if_doomed();
+    threads::stop_if_dying();
     let mut is_last = until <= kernel::with(|kernel| kernel.now);
     loop {
         let result = kernel::with(&mut *attempt);
@@ -71,32 +73,41 @@ fn repeat<T>(
     }
 }
 
-/// Does something with a file. Waits as long as its options say, unless `flags` forbid it.
-fn on_file<T>(
+/// Selects the read timeout or the write timeout of a file.
+#[derive(Clone, Copy)]
+enum Access {
+    Read,
+    Write,
+}
+
+/// Retries `attempt` until the file's timeout. Tries once if the file or `flags` are non-blocking.
+fn blocking_io<T>(
     fd: Fd,
-    is_write: bool,
+    access: Access,
     flags: i32,
     mut attempt: impl FnMut(&mut Kernel) -> Result<T>,
 ) -> Result<T> {
     let timeout = kernel::with(|kernel| {
-        kernel.descriptor(fd).map(|it| match is_write {
+        kernel.descriptor(fd).map(|it| match access {
             _ if it.is_nonblocking || flags & libc::MSG_DONTWAIT != 0 => 0,
-            true => it.write_timeout,
-            false => it.read_timeout,
+            Access::Read => it.read_timeout,
+            Access::Write => it.write_timeout,
         })
     })?;
-    repeat(Wait::File(fd), deadline(timeout, None), &mut attempt)
+    retry_while_blocked(Wait::File(fd), deadline(timeout, None), &mut attempt)
 }
 
 pub(crate) fn read(fd: Fd, into: &mut [u8], flags: i32) -> Result<usize> {
-    on_file(fd, false, flags, |kernel| kernel.read(fd, into, flags & libc::MSG_PEEK != 0))
+    blocking_io(fd, Access::Read, flags, |kernel| {
+        kernel.read(fd, into, flags & libc::MSG_PEEK != 0)
+    })
 }
 
 pub(crate) fn write(fd: Fd, bytes: &[u8], flags: i32) -> Result<usize> {
-    on_file(fd, true, flags, |kernel| kernel.write(fd, bytes))
+    blocking_io(fd, Access::Write, flags, |kernel| kernel.write(fd, bytes))
 }
 
-/// Keeps what the program writes to its standard output or error as events.
+/// Records the program's standard output and standard error as events.
 pub(crate) fn print(bytes: &[u8]) -> usize {
     let text = String::from_utf8_lossy(bytes);
     kernel::try_with(|kernel| kernel.print(&text));
@@ -104,7 +115,7 @@ pub(crate) fn print(bytes: &[u8]) -> usize {
 }
 
 pub(crate) fn accept(fd: Fd, flags: i32) -> Result<(Fd, SocketAddr)> {
-    on_file(fd, false, 0, |kernel| {
+    blocking_io(fd, Access::Read, 0, |kernel| {
         let accepted = kernel.accept(fd)?;
         kernel.descriptor(accepted)?.is_nonblocking = flags & libc::SOCK_NONBLOCK != 0;
         Ok((accepted, kernel.peer_address(accepted)?))
@@ -112,9 +123,9 @@ pub(crate) fn accept(fd: Fd, flags: i32) -> Result<(Fd, SocketAddr)> {
 }
 
 pub(crate) fn connect(fd: Fd, to: SocketAddr) -> Result<()> {
-    threads::stop_if_doomed();
+    threads::stop_if_dying();
     kernel::with(|kernel| kernel.connect(fd, to))?;
-    let connected = on_file(fd, true, 0, |kernel| kernel.connected(fd));
+    let connected = blocking_io(fd, Access::Write, 0, |kernel| kernel.connected(fd));
     connected.map_err(|errno| if errno == EAGAIN { EINPROGRESS } else { errno })
 }
 
@@ -128,9 +139,9 @@ pub(crate) fn epoll_control(epoll: Fd, op: i32, fd: Fd, events: i32, data: u64) 
     })
 }
 
-pub(crate) fn epoll_wait(epoll: Fd, most: usize, timeout_ms: i32) -> Result<Vec<(i32, u64)>> {
-    let take = &mut |kernel: &mut Kernel| kernel.epoll_take(epoll, most);
-    match repeat(Wait::File(epoll), deadline_ms(timeout_ms), take) {
+pub(crate) fn epoll_wait(epoll: Fd, max_count: usize, timeout_ms: i32) -> Result<Vec<(i32, u64)>> {
+    let take = &mut |kernel: &mut Kernel| kernel.epoll_take(epoll, max_count);
+    match retry_while_blocked(Wait::File(epoll), deadline_ms(timeout_ms), take) {
         Err(EAGAIN) => Ok(Vec::new()),
         ready => ready,
     }
@@ -138,19 +149,20 @@ pub(crate) fn epoll_wait(epoll: Fd, most: usize, timeout_ms: i32) -> Result<Vec<
 
 pub(crate) fn poll(files: &mut [libc::pollfd], timeout_ms: i32) -> usize {
     files.iter().filter(|it| it.fd >= 0).for_each(|it| require_simulated(it.fd, "poll"));
-    let look = &mut |kernel: &mut Kernel| {
+    let count_ready = &mut |kernel: &mut Kernel| {
         for it in files.iter_mut() {
             it.revents =
                 if it.fd < 0 { 0 } else { kernel.readiness(it.fd, it.events.into()) as i16 };
         }
-        Some(files.iter().filter(|it| it.revents != 0).count()).filter(|n| *n > 0).ok_or(EAGAIN)
+        let ready = files.iter().filter(|it| it.revents != 0).count();
+        if ready > 0 { Ok(ready) } else { Err(EAGAIN) }
     };
-    repeat(Wait::AnyFile, deadline_ms(timeout_ms), look).unwrap_or(0)
+    retry_while_blocked(Wait::AnyFile, deadline_ms(timeout_ms), count_ready).unwrap_or(0)
 }
 
 fn require_simulated(fd: Fd, call: &str) {
     if fd < FIRST_FD {
         let why = format!("{call} on descriptor {fd}, which is neither TCP nor an eventfd");
-        ending::fail(ending::NOT_SIMULATED, &why, true);
+        ending::fail(ending::NOT_SIMULATED_CHECK, &why, true);
     }
 }

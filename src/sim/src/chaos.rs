@@ -1,5 +1,5 @@
 //! Random faults. The seed chooses their kinds and rates first, so that seeds differ in character:
-//! some have many short faults of two kinds, and others a few long ones of ten.
+//! some have many short faults of two kinds, and others a few long faults of ten kinds.
 
 use std::thread;
 use std::time::Duration;
@@ -73,43 +73,64 @@ impl Fault {
     ];
 }
 
-/// What ends a fault that does not end by itself.
+/// Ends a fault that does not end by itself.
 type Repair = Box<dyn FnOnce()>;
 
 struct Chaos {
     sim: Sim,
-    longest: Duration,
+    max_duration: Duration,
     repairs: Vec<(Duration, Repair)>,
 }
 
-pub(crate) fn run(sim: Sim, duration: Duration, allowed: &[Fault]) {
-    let (end, share) = (sim.now().saturating_add(duration), sim.choose(&[0.15, 0.4, 1.0]));
-    let mut faults: Vec<_> = allowed.iter().copied().filter(|_| sim.chance(share)).collect();
-    faults.extend((!allowed.is_empty()).then(|| sim.choose(allowed)));
-    // The longest pause between two faults, and the longest fault, in milliseconds.
-    let (gap, longest) = sim.choose(&[
+impl Sim {
+    /// Causes random faults for `duration`, and then [heals](Self::heal).
+    ///
+    /// The seed chooses some of the `faults`, how often they happen, and how long they last: up to
+    /// 45 s. Half of them begin just after a process has sent a request.
+    pub fn chaos(self, duration: Duration, faults: &[Fault]) {
+        run(self, duration, faults);
+        self.heal();
+    }
+}
+
+fn run(sim: Sim, duration: Duration, allowed: &[Fault]) {
+    let end = sim.now().saturating_add(duration);
+    let share = sim.choose(&[0.15, 0.4, 1.0]);
+    let mut faults = Vec::new();
+    for &fault in allowed {
+        if sim.chance(share) {
+            faults.push(fault);
+        }
+    }
+    if !allowed.is_empty() {
+        faults.push(sim.choose(allowed));
+    }
+    // The longest gap between two faults, and the longest fault, in milliseconds.
+    let (max_gap, max_duration) = sim.choose(&[
         (300, 300),
         (1_500, 2_000),
         (3_000, 12_000),
         (8_000, 20_000),
         (20_000, 45_000),
     ]);
-    let mut chaos = Chaos { sim, longest: Duration::from_millis(longest), repairs: Vec::new() };
-    // A stale read needs a lag at the right moment, which short lags seldom meet.
+    let mut chaos =
+        Chaos { sim, max_duration: Duration::from_millis(max_duration), repairs: Vec::new() };
+    // A stale read needs a lag at the right moment, and short lags seldom hit that moment.
     if allowed.contains(&Fault::Lag) && sim.chance(0.25) {
         for (zk, member) in members() {
-            sim.atomically(|| chaos.hit_member(Fault::Lag, zk, member, duration, 1));
+            sim.atomically(|| chaos.inject_into_member(Fault::Lag, zk, member, duration, 1));
         }
     }
     loop {
-        let next = sim.now() + Duration::from_millis(sim.random(0..=gap));
+        let next = sim.now() + Duration::from_millis(sim.random(0..=max_gap));
         chaos.repair_until(next.min(end));
         if sim.now() >= end {
             return;
         }
-        let (follows_message, messages) = (sim.chance(0.5), sim.random(1..=8) as u32);
-        let patience = Duration::from_millis(gap).min(end - sim.now().min(end));
-        let sender = follows_message.then(|| sim.wait_for_messages(messages, patience)).flatten();
+        let follows_message = sim.chance(0.5);
+        let messages = sim.random(1..=8) as u32;
+        let timeout = Duration::from_millis(max_gap).min(end - sim.now().min(end));
+        let sender = if follows_message { sim.wait_for_messages(messages, timeout) } else { None };
         if !faults.is_empty() {
             sim.atomically(|| chaos.cause(sim.choose(&faults), sender));
         }
@@ -127,17 +148,19 @@ impl Chaos {
         thread::sleep(time.saturating_sub(self.sim.now()));
     }
 
-    fn later(&mut self, time: Duration, repair: impl FnOnce() + 'static) {
+    fn schedule_repair(&mut self, time: Duration, repair: impl FnOnce() + 'static) {
         self.repairs.push((self.sim.now().saturating_add(time), Box::new(repair)));
     }
 
-    /// Makes the same choices whether or not the fault is dropped, so that later faults stay.
+    /// Causes a fault. Draws the same random numbers even if shrinking has dropped the fault, so
+    /// that the later faults do not change.
     fn cause(&mut self, fault: Fault, sender: Option<Process>) {
         let sim = self.sim;
-        let short = sim.duration(self.longest / 300..=self.longest);
-        let long = Duration::from_millis(sim.random(0..=self.longest.as_millis() as u64));
+        let short = sim.duration(self.max_duration / 300..=self.max_duration);
+        let long = Duration::from_millis(sim.random(0..=self.max_duration.as_millis() as u64));
         let time = Duration::from_millis(sim.choose(&[short, long]).as_millis() as u64);
-        let (dice, target) = (sim.random(0..=u64::MAX), sim.random(0..=u32::MAX.into()) as usize);
+        let random_bits = sim.random(0..=u64::MAX);
+        let target = sim.random(0..=u32::MAX.into()) as usize;
         match fault {
             Fault::Lag
             | Fault::StopMember
@@ -146,18 +169,24 @@ impl Chaos {
             | Fault::Sweep
             | Fault::Expire => {
                 if let Some(&(zk, member)) = pick(&members(), target) {
-                    self.hit_member(fault, zk, member, time, dice);
+                    self.inject_into_member(fault, zk, member, time, random_bits);
                 }
             }
             _ => {
                 if let Some(process) = sender.or_else(|| pick(&Process::all(), target).copied()) {
-                    self.hit_process(fault, process, time, dice);
+                    self.inject_into_process(fault, process, time, random_bits);
                 }
             }
         }
     }
 
-    fn hit_process(&mut self, fault: Fault, process: Process, time: Duration, dice: u64) {
+    fn inject_into_process(
+        &mut self,
+        fault: Fault,
+        process: Process,
+        time: Duration,
+        random_bits: u64,
+    ) {
         let is_spared = process.is_killed() || (fault == Fault::Kill && process.has_ended());
         let what = match fault {
             Fault::Cut | Fault::LoseReplies | Fault::ClockRate | Fault::WallClock => String::new(),
@@ -166,14 +195,19 @@ impl Chaos {
         if is_spared || !self.sim.fault(&format!("{fault:?}"), format_args!("{process}{what}")) {
             return;
         }
-        let (is_even, number) = (dice % 2 == 0, dice / 2);
+        let is_even = random_bits % 2 == 0;
+        let number = random_bits / 2;
         let direction = if is_even { Direction::ToServer } else { Direction::ToClient };
         match fault {
             Fault::Pause if is_even => process.pause(time),
             Fault::Pause => process.pause_after((number % 40) as u32, time),
             Fault::Kill => {
                 process.kill();
-                self.later(time, move || _ = process.is_killed().then(|| process.restart()));
+                self.schedule_repair(time, move || {
+                    if process.is_killed() {
+                        process.restart();
+                    }
+                });
             }
             Fault::Partition => process.partition(time),
             Fault::Hold => process.hold(direction, time),
@@ -194,21 +228,24 @@ impl Chaos {
         }
     }
 
-    fn hit_member(
+    fn inject_into_member(
         &mut self,
         fault: Fault,
         zk: &Ensemble,
         member: &'static Member,
         time: Duration,
-        dice: u64,
+        random_bits: u64,
     ) {
-        let (Ok(info), sessions) = (member.info(), zk.sessions()) else { return };
-        let session = pick(&sessions, dice as usize).map(|session| session.id);
-        let lag = if dice % 4 == 0 { Lag::Held } else { Lag::UntilNeeded };
-        let (id, is_running) = (member.id(), info.role != Role::Stopped);
-        let is_cut_off =
+        let info = member.info();
+        let sessions = zk.sessions();
+        let Ok(info) = info else { return };
+        let session = pick(&sessions, random_bits as usize).map(|session| session.id);
+        let lag = if random_bits % 4 == 0 { Lag::Held } else { Lag::UntilNeeded };
+        let id = member.id();
+        let is_running = info.role != Role::Stopped;
+        let is_isolated_leader =
             |it: &Member| it.info().is_ok_and(|it| it.isolated && it.role == Role::Leader);
-        let may_elect = !zk.members().iter().any(is_cut_off);
+        let may_elect = !zk.members().iter().any(is_isolated_leader);
         let what = match (fault, session) {
             (Fault::Lag, _) if info.role == Role::Follower && !info.lagging => {
                 format!("member {id} for {time:?}, {lag:?}")
@@ -229,7 +266,7 @@ impl Chaos {
         if !self.sim.fault(&format!("{fault:?}"), what) {
             return;
         }
-        // These fail without a quorum, and then change nothing.
+        // These commands fail without a quorum, and then change nothing.
         let _ = match (fault, session) {
             (Fault::Lag, _) => member.lag(lag),
             (Fault::StopMember, _) => member.stop(),
@@ -241,7 +278,7 @@ impl Chaos {
         if !matches!(fault, Fault::Lag | Fault::StopMember | Fault::IsolateMember) {
             return;
         }
-        self.later(time, move || {
+        self.schedule_repair(time, move || {
             log::info!("{fault:?} of member {id} ends");
             let _ = match fault {
                 Fault::Lag => member.catch_up(),

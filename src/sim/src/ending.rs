@@ -8,53 +8,58 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
 use std::sync::{Mutex, OnceLock};
 
 use crate::kernel::clock::{NEVER, seconds};
-use crate::kernel::scheduler::{Stuck, ThreadId, Wait};
+use crate::kernel::scheduler::{StuckReason, ThreadId, Wait};
 use crate::kernel::{self, Kernel};
-use crate::outcome::Outcome;
-use crate::{sys, threads};
+use crate::outcome::SeedOutcome;
+use crate::{sys, thread_mode};
 
 /// The check that fails if a thread blocks outside the simulation.
-pub(crate) const NOT_SIMULATED: &str = "a call that is not simulated";
+pub(crate) const NOT_SIMULATED_CHECK: &str = "a call that is not simulated";
 
 /// The connection to the runner.
 pub(crate) static RUNNER: OnceLock<UnixStream> = OnceLock::new();
 
-/// Once it is set, a thread that gets the turn only writes [`PLACE`] and opens [`DESCRIBED`].
+/// Set when the seed fails. From then on, a thread that is unparked only writes its backtrace to
+/// [`BACKTRACE`], and signals [`BACKTRACE_READY`].
 static IS_ENDING: AtomicBool = AtomicBool::new(false);
-static PLACE: Mutex<String> = Mutex::new(String::new());
-static DESCRIBED: AtomicU32 = AtomicU32::new(0);
+static BACKTRACE: Mutex<String> = Mutex::new(String::new());
+static BACKTRACE_READY: AtomicU32 = AtomicU32::new(0);
 
 pub(crate) fn is_ending() -> bool {
     IS_ENDING.load(SeqCst)
 }
 
 pub(crate) fn succeed() -> ! {
-    threads::leave();
+    thread_mode::leave();
     report(None, String::new())
 }
 
-pub(crate) fn stuck(why: Stuck) -> ! {
+pub(crate) fn stuck(why: StuckReason) -> ! {
     let (check, message) = match why {
-        Stuck::Deadlock => ("deadlock", "all threads wait, and none has a timeout"),
-        Stuck::TimeLimit => ("time limit", "the scenario has not ended; see Sim::set_time_limit"),
-        Stuck::BusyLoop => ("busy loop", "a thread makes call after call, and never waits"),
+        StuckReason::Deadlock => ("deadlock", "all threads wait, and none has a timeout"),
+        StuckReason::TimeLimit => {
+            ("time limit", "the scenario has not ended; see Sim::set_time_limit")
+        }
+        StuckReason::BusyLoop => ("busy loop", "a thread makes call after call, and never waits"),
     };
     fail(check, message, true)
 }
 
-/// Ends the seed with a failure. Only the thread that has the turn may ask `with_threads`.
+/// Ends the seed with a failure. `with_threads` adds a thread dump, and only the running thread may
+/// set it.
 pub(crate) fn fail(check: &str, message: &str, with_threads: bool) -> ! {
-    threads::leave();
+    thread_mode::leave();
     IS_ENDING.store(true, SeqCst);
-    let known = kernel::try_with(|kernel| {
-        let (time, thread) = (seconds(kernel.now), kernel.thread_name(kernel.running));
+    let kernel_state = kernel::try_with(|kernel| {
+        let time = seconds(kernel.now);
+        let thread = kernel.thread_name(kernel.running);
         let at = format!("at {}, in {thread}: {message}", time.trim_start());
         let waiting =
             if with_threads && kernel.job.events > 0 { kernel.live.clone() } else { vec![] };
         (at, kernel.last_events(), waiting)
     });
     let (message, events, waiting) =
-        known.unwrap_or_else(|| (message.into(), String::new(), vec![]));
+        kernel_state.unwrap_or_else(|| (message.into(), String::new(), vec![]));
     let mut details = if events.is_empty() { events } else { format!("last events:\n{events}") };
     if !waiting.is_empty() {
         details += "threads:\n";
@@ -66,18 +71,20 @@ pub(crate) fn fail(check: &str, message: &str, with_threads: bool) -> ! {
 fn report(failure: Option<(String, String)>, details: String) -> ! {
     let take = |kernel: &mut Kernel| (std::mem::take(&mut kernel.outcome), kernel.now);
     let (outcome, nanos) = kernel::try_with(take).unwrap_or_default();
-    let text = Outcome { nanos, failure, details, ..outcome }.encode();
-    // If this fails, the runner has ended.
-    let _ = RUNNER.get().map(|mut runner| runner.write_all(text.as_bytes()));
+    let text = SeedOutcome { nanos, failure, details, ..outcome }.encode();
+    if let Some(mut runner) = RUNNER.get() {
+        // If this fails, the runner has ended.
+        let _ = runner.write_all(text.as_bytes());
+    }
     sys::exit(0)
 }
 
 /// Returns a line that says what a thread waits for, and where.
 fn describe(id: ThreadId) -> String {
-    let (state, gate) = kernel::with(|kernel| {
+    let (state, park_futex) = kernel::with(|kernel| {
         let thread = &kernel.threads[id];
         let what = match thread.wait {
-            Wait::Turn => "can run".to_owned(),
+            Wait::Runnable => "can run".to_owned(),
             Wait::Sleep => "sleeps".to_owned(),
             Wait::Futex(_) => "waits for a lock, a channel or a wake-up".to_owned(),
             Wait::File(_) | Wait::AnyFile => "waits for a socket".to_owned(),
@@ -91,44 +98,48 @@ fn describe(id: ThreadId) -> String {
             time => format!(" until {}", seconds(time).trim_start()),
         };
         let state = format!("{} {what}{until}", kernel.thread_name(id));
-        (state, Some(thread.gate).filter(|_| id != kernel.running))
+        let park_futex = if id == kernel.running { None } else { Some(thread.park_futex) };
+        (state, park_futex)
     });
-    let Some(gate) = gate else { return format!("  {state}\n{}", place()) };
-    sys::open(gate);
-    sys::pass(&DESCRIBED);
-    format!("  {state}\n{}", PLACE.lock().map(|place| place.clone()).unwrap_or_default())
+    let Some(park_futex) = park_futex else { return format!("  {state}\n{}", short_backtrace()) };
+    sys::unpark(park_futex);
+    sys::park(&BACKTRACE_READY);
+    format!("  {state}\n{}", BACKTRACE.lock().map(|text| text.clone()).unwrap_or_default())
 }
 
-/// Does not return if the seed has failed, and the thread was woken only to say where it waits.
-pub(crate) fn describe_if_asked() {
+/// If the seed has failed, reports this thread's backtrace and parks the thread forever.
+pub(crate) fn dump_backtrace_if_ending() {
     if is_ending() {
-        threads::leave();
-        let _ = PLACE.lock().map(|mut text| *text = place());
-        sys::open(&DESCRIBED);
-        sys::pass(&AtomicU32::new(0));
+        thread_mode::leave();
+        if let Ok(mut text) = BACKTRACE.lock() {
+            *text = short_backtrace();
+        }
+        sys::unpark(&BACKTRACE_READY);
+        sys::park(&AtomicU32::new(0));
     }
 }
 
 /// Returns the innermost and the outermost frames of this thread that are in the program's own
-/// files, each with the function that it has called. Without debug information there are none.
-fn place() -> String {
-    const FOREIGN: [&str; 4] = ["/rustc/", "/registry/src/", "/sysdeps/", "nptl/"];
-    let (trace, here) = (Backtrace::force_capture().to_string(), current_dir().unwrap_or_default());
+/// files, each with the function that it has called. Without debug information, the result is
+/// empty.
+fn short_backtrace() -> String {
+    const LIBRARY_PATHS: [&str; 4] = ["/rustc/", "/registry/src/", "/sysdeps/", "nptl/"];
+    let trace = Backtrace::force_capture().to_string();
+    let working_dir = current_dir().unwrap_or_default();
     let lines: Vec<_> = trace.lines().map(str::trim).collect();
-    let (mut frames, mut called) = (Vec::new(), String::new());
+    let mut frames = Vec::new();
+    let mut called = String::new();
     for pair in lines.windows(2) {
-        let (Some((_, function)), Some(file)) =
-            (pair[0].split_once(": "), pair[1].strip_prefix("at "))
-        else {
-            continue;
-        };
-        let is_foreign = FOREIGN.iter().any(|part| file.contains(part));
+        let Some((_, function)) = pair[0].split_once(": ") else { continue };
+        let Some(file) = pair[1].strip_prefix("at ") else { continue };
+        let is_library = LIBRARY_PATHS.iter().any(|part| file.contains(part));
         // A backtrace names files relative to the current directory, where it can.
-        if !is_foreign && !here.join(file).starts_with(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))
+        if !is_library
+            && !working_dir.join(file).starts_with(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))
         {
             frames.push(format!("      {} calls {called}\n", file.trim_start_matches("./")));
         }
-        called = last_name(function);
+        called = short_name(function);
     }
     if frames.len() > 5 {
         frames.splice(2..frames.len() - 3, ["      ...\n".to_owned()]);
@@ -137,7 +148,7 @@ fn place() -> String {
 }
 
 /// Returns the name of a function without its path and its generic arguments.
-fn last_name(function: &str) -> String {
+fn short_name(function: &str) -> String {
     let mut depth = 0_usize;
     let is_outside = |c: &char| {
         let before = depth;

@@ -1,7 +1,7 @@
 //! Runs a threaded program, its ZooKeeper clients and an ensemble under a seed, in virtual time.
 //!
-//! The program is not changed: its threads, locks, channels, sleeps, clocks and TCP sockets are
-//! those of `std`. The seed decides which thread runs next, how long each message takes, and which
+//! The program is not changed: its threads, locks, channels, sleeps, clocks and TCP sockets come
+//! from `std`. The seed decides which thread runs next, how long each message takes, and which
 //! faults happen. The same seed and the same binary give the same run.
 //!
 //! ```
@@ -34,9 +34,9 @@
 //!
 //! This crate defines the functions of libc through which `std`, `parking_lot`, `crossbeam` and
 //! `mio` wait, read clocks, get random bytes and use sockets. Outside a simulation they call the
-//! real ones. Inside, one thread runs at a time. It may be preempted when it reads a clock, wakes
-//! another thread or sends, and time jumps ahead when all threads wait. Each seed runs in a new
-//! process of the system, which is forked from a second copy of the test program.
+//! real functions. Inside, one thread runs at a time. It may be preempted when it reads a clock,
+//! wakes another thread or sends, and time jumps ahead when all threads wait. Each seed runs in a
+//! new process of the system, which is forked from a second copy of the test program.
 //!
 //! Each run begins with a self-test, which fails if `std` no longer calls these functions. One seed
 //! in 50 runs twice, and a difference is a failure.
@@ -51,8 +51,8 @@
 //!   in each run, and the replays do not notice that. So create everything inside the scenario.
 //! * Simulated processes share the program's statics and memory. Share state between them through
 //!   `std::sync::Mutex` or atomics, and do not wait while you hold that lock: a killed process
-//!   never releases it, and a paused one keeps it. A killed thread that waited on a shared channel
-//!   takes the next wake-up with it.
+//!   never releases it, and a paused process keeps it. A killed thread that waited on a shared
+//!   channel consumes the next wake-up.
 //! * Any panic fails the seed, even if it is caught. A crash, such as a stack overflow, is reported
 //!   without its faults and events.
 //! * The simulation installs the logger. It keeps log records and printed lines as events.
@@ -80,12 +80,12 @@
 // | question | file |
 // |---|---|
 // | which functions are replaced? | `sys/symbols.rs`, `sys/heap.rs`; all `unsafe` is in `sys` |
-// | how does a thread wait, and pass on its turn? | `threads.rs` |
+// | how does a thread wait, and switch to the next thread? | `threads.rs` |
 // | what does a call on a socket do? | `calls.rs`, `kernel/files.rs`, `kernel/tcp.rs` |
 // | which thread runs next, and when does time jump? | `kernel/scheduler.rs` |
 // | what time is it for a process? | `kernel/clock.rs` |
 // | which faults does a seed draw? | `chaos.rs` |
-// | how does a seed get its own process? | `runner/worker.rs` |
+// | how does a seed get its own process? | `runner/worker.rs`, `runner/serve.rs` |
 // | what if a thread blocks outside the simulation? | `runner/watchdog.rs` |
 // | which faults are dropped after a failure? | `runner/shrink.rs` |
 
@@ -95,12 +95,14 @@ mod calls;
 mod chaos;
 mod ending;
 mod kernel;
+mod mutex;
 mod outcome;
 mod process;
 mod runner;
 mod sim;
 #[allow(unsafe_code, reason = "it defines and calls functions of libc")]
 mod sys;
+mod thread_mode;
 mod threads;
 
 pub use chaos::Fault;

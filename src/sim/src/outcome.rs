@@ -1,11 +1,11 @@
-//! What the runner asks of a seed's process, and what that answers. Both travel as lines of text.
+//! The job that the runner sends to a seed's process, and the outcome that comes back, as text.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Job {
-    /// An index into the scenarios. The one after the last is the self-test.
+    /// An index into the scenarios. The index after the last scenario selects the self-test.
     pub(crate) scenario: usize,
     pub(crate) seed: u64,
     /// If there is a list, only these faults happen.
@@ -36,7 +36,7 @@ pub(crate) fn split_faults(list: &str) -> Vec<String> {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Outcome {
+pub(crate) struct SeedOutcome {
     /// A hash of each switch with its time, and of the messages.
     pub(crate) digest: u64,
     pub(crate) nanos: u64,
@@ -57,7 +57,7 @@ pub(crate) fn record(fields: &[&str]) -> String {
     fields.iter().map(escape).collect::<Vec<_>>().join("\x01") + "\n"
 }
 
-impl Outcome {
+impl SeedOutcome {
     pub(crate) fn encode(&self) -> String {
         let mut text = String::new();
         for (name, what) in &self.faults {
@@ -69,14 +69,16 @@ impl Outcome {
         if let Some((check, message)) = &self.failure {
             text += &record(&["failure", check, message, &self.details]);
         }
-        let [digest, nanos, switches] =
-            [self.digest, self.nanos, self.switches].map(|n| n.to_string());
+        let digest = self.digest.to_string();
+        let nanos = self.nanos.to_string();
+        let switches = self.switches.to_string();
         text + &record(&["counts", &digest, &nanos, &switches])
     }
 
-    /// Reads records, up to the one with which the worker reports the end of the seed's process.
+    /// Reads records, until the worker reports the end of the seed's process.
     pub(crate) fn read(from: &mut impl BufRead) -> io::Result<Self> {
-        let (mut outcome, mut is_complete) = (Self::default(), false);
+        let mut outcome = Self::default();
+        let mut is_complete = false;
         for line in from.lines() {
             let line = line?.replace('\x02', "\n");
             match line.split('\x01').collect::<Vec<_>>()[..] {
@@ -87,8 +89,9 @@ impl Outcome {
                     outcome.details = details.into();
                 }
                 ["counts", digest, nanos, switches] => {
-                    [outcome.digest, outcome.nanos, outcome.switches] =
-                        [digest, nanos, switches].map(|n| n.parse().unwrap_or(0));
+                    outcome.digest = digest.parse().unwrap_or(0);
+                    outcome.nanos = nanos.parse().unwrap_or(0);
+                    outcome.switches = switches.parse().unwrap_or(0);
                     is_complete = true;
                 }
                 ["error", why] => return Err(io::Error::other(why)),

@@ -8,50 +8,53 @@ use std::{fmt, thread};
 use zookeeper_blocking::testing::Direction;
 
 use crate::kernel::clock::{TRUE_RATE, nanos};
-use crate::kernel::tcp::Flow;
+use crate::kernel::tcp::FlowFaults;
 use crate::kernel::{self, Kernel, ProcessId};
-use crate::sim::locked;
+use crate::mutex::locked;
 use crate::threads;
 
-type Main = Arc<dyn Fn() + Send + Sync>;
+type MainFunction = Arc<dyn Fn() + Send + Sync>;
 
-static MAINS: Mutex<BTreeMap<ProcessId, Main>> = Mutex::new(BTreeMap::new());
+static MAIN_FUNCTIONS: Mutex<BTreeMap<ProcessId, MainFunction>> = Mutex::new(BTreeMap::new());
 
 /// A simulated process on a machine of its own. It prints as its name.
 ///
-/// A fault with a duration returns at once, and ends by itself or by [`Sim::heal`](crate::Sim::heal).
-/// Durations are in true time. `Duration::MAX` lasts until the healing.
+/// A fault with a duration returns at once, and ends by itself or by
+/// [`Sim::heal`](crate::Sim::heal). Durations are in true time. `Duration::MAX` lasts until
+/// `Sim::heal`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Process(ProcessId);
 
 impl Process {
-    pub(crate) fn add(name: &str, is_target: bool) -> Self {
+    pub(crate) fn add(name: &str, is_under_test: bool) -> Self {
         kernel::with(|kernel| {
-            kernel.processes.push(kernel::Process::new(name, is_target));
+            kernel.processes.push(kernel::ProcessState::new(name, is_under_test));
             Self(kernel.processes.len() - 1)
         })
     }
 
-    pub(crate) fn start(name: &str, main: Main) -> Self {
+    pub(crate) fn start(name: &str, main: MainFunction) -> Self {
         let process = Self::add(name, true);
-        locked(&MAINS).insert(process.0, main);
+        locked(&MAIN_FUNCTIONS).insert(process.0, main);
         process.run();
         process
     }
 
     pub(crate) fn target(kernel: &Kernel, id: ProcessId) -> Option<Self> {
-        kernel.processes[id].is_target.then_some(Self(id))
+        if kernel.processes[id].is_under_test { Some(Self(id)) } else { None }
     }
 
     pub(crate) fn all() -> Vec<Self> {
-        locked(&MAINS).keys().copied().map(Self).collect()
+        locked(&MAIN_FUNCTIONS).keys().copied().map(Self).collect()
     }
 
     fn run(self) {
-        let Some(main) = locked(&MAINS).get(&self.0).cloned() else { return };
+        let Some(main) = locked(&MAIN_FUNCTIONS).get(&self.0).cloned() else { return };
         kernel::with(|kernel| {
             let it = &mut kernel.processes[self.0];
-            (it.is_killed, it.has_ended, it.starts) = (false, false, it.starts + 1);
+            it.is_killed = false;
+            it.has_ended = false;
+            it.starts += 1;
             it.resume(kernel.now);
         });
         self.inspect(|| {
@@ -63,7 +66,7 @@ impl Process {
         });
     }
 
-    fn change<T>(self, change: impl FnOnce(&mut kernel::Process) -> T) -> T {
+    fn change<T>(self, change: impl FnOnce(&mut kernel::ProcessState) -> T) -> T {
         kernel::with(|kernel| change(&mut kernel.processes[self.0]))
     }
 
@@ -76,7 +79,8 @@ impl Process {
         });
     }
 
-    /// Returns how often the process was started. What an earlier start left behind is dead.
+    /// Returns how often the process was started. The threads and sockets of an earlier start are
+    /// dead.
     pub fn starts(self) -> u32 {
         self.change(|it| it.starts)
     }
@@ -106,7 +110,7 @@ impl Process {
     }
 
     /// Stops all threads for `duration`, as `SIGSTOP` or a long garbage collection does. The clocks
-    /// go on, and the sockets stay open.
+    /// keep running, and the sockets stay open.
     pub fn pause(self, duration: Duration) {
         self.fault(format_args!("is paused for {duration:?}"), |kernel| {
             kernel.processes[self.0].pause(nanos(duration), kernel.now);
@@ -121,8 +125,8 @@ impl Process {
 
     /// Ends all threads, as `SIGKILL` does, and closes the sockets. No destructor runs.
     ///
-    /// A thread that was preempted or woken may hold a lock that all processes share. So it first
-    /// goes on until it next waits or uses a socket, even if the process is paused.
+    /// A thread that was preempted or woken may hold a lock that all processes share. So it keeps
+    /// running until it next waits or uses a socket, even if the process is paused.
     ///
     /// # Panics
     /// If a thread of this process calls it.
@@ -159,11 +163,12 @@ impl Process {
         self.hold(Direction::ToClient, duration);
     }
 
-    /// Holds back what the process sends (`ToServer`) or receives (`ToClient`), including what is
-    /// on its way. It arrives afterwards, even if the sender has closed the connection.
+    /// Holds back what the process sends (`ToServer`) or receives (`ToClient`), including the bytes
+    /// in transit. They arrive afterwards, even if the sender has closed the connection.
     pub fn hold(self, direction: Direction, duration: Duration) {
         self.fault(format_args!("has {direction:?} held for {duration:?}"), |kernel| {
-            let (until, flow) = (kernel.after(duration), self.flow(kernel, direction));
+            let until = kernel.after(duration);
+            let flow = self.flow(kernel, direction);
             flow.held_until = flow.held_until.max(until);
         });
     }
@@ -171,12 +176,14 @@ impl Process {
     /// Adds `delay` to each message in one direction, for `duration`.
     pub fn delay(self, direction: Direction, delay: Duration, duration: Duration) {
         self.fault(format_args!("has {direction:?} {delay:?} late for {duration:?}"), |kernel| {
-            let (until, flow) = (kernel.after(duration), self.flow(kernel, direction));
-            (flow.delay, flow.delayed_until) = (nanos(delay), until);
+            let until = kernel.after(duration);
+            let flow = self.flow(kernel, direction);
+            flow.delay = nanos(delay);
+            flow.delayed_until = until;
         });
     }
 
-    fn flow(self, kernel: &mut Kernel, direction: Direction) -> &mut Flow {
+    fn flow(self, kernel: &mut Kernel, direction: Direction) -> &mut FlowFaults {
         let link = &mut kernel.processes[self.0].link;
         match direction {
             Direction::ToServer => &mut link.outgoing,
@@ -184,15 +191,15 @@ impl Process {
         }
     }
 
-    /// Makes its present connections silent. New ones work, so a request can reach a server after
-    /// the client has moved on.
+    /// Makes its present connections silent. New connections work, so a request can reach a server
+    /// after the client has moved on.
     pub fn stall(self, duration: Duration) {
         self.fault(format_args!("has its connections stalled for {duration:?}"), |kernel| {
             kernel.stall(self.0, kernel.after(duration));
         });
     }
 
-    /// Breaks its connections. What is on its way is lost.
+    /// Breaks its connections. The bytes in transit are lost.
     pub fn cut(self) {
         self.fault(format_args!("loses its connections"), |kernel| kernel.cut(self.0, true));
     }

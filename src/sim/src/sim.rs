@@ -2,16 +2,16 @@
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
 use zookeeper_blocking::testing::{Builder, Ensemble, Role};
 
-use crate::chaos::{self, Fault};
+use crate::kernel;
 use crate::kernel::clock::{NEVER, TRUE_RATE, nanos};
 use crate::kernel::scheduler::Wait;
-use crate::kernel::{self, Kernel};
+use crate::mutex::locked;
 use crate::process::Process;
 use crate::{ending, threads};
 
@@ -23,7 +23,7 @@ pub trait Verdict {
 
 impl Verdict for bool {
     fn complaint(self) -> Option<String> {
-        (!self).then(|| "the condition is false".to_owned())
+        if self { None } else { Some("the condition is false".to_owned()) }
     }
 }
 
@@ -37,11 +37,6 @@ type Invariant = Arc<dyn Fn() + Send + Sync>;
 
 static INVARIANTS: Mutex<Vec<Invariant>> = Mutex::new(Vec::new());
 static ENSEMBLES: Mutex<Vec<&'static Ensemble>> = Mutex::new(Vec::new());
-
-/// Locks state of the simulation. A panic ends the process, so none is ever poisoned.
-pub(crate) fn locked<T>(state: &Mutex<T>) -> MutexGuard<'_, T> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 pub(crate) fn ensembles() -> Vec<&'static Ensemble> {
     locked(&ENSEMBLES).clone()
@@ -63,7 +58,8 @@ pub(crate) fn check_invariants() {
 pub struct Sim(pub(crate) ());
 
 impl Sim {
-    /// Starts an ensemble, which lasts as long as the seed. The seed replaces the builder's.
+    /// Starts an ensemble, which lasts as long as the seed. The simulation overrides the builder's
+    /// seed.
     ///
     /// Call the methods that change it only from the scenario's threads: they use the caller's
     /// clock.
@@ -84,7 +80,7 @@ impl Sim {
     }
 
     /// Starts a process that runs `main`, and does so again at each restart. The threads that it
-    /// spawns and the sockets that it opens belong to it. They go on if `main` returns.
+    /// spawns and the sockets that it opens belong to it. They keep running if `main` returns.
     pub fn process(self, name: &str, main: impl Fn() + Send + Sync + 'static) -> Process {
         Process::start(name, Arc::new(main))
     }
@@ -131,31 +127,24 @@ impl Sim {
         choices[self.random(0..=choices.len() as u64 - 1) as usize].clone()
     }
 
-    /// Returns a time in which each order of magnitude is equally likely. So a range from 1 ms to
-    /// 1 min yields many short times and some long ones. Times below 1 ms count as one order.
+    /// Returns a time in which each order of magnitude is equally likely. So a range from 1 ms to 1
+    /// min yields many short times and a few long times. Times below 1 ms count as one order.
     ///
     /// # Panics
     /// If the range is empty.
     #[track_caller]
     pub fn duration(self, range: RangeInclusive<Duration>) -> Duration {
         assert!(!range.is_empty(), "nothing to choose from");
-        let (least, most) = (nanos(*range.start()), nanos(*range.end()));
+        let min = nanos(*range.start());
+        let max = nanos(*range.end());
         let bits = |time: u64| u64::from(time.max(1 << 20).ilog2());
-        let top = self.random(bits(least)..=bits(most));
-        let (low, high) = (if top == 20 { 0 } else { 1 << top }, u64::MAX >> (63 - top));
-        Duration::from_nanos(self.random(low.max(least)..=high.min(most)))
+        let top = self.random(bits(min)..=bits(max));
+        let low = if top == 20 { 0 } else { 1 << top };
+        let high = u64::MAX >> (63 - top);
+        Duration::from_nanos(self.random(low.max(min)..=high.min(max)))
     }
 
     // ---- faults ----
-
-    /// Causes random faults for `duration`, and then [heals](Self::heal).
-    ///
-    /// The seed chooses some of the `faults`, how often they happen, and how long they last: up to
-    /// 45 s. Half of them begin just after a process has sent a request.
-    pub fn chaos(self, duration: Duration, faults: &[Fault]) {
-        chaos::run(self, duration, faults);
-        self.heal();
-    }
 
     /// Ends all faults of the processes, the network and the ensembles' members. It restarts what
     /// was killed or stopped. Clocks get their true rate back, but keep the error that they have.
@@ -170,7 +159,8 @@ impl Sim {
                 }
             });
             for member in ensembles().into_iter().flat_map(Ensemble::members) {
-                let _ = (member.rejoin(), member.catch_up());
+                let _ = member.rejoin();
+                let _ = member.catch_up();
                 if member.info().is_ok_and(|info| info.role == Role::Stopped) {
                     let _ = member.restart();
                 }
@@ -181,8 +171,8 @@ impl Sim {
 
     /// Announces a fault of your own. Cause it only if this returns true.
     ///
-    /// The fault is counted and reported like those of [`chaos`](Self::chaos), under its `kind` and
-    /// a number. After a failure, it is dropped if the same check fails without it.
+    /// The fault is counted and reported like the faults of [`chaos`](Self::chaos), under its
+    /// `kind` and a number. After a failure, it is dropped if the same check fails without it.
     #[must_use = "the fault may have been dropped"]
     pub fn fault(self, kind: &str, what: impl Display) -> bool {
         let what = what.to_string();
@@ -190,9 +180,9 @@ impl Sim {
     }
 
     /// Waits until the processes have sent `count` messages, not counting ZooKeeper's heartbeats.
-    /// Returns the sender of the last one, or `None` after `timeout`.
+    /// Returns the sender of the last message, or `None` after `timeout`.
     ///
-    /// That message is usually still on its way, so a fault that follows at once hits it.
+    /// That message is usually still in transit, so a fault that follows at once hits it.
     pub fn wait_for_messages(self, count: u32, timeout: Duration) -> Option<Process> {
         let until = kernel::with(|kernel| kernel.after(timeout));
         let sender = threads::wait(Wait::Messages(count.max(1)), until)?;
@@ -212,7 +202,8 @@ impl Sim {
         let check = check.to_owned();
         let invariant: Invariant = Arc::new(move || self.assert(&check, condition()));
         locked(&INVARIANTS).push(invariant.clone());
-        // A thread for each, so that one that waits for a lock does not keep the others from running.
+        // Each invariant has its own thread, so that an invariant that waits for a lock does not
+        // block the others.
         let watch = move || {
             kernel::with(|kernel| kernel.thread().name = Some("always".into()));
             loop {
@@ -220,7 +211,7 @@ impl Sim {
                 self.atomically(&*invariant);
             }
         };
-        threads::atomically(Some(kernel::SCENARIO), || thread::spawn(watch));
+        threads::atomically(Some(kernel::SCENARIO_PROCESS), || thread::spawn(watch));
     }
 
     /// Waits until `condition` is true, and fails the seed if it is not after `timeout`. It is
@@ -231,15 +222,16 @@ impl Sim {
         timeout: Duration,
         mut condition: impl FnMut() -> V,
     ) {
-        let (deadline, mut pause) = (self.now().saturating_add(timeout), Duration::from_millis(1));
+        let deadline = self.now().saturating_add(timeout);
+        let mut backoff = Duration::from_millis(1);
         loop {
             let left = deadline.saturating_sub(self.now());
             let Some(complaint) = condition().complaint() else { return };
             if left.is_zero() {
                 ending::fail(check, &format!("{complaint}, after {timeout:?}"), true);
             }
-            thread::sleep(pause.min(left));
-            pause = (2 * pause).min(Duration::from_millis(250));
+            thread::sleep(backoff.min(left));
+            backoff = (2 * backoff).min(Duration::from_millis(250));
         }
     }
 
@@ -268,13 +260,5 @@ impl Sim {
     /// Runs `act` at one instant: no time passes and no other thread runs, unless `act` waits.
     pub fn atomically<T>(self, act: impl FnOnce() -> T) -> T {
         threads::atomically(None, act)
-    }
-}
-
-impl Kernel {
-    pub(crate) fn set_clock_rate(&mut self, process: kernel::ProcessId, rate: u64) {
-        let threads = self.threads.iter_mut().filter(|thread| thread.process == process);
-        let deadlines = threads.map(|thread| &mut thread.until);
-        self.processes[process].clock.set_rate(rate, self.now, deadlines);
     }
 }

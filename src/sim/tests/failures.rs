@@ -121,7 +121,8 @@ fn eventually_says_where_each_thread_waits() {
 fn deadlock_is_reported_with_its_threads() {
     let failure = failure(|_| {
         let lock = Arc::new(Mutex::new(()));
-        let (_held, other) = (lock.lock(), lock.clone());
+        let _held = lock.lock();
+        let other = lock.clone();
         let named = thread::Builder::new().name("second".into());
         named.spawn(move || drop(other.lock())).unwrap().join().unwrap();
     });
@@ -226,7 +227,8 @@ fn latches(sim: Sim) {
 #[test]
 fn digest_depends_on_the_seeds_alone() {
     let run = |runner: Runner| runner.run(&[("latches", &latches)]).unwrap();
-    let (one, three) = (run(Runner::new(0..12).jobs(1)), run(Runner::new(0..12).jobs(3)));
+    let one = run(Runner::new(0..12).jobs(1));
+    let three = run(Runner::new(0..12).jobs(3));
     assert_eq!(one.to_string(), three.to_string());
     assert!(one.seeds == 12 && one.faults > 0 && one.failures.is_empty(), "{one:?}");
     assert_ne!(one.digest, run(Runner::new(1..13).jobs(1)).digest);

@@ -75,7 +75,8 @@ fn waits_of_std_take_virtual_time() {
         // The channel may have left a wake-up.
         thread::park_timeout(Duration::ZERO);
         thread::park_timeout(50 * SECOND);
-        let (mutex, condvar) = (Mutex::new(()), Condvar::new());
+        let mutex = Mutex::new(());
+        let condvar = Condvar::new();
         assert!(condvar.wait_timeout(mutex.lock().unwrap(), SECOND).unwrap().1.timed_out());
         assert_about(began.elapsed(), 251.0);
     });
@@ -84,10 +85,12 @@ fn waits_of_std_take_virtual_time() {
 #[test]
 fn seeds_give_each_order_of_threads_and_of_a_hash_set() {
     check(200, |sim| {
-        let (order, barrier) = (Mutex::new(String::new()), Barrier::new(3));
+        let order = Mutex::new(String::new());
+        let barrier = Barrier::new(3);
         thread::scope(|scope| {
             for name in ['a', 'b', 'c'] {
-                let (order, barrier) = (&order, &barrier);
+                let order = &order;
+                let barrier = &barrier;
                 scope.spawn(move || (barrier.wait(), order.lock().unwrap().push(name)));
             }
         });
@@ -140,7 +143,8 @@ fn stream_keeps_its_bytes_and_makes_the_sender_wait() {
         let mut stream = TcpStream::connect(("localhost", address.port())).unwrap();
         assert_eq!(stream.peer_addr().unwrap(), address);
         let sent: Vec<u8> = (0..1_000_000_u32).map(|n| (n % 251) as u8).collect();
-        let (mut sender, mut received) = (stream.try_clone().unwrap(), Vec::new());
+        let mut sender = stream.try_clone().unwrap();
+        let mut received = Vec::new();
         thread::scope(|scope| {
             let sending = scope.spawn(|| {
                 let parts = [IoSlice::new(&sent[..3]), IoSlice::new(&sent[3..10])];

@@ -24,7 +24,7 @@ pub(crate) fn seconds(time: Nanos) -> String {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Face {
+pub(crate) enum ClockKind {
     Monotonic,
     Wall,
 }
@@ -33,8 +33,8 @@ pub(crate) enum Face {
 pub(crate) struct Clock {
     /// The true time at which the rate was set.
     since: Nanos,
-    /// What this clock had counted by then.
-    counted: Nanos,
+    /// The time that had elapsed on this clock at `since`.
+    elapsed_before: Nanos,
     rate: u64,
     /// By how much the wall clock was set forward, in nanoseconds.
     pub(crate) wall_offset: i64,
@@ -42,30 +42,30 @@ pub(crate) struct Clock {
 
 impl Default for Clock {
     fn default() -> Self {
-        Self { since: 0, counted: 0, rate: TRUE_RATE, wall_offset: 0 }
+        Self { since: 0, elapsed_before: 0, rate: TRUE_RATE, wall_offset: 0 }
     }
 }
 
 impl Clock {
-    fn count(&self, now: Nanos) -> Nanos {
-        self.counted.saturating_add(scale(now - self.since, self.rate, TRUE_RATE))
+    fn elapsed(&self, now: Nanos) -> Nanos {
+        self.elapsed_before.saturating_add(scale(now - self.since, self.rate, TRUE_RATE))
     }
 
-    pub(crate) fn read(&self, face: Face, now: Nanos) -> Nanos {
-        let start = match face {
-            Face::Monotonic => MONOTONIC_START,
-            Face::Wall => WALL_START.saturating_add_signed(self.wall_offset),
+    pub(crate) fn read(&self, clock_kind: ClockKind, now: Nanos) -> Nanos {
+        let start = match clock_kind {
+            ClockKind::Monotonic => MONOTONIC_START,
+            ClockKind::Wall => WALL_START.saturating_add_signed(self.wall_offset),
         };
-        start.saturating_add(self.count(now))
+        start.saturating_add(self.elapsed(now))
     }
 
-    /// Returns the true time at which this clock has counted at least `time` more.
+    /// Returns the true time at which at least `time` has elapsed on this clock since `now`.
     pub(crate) fn after(&self, time: Nanos, now: Nanos) -> Nanos {
         let rounding = if self.rate == TRUE_RATE || time == 0 { 0 } else { 2 };
         now.saturating_add(scale(time.saturating_add(rounding), TRUE_RATE, self.rate))
     }
 
-    /// Changes the rate, and moves the `deadlines` of the threads that wait by this clock.
+    /// Changes the rate, and moves the `deadlines` of the threads whose timeouts use this clock.
     pub(crate) fn set_rate<'a>(
         &mut self,
         rate: u64,
@@ -73,9 +73,11 @@ impl Clock {
         deadlines: impl Iterator<Item = &'a mut Nanos>,
     ) {
         let old = *self;
-        (self.since, self.counted, self.rate) = (now, old.count(now), rate);
+        self.since = now;
+        self.elapsed_before = old.elapsed(now);
+        self.rate = rate;
         for deadline in deadlines.filter(|at| (now + 1..NEVER).contains(at) && rate != old.rate) {
-            *deadline = self.after(old.count(*deadline) - self.counted, now);
+            *deadline = self.after(old.elapsed(*deadline) - self.elapsed_before, now);
         }
     }
 }

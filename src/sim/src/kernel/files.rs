@@ -6,24 +6,17 @@ use std::net::SocketAddr;
 use libc::{EAGAIN, EBADF, EEXIST, EINVAL, ENOENT, EPOLLERR, EPOLLET, EPOLLHUP, EPOLLIN, EPOLLOUT};
 
 use super::clock::{NEVER, Nanos};
+use super::fd::{FIRST_FD, Fd, Result};
 use super::scheduler::Wait;
-use super::tcp::Socket;
+use super::socket::Socket;
 use super::{Kernel, ProcessId};
-
-/// A file descriptor. Simulated ones are never reused.
-pub(crate) type Fd = i32;
-pub(crate) type Errno = i32;
-pub(crate) type Result<T> = std::result::Result<T, Errno>;
-
-/// The first simulated descriptor. No real one has such a number.
-pub(crate) const FIRST_FD: Fd = 1 << 30;
 
 pub(crate) enum File {
     Socket(Socket),
-    /// With the connections that were not accepted yet.
+    /// A listening socket: its address, and its backlog of connections to accept.
     Listener(SocketAddr, VecDeque<Fd>),
     Epoll(Vec<Interest>),
-    Counter(u64),
+    EventFd(u64),
 }
 
 pub(crate) struct Interest {
@@ -37,7 +30,7 @@ pub(crate) struct Interest {
 pub(crate) struct Descriptor {
     pub(super) file: File,
     pub(super) owner: ProcessId,
-    /// A duplicate has the same number. At zero, it is closed.
+    /// The reference count. `dup` returns the same descriptor and increments it. 0 means closed.
     pub(crate) handles: u32,
     pub(crate) is_nonblocking: bool,
     pub(crate) read_timeout: Nanos,
@@ -59,7 +52,7 @@ impl Kernel {
         FIRST_FD + (self.files.len() - 1) as Fd
     }
 
-    /// Returns a descriptor that was opened once.
+    /// Returns a descriptor, even if it is closed.
     pub(super) fn entry(&mut self, fd: Fd) -> &mut Descriptor {
         &mut self.files[(fd - FIRST_FD) as usize]
     }
@@ -81,7 +74,9 @@ impl Kernel {
         descriptor.handles -= 1;
         if descriptor.handles == 0 {
             for epoll in std::mem::take(&mut descriptor.epolls) {
-                let _ = self.interests(epoll).map(|all| all.retain(|interest| interest.fd != fd));
+                if let Ok(interests) = self.interests(epoll) {
+                    interests.retain(|interest| interest.fd != fd);
+                }
             }
             self.disconnect(fd);
         }
@@ -96,8 +91,8 @@ impl Kernel {
 
     pub(crate) fn read(&mut self, fd: Fd, into: &mut [u8], peek: bool) -> Result<usize> {
         match &mut self.descriptor(fd)?.file {
-            File::Counter(0) => Err(EAGAIN),
-            File::Counter(count) => {
+            File::EventFd(0) => Err(EAGAIN),
+            File::EventFd(count) => {
                 *into.first_chunk_mut().ok_or(EINVAL)? = std::mem::take(count).to_ne_bytes();
                 Ok(8)
             }
@@ -106,7 +101,7 @@ impl Kernel {
     }
 
     pub(crate) fn write(&mut self, fd: Fd, bytes: &[u8]) -> Result<usize> {
-        let File::Counter(count) = &mut self.descriptor(fd)?.file else {
+        let File::EventFd(count) = &mut self.descriptor(fd)?.file else {
             return self.send(fd, bytes);
         };
         *count = count.saturating_add(u64::from_ne_bytes(*bytes.first_chunk().ok_or(EINVAL)?));
@@ -114,13 +109,14 @@ impl Kernel {
         Ok(8)
     }
 
-    /// Returns which of `events` are true of a file, and its errors. `poll` has the same bits.
+    /// Returns the `events` that a file is ready for, and its error bits. `poll` uses the same bits
+    /// as `epoll`.
     pub(crate) fn readiness(&mut self, fd: Fd, events: i32) -> i32 {
         let readable = |is: bool| if is { EPOLLIN } else { 0 };
         let all = match self.descriptor(fd).map(|descriptor| &descriptor.file) {
             Ok(File::Socket(_)) => self.socket_readiness(fd),
             Ok(File::Listener(_, backlog)) => readable(!backlog.is_empty()),
-            Ok(File::Counter(count)) => readable(*count > 0) | EPOLLOUT,
+            Ok(File::EventFd(count)) => readable(*count > 0) | EPOLLOUT,
             Ok(File::Epoll(_)) => 0,
             Err(_) => EPOLLERR,
         };
@@ -164,14 +160,18 @@ impl Kernel {
         Ok(())
     }
 
-    /// Returns the events and the data of up to `most` files that are ready, and at least one.
-    pub(crate) fn epoll_take(&mut self, epoll: Fd, most: usize) -> Result<Vec<(i32, u64)>> {
-        let (mut interests, mut ready) = (std::mem::take(self.interests(epoll)?), Vec::new());
+    /// Returns the events and the data of up to `max_count` ready files. Fails with `EAGAIN` if no
+    /// file is ready.
+    pub(crate) fn epoll_take(&mut self, epoll: Fd, max_count: usize) -> Result<Vec<(i32, u64)>> {
+        let mut interests = std::mem::take(self.interests(epoll)?);
+        let mut ready = Vec::new();
         for interest in &mut interests {
-            if ready.len() < most && (interest.has_edge || interest.events & EPOLLET == 0) {
+            if ready.len() < max_count && (interest.has_edge || interest.events & EPOLLET == 0) {
                 interest.has_edge = false;
                 let events = self.readiness(interest.fd, interest.events);
-                ready.extend((events != 0).then_some((events, interest.data)));
+                if events != 0 {
+                    ready.push((events, interest.data));
+                }
             }
         }
         *self.interests(epoll)? = interests;

@@ -1,8 +1,10 @@
 //! The state of the simulated system. Nothing in here waits, or calls the program's code.
 
 pub(crate) mod clock;
+pub(crate) mod fd;
 pub(crate) mod files;
 pub(crate) mod scheduler;
+pub(crate) mod socket;
 pub(crate) mod tcp;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -12,10 +14,11 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use self::clock::{Clock, Nanos, SECOND};
-use self::files::{Descriptor, Fd};
-use self::scheduler::{Thread, ThreadId};
-use self::tcp::Link;
-use crate::outcome::{Job, Outcome};
+use self::fd::Fd;
+use self::files::Descriptor;
+use self::scheduler::{Scheduler, Thread, ThreadId};
+use self::tcp::LinkFaults;
+use crate::outcome::{Job, SeedOutcome};
 
 const MAX_EVENTS: usize = 50_000;
 
@@ -45,30 +48,30 @@ pub(crate) fn with<T>(act: impl FnOnce(&mut Kernel) -> T) -> T {
 pub(crate) type ProcessId = usize;
 
 /// The process of the scenario's own thread. It has no faults.
-pub(crate) const SCENARIO: ProcessId = 0;
+pub(crate) const SCENARIO_PROCESS: ProcessId = 0;
 
 #[derive(Default)]
-pub(crate) struct Process {
+pub(crate) struct ProcessState {
     pub(crate) name: String,
-    /// Whether it belongs to the program under test, and not to the scenario or a server.
-    pub(crate) is_target: bool,
+    /// Whether the process belongs to the program under test, and not to the scenario or a server.
+    pub(crate) is_under_test: bool,
     /// How often it was started.
     pub(crate) starts: u32,
     pub(crate) is_killed: bool,
     /// Whether its function has returned.
     pub(crate) has_ended: bool,
     paused_until: Nanos,
-    /// The length of all its pauses, up to `paused_until`.
+    /// The total length of the process's pauses, up to `paused_until`.
     paused_for: Nanos,
-    /// After how many more points of preemption it is paused, and for how long.
+    /// A pending pause: the number of preemption points before it begins, and its length.
     pub(crate) planned_pause: Option<(u32, Nanos)>,
     pub(crate) clock: Clock,
-    pub(crate) link: Link,
+    pub(crate) link: LinkFaults,
 }
 
-impl Process {
-    pub(crate) fn new(name: &str, is_target: bool) -> Self {
-        Self { name: name.into(), is_target, ..Self::default() }
+impl ProcessState {
+    pub(crate) fn new(name: &str, is_under_test: bool) -> Self {
+        Self { name: name.into(), is_under_test, ..Self::default() }
     }
 
     pub(crate) fn is_paused(&self, now: Nanos) -> bool {
@@ -79,68 +82,73 @@ impl Process {
         self.paused_for - self.paused_until.saturating_sub(now)
     }
 
-    /// A pause that lasts longer already goes on.
+    /// Pauses the process for `time`. Never shortens a pause in progress.
     pub(crate) fn pause(&mut self, time: Nanos, now: Nanos) {
         let until = now.saturating_add(time).max(self.paused_until);
-        (self.paused_for, self.paused_until) = (self.time_paused(now) + (until - now), until);
+        self.paused_for = self.time_paused(now) + (until - now);
+        self.paused_until = until;
     }
 
     pub(crate) fn resume(&mut self, now: Nanos) {
-        (self.paused_for, self.paused_until, self.planned_pause) = (self.time_paused(now), 0, None);
+        self.paused_for = self.time_paused(now);
+        self.paused_until = 0;
+        self.planned_pause = None;
     }
 }
 
-struct Event {
+struct LogEntry {
     time: Nanos,
     thread: ThreadId,
     text: String,
     /// Whether it was logged at the level `debug`, as the server's requests are.
-    is_detail: bool,
+    is_debug: bool,
 }
 
 pub(crate) struct Kernel {
     pub(crate) job: Job,
     pub(crate) now: Nanos,
     pub(crate) time_limit: Nanos,
-    pub(crate) processes: Vec<Process>,
+    pub(crate) processes: Vec<ProcessState>,
     pub(crate) threads: Vec<Thread>,
     pub(crate) running: ThreadId,
     /// The threads that have neither ended nor been killed.
     pub(crate) live: Vec<ThreadId>,
-    /// The system's id of a thread that has passed on its turn for good, and may still run.
+    /// The OS thread id of a thread that has ended in the simulation, but may not have exited yet.
     pub(crate) exiting: Option<i32>,
-    schedule: scheduler::Schedule,
+    scheduler: Scheduler,
     files: Vec<Descriptor>,
-    /// The sockets to which something is on its way.
+    /// The sockets that have incoming segments in flight.
     in_flight: Vec<Fd>,
     network: Rng,
     max_latency: Nanos,
     last_port: u16,
-    events: VecDeque<Event>,
+    events: VecDeque<LogEntry>,
     /// What was printed after the last complete line.
     line: String,
     /// How many faults of each kind were offered.
-    offered: BTreeMap<String, u32>,
-    pub(crate) outcome: Outcome,
+    fault_counts: BTreeMap<String, u32>,
+    pub(crate) outcome: SeedOutcome,
 }
 
 impl Kernel {
-    /// Returns a system whose only thread is the scenario's.
+    /// Returns a kernel with only the scenario's thread.
     pub(crate) fn new(job: Job) -> Self {
-        // Separate generators, so that a fault more or less changes no other choice directly.
+        // Separate generators, so that adding or dropping a fault does not shift the other random
+        // choices.
         let mut seeds = Rng::with_seed(mix(job.seed));
-        let (schedule, mut network) = (scheduler::Schedule::new(seeds.fork()), seeds.fork());
+        let scheduler = Scheduler::new(seeds.fork());
+        let mut network = seeds.fork();
         let max_latency = network.choice([200, 1_000, 4_000, 20_000]).unwrap_or(200) * 1_000;
         Self {
             job,
             now: 0,
             time_limit: 3600 * SECOND,
-            processes: vec![Process::new("scenario", false)],
-            threads: vec![Thread::new(SCENARIO, seeds.fork())],
+            processes: vec![ProcessState::new("scenario", false)],
+            threads: vec![Thread::new(SCENARIO_PROCESS, seeds.fork())],
             running: 0,
             live: vec![0],
             exiting: None,
-            schedule,
+            scheduler,
             files: Vec::new(),
             in_flight: Vec::new(),
             network,
@@ -148,8 +156,8 @@ impl Kernel {
             last_port: 10_000,
             events: VecDeque::new(),
             line: String::new(),
-            offered: BTreeMap::new(),
-            outcome: Outcome::default(),
+            fault_counts: BTreeMap::new(),
+            outcome: SeedOutcome::default(),
         }
     }
 
@@ -157,13 +165,20 @@ impl Kernel {
         &mut self.threads[self.running]
     }
 
-    /// Returns the process whose clock the running thread reads, and who owns what it creates.
+    /// Returns the process whose clock the running thread reads, and which owns the threads and
+    /// files that the running thread creates.
     pub(crate) fn owner(&self) -> ProcessId {
         self.threads[self.running].acts_for
     }
 
     pub(crate) fn after(&self, time: Duration) -> Nanos {
         self.now.saturating_add(clock::nanos(time))
+    }
+
+    pub(crate) fn set_clock_rate(&mut self, process: ProcessId, rate: u64) {
+        let threads = self.threads.iter_mut().filter(|thread| thread.process == process);
+        let deadlines = threads.map(|thread| &mut thread.until);
+        self.processes[process].clock.set_rate(rate, self.now, deadlines);
     }
 
     /// Adds a value to the digest of the run.
@@ -183,11 +198,11 @@ impl Kernel {
         self.log(text, false);
     }
 
-    pub(crate) fn log(&mut self, text: String, is_detail: bool) {
+    pub(crate) fn log(&mut self, text: String, is_debug: bool) {
         if self.events.len() == MAX_EVENTS {
             self.events.pop_front();
         }
-        self.events.push_back(Event { time: self.now, thread: self.running, text, is_detail });
+        self.events.push_back(LogEntry { time: self.now, thread: self.running, text, is_debug });
     }
 
     /// Adds printed text to the events. `eprintln!` writes a line in several pieces.
@@ -201,9 +216,9 @@ impl Kernel {
 
     /// Returns whether the next fault of this kind is to happen, and records it if so.
     pub(crate) fn offer_fault(&mut self, kind: &str, what: &str) -> bool {
-        // The name stands in commands for a shell.
+        // The name must be safe in a shell command.
         let kind = kind.replace(|c: char| !c.is_alphanumeric(), "-");
-        let number = self.offered.entry(kind.clone()).or_default();
+        let number = self.fault_counts.entry(kind.clone()).or_default();
         *number += 1;
         let name = format!("{kind}.{number}");
         if self.job.faults.as_ref().is_some_and(|kept| !kept.contains(&name)) {
@@ -226,16 +241,18 @@ impl Kernel {
         }
     }
 
-    /// Returns as many of the last events as the job asks for, and a third as many details.
+    /// Returns as many of the last events as the job asks for, and a third as many debug records.
     pub(crate) fn last_events(&mut self) -> String {
         if !self.line.is_empty() {
             self.print("\n");
         }
-        let (mut left, mut lines) = ([self.job.events, self.job.events / 3], Vec::new());
-        for Event { time, thread, text, is_detail } in self.events.iter().rev() {
-            let left = &mut left[usize::from(*is_detail)];
+        let mut left = [self.job.events, self.job.events / 3];
+        let mut lines = Vec::new();
+        for LogEntry { time, thread, text, is_debug } in self.events.iter().rev() {
+            let left = &mut left[usize::from(*is_debug)];
             if let Some(fewer) = left.checked_sub(1) {
-                let (time, thread) = (clock::seconds(*time), self.thread_name(*thread));
+                let time = clock::seconds(*time);
+                let thread = self.thread_name(*thread);
                 lines.push(format!("{time} {thread:<20} {text}\n"));
                 *left = fewer;
             }

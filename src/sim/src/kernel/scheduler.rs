@@ -5,11 +5,11 @@ use std::sync::atomic::AtomicU32;
 use fastrand::Rng;
 
 use super::clock::{NEVER, Nanos};
-use super::files::Fd;
+use super::fd::Fd;
 use super::{Kernel, ProcessId};
 
 /// The time that a call takes.
-const CALL: Nanos = 1_000;
+const CALL_COST: Nanos = 1_000;
 /// After this many calls without a jump of time, some thread is in a busy loop.
 const MAX_BUSY_CALLS: u32 = 5_000_000;
 
@@ -18,16 +18,17 @@ pub(crate) type ThreadId = usize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
-    /// Only for its turn. It was interrupted or woken, so it may hold a lock of `std` or
+    /// The thread is runnable. It was preempted or woken, so it may hold a lock of `std` or
     /// `parking_lot` that all processes share.
-    Turn,
+    Runnable,
     Sleep,
     /// For a wake-up at this address.
     Futex(usize),
     File(Fd),
     AnyFile,
     Join(ThreadId),
-    /// Until no other thread can run, or time has jumped, and that is new since this turn.
+    /// Until no other thread can run, or time has jumped. Holds `Scheduler::generation` from the
+    /// start of the wait, and the wait ends only after that counter has changed.
     Idle(u64),
     /// For this many more messages of the processes under test.
     Messages(u32),
@@ -37,21 +38,23 @@ pub(crate) struct Thread {
     /// The first thread of a process has the empty name.
     pub(crate) name: Option<String>,
     pub(crate) process: ProcessId,
-    /// Another process than its own, while it inspects or starts that one.
+    /// The process on whose behalf the thread runs. It differs from `process` while the thread
+    /// inspects or starts another process.
     pub(crate) acts_for: ProcessId,
-    /// A futex, which is set when the thread has the turn.
-    pub(crate) gate: &'static AtomicU32,
+    /// The futex on which the thread is parked. It is set when the thread is scheduled.
+    pub(crate) park_futex: &'static AtomicU32,
     pub(crate) pthread: usize,
     pub(crate) has_ended: bool,
     pub(crate) wait: Wait,
-    /// When it can run, if nobody wakes it.
+    /// The deadline of the thread's wait.
     pub(crate) until: Nanos,
     /// The process whose thread or message has ended its last wait.
     pub(crate) woken_by: Option<ProcessId>,
-    /// Whether its calls take no time, and do not preempt it.
+    /// Whether the thread's calls take no time, and are not preemption points.
     pub(crate) is_atomic: bool,
-    /// Whether its process is being killed, so that it stops at its next wait or message.
-    pub(crate) is_doomed: bool,
+    /// Whether the thread's process is being killed, so that the thread stops at its next wait or
+    /// message.
+    pub(crate) is_dying: bool,
     /// For the scenario's choices, `getrandom`, and the generators of the threads that it starts.
     pub(crate) random: Rng,
 }
@@ -62,53 +65,61 @@ impl Thread {
             name: None,
             process,
             acts_for: process,
-            gate: Box::leak(Box::default()),
+            park_futex: Box::leak(Box::default()),
             pthread: 0,
             has_ended: false,
             wait: Wait::Sleep,
             until: 0,
             woken_by: None,
             is_atomic: false,
-            is_doomed: false,
+            is_dying: false,
             random,
         }
     }
 
     fn wake(&mut self, by: ProcessId) {
         if matches!(self.wait, Wait::Futex(_)) {
-            self.wait = Wait::Turn;
+            self.wait = Wait::Runnable;
         }
-        (self.until, self.woken_by) = (0, Some(by));
+        self.until = 0;
+        self.woken_by = Some(by);
     }
 }
 
-/// How a seed schedules its threads.
-pub(super) struct Schedule {
+/// The scheduling policy of a seed, and its state.
+pub(super) struct Scheduler {
     random: Rng,
     /// One call in this many preempts its thread.
     preempts_one_in: u32,
     /// Whether a preempted thread sometimes loses the CPU for milliseconds.
     has_stalls: bool,
     busy_calls: u32,
-    /// Counts the jumps of time, and the turns of threads that did not wait for [`Wait::Idle`].
-    turns: u64,
+    /// Incremented when time jumps, and when a thread is scheduled that is not in [`Wait::Idle`].
+    generation: u64,
     /// Whether only idle threads have run since the last jump.
     has_jumped: bool,
     ready: Vec<ThreadId>,
 }
 
-impl Schedule {
+impl Scheduler {
     pub(super) fn new(mut random: Rng) -> Self {
         let preempts_one_in = random.choice([4, 12, 30, 100]).unwrap_or(4);
         let has_stalls = random.bool();
-        let (busy_calls, turns, has_jumped, ready) = Default::default();
-        Self { random, preempts_one_in, has_stalls, busy_calls, turns, has_jumped, ready }
+        Self {
+            random,
+            preempts_one_in,
+            has_stalls,
+            busy_calls: 0,
+            generation: 0,
+            has_jumped: false,
+            ready: Vec::new(),
+        }
     }
 }
 
-/// Why the simulation cannot go on.
+/// Why the simulation cannot continue.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Stuck {
+pub(crate) enum StuckReason {
     Deadlock,
     TimeLimit,
     BusyLoop,
@@ -116,11 +127,15 @@ pub(crate) enum Stuck {
 
 impl Kernel {
     pub(crate) fn add_thread(&mut self) -> ThreadId {
-        let (id, process, random) = (self.threads.len(), self.owner(), self.thread().random.fork());
-        let is_doomed = self.threads[self.running].is_doomed;
-        let is_alive = !is_doomed && !self.processes[process].is_killed;
+        let id = self.threads.len();
+        let process = self.owner();
+        let random = self.thread().random.fork();
+        let is_dying = self.threads[self.running].is_dying;
+        let is_alive = !is_dying && !self.processes[process].is_killed;
         self.threads.push(Thread::new(process, random));
-        self.live.extend(is_alive.then_some(id));
+        if is_alive {
+            self.live.push(id);
+        }
         id
     }
 
@@ -129,27 +144,29 @@ impl Kernel {
     }
 
     pub(crate) fn idle(&self) -> Wait {
-        Wait::Idle(self.schedule.turns)
+        Wait::Idle(self.scheduler.generation)
     }
 
-    /// Accounts for a call. If it preempts the running thread, returns when that can run again.
-    pub(crate) fn count_call(&mut self) -> Result<Option<Nanos>, Stuck> {
-        let schedule = &mut self.schedule;
-        schedule.busy_calls += 1;
-        if schedule.busy_calls > MAX_BUSY_CALLS {
-            return Err(Stuck::BusyLoop);
+    /// Accounts for a call. If it preempts the running thread, returns when the thread can run
+    /// again.
+    pub(crate) fn count_call(&mut self) -> Result<Option<Nanos>, StuckReason> {
+        let scheduler = &mut self.scheduler;
+        scheduler.busy_calls += 1;
+        if scheduler.busy_calls > MAX_BUSY_CALLS {
+            return Err(StuckReason::BusyLoop);
         }
         let thread = &self.threads[self.running];
         if thread.is_atomic {
             return Ok(None);
         }
-        self.now += CALL;
+        self.now += CALL_COST;
         if self.now > self.time_limit {
-            return Err(Stuck::TimeLimit);
+            return Err(StuckReason::TimeLimit);
         }
         let process = &mut self.processes[thread.process];
         // A server is one thread, whose requests have random delays already.
-        if thread.is_doomed || (!process.is_target && thread.process != super::SCENARIO) {
+        if thread.is_dying || (!process.is_under_test && thread.process != super::SCENARIO_PROCESS)
+        {
             return Ok(None);
         }
         if let Some((calls, time)) = process.planned_pause.take() {
@@ -160,41 +177,46 @@ impl Kernel {
             }
             process.planned_pause = Some((calls - 1, time));
         }
-        let random = &mut schedule.random;
-        if random.u32(..schedule.preempts_one_in) != 0 {
+        let random = &mut scheduler.random;
+        if random.u32(..scheduler.preempts_one_in) != 0 {
             return Ok(None);
         }
-        let is_stalled = schedule.has_stalls && random.u32(..8) == 0;
-        Ok(Some(if is_stalled { self.now + (CALL << random.u32(3..13)) } else { 0 }))
+        let is_stalled = scheduler.has_stalls && random.u32(..8) == 0;
+        Ok(Some(if is_stalled { self.now + (CALL_COST << random.u32(3..13)) } else { 0 }))
     }
 
-    /// Returns how long a `sched_yield` takes. The client behaves differently after a long one.
+    /// Returns how long a `sched_yield` takes. The client behaves differently after a slow yield.
     pub(crate) fn yield_cost(&mut self) -> Nanos {
-        let schedule = &mut self.schedule;
-        if schedule.has_stalls && schedule.random.u32(..64) == 0 { 3_000 * CALL } else { 0 }
+        let scheduler = &mut self.scheduler;
+        if scheduler.has_stalls && scheduler.random.u32(..64) == 0 { 3_000 * CALL_COST } else { 0 }
     }
 
-    /// Chooses the next thread. If none can run, time jumps to when one can.
-    pub(crate) fn choose_next(&mut self) -> Result<ThreadId, Stuck> {
+    /// Chooses the next thread. If no thread is runnable, time jumps to the earliest deadline.
+    pub(crate) fn choose_next(&mut self) -> Result<ThreadId, StuckReason> {
         loop {
             let mut earliest = self.deliver();
-            let (schedule, mut idle) = (&mut self.schedule, None);
-            schedule.ready.clear();
+            let scheduler = &mut self.scheduler;
+            let mut idle = None;
+            scheduler.ready.clear();
             for &id in &self.live {
                 let thread = &self.threads[id];
                 let paused = self.processes[thread.process].paused_until;
-                let due = if thread.is_doomed { 0 } else { thread.until.max(paused) };
+                let due = if thread.is_dying { 0 } else { thread.until.max(paused) };
                 if due <= self.now {
-                    schedule.ready.push(id);
-                } else if matches!(thread.wait, Wait::Idle(seen) if seen != schedule.turns) {
+                    scheduler.ready.push(id);
+                } else if matches!(thread.wait, Wait::Idle(seen) if seen != scheduler.generation) {
                     idle = Some(id);
                 }
                 earliest = earliest.min(due);
             }
-            schedule.has_jumped &= idle.is_some();
-            let ready = (!schedule.has_jumped).then(|| schedule.random.choice(&schedule.ready));
-            let ready = ready.flatten().copied();
-            schedule.turns += u64::from(ready.is_some());
+            scheduler.has_jumped &= idle.is_some();
+            // After a jump of time, the idle threads run first.
+            let ready = if scheduler.has_jumped {
+                None
+            } else {
+                scheduler.random.choice(&scheduler.ready).copied()
+            };
+            scheduler.generation += u64::from(ready.is_some());
             if let Some(next) = ready.or(idle) {
                 self.outcome.switches += u64::from(next != self.running);
                 self.running = next;
@@ -202,13 +224,14 @@ impl Kernel {
                 return Ok(next);
             }
             if earliest == NEVER {
-                return Err(Stuck::Deadlock);
+                return Err(StuckReason::Deadlock);
             }
             self.now = earliest.min(self.time_limit).max(self.now);
-            (schedule.busy_calls, schedule.turns, schedule.has_jumped) =
-                (0, schedule.turns + 1, true);
+            scheduler.busy_calls = 0;
+            scheduler.generation += 1;
+            scheduler.has_jumped = true;
             if earliest > self.time_limit {
-                return Err(Stuck::TimeLimit);
+                return Err(StuckReason::TimeLimit);
             }
         }
     }
@@ -223,25 +246,30 @@ impl Kernel {
         }
     }
 
-    /// Wakes up to `most` of the threads that wait at an address, and returns their number.
-    pub(crate) fn wake_futex(&mut self, address: usize, most: usize) -> usize {
-        let (waiters, by) = (&mut self.schedule.ready, self.threads[self.running].process);
+    /// Wakes up to `max_count` of the threads that wait at an address, and returns their number.
+    pub(crate) fn wake_futex(&mut self, address: usize, max_count: usize) -> usize {
+        let waiters = &mut self.scheduler.ready;
+        let by = self.threads[self.running].process;
         waiters.clear();
         waiters
             .extend(self.live.iter().filter(|id| self.threads[**id].wait == Wait::Futex(address)));
-        // A waiter of another process may be paused, and would keep the others from a free lock.
-        if waiters.len() > most && waiters.iter().all(|id| self.threads[*id].process == by) {
-            self.schedule.random.shuffle(waiters);
-            waiters.truncate(most);
+        // Wake all waiters if some belong to another process: a paused waiter would take the
+        // wake-up, and leave the others blocked on a free lock.
+        if waiters.len() > max_count && waiters.iter().all(|id| self.threads[*id].process == by) {
+            self.scheduler.random.shuffle(waiters);
+            waiters.truncate(max_count);
         }
         waiters.iter().for_each(|id| self.threads[*id].wake(by));
         waiters.len()
     }
 
-    /// Counts a message of the running process for the threads that wait for some.
+    /// Counts a message of the running process for the threads in [`Wait::Messages`].
     pub(super) fn count_message(&mut self) {
         let by = self.owner();
-        for &id in self.live.iter().filter(|_| self.processes[by].is_target) {
+        if !self.processes[by].is_under_test {
+            return;
+        }
+        for &id in &self.live {
             let thread = &mut self.threads[id];
             if let Wait::Messages(left @ 1..) = &mut thread.wait {
                 *left -= 1;
@@ -252,19 +280,19 @@ impl Kernel {
         }
     }
 
-    /// Stops the threads of a process, apart from those that may hold a shared lock. These are
-    /// doomed. Returns whether there are any.
+    /// Stops the threads of a process. A runnable thread may hold a shared lock, so it is only
+    /// marked as dying. Returns whether any thread is dying.
     pub(crate) fn stop_threads(&mut self, process: ProcessId) -> bool {
-        let mut has_doomed = false;
+        let mut has_dying = false;
         self.live.retain(|id| {
             let thread = &mut self.threads[*id];
             if thread.process != process {
                 return true;
             }
-            thread.is_doomed = thread.wait == Wait::Turn;
-            has_doomed |= thread.is_doomed;
-            thread.is_doomed
+            thread.is_dying = thread.wait == Wait::Runnable;
+            has_dying |= thread.is_dying;
+            thread.is_dying
         });
-        has_doomed
+        has_dying
     }
 }

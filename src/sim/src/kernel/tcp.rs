@@ -1,4 +1,4 @@
-//! TCP between simulated processes: what is on its way, and when it arrives.
+//! TCP between simulated processes: the segments in transit, and when they arrive.
 
 use std::collections::VecDeque;
 use std::io::Read;
@@ -10,57 +10,26 @@ use libc::{
 };
 
 use super::clock::{NEVER, Nanos};
-use super::files::{Errno, Fd, File, Result};
+use super::fd::{Errno, FIRST_FD, Fd, Result};
+use super::files::File;
+use super::socket::{Segment, Socket, SocketState};
 use super::{Kernel, ProcessId};
 
 /// How many bytes may be sent to a socket and not yet read.
-const WINDOW: usize = 256 << 10;
+const WINDOW_BYTES: usize = 256 << 10;
 
 /// The faults of one direction of a process's connections.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Flow {
+pub(crate) struct FlowFaults {
     pub(crate) held_until: Nanos,
     pub(crate) delay: Nanos,
     pub(crate) delayed_until: Nanos,
 }
 
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Link {
-    pub(crate) outgoing: Flow,
-    pub(crate) incoming: Flow,
-}
-
-enum Segment {
-    Connect,
-    Accept,
-    Data(Vec<u8>),
-    End,
-    Reset,
-}
-
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum State {
-    #[default]
-    New,
-    Connecting,
-    Connected,
-    Failed(Errno),
-}
-
-#[derive(Default)]
-pub(crate) struct Socket {
-    state: State,
-    address: Option<SocketAddr>,
-    peer: Option<Fd>,
-    /// What is on its way to this socket, each with the earliest time of arrival.
-    in_flight: VecDeque<(Nanos, Segment)>,
-    /// Nothing arrives before this time.
-    stalled_until: Nanos,
-    arrived: VecDeque<u8>,
-    /// The bytes that are on their way or have arrived.
-    unread: usize,
-    has_read_end: bool,
-    has_sent_end: bool,
+pub(crate) struct LinkFaults {
+    pub(crate) outgoing: FlowFaults,
+    pub(crate) incoming: FlowFaults,
 }
 
 impl Kernel {
@@ -78,8 +47,9 @@ impl Kernel {
     }
 
     fn listener(&self, port: u16) -> Option<Fd> {
-        let mut all = (super::files::FIRST_FD..).zip(&self.files).filter(|(_, it)| it.handles > 0);
-        let listens = |file: &File| matches!(file, File::Listener(at, _) if at.port() == port);
+        let mut all = (FIRST_FD..).zip(&self.files).filter(|(_, it)| it.handles > 0);
+        let listens =
+            |file: &File| matches!(file, File::Listener(address, _) if address.port() == port);
         all.find(|(_, it)| listens(&it.file)).map(|(fd, _)| fd)
     }
 
@@ -120,19 +90,22 @@ impl Kernel {
 
     /// Begins to connect.
     pub(crate) fn connect(&mut self, fd: Fd, to: SocketAddr) -> Result<()> {
-        if self.open_socket(fd)?.state != State::New {
+        if self.open_socket(fd)?.state != SocketState::New {
             return Err(EISCONN);
         } else if !is_local(to) {
             return Err(ENETUNREACH);
         }
         let far = Socket { address: Some(to), peer: Some(fd), ..Socket::default() };
         let far = self.open(File::Socket(far), false);
-        let owner = self.listener(to.port()).map_or(super::SCENARIO, |fd| self.entry(fd).owner);
-        // Nobody has a handle of it until the connection has reached a listener.
-        (self.entry(far).owner, self.entry(far).handles) = (owner, 0);
+        let owner =
+            self.listener(to.port()).map_or(super::SCENARIO_PROCESS, |fd| self.entry(fd).owner);
+        // The far socket counts as closed until the connection reaches a listener.
+        self.entry(far).owner = owner;
+        self.entry(far).handles = 0;
         let address = SocketAddr::new(to.ip(), self.free_port());
         let near = self.socket(fd)?;
-        (near.state, near.peer) = (State::Connecting, Some(far));
+        near.state = SocketState::Connecting;
+        near.peer = Some(far);
         near.address.get_or_insert(address);
         self.transmit(fd, Segment::Connect)
     }
@@ -140,14 +113,14 @@ impl Kernel {
     /// Returns whether a socket is connected, or why it is not.
     pub(crate) fn connected(&mut self, fd: Fd) -> Result<()> {
         match self.open_socket(fd)?.state {
-            State::New => Err(ENOTCONN),
-            State::Connecting => Err(EAGAIN),
-            State::Connected => Ok(()),
-            State::Failed(errno) => Err(errno),
+            SocketState::New => Err(ENOTCONN),
+            SocketState::Connecting => Err(EAGAIN),
+            SocketState::Connected => Ok(()),
+            SocketState::Failed(errno) => Err(errno),
         }
     }
 
-    /// Returns what `SO_ERROR` has.
+    /// Returns the value of `SO_ERROR`.
     pub(crate) fn socket_error(&mut self, fd: Fd) -> Errno {
         let failed = |errno: &Errno| matches!(*errno, ECONNREFUSED | ECONNRESET);
         self.connected(fd).err().filter(failed).unwrap_or(0)
@@ -170,9 +143,12 @@ impl Kernel {
     pub(super) fn send(&mut self, fd: Fd, bytes: &[u8]) -> Result<usize> {
         self.connected(fd)?;
         let socket = self.socket(fd)?;
-        let peer = socket.peer.filter(|_| !socket.has_sent_end).ok_or(EPIPE)?;
+        if socket.has_sent_end {
+            return Err(EPIPE);
+        }
+        let peer = socket.peer.ok_or(EPIPE)?;
         let peer = self.socket(peer)?;
-        let len = bytes.len().min(WINDOW - peer.unread);
+        let len = bytes.len().min(WINDOW_BYTES - peer.unread);
         if len == 0 {
             return if bytes.is_empty() { Ok(0) } else { Err(EAGAIN) };
         }
@@ -193,9 +169,13 @@ impl Kernel {
         let len = (&*socket.arrived.make_contiguous()).read(into).unwrap_or(0);
         if !peek {
             socket.arrived.drain(..len);
-            let was_full = socket.unread == WINDOW;
+            let was_full = socket.unread == WINDOW_BYTES;
             socket.unread -= len;
-            socket.peer.filter(|_| was_full).into_iter().for_each(|peer| self.notify(peer));
+            if was_full {
+                if let Some(peer) = socket.peer {
+                    self.notify(peer);
+                }
+            }
         }
         Ok(len)
     }
@@ -229,19 +209,20 @@ impl Kernel {
     pub(super) fn socket_readiness(&mut self, fd: Fd) -> i32 {
         let Ok(socket) = self.socket(fd) else { return 0 };
         let input = match socket.state {
-            State::New | State::Connecting => return 0,
-            State::Failed(_) => return EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLHUP | EPOLLERR,
-            State::Connected if socket.has_read_end => EPOLLIN | EPOLLRDHUP,
-            State::Connected if socket.arrived.is_empty() => 0,
-            State::Connected => EPOLLIN,
+            SocketState::New | SocketState::Connecting => return 0,
+            SocketState::Failed(_) => return EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLHUP | EPOLLERR,
+            SocketState::Connected if socket.has_read_end => EPOLLIN | EPOLLRDHUP,
+            SocketState::Connected if socket.arrived.is_empty() => 0,
+            SocketState::Connected => EPOLLIN,
         };
         let peer = socket.peer.and_then(|peer| self.socket(peer).ok());
-        if peer.is_some_and(|peer| peer.unread < WINDOW) { input | EPOLLOUT } else { input }
+        if peer.is_some_and(|peer| peer.unread < WINDOW_BYTES) { input | EPOLLOUT } else { input }
     }
 
     /// Returns the faults on the way from one socket to another.
-    fn flows(&mut self, from: Fd, to: Fd) -> [Flow; 2] {
-        let (from, to) = (self.entry(from).owner, self.entry(to).owner);
+    fn flows(&mut self, from: Fd, to: Fd) -> [FlowFaults; 2] {
+        let from = self.entry(from).owner;
+        let to = self.entry(to).owner;
         if from == to {
             return Default::default();
         }
@@ -263,19 +244,28 @@ impl Kernel {
 
     fn next_arrival(&mut self, fd: Fd) -> Option<Nanos> {
         let socket = self.socket(fd).ok()?;
-        let (due, peer) = (socket.in_flight.front()?.0.max(socket.stalled_until), socket.peer?);
+        let due = socket.in_flight.front()?.0.max(socket.stalled_until);
+        let peer = socket.peer?;
         Some(self.flows(peer, fd).iter().fold(due, |due, flow| due.max(flow.held_until)))
     }
 
-    /// Delivers what is due, and returns when the next segment is.
+    /// Delivers the segments that are due, and returns when the next segment is due.
     pub(super) fn deliver(&mut self) -> Nanos {
-        let (mut at, mut earliest) = (0, NEVER);
-        while let Some(&fd) = self.in_flight.get(at) {
+        let mut index = 0;
+        let mut earliest = NEVER;
+        while let Some(&fd) = self.in_flight.get(index) {
             match self.next_arrival(fd) {
-                None => _ = self.in_flight.remove(at),
-                Some(due) if due > self.now => (at, earliest) = (at + 1, earliest.min(due)),
-                // It may send an answer to a socket that was visited already.
-                Some(_) => (_, at, earliest) = (self.arrive(fd), 0, NEVER),
+                None => _ = self.in_flight.remove(index),
+                Some(due) if due > self.now => {
+                    index += 1;
+                    earliest = earliest.min(due);
+                }
+                Some(_) => {
+                    let _ = self.arrive(fd);
+                    // Start over, because the arrival may have sent a reply to an earlier socket.
+                    index = 0;
+                    earliest = NEVER;
+                }
             }
         }
         earliest
@@ -284,12 +274,12 @@ impl Kernel {
     fn arrive(&mut self, fd: Fd) -> Result<()> {
         let is_closed = self.entry(fd).handles == 0;
         let socket = self.socket(fd)?;
-        let is_gone = is_closed || matches!(socket.state, State::Failed(_));
+        let is_gone = is_closed || matches!(socket.state, SocketState::Failed(_));
         match socket.in_flight.pop_front().ok_or(EAGAIN)?.1 {
             Segment::Connect => return self.arrive_at_listener(fd),
             Segment::Data(_) if is_gone => return self.transmit(fd, Segment::Reset),
             _ if is_gone => return Ok(()),
-            Segment::Accept => socket.state = State::Connected,
+            Segment::Accept => socket.state = SocketState::Connected,
             Segment::Data(bytes) => socket.arrived.extend(bytes),
             Segment::End => socket.has_read_end = true,
             Segment::Reset => socket.fail(),
@@ -304,20 +294,21 @@ impl Kernel {
         if let File::Listener(_, backlog) = &mut self.entry(listener).file {
             backlog.push_back(fd);
         }
-        (self.entry(fd).owner, self.entry(fd).handles) = (self.entry(listener).owner, 1);
-        self.socket(fd)?.state = State::Connected;
+        self.entry(fd).owner = self.entry(listener).owner;
+        self.entry(fd).handles = 1;
+        self.socket(fd)?.state = SocketState::Connected;
         self.notify(listener);
         self.transmit(fd, Segment::Accept)
     }
 
     // ---- faults ----
 
-    /// Returns both ends of each connection of a process to another one.
+    /// Returns both ends of each connection between a process and another process.
     fn connections_of(&mut self, process: ProcessId) -> Vec<[Fd; 2]> {
         let descriptors = self.descriptors_of(process);
         let ends = |fd| {
             let peer = self.socket(fd).ok()?.peer?;
-            (self.entry(peer).owner != process).then_some([fd, peer])
+            if self.entry(peer).owner == process { None } else { Some([fd, peer]) }
         };
         descriptors.into_iter().filter_map(ends).collect()
     }
@@ -325,17 +316,24 @@ impl Kernel {
     /// Lets nothing arrive on the present connections of a process before `until`.
     pub(crate) fn stall(&mut self, process: ProcessId, until: Nanos) {
         for fd in self.connections_of(process).into_iter().flatten() {
-            let _ = self.socket(fd).map(|it| it.stalled_until = it.stalled_until.max(until));
+            if let Ok(socket) = self.socket(fd) {
+                socket.stalled_until = socket.stalled_until.max(until);
+            }
         }
     }
 
-    /// Breaks the connections of a process. What it has sent is lost, or arrives before the reset.
+    /// Resets the connections of a process. With `loses_sent`, its segments in transit are lost.
+    /// Otherwise they arrive before the reset.
     pub(crate) fn cut(&mut self, process: ProcessId, loses_sent: bool) {
         for [near, far] in self.connections_of(process) {
-            if let Some(far) = self.socket(far).ok().filter(|_| loses_sent) {
-                far.in_flight.clear();
+            if loses_sent {
+                if let Ok(far) = self.socket(far) {
+                    far.in_flight.clear();
+                }
             }
-            let _ = self.socket(near).map(Socket::fail);
+            if let Ok(near) = self.socket(near) {
+                near.fail();
+            }
             let _ = self.transmit(near, Segment::Reset);
             self.notify(near);
         }
@@ -343,7 +341,7 @@ impl Kernel {
 
     /// Ends all faults of the network.
     pub(crate) fn heal_network(&mut self) {
-        self.processes.iter_mut().for_each(|process| process.link = Link::default());
+        self.processes.iter_mut().for_each(|process| process.link = LinkFaults::default());
         let latest = self.now + self.max_latency;
         for descriptor in &mut self.files {
             if let File::Socket(socket) = &mut descriptor.file {
@@ -351,16 +349,6 @@ impl Kernel {
                 socket.in_flight.iter_mut().for_each(|(due, _)| *due = latest.min(*due));
             }
         }
-    }
-}
-
-impl Socket {
-    fn fail(&mut self) {
-        self.state = match self.state {
-            State::Connecting => State::Failed(ECONNREFUSED),
-            State::New | State::Connected => State::Failed(ECONNRESET),
-            failed @ State::Failed(_) => failed,
-        };
     }
 }
 

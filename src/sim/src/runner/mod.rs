@@ -2,6 +2,7 @@
 
 pub(crate) mod report;
 mod self_test;
+mod serve;
 mod shrink;
 mod watchdog;
 mod worker;
@@ -13,21 +14,22 @@ use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
 use self::report::{Failure, Report};
-use self::worker::{Launch, Worker};
-use crate::outcome::{Job, Outcome, split_faults};
-use crate::sim::{Sim, locked};
-use crate::threads;
+use self::worker::{WorkerLauncher, WorkerProcess};
+use crate::mutex::locked;
+use crate::outcome::{Job, SeedOutcome, split_faults};
+use crate::sim::Sim;
+use crate::thread_mode;
 
 /// The name of a scenario, and its function.
 pub type Scenario<'a> = (&'a str, &'a (dyn Fn(Sim) + Sync));
 
 /// The check that fails if two runs of a seed differ.
-const REPLAY: &str = "a seed repeats its run";
+const REPLAY_CHECK: &str = "a seed repeats its run";
 const MAX_JOBS: usize = 1024;
 
 thread_local! {
     /// How many runs this test has begun. A worker finds its run by this number.
-    static RUNS: Cell<u32> = const { Cell::new(0) };
+    static RUN_COUNT: Cell<u32> = const { Cell::new(0) };
 }
 
 /// Runs `scenario` with the seeds from 0 up to `seeds`, on all cores.
@@ -46,12 +48,12 @@ thread_local! {
 /// its last events. Also if a [`Sim::sometimes`] was never true, unless `ZK_SIM_SEED` is set.
 #[track_caller]
 pub fn check(seeds: u64, scenario: impl Fn(Sim) + Sync) {
-    // Neither a worker for a later run of the same test, nor its repetition, needs this one.
-    let number = RUNS.get() + 1;
-    let is_other = env::var("ZK_SIM_CHECK")
+    // Skip this run if `ZK_SIM_CHECK` selects a later run, or if this is a worker for a later run.
+    let number = RUN_COUNT.get() + 1;
+    let is_skipped = env::var("ZK_SIM_CHECK")
         .is_ok_and(|only| only.parse().is_ok_and(|only: u32| only > number));
-    if is_other || worker::run_to_serve().is_some_and(|run| run >= number) {
-        return RUNS.set(number);
+    if is_skipped || worker::run_to_serve().is_some_and(|run| run >= number) {
+        return RUN_COUNT.set(number);
     }
     let test = worker::test_name().unwrap_or_default();
     let report = Runner::from_environment(0..seeds).and_then(|it| it.run(&[(&test, &scenario)]));
@@ -68,9 +70,13 @@ pub fn check(seeds: u64, scenario: impl Fn(Sim) + Sync) {
                 package.unwrap_or_default()
             ),
         };
-        let faults = failure.faults.as_ref().map(|faults| format!(" ZK_SIM_FAULTS={faults}"));
-        let which = (number > 1).then(|| format!(" ZK_SIM_CHECK={number}"));
-        let variables: String = faults.into_iter().chain(which).collect();
+        let mut variables = String::new();
+        if let Some(faults) = &failure.faults {
+            variables += &format!(" ZK_SIM_FAULTS={faults}");
+        }
+        if number > 1 {
+            variables += &format!(" ZK_SIM_CHECK={number}");
+        }
         panic!("{failure}to repeat it: ZK_SIM_SEED={}{variables} {command}", failure.seed);
     }
     let is_partial = env::var_os("ZK_SIM_SEED").is_some() || env::var_os("ZK_SIM_FAULTS").is_some();
@@ -93,6 +99,13 @@ pub struct Runner {
     time: Duration,
     faults: Option<Vec<String>>,
     events: usize,
+}
+
+/// The state that the threads of a runner share.
+struct RunState {
+    /// The seeds that have not started.
+    seeds: Range<u64>,
+    report: Report,
 }
 
 impl Runner {
@@ -147,7 +160,8 @@ impl Runner {
         Self { replay_one_in: seeds, ..self }
     }
 
-    /// Goes on until this many seeds have failed. Defaults to 1. Only the first failure is explained.
+    /// Continues until this many seeds have failed. Defaults to 1. Only the first failure is
+    /// explained.
     pub fn max_failures(self, failures: usize) -> Self {
         Self { max_failures: failures.max(1), ..self }
     }
@@ -157,8 +171,8 @@ impl Runner {
         Self { time, ..self }
     }
 
-    /// Drops all faults but those in this list, as [`Failure::faults`] has it. It is an error if a
-    /// seed passes without one of them.
+    /// Keeps only the faults in this list, which has the format of [`Failure::faults`]. It is an
+    /// error if a seed passes without one of them.
     pub fn faults(self, list: &str) -> Self {
         Self { faults: Some(split_faults(list)), ..self }
     }
@@ -175,58 +189,64 @@ impl Runner {
     /// If a setting is invalid, the self-test fails, or the program cannot be started again. A seed
     /// that fails is no error: see [`Report::failures`].
     pub fn run(&self, scenarios: &[Scenario<'_>]) -> io::Result<Report> {
-        if threads::is_simulated() {
+        if thread_mode::is_simulated() {
             return Err(invalid_input("a simulation cannot start another one".into()));
         }
-        let run = RUNS.replace(RUNS.get() + 1);
+        let run = RUN_COUNT.replace(RUN_COUNT.get() + 1);
         if worker::run_to_serve() == Some(run) {
-            worker::serve(scenarios);
+            serve::serve(scenarios);
         }
-        let (only, launch) = (self.validate(scenarios)?, Launch::new(run)?);
-        let mut worker = launch.start()?;
-        self_test::judge(&mut worker, scenarios.len())?;
+        let only = self.validate(scenarios)?;
+        let launcher = WorkerLauncher::new(run)?;
+        let mut worker = launcher.start()?;
+        self_test::run_twice(&mut worker, scenarios.len())?;
 
         let job = |seed: u64| {
             let scenario = only.unwrap_or((seed % scenarios.len() as u64) as usize);
             Job { scenario, seed, faults: self.faults.clone(), events: 0 }
         };
-        let (began, shared) = (Instant::now(), Mutex::new((self.seeds.clone(), Report::default())));
-        let work = |worker: &mut Worker| loop {
-            let (mut state, is_late) = (locked(&shared), began.elapsed() >= self.time);
-            let is_over = is_late || state.1.failures.len() >= self.max_failures;
-            let Some(job) = state.0.next().filter(|_| !is_over).map(job) else { return Ok(()) };
+        let began = Instant::now();
+        let shared = Mutex::new(RunState { seeds: self.seeds.clone(), report: Report::default() });
+        let work = |worker: &mut WorkerProcess| loop {
+            let mut state = locked(&shared);
+            let is_late = began.elapsed() >= self.time;
+            if is_late || state.report.failures.len() >= self.max_failures {
+                return Ok(());
+            }
+            let Some(job) = state.seeds.next().map(job) else { return Ok(()) };
             drop(state);
             match self.run_seed(worker, &job) {
                 Ok((outcome, runs)) => {
-                    locked(&shared).1.add(scenarios[job.scenario].0, job.seed, outcome, runs);
+                    locked(&shared).report.add(scenarios[job.scenario].0, job.seed, outcome, runs);
                 }
                 Err(error) => {
-                    locked(&shared).0 = 0..0;
+                    locked(&shared).seeds = 0..0;
                     return Err(error);
                 }
             }
         };
         let jobs = (self.seeds.end - self.seeds.start).min(self.jobs as u64);
         thread::scope(|scope| {
-            let start = |_| scope.spawn(|| work(&mut launch.start()?));
+            let start = |_| scope.spawn(|| work(&mut launcher.start()?));
             let others: Vec<_> = (1..jobs).map(start).collect();
             let panicked = |_| Err(io::Error::other("a thread of the runner has panicked"));
             work(&mut worker)?;
             others.into_iter().try_for_each(|other| other.join().unwrap_or_else(panicked))
         })?;
 
-        let mut report = std::mem::take(&mut locked(&shared).1);
+        let mut report = std::mem::take(&mut locked(&shared).report);
         if report.seeds == 0 {
             return Err(invalid_input("the time was over before the first seed".into()));
         }
         report.failures.sort_by_key(|failure| failure.seed);
-        if let Some(first) = report.failures.first_mut().filter(|first| first.check != REPLAY) {
+        if let Some(first) = report.failures.first_mut().filter(|first| first.check != REPLAY_CHECK)
+        {
             *first = self.explain(&mut worker, job(first.seed), first)?;
         }
         Ok(report)
     }
 
-    /// Returns the index of the scenario that gets all seeds, if one does.
+    /// Checks the settings, and returns the index of the scenario that [`Self::only`] selects.
     fn validate(&self, scenarios: &[Scenario<'_>]) -> io::Result<Option<usize>> {
         let names: Vec<_> = scenarios.iter().map(|(name, _)| *name).collect();
         let is_name = |name: &String| name.chars().all(|c| c.is_alphanumeric() || ".-".contains(c));
@@ -245,17 +265,17 @@ impl Runner {
     }
 
     /// Returns the outcome, and how often the seed has run.
-    fn run_seed(&self, worker: &mut Worker, job: &Job) -> io::Result<(Outcome, u64)> {
+    fn run_seed(&self, worker: &mut WorkerProcess, job: &Job) -> io::Result<(SeedOutcome, u64)> {
         let mut outcome = worker.run(job)?;
         let has_happened = |name: &&String| outcome.faults.iter().any(|(other, _)| other == *name);
         let missing = job.faults.iter().flatten().find(|name| !has_happened(name));
-        if let Some(name) = missing.filter(|_| outcome.failure.is_none()) {
-            return Err(invalid_input(format!(
-                "seed {} has no fault {name} in this build",
-                job.seed
-            )));
+        if outcome.failure.is_none() {
+            if let Some(name) = missing {
+                let why = format!("seed {} has no fault {name} in this build", job.seed);
+                return Err(invalid_input(why));
+            }
         }
-        // By a hash, so that all scenarios get replays, however many there are.
+        // Select by a hash of the seed, so that every scenario gets replays, whatever their number.
         let is_replayed = crate::kernel::mix(job.seed).checked_rem(self.replay_one_in) == Some(0);
         if outcome.failure.is_some() || !is_replayed {
             return Ok((outcome, 1));
@@ -263,13 +283,18 @@ impl Runner {
         let again = worker.run(job)?;
         if again.digest != outcome.digest || again.failure.is_some() {
             let why = "two runs differ: something depends on a file, an address or the real time";
-            outcome.failure = Some((REPLAY.into(), why.into()));
+            outcome.failure = Some((REPLAY_CHECK.into(), why.into()));
         }
         Ok((outcome, 2))
     }
 
     /// Drops the faults that a failure does not need, and runs it once more for its details.
-    fn explain(&self, worker: &mut Worker, job: Job, failure: &Failure) -> io::Result<Failure> {
+    fn explain(
+        &self,
+        worker: &mut WorkerProcess,
+        job: Job,
+        failure: &Failure,
+    ) -> io::Result<Failure> {
         // With one seed, the user wants to see that run.
         let is_search = self.seeds.end - self.seeds.start > 1 && self.faults.is_none();
         let job = if is_search { shrink::shrink(worker, job, &failure.check)? } else { job };

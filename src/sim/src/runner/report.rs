@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::kernel::mix;
-use crate::outcome::Outcome;
+use crate::outcome::SeedOutcome;
 
 /// What the seeds of a [`Runner`](crate::Runner) have done. It prints as one line with the counts
 /// and the digest, which depends on neither the real time nor the number of jobs.
@@ -21,7 +21,7 @@ pub struct Report {
     /// How many faults of [`Sim::chaos`](crate::Sim::chaos) and [`Sim::fault`](crate::Sim::fault)
     /// they had.
     pub faults: u64,
-    /// How often another thread got the turn.
+    /// The number of thread switches.
     pub switches: u64,
     /// A hash of all switches, their times, and the messages.
     pub digest: u64,
@@ -33,7 +33,7 @@ pub struct Report {
 }
 
 impl Report {
-    pub(super) fn add(&mut self, scenario: &str, seed: u64, mut outcome: Outcome, runs: u64) {
+    pub(super) fn add(&mut self, scenario: &str, seed: u64, mut outcome: SeedOutcome, runs: u64) {
         self.seeds += 1;
         self.replays += runs - 1;
         self.virtual_time = self.virtual_time.saturating_add(Duration::from_nanos(outcome.nanos));
@@ -56,7 +56,8 @@ impl Report {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { seeds, replays, faults, switches, digest, .. } = self;
-        let (failed, hours) = (self.failures.len(), self.virtual_time.as_secs_f64() / 3600.0);
+        let failed = self.failures.len();
+        let hours = self.virtual_time.as_secs_f64() / 3600.0;
         write!(
             f,
             "{seeds} seeds, {failed} failed, {replays} replayed, {hours:.1} virtual hours, \
@@ -73,11 +74,11 @@ pub struct Failure {
     pub scenario: String,
     /// The seed.
     pub seed: u64,
-    /// The name of the check, or the place of a panic.
+    /// The name of the check, or the location of a panic.
     pub check: String,
     /// When and in which thread it failed, and why.
     pub message: String,
-    /// If faults were dropped: the names of the others, separated by commas.
+    /// The faults that remain after shrinking, separated by commas. `None` if none was dropped.
     pub faults: Option<String>,
     /// The faults that have happened, and the last events. After a deadlock, the time limit or
     /// [`eventually`](crate::Sim::eventually), also what each thread waits for.
@@ -85,7 +86,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    pub(super) fn of(scenario: &str, seed: u64, outcome: Outcome) -> Option<Self> {
+    pub(super) fn of(scenario: &str, seed: u64, outcome: SeedOutcome) -> Option<Self> {
         const MAX_LISTED: usize = 20;
         let (check, message) = outcome.failure?;
         let mut details = match outcome.faults.len() {

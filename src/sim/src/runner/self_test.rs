@@ -9,10 +9,11 @@ use std::sync::{Condvar, Mutex};
 use std::thread;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use super::worker::Worker;
-use crate::kernel::{self, clock::WALL_START, files::FIRST_FD};
+use super::worker::WorkerProcess;
+use crate::kernel::{self, clock::WALL_START, fd::FIRST_FD};
+use crate::mutex::locked;
 use crate::outcome::Job;
-use crate::sim::{Sim, locked};
+use crate::sim::Sim;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -27,11 +28,11 @@ pub(super) fn scenario(sim: Sim) {
     sim.assert("Instant", is_about(began.elapsed(), MINUTE));
     drop(Condvar::new().wait_timeout(locked(&Mutex::new(())), MINUTE));
     sim.assert("Condvar", is_about(sim.now(), 2 * MINUTE));
-    let spawned = thread::spawn(crate::threads::is_simulated).join();
+    let spawned = thread::spawn(crate::thread_mode::is_simulated).join();
     sim.assert("thread::spawn", spawned.is_ok_and(|is_simulated| is_simulated));
     sim.assert("TcpStream", echo());
 
-    // The runner compares it between runs.
+    // The runner checks that this hash order is the same in both runs.
     let order = HashSet::<u8>::from_iter(0..64).into_iter().collect::<Vec<_>>();
     kernel::with(|kernel| kernel.outcome.reached.insert(format!("{order:?}"), true));
 }
@@ -46,9 +47,10 @@ fn echo() -> io::Result<()> {
 }
 
 /// Runs the self-test, which is the scenario with this index, twice.
-pub(super) fn judge(worker: &mut Worker, scenario: usize) -> io::Result<()> {
+pub(super) fn run_twice(worker: &mut WorkerProcess, scenario: usize) -> io::Result<()> {
     let job = Job { scenario, ..Job::default() };
-    let (first, second) = (worker.run(&job)?, worker.run(&job)?);
+    let first = worker.run(&job)?;
+    let second = worker.run(&job)?;
     let (check, why) = match first.failure {
         Some(failure) => failure,
         None if first.reached != second.reached => ("HashSet".into(), "its order differs".into()),

@@ -3,23 +3,27 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use super::worker::Worker;
-use crate::outcome::{Job, Outcome};
+use super::worker::WorkerProcess;
+use crate::outcome::{Job, SeedOutcome};
 
 const MAX_RUNS: usize = 400;
-/// For scenarios that take long, and failures that the watchdog finds.
+/// Limits the shrinking of slow scenarios, and of failures that the watchdog finds.
 const MAX_TIME: Duration = Duration::from_secs(30);
 
-/// Returns the job with as few faults as were found to be enough.
+/// Returns the job with the fewest faults that still failed the check.
 ///
-/// It tries to drop all faults, then each half, each quarter, and at last each single one. A fault
-/// less shifts what follows, so the result is small, but need not be the smallest.
-pub(super) fn shrink(worker: &mut Worker, mut job: Job, check: &str) -> io::Result<Job> {
-    let names = |outcome: Outcome| outcome.faults.into_iter().map(|(name, _)| name).collect();
+/// It tries to drop all faults, then each half, each quarter, and at last each single fault.
+/// Dropping a fault changes the rest of the run, so the result is small, but need not be the
+/// smallest.
+pub(super) fn shrink(worker: &mut WorkerProcess, mut job: Job, check: &str) -> io::Result<Job> {
+    let names = |outcome: SeedOutcome| outcome.faults.into_iter().map(|(name, _)| name).collect();
     let mut kept: Vec<String> = names(worker.run(&job)?);
-    let (began, mut runs, mut chunk) = (Instant::now(), 0, kept.len());
+    let began = Instant::now();
+    let mut runs = 0;
+    let mut chunk = kept.len();
     while chunk > 0 {
-        let (before, mut at) = (kept.len(), 0);
+        let before = kept.len();
+        let mut at = 0;
         while at < kept.len() && runs < MAX_RUNS && began.elapsed() < MAX_TIME {
             let mut fewer = kept.clone();
             fewer.drain(at..kept.len().min(at + chunk));
@@ -27,14 +31,18 @@ pub(super) fn shrink(worker: &mut Worker, mut job: Job, check: &str) -> io::Resu
             let outcome = worker.run(&attempt)?;
             runs += 1;
             if outcome.failure.as_ref().is_some_and(|(failed, _)| failed == check) {
-                // Those that would have come after the failure go too.
+                // This also drops the faults that would have come after the failure.
                 kept = names(outcome);
                 job.faults = Some(kept.clone());
             } else {
                 at += chunk;
             }
         }
-        chunk = if chunk == 1 { usize::from(kept.len() < before) } else { chunk.div_ceil(2) };
+        if chunk > 1 {
+            chunk = chunk.div_ceil(2);
+        } else if kept.len() >= before {
+            break;
+        }
     }
     Ok(job)
 }

@@ -1,21 +1,25 @@
 //! Ends a seed whose running thread has left the simulation, and says where it is.
 //!
-//! It judges by the thread's state and the CPU time, so that a busy machine does not fail a seed.
+//! The watchdog checks the thread's state and the CPU time, so that a busy machine does not fail a
+//! seed.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use std::{fs, thread};
 
-use crate::ending::{self, NOT_SIMULATED};
-use crate::threads::{PROGRESS, RUNNING};
+use crate::ending::{self, NOT_SIMULATED_CHECK};
+use crate::thread_mode::RUNNING_THREAD;
+use crate::threads::PROGRESS;
 
-/// In seconds: blocked in a system call, computing, and without any progress.
-const MAX_BLOCKED: u32 = 3;
-const MAX_COMPUTING: u64 = 10;
-const MAX_SILENT: u32 = 300;
+/// How long the running thread may block in a real system call.
+const MAX_BLOCKED_SECS: u32 = 3;
+/// How much CPU time the running thread may use without a simulated call.
+const MAX_CPU_SECS: u64 = 10;
+/// How long the running thread may make no progress for any other reason.
+const MAX_STALLED_SECS: u32 = 300;
 
-/// The system calls that are most likely to block.
-const CALLS: &[(libc::c_long, &str)] = &[
+/// The system calls that are most likely to block. The first eight take a file descriptor.
+const BLOCKING_CALLS: &[(libc::c_long, &str)] = &[
     (libc::SYS_read, "read"),
     (libc::SYS_readv, "readv"),
     (libc::SYS_write, "write"),
@@ -39,44 +43,61 @@ const CALLS: &[(libc::c_long, &str)] = &[
 ];
 
 pub(super) fn watch() -> ! {
-    let (mut seen, mut cpu_then, mut blocked, mut silent) = (u64::MAX, 0, 0, 0);
+    let mut last_progress = u64::MAX;
+    let mut cpu_at_last_progress = 0;
+    let mut blocked_secs = 0;
+    let mut stalled_secs = 0;
     loop {
         thread::sleep(Duration::from_secs(1));
-        let (progress, cpu) = (PROGRESS.load(Relaxed), cpu_seconds().unwrap_or(0));
-        if progress != seen {
-            (seen, cpu_then, blocked, silent) = (progress, cpu, 0, 0);
+        let progress = PROGRESS.load(Relaxed);
+        let cpu = cpu_seconds().unwrap_or(0);
+        if progress != last_progress {
+            last_progress = progress;
+            cpu_at_last_progress = cpu;
+            blocked_secs = 0;
+            stalled_secs = 0;
         }
-        let call = blocking_call().filter(|_| !ending::is_ending());
-        (blocked, silent) = (if call.is_some() { blocked + 1 } else { 0 }, silent + 1);
+        let mut call = blocking_call();
+        if ending::is_ending() {
+            call = None;
+        }
+        blocked_secs = if call.is_some() { blocked_secs + 1 } else { 0 };
+        stalled_secs += 1;
         let why = match call {
-            Some(call) if blocked >= MAX_BLOCKED => format!("the thread blocks in {call}"),
-            _ if cpu.saturating_sub(cpu_then) >= MAX_COMPUTING => {
-                format!("the thread has computed for {MAX_COMPUTING} s without a call")
+            Some(call) if blocked_secs >= MAX_BLOCKED_SECS => {
+                format!("the thread blocks in {call}")
             }
-            _ if silent >= MAX_SILENT => format!("the thread has made no call for {MAX_SILENT} s"),
+            _ if cpu.saturating_sub(cpu_at_last_progress) >= MAX_CPU_SECS => {
+                format!("the thread has computed for {MAX_CPU_SECS} s without a call")
+            }
+            _ if stalled_secs >= MAX_STALLED_SECS => {
+                format!("the thread has made no call for {MAX_STALLED_SECS} s")
+            }
             _ => continue,
         };
-        ending::fail(NOT_SIMULATED, &why, false);
+        ending::fail(NOT_SIMULATED_CHECK, &why, false);
     }
 }
 
 /// Returns the system call in which the running thread sleeps. Waiting for a disk is not sleeping.
 fn blocking_call() -> Option<String> {
-    let task = format!("/proc/self/task/{}", RUNNING.load(Relaxed));
-    stat(&task)?.first().filter(|state| *state == "S")?;
+    let task = format!("/proc/self/task/{}", RUNNING_THREAD.load(Relaxed));
+    if stat(&task)?.first()? != "S" {
+        return None;
+    }
     let text = fs::read_to_string(format!("{task}/syscall")).unwrap_or_default();
     let mut fields = text.split(' ');
     let Some(number) = fields.next().and_then(|number| number.parse::<libc::c_long>().ok()) else {
         return Some("a system call".to_owned());
     };
-    let name = CALLS.iter().find(|(known, _)| *known == number).map(|(_, name)| *name);
+    let name = BLOCKING_CALLS.iter().find(|(known, _)| *known == number).map(|(_, name)| *name);
     let mut call = name.map_or_else(|| format!("system call {number}"), str::to_owned);
     let fd = fields.next().and_then(|fd| u32::from_str_radix(fd.strip_prefix("0x")?, 16).ok());
-    let takes_fd = CALLS[..8].iter().any(|(known, _)| *known == number);
-    if let Some(Ok(file)) =
-        fd.filter(|_| takes_fd).map(|fd| fs::read_link(format!("/proc/self/fd/{fd}")))
-    {
-        call += &format!(" of {}", file.display());
+    let takes_fd = BLOCKING_CALLS[..8].iter().any(|(known, _)| *known == number);
+    if takes_fd {
+        if let Some(Ok(file)) = fd.map(|fd| fs::read_link(format!("/proc/self/fd/{fd}"))) {
+            call += &format!(" of {}", file.display());
+        }
     }
     Some(call)
 }

@@ -6,41 +6,37 @@
 
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, Write};
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
-use std::{env, panic, thread};
+use std::{env, thread};
 
-use super::{Scenario, self_test, watchdog};
-use crate::kernel::{self, Kernel};
-use crate::outcome::{Job, Outcome, record};
-use crate::sim::{Sim, check_invariants};
-use crate::{ending, sys, threads};
+use crate::outcome::{Job, SeedOutcome};
+use crate::sys;
 
-/// Makes a program a worker. Its value is the number of the run, among those of its test.
-const WORKER: &str = "ZK_SIM_WORKER";
+/// The environment variable that makes a program a worker. Its value is the index of the run within
+/// its test.
+const WORKER_VARIABLE: &str = "ZK_SIM_WORKER";
 /// How long a worker may take to reach its run.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
-/// The exit code of a forked process that has got no job.
-const NO_JOB: i32 = 97;
 
 pub(super) fn run_to_serve() -> Option<u32> {
-    env::var(WORKER).ok()?.parse().ok()
+    env::var(WORKER_VARIABLE).ok()?.parse().ok()
 }
 
-/// Returns the name of the running test, which is also that of its thread.
+/// Returns the name of the running test. The test harness names the thread after the test.
 pub(super) fn test_name() -> Option<String> {
     thread::current().name().filter(|name| *name != "main").map(str::to_owned)
 }
 
 /// How to start a worker.
-pub(super) struct Launch {
+pub(super) struct WorkerLauncher {
     args: Vec<OsString>,
     run: u32,
 }
 
-impl Launch {
+impl WorkerLauncher {
     pub(super) fn new(run: u32) -> io::Result<Self> {
         let args = match test_name() {
             Some(test) => {
@@ -54,14 +50,14 @@ impl Launch {
         Ok(Self { args, run })
     }
 
-    pub(super) fn start(&self) -> io::Result<Worker> {
+    pub(super) fn start(&self) -> io::Result<WorkerProcess> {
         let (near, far) = UnixStream::pair()?;
-        // Not by its path, where the next build may have put another program.
+        // Do not use the program's path, because a later build may have replaced the file.
         let mut command = Command::new("/proc/self/exe");
-        command.args(&self.args).env(WORKER, self.run.to_string());
+        command.args(&self.args).env(WORKER_VARIABLE, self.run.to_string());
         command.stdin(OwnedFd::from(far)).stdout(Stdio::null());
         sys::prepare_worker(&mut command);
-        let mut worker = Worker { child: command.spawn()?, socket: BufReader::new(near) };
+        let mut worker = WorkerProcess { child: command.spawn()?, socket: BufReader::new(near) };
         drop(command);
         worker.socket.get_ref().set_read_timeout(Some(START_TIMEOUT))?;
         if worker.socket.read_line(&mut String::new()).unwrap_or(0) == 0 {
@@ -75,99 +71,23 @@ impl Launch {
     }
 }
 
-pub(super) struct Worker {
+pub(super) struct WorkerProcess {
     child: Child,
     socket: BufReader<UnixStream>,
 }
 
-impl Worker {
-    pub(super) fn run(&mut self, job: &Job) -> io::Result<Outcome> {
+impl WorkerProcess {
+    pub(super) fn run(&mut self, job: &Job) -> io::Result<SeedOutcome> {
         let sent = self.socket.get_mut().write_all(job.encode().as_bytes());
-        sent.and_then(|()| Outcome::read(&mut self.socket)).map_err(|error| {
+        sent.and_then(|()| SeedOutcome::read(&mut self.socket)).map_err(|error| {
             io::Error::new(error.kind(), format!("the process for seed {}: {error}", job.seed))
         })
     }
 }
 
-impl Drop for Worker {
+impl Drop for WorkerProcess {
     fn drop(&mut self) {
-        let _ = (self.child.kill(), self.child.wait());
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
-}
-
-/// Runs the jobs of the runner, and exits.
-pub(super) fn serve(scenarios: &[Scenario<'_>]) -> ! {
-    let Ok(socket) = io::stdin().as_fd().try_clone_to_owned() else { sys::exit(1) };
-    let mut runner = ending::RUNNER.get_or_init(|| socket.into());
-    let prepared = sys::reserve_heap().and_then(|()| runner.write_all(b"ready\n"));
-    if let Err(error) = prepared {
-        let _ = runner
-            .write_all(format!("ready\n{}", record(&["error", &error.to_string()])).as_bytes());
-        // The runner reads that after it has sent a job.
-        let _ = io::copy(&mut runner, &mut io::sink());
-        sys::exit(1);
-    }
-    if log::set_logger(&Events).is_ok() {
-        log::set_max_level(log::LevelFilter::Debug);
-    }
-    loop {
-        let line = match sys::in_child(|| run_job(runner, scenarios)) {
-            Ok(status) if status.code() == Some(NO_JOB) => sys::exit(0),
-            Ok(status) => record(&["ended", &status.to_string()]),
-            Err(error) => record(&["error", &format!("cannot fork: {error}")]),
-        };
-        // A crash may have left half a line.
-        if runner.write_all(format!("\n{line}").as_bytes()).is_err() {
-            sys::exit(0);
-        }
-    }
-}
-
-/// Reads a job and runs it. Returns only if there is none.
-fn run_job(runner: &UnixStream, scenarios: &[Scenario<'_>]) -> i32 {
-    let mut line = String::new();
-    let _ = BufReader::new(runner).read_line(&mut line);
-    let Some(job) = Job::decode(&line) else { return NO_JOB };
-    let self_test: &(dyn Fn(Sim) + Sync) = &self_test::scenario;
-    let scenario = scenarios.get(job.scenario).map_or(self_test, |(_, scenario)| *scenario);
-
-    panic::set_hook(Box::new(|panic| {
-        let place = panic.location().map(|at| format!("{}:{}", at.file(), at.line()));
-        let text = panic.payload().downcast_ref::<String>().map(String::as_str);
-        let text = text.or_else(|| panic.payload().downcast_ref::<&str>().copied());
-        ending::fail(&format!("panic at {}", place.unwrap_or_default()), text.unwrap_or(""), false)
-    }));
-    sys::stay_on_one_core();
-    thread::scope(|scope| {
-        // A new thread has new thread-locals, such as the keys of its hash maps.
-        let started = thread::Builder::new().stack_size(8 << 20).spawn_scoped(scope, || {
-            threads::enter();
-            kernel::install(Kernel::new(job));
-            scenario(Sim(()));
-            check_invariants();
-            ending::succeed()
-        });
-        match started {
-            Ok(_) => watchdog::watch(),
-            Err(error) => ending::fail("start", &error.to_string(), false),
-        }
-    })
-}
-
-/// Keeps log records as events.
-struct Events;
-
-impl log::Log for Events {
-    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
-        threads::is_simulated()
-    }
-
-    fn log(&self, record: &log::Record<'_>) {
-        if threads::is_simulated() {
-            let text = record.args().to_string();
-            kernel::with(|kernel| kernel.log(text, record.level() >= log::Level::Debug));
-        }
-    }
-
-    fn flush(&self) {}
 }

@@ -1,4 +1,5 @@
-//! All `unsafe` code: the functions of libc that are replaced, and the real ones that `std` lacks.
+//! All `unsafe` code: the functions of libc that are replaced, and the real functions that `std`
+//! lacks.
 
 #![allow(unsafe_op_in_unsafe_fn, reason = "each function has the contract of its namesake in libc")]
 
@@ -33,18 +34,18 @@ fn system_call(number: libc::c_long, [a, b, c]: [usize; 3]) -> libc::c_long {
     }
 }
 
-/// Lets the thread that waits at a gate go on.
-pub(crate) fn open(gate: &AtomicU32) {
-    gate.store(1, Ordering::Release);
+/// Sets the futex `park_futex`, and wakes the thread that is parked on it.
+pub(crate) fn unpark(park_futex: &AtomicU32) {
+    park_futex.store(1, Ordering::Release);
     let wake = libc::FUTEX_WAKE | libc::FUTEX_PRIVATE_FLAG;
-    system_call(libc::SYS_futex, [gate.as_ptr() as usize, wake as usize, 1]);
+    system_call(libc::SYS_futex, [park_futex.as_ptr() as usize, wake as usize, 1]);
 }
 
-/// Waits until a gate is open, and closes it.
-pub(crate) fn pass(gate: &AtomicU32) {
+/// Blocks until the futex `park_futex` is set, and clears it.
+pub(crate) fn park(park_futex: &AtomicU32) {
     let wait = libc::FUTEX_WAIT | libc::FUTEX_PRIVATE_FLAG;
-    while gate.swap(0, Ordering::Acquire) == 0 {
-        system_call(libc::SYS_futex, [gate.as_ptr() as usize, wait as usize, 0]);
+    while park_futex.swap(0, Ordering::Acquire) == 0 {
+        system_call(libc::SYS_futex, [park_futex.as_ptr() as usize, wait as usize, 0]);
     }
 }
 
@@ -66,7 +67,7 @@ pub(crate) fn exit(code: i32) -> ! {
     unsafe { libc::_exit(code) }
 }
 
-/// Runs `child` in a copy of this process, and returns how that ended.
+/// Runs `child` in a forked process, and returns its exit status.
 pub(crate) fn in_child(child: impl FnOnce() -> i32) -> io::Result<ExitStatus> {
     let mut status = 0;
     // SAFETY: in a worker, the only other thread is the test harness, which waits without a lock.
@@ -83,12 +84,13 @@ pub(crate) fn in_child(child: impl FnOnce() -> i32) -> io::Result<ExitStatus> {
     }
 }
 
-/// Keeps this thread and its future ones on one core, where a woken thread does not preempt its
-/// waker. A switch is then several times as fast. Nothing else depends on it.
+/// Keeps this thread and the threads that it spawns on one core, where a woken thread does not
+/// preempt its waker. A switch is then several times as fast. This affects only the speed.
 pub(crate) fn stay_on_one_core() {
     // SAFETY: all zeroes are an empty set and the priority 0; the pointers are valid.
     unsafe {
-        let (mut cores, core) = (std::mem::zeroed(), libc::sched_getcpu());
+        let mut cores = std::mem::zeroed();
+        let core = libc::sched_getcpu();
         if (0..libc::CPU_SETSIZE).contains(&core) {
             libc::CPU_SET(core as usize, &mut cores);
             libc::sched_setaffinity(0, size_of_val(&cores), &cores);
@@ -105,8 +107,7 @@ fn end_with_parent() {
     unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) };
 }
 
-/// Lets a program end with this thread, and have the same addresses in each run, if the system
-/// allows that.
+/// Makes the worker die with this thread, and turns off address randomisation if that is allowed.
 pub(crate) fn prepare_worker(command: &mut Command) {
     let prepare = || {
         end_with_parent();

@@ -1,8 +1,8 @@
 //! The functions of libc that are replaced. A program's own definition wins over the library's.
 //!
 //! Each converts its pointers, and leaves the rest to [`calls`] and the kernel. For a thread that
-//! is not simulated, and for a real descriptor, it calls the real function. The variadic ones are
-//! declared with their longest list of arguments, which are all passed in registers.
+//! is not simulated, and for a real descriptor, it calls the real function. The variadic functions
+//! are declared with their longest list of arguments, which are all passed in registers.
 
 use std::ffi::CStr;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -14,17 +14,18 @@ use libc::{
     epoll_event, iovec, msghdr, pollfd, pthread_t, sockaddr, socklen_t, timespec, timeval,
 };
 
-use crate::kernel::clock::{Face, NEVER, Nanos, SECOND};
-use crate::kernel::files::{FIRST_FD, File, Result};
-use crate::kernel::{self, tcp::Socket};
-use crate::{calls, ending, threads};
+use crate::kernel::clock::{ClockKind, NEVER, Nanos, SECOND};
+use crate::kernel::fd::{FIRST_FD, Result};
+use crate::kernel::files::File;
+use crate::kernel::{self, socket::Socket};
+use crate::{calls, ending, thread_mode, threads};
 
 /// Defines functions whose bodies return a number or an `errno`.
 macro_rules! replace {
     ($(fn $name:ident($($arg:ident: $type:ty),*) -> $result:ty, if $applies:expr => $body:expr;)*) => {$(
         #[unsafe(no_mangle)]
         unsafe extern "C-unwind" fn $name($($arg: $type),*) -> $result {
-            if !(threads::is_simulated() && $applies) {
+            if !(thread_mode::is_simulated() && $applies) {
                 return real!($name($($arg => $type),*) -> $result);
             }
             let body = || -> Result<usize> { $body };
@@ -33,19 +34,19 @@ macro_rules! replace {
     )*};
 }
 
-type Start = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
+type StartRoutine = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
 
 replace! {
     // ---- threads ----
 
-    fn pthread_create(id: *mut pthread_t, options: usize, run: Start, arg: *mut c_void) -> c_int, if true => {
-        let (thread, gate) = kernel::with(|kernel| {
+    fn pthread_create(id: *mut pthread_t, options: usize, run: StartRoutine, arg: *mut c_void) -> c_int, if true => {
+        let (thread, park_futex) = kernel::with(|kernel| {
             let thread = kernel.add_thread();
-            (thread, kernel.threads[thread].gate)
+            (thread, kernel.threads[thread].park_futex)
         });
-        let start = Box::into_raw(Box::new((gate, run, arg))).cast();
+        let start = Box::into_raw(Box::new((park_futex, run, arg))).cast();
         let error = real!(pthread_create(
-            id => *mut pthread_t, options => usize, begin => Start, start => *mut c_void
+            id => *mut pthread_t, options => usize, begin => StartRoutine, start => *mut c_void
         ) -> c_int);
         kernel::with(|kernel| match error {
             0 => kernel.threads[thread].pthread = *id as usize,
@@ -66,7 +67,8 @@ replace! {
         libc::SYS_futex => futex(a, b as c_int, c as u32, d as _),
         _ => Ok(calls::fill_random(bytes_mut(a as _, b))),
     };
-    // Under another id, a guard that the scenario inspects would report a fork.
+    // All processes share one pid. Otherwise a guard that the scenario inspects would report a
+    // fork.
     fn getpid() -> c_int, if true => Ok(100);
     fn getrandom(into: *mut u8, len: usize, flags: c_uint) -> isize, if true => {
         Ok(calls::fill_random(bytes_mut(into, len)))
@@ -75,8 +77,9 @@ replace! {
     // ---- time ----
 
     fn clock_gettime(clock: c_int, into: *mut timespec) -> c_int, if true => {
-        let now = calls::now(face(clock));
-        ((*into).tv_sec, (*into).tv_nsec) = ((now / SECOND) as _, (now % SECOND) as _);
+        let now = calls::now(clock_kind(clock));
+        (*into).tv_sec = (now / SECOND) as _;
+        (*into).tv_nsec = (now % SECOND) as _;
         Ok(0)
     };
     fn nanosleep(time: *const timespec, left: usize) -> c_int, if true => {
@@ -84,7 +87,8 @@ replace! {
         Ok(0)
     };
     fn clock_nanosleep(clock: c_int, flags: c_int, time: *const timespec, left: usize) -> c_int, if true => {
-        calls::sleep(calls::deadline(nanos(time), (flags != 0).then(|| face(clock))));
+        let absolute_on = if flags == 0 { None } else { Some(clock_kind(clock)) };
+        calls::sleep(calls::deadline(nanos(time), absolute_on));
         Ok(0)
     };
 
@@ -123,15 +127,15 @@ replace! {
     // ---- readiness ----
 
     fn eventfd(count: c_uint, flags: c_int) -> c_int, if true => {
-        open(File::Counter(count.into()), flags & libc::EFD_NONBLOCK != 0)
+        open(File::EventFd(count.into()), flags & libc::EFD_NONBLOCK != 0)
     };
     fn epoll_create1(flags: c_int) -> c_int, if true => open(File::Epoll(Vec::new()), false);
     fn epoll_ctl(epoll: c_int, op: c_int, fd: c_int, event: *const epoll_event) -> c_int, if epoll >= FIRST_FD => {
         let (events, data) = event.as_ref().map_or((0, 0), |event| (event.events as i32, event.u64));
         calls::epoll_control(epoll, op, fd, events, data).map(|()| 0)
     };
-    fn epoll_wait(epoll: c_int, into: *mut epoll_event, most: c_int, ms: c_int) -> c_int, if epoll >= FIRST_FD => {
-        let ready = calls::epoll_wait(epoll, usize::try_from(most).map_err(|_| EINVAL)?, ms)?;
+    fn epoll_wait(epoll: c_int, into: *mut epoll_event, max: c_int, ms: c_int) -> c_int, if epoll >= FIRST_FD => {
+        let ready = calls::epoll_wait(epoll, usize::try_from(max).map_err(|_| EINVAL)?, ms)?;
         for (at, &(events, data)) in ready.iter().enumerate() {
             into.add(at).write(epoll_event { events: events as u32, u64: data });
         }
@@ -183,11 +187,11 @@ replace! {
         let time = nanos(&timespec { tv_sec: (*value).tv_sec, tv_nsec: (*value).tv_usec * 1000 });
         *timeout = if time == 0 { NEVER } else { time };
     });
-    // Apart from those and the error, all options read as zero.
+    // Apart from the timeouts and `SO_ERROR`, all options read as zero.
     fn getsockopt(fd: c_int, level: c_int, name: c_int, into: *mut u8, len: *mut socklen_t) -> c_int,
     if fd >= FIRST_FD => {
         into.write_bytes(0, *len as usize);
-        if (level, name) == (libc::SOL_SOCKET, libc::SO_ERROR) {
+        if level == libc::SOL_SOCKET && name == libc::SO_ERROR {
             into.cast::<c_int>().write_unaligned(kernel::with(|kernel| kernel.socket_error(fd)));
         }
         with_timeout(fd, level, name, |&mut time| if time != NEVER {
@@ -220,33 +224,35 @@ unsafe extern "C-unwind" fn begin(start: *mut c_void) -> *mut c_void {
     extern "C" fn end(_: usize) {
         threads::end();
     }
-    let start = start.cast::<(&'static AtomicU32, Start, *mut c_void)>();
+    let start = start.cast::<(&'static AtomicU32, StartRoutine, *mut c_void)>();
     threads::begin((*start).0);
     let (_, run, arg) = *Box::from_raw(start);
-    // The first to be registered runs last: after the destructors of the thread-locals.
+    // Registered first, so that it runs last: after the destructors of the thread-locals.
     __cxa_thread_atexit_impl(end, 0, end as *const () as usize);
     run(arg)
 }
 
 unsafe fn futex(address: usize, op: c_int, value: u32, time: *const timespec) -> Result<usize> {
     let is_wall = op & libc::FUTEX_CLOCK_REALTIME != 0;
-    let face = match op & libc::FUTEX_CMD_MASK {
+    let clock_kind = match op & libc::FUTEX_CMD_MASK {
         libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => {
             return Ok(calls::futex_wake(address, value as usize));
         }
         libc::FUTEX_WAIT => None,
-        libc::FUTEX_WAIT_BITSET => Some(if is_wall { Face::Wall } else { Face::Monotonic }),
-        op => ending::fail(ending::NOT_SIMULATED, &format!("the futex operation {op}"), true),
+        libc::FUTEX_WAIT_BITSET => {
+            Some(if is_wall { ClockKind::Wall } else { ClockKind::Monotonic })
+        }
+        op => ending::fail(ending::NOT_SIMULATED_CHECK, &format!("the futex operation {op}"), true),
     };
     if AtomicU32::from_ptr(address as _).load(Ordering::Relaxed) != value {
         return Err(EAGAIN);
     }
-    calls::futex_wait(address, calls::deadline(nanos(time), face))
+    calls::futex_wait(address, calls::deadline(nanos(time), clock_kind))
 }
 
-fn face(clock: c_int) -> Face {
+fn clock_kind(clock: c_int) -> ClockKind {
     let is_wall = matches!(clock, libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE);
-    if is_wall { Face::Wall } else { Face::Monotonic }
+    if is_wall { ClockKind::Wall } else { ClockKind::Monotonic }
 }
 
 unsafe fn nanos(time: *const timespec) -> Nanos {
@@ -259,7 +265,8 @@ fn open(file: File, is_nonblocking: bool) -> Result<usize> {
 }
 
 fn control(fd: c_int, command: c_int, arg: usize) -> Result<usize> {
-    // `std` aborts if this fails for a descriptor that it owns, such as one of a killed process.
+    // `std` aborts if this fails for a descriptor that it owns, such as a descriptor of a killed
+    // process.
     if matches!(command, libc::F_GETFD | libc::F_SETFD) {
         return Ok(0);
     }
