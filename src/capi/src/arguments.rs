@@ -2,25 +2,25 @@
 //!
 //! Each type here has the layout of the plain C argument, so that the functions can use it in their
 //! signatures. This file reads and writes through the pointers; the other files do not have to. It
-//! relies on what the header demands of a program: a pointer is null, or valid for the call.
+//! relies on the contract of the C API: a pointer is null, or valid for the call.
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::marker::PhantomData;
 
 use crate::codes::ZBADARGUMENTS;
 
-/// A text that ends with a null character, or a null pointer.
+/// A nullable pointer to a NUL-terminated string from the C caller.
 #[derive(Clone, Copy)]
 #[repr(transparent)]
-pub(crate) struct Text<'a>(*const c_char, PhantomData<&'a c_char>);
+pub(crate) struct StrPtr<'a>(*const c_char, PhantomData<&'a c_char>);
 
-impl<'a> Text<'a> {
-    /// Wraps a text inside another argument.
+impl<'a> StrPtr<'a> {
+    /// Wraps a string pointer that is a field of another argument.
     pub(crate) fn new(text: *const c_char) -> Self {
         Self(text, PhantomData)
     }
 
-    /// Returns `None` for a null pointer, and for a text that is not UTF-8, which no server
+    /// Returns `None` for a null pointer, and for a string that is not UTF-8, which no server
     /// accepts.
     pub(crate) fn get(self) -> Option<&'a str> {
         if self.0.is_null() {
@@ -30,32 +30,32 @@ impl<'a> Text<'a> {
         unsafe { CStr::from_ptr(self.0) }.to_str().ok()
     }
 
-    /// Returns the text of an argument that is required.
+    /// Like [`get`](Self::get), but fails with `ZBADARGUMENTS` instead of returning `None`.
     pub(crate) fn required(self) -> Result<&'a str, c_int> {
         self.get().ok_or(ZBADARGUMENTS)
     }
 }
 
-/// A value of the program, or a null pointer.
+/// A nullable pointer from the C caller.
 #[repr(transparent)]
-pub(crate) struct In<'a, T>(*const T, PhantomData<&'a T>);
+pub(crate) struct InPtr<'a, T>(*const T, PhantomData<&'a T>);
 
 // The pointers can be copied, whatever they point to.
-impl<T> Copy for In<'_, T> {}
-impl<T> Clone for In<'_, T> {
+impl<T> Copy for InPtr<'_, T> {}
+impl<T> Clone for InPtr<'_, T> {
     fn clone(&self) -> Self {
         *self
     }
 }
-impl<T> Copy for Out<T> {}
-impl<T> Clone for Out<T> {
+impl<T> Copy for OutPtr<T> {}
+impl<T> Clone for OutPtr<T> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<'a, T> In<'a, T> {
-    /// Wraps a pointer inside another argument.
+impl<'a, T> InPtr<'a, T> {
+    /// Wraps a pointer that is a field of another argument.
     pub(crate) fn new(value: *const T) -> Self {
         Self(value, PhantomData)
     }
@@ -65,7 +65,7 @@ impl<'a, T> In<'a, T> {
         unsafe { self.0.as_ref() }
     }
 
-    /// Returns an array. A null pointer stands for an empty one.
+    /// Returns the array of `len` items. The pointer may be null if `len` is 0.
     pub(crate) fn array(self, len: c_int) -> Result<&'a [T], c_int> {
         match usize::try_from(len) {
             Ok(0) => Ok(&[]),
@@ -78,22 +78,22 @@ impl<'a, T> In<'a, T> {
     }
 }
 
-impl<'a> In<'a, u8> {
+impl<'a> InPtr<'a, u8> {
     /// Returns the data of a node. The length -1 stands for null data.
     pub(crate) fn data(self, len: c_int) -> Result<Option<&'a [u8]>, c_int> {
         if len == -1 { Ok(None) } else { self.array(len).map(Some) }
     }
 }
 
-/// A pointer for a result, or a null pointer if the program does not want it.
+/// An output parameter. It is null if the caller does not want the result.
 #[repr(transparent)]
-pub(crate) struct Out<T>(*mut T);
+pub(crate) struct OutPtr<T>(*mut T);
 
-// SAFETY: the results of `zoo_amulti` are written on the event thread. Until then the program
-// leaves the places alone.
-unsafe impl<T> Send for Out<T> {}
+// SAFETY: the results of `zoo_amulti` are written on the event thread. Until then the caller does
+// not access that memory.
+unsafe impl<T> Send for OutPtr<T> {}
 
-impl<T> Out<T> {
+impl<T> OutPtr<T> {
     pub(crate) const NONE: Self = Self(std::ptr::null_mut());
 
     pub(crate) fn is_wanted(self) -> bool {
@@ -102,7 +102,7 @@ impl<T> Out<T> {
 
     pub(crate) fn put(self, value: T) {
         if self.is_wanted() {
-            // SAFETY: the place is valid for the call; see the module.
+            // SAFETY: the pointer is valid for the call; see the module.
             unsafe { self.0.write(value) };
         }
     }
@@ -115,25 +115,25 @@ impl<T> Out<T> {
         }
     }
 
-    /// Returns the place with this index in an array of places.
+    /// Returns the pointer to the array element with this index. A null pointer stays null.
     pub(crate) fn at(self, index: usize) -> Self {
         if self.is_wanted() { Self(self.0.wrapping_add(index)) } else { self }
     }
 }
 
-impl<T: Copy> Out<T> {
-    /// Returns what the program has put there.
+impl<T: Copy> OutPtr<T> {
+    /// Reads the value of an in-out parameter.
     pub(crate) fn get(self) -> Option<T> {
-        // SAFETY: the place is valid for the call, and not written while it is read.
+        // SAFETY: the pointer is valid for the call, and the value is not written while it is read.
         unsafe { self.0.as_ref() }.copied()
     }
 }
 
-impl Out<u8> {
+impl OutPtr<u8> {
     /// Stores as many bytes as fit into `len`, and returns their number.
     pub(crate) fn put_bytes(self, bytes: &[u8], len: c_int) -> c_int {
-        let room = if self.is_wanted() { usize::try_from(len).unwrap_or(0) } else { 0 };
-        let len = bytes.len().min(room);
+        let capacity = if self.is_wanted() { usize::try_from(len).unwrap_or(0) } else { 0 };
+        let len = bytes.len().min(capacity);
         if len > 0 {
             // SAFETY: the buffer has room for `len` bytes; see the module.
             unsafe { self.0.copy_from_nonoverlapping(bytes.as_ptr(), len) };
@@ -141,7 +141,7 @@ impl Out<u8> {
         c_int::try_from(len).unwrap_or(c_int::MAX)
     }
 
-    /// Stores a text and a null character. A text that does not fit is cut.
+    /// Stores a NUL-terminated string, truncated to fit into `len` bytes.
     pub(crate) fn put_text(self, text: &str, len: c_int) {
         if self.is_wanted() && len > 0 {
             let end = self.put_bytes(text.as_bytes(), len - 1);
@@ -151,18 +151,17 @@ impl Out<u8> {
     }
 }
 
-/// A pointer that the program gets back with each call of a function. It is never dereferenced
-/// here.
+/// The caller's `void *`, which is passed back to its callback. This library never dereferences it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(transparent)]
-pub(crate) struct Context(*mut c_void);
+pub(crate) struct UserContext(*mut c_void);
 
-// SAFETY: this library never dereferences it. The program knows on which thread it gets it.
-unsafe impl Send for Context {}
-// SAFETY: the same.
-unsafe impl Sync for Context {}
+// SAFETY: this library never dereferences it. The C API states on which thread callbacks run.
+unsafe impl Send for UserContext {}
+// SAFETY: as for `Send`.
+unsafe impl Sync for UserContext {}
 
-impl Context {
+impl UserContext {
     pub(crate) const NONE: Self = Self(std::ptr::null_mut());
 
     /// Returns the pointer as a number, for the log.

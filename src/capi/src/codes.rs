@@ -1,4 +1,4 @@
-//! The error codes of the C API, and the states and events that are numbers there.
+//! The error codes of the C API, and its numbers for states and events.
 
 use std::ffi::{c_char, c_int};
 
@@ -20,7 +20,7 @@ pub(crate) const ZCLOSING: c_int = -116;
 pub(crate) const ZNOWATCHER: c_int = -121;
 
 /// The states of a handle. Before the first attempt, Apache's library reports 999, and 0 between
-/// two.
+/// attempts.
 pub(crate) const CLOSED: c_int = 0;
 pub(crate) const CONNECTING: c_int = 1;
 pub(crate) const CONNECTED: c_int = 3;
@@ -28,12 +28,12 @@ pub(crate) const READ_ONLY: c_int = 5;
 pub(crate) const EXPIRED: c_int = -112;
 pub(crate) const AUTH_FAILED: c_int = -113;
 
-/// The event of a session's state. Its path is empty.
+/// The event for a change of the session's state. Its path is empty.
 pub(crate) const SESSION_EVENT: c_int = -1;
 pub(crate) const DELETED_EVENT: c_int = 2;
 
 /// Returns the code of a failed call.
-pub(crate) fn of_error(error: &Error) -> c_int {
+pub(crate) fn from_error(error: &Error) -> c_int {
     match error {
         // The handle is closing. Later calls get `ZINVALIDSTATE`.
         Error::Closed { .. } => ZCLOSING,
@@ -54,7 +54,7 @@ pub(crate) fn of_error(error: &Error) -> c_int {
 }
 
 /// Returns the number of a state in the C API, or `None` if the C API does not have it.
-pub(crate) fn of_state(state: SessionState) -> Option<c_int> {
+pub(crate) fn from_state(state: SessionState) -> Option<c_int> {
     match state {
         SessionState::Connected => Some(CONNECTED),
         SessionState::ReadOnly => Some(READ_ONLY),
@@ -66,7 +66,7 @@ pub(crate) fn of_state(state: SessionState) -> Option<c_int> {
 }
 
 /// Returns the number of a node's event, or `None` for the events that this client adds.
-pub(crate) fn of_event(kind: EventKind) -> Option<c_int> {
+pub(crate) fn from_event(kind: EventKind) -> Option<c_int> {
     match kind {
         EventKind::Created => Some(1),
         EventKind::Deleted => Some(DELETED_EVENT),

@@ -1,47 +1,48 @@
-//! The functions of a program that get the results of asynchronous calls.
+//! The caller's completion callbacks, which get the results of asynchronous calls.
 //!
-//! They are called on the client's event thread, one at a time. What they are given is freed when
-//! they return. A program may pass null for a function whose result it does not want.
+//! They are called on the client's event thread, one at a time. Their arguments are freed when they
+//! return. The caller may pass a null completion if it does not want the result.
 
 use std::ffi::{CString, c_char, c_int};
 use std::ptr;
 
 use zookeeper_blocking::{Acl, ChildNames, Stat};
 
-use crate::arguments::Context;
+use crate::arguments::UserContext;
 use crate::codes::ZOK;
 use crate::records::{self, ACL_vector, String_vector};
-use crate::results::Temporary;
+use crate::results::OwnedRecord;
 
 /// The result of a call, or its error code.
 pub(crate) type Result<T = ()> = std::result::Result<T, c_int>;
 
-pub(crate) type VoidFn = unsafe extern "C" fn(c_int, Context);
-pub(crate) type StatFn = unsafe extern "C" fn(c_int, *const records::Stat, Context);
+pub(crate) type VoidFn = unsafe extern "C" fn(c_int, UserContext);
+pub(crate) type StatFn = unsafe extern "C" fn(c_int, *const records::Stat, UserContext);
 pub(crate) type DataFn =
-    unsafe extern "C" fn(c_int, *const u8, c_int, *const records::Stat, Context);
-pub(crate) type StringFn = unsafe extern "C" fn(c_int, *const c_char, Context);
+    unsafe extern "C" fn(c_int, *const u8, c_int, *const records::Stat, UserContext);
+pub(crate) type StringFn = unsafe extern "C" fn(c_int, *const c_char, UserContext);
 pub(crate) type StringStatFn =
-    unsafe extern "C" fn(c_int, *const c_char, *const records::Stat, Context);
-pub(crate) type StringsFn = unsafe extern "C" fn(c_int, *const String_vector, Context);
+    unsafe extern "C" fn(c_int, *const c_char, *const records::Stat, UserContext);
+pub(crate) type StringsFn = unsafe extern "C" fn(c_int, *const String_vector, UserContext);
 pub(crate) type StringsStatFn =
-    unsafe extern "C" fn(c_int, *const String_vector, *const records::Stat, Context);
-pub(crate) type AclFn = unsafe extern "C" fn(c_int, *mut ACL_vector, *mut records::Stat, Context);
+    unsafe extern "C" fn(c_int, *const String_vector, *const records::Stat, UserContext);
+pub(crate) type AclFn =
+    unsafe extern "C" fn(c_int, *mut ACL_vector, *mut records::Stat, UserContext);
 
-/// A function of the program, with the pointer that it gets back.
+/// A completion callback, with its context pointer.
 #[derive(Clone, Copy)]
 pub(crate) struct Completion<F> {
     call: Option<F>,
-    data: Context,
+    data: UserContext,
 }
 
 impl<F> Completion<F> {
-    pub(crate) fn new(call: Option<F>, data: Context) -> Self {
+    pub(crate) fn new(call: Option<F>, data: UserContext) -> Self {
         Self { call, data }
     }
 }
 
-// SAFETY, for all calls below: the program promises a function of this type, which copes with the
+// SAFETY, for all calls below: the caller guarantees a function of this type that can run on the
 // event thread. The pointers are null, or valid until it returns.
 
 impl Completion<VoidFn> {
@@ -96,7 +97,8 @@ impl Completion<StringStatFn> {
         let Some(call) = self.call else { return };
         match result {
             Ok((path, stat)) => {
-                let (path, stat) = (text(path), stat.map(records::Stat::from));
+                let path = text(path);
+                let stat = stat.map(records::Stat::from);
                 let stat = stat.as_ref().map_or(ptr::null(), ptr::from_ref);
                 unsafe { call(ZOK, path.as_ptr(), stat, self.data) };
             }
@@ -109,7 +111,9 @@ impl Completion<StringsFn> {
     pub(crate) fn run(self, result: Result<ChildNames>) {
         let Some(call) = self.call else { return };
         match result {
-            Ok(names) => unsafe { call(ZOK, &*Temporary(String_vector::from(&names)), self.data) },
+            Ok(names) => unsafe {
+                call(ZOK, &*OwnedRecord(String_vector::from(&names)), self.data)
+            },
             Err(code) => unsafe { call(code, ptr::null(), self.data) },
         }
     }
@@ -120,7 +124,7 @@ impl Completion<StringsStatFn> {
         let Some(call) = self.call else { return };
         match result {
             Ok((names, stat)) => {
-                let names = Temporary(String_vector::from(&names));
+                let names = OwnedRecord(String_vector::from(&names));
                 let stat = records::Stat::from(stat);
                 unsafe { call(ZOK, &*names, &stat, self.data) };
             }
@@ -134,7 +138,7 @@ impl Completion<AclFn> {
         let Some(call) = self.call else { return };
         match result {
             Ok((acl, stat)) => {
-                let mut acl = Temporary(ACL_vector::from(&*acl));
+                let mut acl = OwnedRecord(ACL_vector::from(&*acl));
                 let mut stat = records::Stat::from(stat);
                 unsafe { call(ZOK, &mut *acl, &mut stat, self.data) };
             }
@@ -143,7 +147,7 @@ impl Completion<AclFn> {
     }
 }
 
-/// Returns the text as C programs read it. A path has no null character.
+/// Converts a path to a C string. A path has no null character.
 fn text(text: String) -> CString {
     CString::new(text).unwrap_or_default()
 }

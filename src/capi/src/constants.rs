@@ -1,5 +1,5 @@
-//! The constants of the C API. They are variables there, which programs may have copied into their
-//! own memory by the dynamic linker.
+//! The constants of the C API. They are exported as variables, which the dynamic linker may copy
+//! into a program's own memory.
 
 use std::ffi::c_int;
 

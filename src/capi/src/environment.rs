@@ -4,8 +4,8 @@
 use std::ffi::{CStr, c_char};
 use std::mem::MaybeUninit;
 
-/// Returns the release of Apache's library whose API this one has. Programs compare it with the
-/// `ZOO_VERSION` of their header.
+/// Returns the release of Apache's library whose API this library implements. Programs compare it
+/// with the `ZOO_VERSION` of their header.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_version_str() -> *const c_char {
     c"3.9.5".as_ptr()
@@ -33,13 +33,14 @@ pub(crate) fn lines() -> Vec<String> {
 /// Returns the names of the system and the machine, and the system's release and version.
 fn system() -> [String; 4] {
     let mut names = MaybeUninit::<libc::utsname>::zeroed();
-    // SAFETY: the function fills the struct with texts; before, they are empty.
+    // SAFETY: `uname` writes NUL-terminated strings. If it fails, the zeroed fields are empty
+    // strings.
     let names = unsafe {
         libc::uname(names.as_mut_ptr());
         names.assume_init()
     };
     let text = |field: &[c_char]| {
-        // SAFETY: as above.
+        // SAFETY: each field is NUL-terminated.
         unsafe { CStr::from_ptr(field.as_ptr()) }.to_string_lossy().into_owned()
     };
     [text(&names.sysname), text(&names.nodename), text(&names.release), text(&names.version)]

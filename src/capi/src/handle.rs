@@ -13,21 +13,21 @@ use zookeeper_blocking::op::Operation;
 use zookeeper_blocking::recipes::lock::LockGuard;
 use zookeeper_blocking::{Client, Error, SessionState};
 
-use self::order::Order;
+use self::order::CallbackOrder;
 use crate::codes::{self, ZBADARGUMENTS, ZINVALIDSTATE, ZSESSIONEXPIRED};
 use crate::completions::Result;
+use crate::handle_table::{self, HandleTable, RawHandle};
 use crate::log_lines::{self, ERROR, INFO, LogFn};
 use crate::session_id::SessionId;
-use crate::tickets::{self, Tickets, Zh};
-use crate::watchers::{Watcher, Watchers};
+use crate::watchers::{Watcher, WatcherTable};
 
 /// The handles of the process.
-static HANDLES: Tickets<Handle> = Tickets::new();
+static HANDLES: HandleTable<Handle> = HandleTable::new();
 
-impl Zh {
+impl RawHandle {
     /// Returns the handle, unless it is closed or was never opened.
     pub(crate) fn find(self) -> Option<Arc<Handle>> {
-        if self == Self::NONE { None } else { Handle::find(self.ticket()) }
+        if self == Self::NONE { None } else { Handle::find(self.handle_id()) }
     }
 
     /// Returns the handle that a call is made with.
@@ -38,25 +38,25 @@ impl Zh {
 }
 
 pub(crate) struct Handle {
-    ticket: usize,
-    /// `None` if it could not be started.
+    handle_id: usize,
+    /// `None` if the client could not be started.
     client: OnceLock<Option<Client>>,
     /// The watcher of the session, which also gets the events of watches that are set by a flag.
     pub(crate) session_watcher: Mutex<Watcher>,
-    pub(crate) watchers: Watchers,
+    pub(crate) watchers: WatcherTable,
     /// The locks that the handle holds, by their fences.
     pub(crate) locks: Mutex<HashMap<i64, LockGuard>>,
     pub(crate) log: Mutex<Option<LogFn>>,
     pub(crate) session_id: SessionId,
-    /// The session timeout that the program has asked for.
+    /// The session timeout that the caller has requested.
     pub(crate) requested_timeout: c_int,
     is_closing: AtomicBool,
     /// The state in which the session has ended, or 0.
-    end: AtomicI32,
-    order: Order,
-    /// How many users still need the ticket: the program until it closes the handle, and the event
-    /// thread for its last callback.
-    users: AtomicU8,
+    end_state: AtomicI32,
+    order: CallbackOrder,
+    /// The reference count of the table entry: one for the caller until it closes the handle, and
+    /// one for the event thread until its last callback.
+    references: AtomicU8,
 }
 
 impl Handle {
@@ -66,39 +66,39 @@ impl Handle {
         session_id: SessionId,
         requested_timeout: c_int,
     ) -> Arc<Self> {
-        let ticket = tickets::next();
+        let handle_id = handle_table::next_id();
         let handle = Arc::new(Self {
-            ticket,
+            handle_id,
             client: OnceLock::new(),
             session_watcher: Mutex::new(watcher),
-            watchers: Watchers::default(),
+            watchers: WatcherTable::default(),
             locks: Mutex::default(),
             log: Mutex::new(log),
             session_id,
             requested_timeout,
             is_closing: AtomicBool::new(false),
-            end: AtomicI32::new(0),
-            order: Order::default(),
-            users: AtomicU8::new(2),
+            end_state: AtomicI32::new(0),
+            order: CallbackOrder::default(),
+            references: AtomicU8::new(2),
         });
         forget_handles_after_fork();
-        HANDLES.insert(ticket, handle.clone());
+        HANDLES.insert(handle_id, handle.clone());
         handle
     }
 
-    pub(crate) fn find(ticket: usize) -> Option<Arc<Self>> {
-        HANDLES.find(ticket)
+    pub(crate) fn find(handle_id: usize) -> Option<Arc<Self>> {
+        HANDLES.find(handle_id)
     }
 
-    pub(crate) fn ticket(&self) -> usize {
-        self.ticket
+    pub(crate) fn handle_id(&self) -> usize {
+        self.handle_id
     }
 
-    pub(crate) fn zh(&self) -> Zh {
-        Zh::new(self.ticket)
+    pub(crate) fn zh(&self) -> RawHandle {
+        RawHandle::new(self.handle_id)
     }
 
-    /// Starts the client. Its callbacks may come at once, and wait here for it.
+    /// Starts the client. A callback that needs the client before `start` has returned blocks here.
     pub(crate) fn start(&self, start: impl FnOnce() -> Option<Client>) -> Option<&Client> {
         self.client.get_or_init(start).as_ref()
     }
@@ -117,7 +117,7 @@ impl Handle {
         self.client().ok()?.connected_address()
     }
 
-    /// Returns that address as text, which is empty without a connection.
+    /// Returns the server's address as a string, which is empty without a connection.
     pub(crate) fn server(&self) -> String {
         self.address().map(|address| address.to_string()).unwrap_or_default()
     }
@@ -127,21 +127,23 @@ impl Handle {
         self.call_raw(op)?.map_err(|error| self.code(&error))
     }
 
-    /// Like [`call`](Self::call). If the handle takes the call, its error is the client's own.
+    /// Like [`call`](Self::call), but does not convert the client's error. The outer error means
+    /// that the handle is no longer usable.
     pub(crate) fn call_raw<O: Operation>(
         &self,
         op: O,
     ) -> Result<zookeeper_blocking::Result<O::Reply>> {
         match self.usable() {
             Ok(client) => Ok(client.call(op)),
-            Err(_) => Err(self.refusal(op)),
+            Err(_) => Err(self.code_after_end(op)),
         }
     }
 
-    /// Returns the code of a call after the end of the session. Wrong arguments go first.
+    /// Returns the error code for a call after the session has ended. Invalid arguments take
+    /// precedence.
     #[cold]
-    fn refusal(&self, op: impl Operation) -> c_int {
-        // The client checks them, and sends nothing any more.
+    fn code_after_end(&self, op: impl Operation) -> c_int {
+        // The client only validates the arguments. It no longer sends requests.
         match self.client().map(|client| client.submit(op)) {
             Ok(Err(Error::Invalid { .. })) => ZBADARGUMENTS,
             _ => ZINVALIDSTATE,
@@ -158,7 +160,7 @@ impl Handle {
         self.submit_raw(op, move |reply| done(reply.map_err(|error| handle.code(&error))))
     }
 
-    /// Like [`submit`](Self::submit), with the client's own error.
+    /// Like [`submit`](Self::submit), but does not convert the client's error.
     pub(crate) fn submit_raw<O: Operation>(
         self: &Arc<Self>,
         op: O,
@@ -166,68 +168,72 @@ impl Handle {
     ) -> Result {
         let handle = self.clone();
         let finish = move |reply: zookeeper_blocking::Result<O::Reply>| {
-            handle.call_gathered();
+            handle.flush_batch();
             let is_lost = matches!(
                 reply,
                 Err(Error::ConnectionLoss { sent: true, .. } | Error::AuthFailed { sent: true, .. })
             );
             if is_lost {
-                handle.hold(Box::new(move || done(reply)));
+                handle.defer(Box::new(move || done(reply)));
             } else {
                 done(reply);
             }
         };
-        let Ok(client) = self.usable() else { return Err(self.refusal(op)) };
+        let Ok(client) = self.usable() else { return Err(self.code_after_end(op)) };
         client.submit_with(op, finish).map_err(|error| self.code(&error))
     }
 
     pub(crate) fn code(&self, error: &Error) -> c_int {
         match error {
             Error::Closed { .. } if self.state() == codes::EXPIRED => ZSESSIONEXPIRED,
-            error => codes::of_error(error),
+            error => codes::from_error(error),
         }
     }
 
     /// Returns the state as a number of the C API.
     pub(crate) fn state(&self) -> c_int {
-        match (self.client().map(Client::state), self.end.load(SeqCst)) {
+        match (self.client().map(Client::state), self.end_state.load(SeqCst)) {
             (Ok(SessionState::Closed), 0) if self.is_closing.load(SeqCst) => codes::CLOSED,
             // The client closes itself only after its session has expired.
             (Ok(SessionState::Closed), 0) => codes::EXPIRED,
-            (Ok(SessionState::Closed), end) => end,
-            (Ok(state), _) => codes::of_state(state).unwrap_or(codes::CONNECTING),
+            (Ok(SessionState::Closed), end_state) => end_state,
+            (Ok(state), _) => codes::from_state(state).unwrap_or(codes::CONNECTING),
             (Err(_), _) => codes::CLOSED,
         }
     }
 
     /// Handles a state of the client, on the event thread.
     pub(crate) fn on_state(self: &Arc<Self>, state: SessionState) {
-        self.call_gathered();
-        let Some(code) = codes::of_state(state) else { return self.call_held() };
+        self.flush_batch();
+        let Some(code) = codes::from_state(state) else { return self.run_deferred() };
         if code < 0 {
-            self.end.store(code, SeqCst);
+            self.end_state.store(code, SeqCst);
         }
-        if let (true, Ok(client)) = (state.is_connected(), self.client()) {
-            self.session_id.refresh(client);
+        let client = self.client();
+        if state.is_connected() {
+            if let Ok(client) = client {
+                self.session_id.refresh(client);
+            }
         }
         self.log_state(state);
-        self.announce(code);
+        self.report_state(code);
     }
 
-    /// Makes the callbacks that are left when the event thread ends.
+    /// Runs the callbacks that are still pending when the event thread ends.
     pub(crate) fn on_last_callback(&self) {
-        self.call_gathered();
-        self.call_held();
+        self.flush_batch();
+        self.run_deferred();
         self.release();
     }
 
-    /// Logs the lines that scripts look for. The client has logged the state in its own words.
+    /// Logs the lines that scripts look for. The client logs its own message too.
     fn log_state(&self, state: SessionState) {
         let Ok(client) = self.client() else { return };
         let session = client.session_id();
         let (level, line) = match state {
             SessionState::Connected | SessionState::ReadOnly => {
-                let (server, ms) = (self.server(), client.session_timeout().as_millis());
+                let server = self.server();
+                let ms = client.session_timeout().as_millis();
                 let line = format!(
                     "session establishment complete on server {server}, sessionId=0x{session:x}, \
                      negotiated timeout={ms}"
@@ -245,26 +251,27 @@ impl Handle {
         !self.is_closing.swap(true, SeqCst)
     }
 
-    /// The ticket remains valid until the program has closed the handle, and the last callback,
-    /// which may still use it, has returned.
+    /// Releases one reference. The handle stays in the table until the caller has closed it and the
+    /// last callback, which may still use it, has returned.
     pub(crate) fn release(&self) {
-        if self.users.fetch_sub(1, SeqCst) == 1 {
-            HANDLES.remove(self.ticket);
+        if self.references.fetch_sub(1, SeqCst) == 1 {
+            HANDLES.remove(self.handle_id);
         }
     }
 }
 
 /// Makes each forked child start without handles.
 fn forget_handles_after_fork() {
-    // Not a `Once`: a child that is forked while it runs would wait for it for ever. To register
+    // Not a `Once`: a child that is forked while it runs would wait for it for ever. Registering
     // the function twice does no harm.
     static IS_REGISTERED: AtomicBool = AtomicBool::new(false);
     extern "C" fn forget() {
         HANDLES.forget();
     }
     if !IS_REGISTERED.load(Ordering::Acquire) {
-        // SAFETY: the function only stores a null pointer. Without memory for it, children of this
-        // process find their parent's handles, which then refuse every call.
+        // SAFETY: the function only stores a null pointer. If the registration fails for lack of
+        // memory, children of this process find their parent's handles, which then refuse every
+        // call.
         unsafe { libc::pthread_atfork(None, None, Some(forget)) };
         IS_REGISTERED.store(true, Ordering::Release);
     }

@@ -3,19 +3,19 @@
 //!
 //! | what | files |
 //! |---|---|
-//! | opening and closing a handle | [`lifecycle`], [`handle`], [`tickets`] |
+//! | opening and closing a handle | [`lifecycle`], [`handle`], [`handle_table`] |
 //! | logging in | [`sasl`] |
-//! | what it reports | [`state`], [`session_id`] |
+//! | what a handle reports | [`state`], [`session_id`] |
 //! | requests, locks and the choice of the server | [`calls`], [`servers`] |
-//! | functions of the program that are called back | [`completions`], [`watchers`], [`armed`] |
+//! | the caller's callbacks | [`completions`], [`watchers`], [`watch_guard`] |
 //! | values between C and Rust | [`arguments`], [`results`], [`records`], [`constants`], [`codes`] |
-//! | the log | [`log_lines`], [`environment`], and `log.c`, which takes any number of arguments |
+//! | the log | [`log_lines`], [`environment`], and `log.c`, which has the variadic function |
 //! | panics, cancellation and stacks | [`boundary`], [`threads`] |
 //!
 //! The main crate has no unsafe code of its own, apart from the calls into the Kerberos library.
-//! Here it cannot be avoided. [`arguments`] dereferences the pointers of a program, [`results`] and
-//! [`records`] fill and free what it gets to keep, and [`completions`] and [`watchers`] call its
-//! functions.
+//! Here it cannot be avoided. [`arguments`] dereferences the caller's pointers, [`results`] and
+//! [`records`] fill and free the memory that the caller owns, and [`completions`] and [`watchers`]
+//! call its callbacks.
 
 #![allow(
     clippy::too_many_arguments,
@@ -24,7 +24,6 @@
 )]
 
 mod arguments;
-mod armed;
 mod boundary;
 mod calls;
 mod codes;
@@ -32,6 +31,7 @@ mod completions;
 mod constants;
 mod environment;
 mod handle;
+mod handle_table;
 mod lifecycle;
 mod log_lines;
 mod records;
@@ -41,5 +41,5 @@ mod servers;
 mod session_id;
 mod state;
 mod threads;
-mod tickets;
+mod watch_guard;
 mod watchers;

@@ -11,74 +11,74 @@ use zookeeper_blocking::{
     WhenDisconnected,
 };
 
-use crate::arguments::{Context, In, Text, set_errno};
+use crate::arguments::{InPtr, StrPtr, UserContext, set_errno};
 use crate::boundary::{guard_or, guard_without_cancel};
 use crate::codes::ZINVALIDSTATE;
 use crate::environment;
 use crate::handle::Handle;
+use crate::handle_table::RawHandle;
 use crate::log_lines::{self, INFO, LogFn, Logger};
-use crate::sasl::Params;
-use crate::servers::{self, Unusable};
+use crate::sasl::SaslParams;
+use crate::servers::{self, HostListError};
 use crate::session_id::{ClientId, SessionId};
 use crate::threads;
-use crate::tickets::Zh;
 use crate::watchers::{Watcher, WatcherFn};
 
-/// The arguments that the functions have in common.
-struct Opening<'a> {
-    host: Text<'a>,
+/// The common arguments of the `zookeeper_init` functions.
+struct InitArguments<'a> {
+    host: StrPtr<'a>,
     watcher: Watcher,
     timeout_ms: c_int,
-    session: In<'a, ClientId>,
+    session: InPtr<'a, ClientId>,
     flags: c_int,
     log: Option<LogFn>,
     tls: Option<Tls>,
-    sasl: In<'a, Params>,
+    sasl: InPtr<'a, SaslParams>,
 }
 
-const ACCEPT_READ_ONLY: c_int = 1;
-const LOG_NO_ENVIRONMENT: c_int = 2;
+const FLAG_READ_ONLY: c_int = 1;
+const FLAG_NO_LOG_ENVIRONMENT: c_int = 2;
 
 #[unsafe(no_mangle)]
 extern "C" fn zookeeper_init(
-    host: Text<'_>,
+    host: StrPtr<'_>,
     watcher: Option<WatcherFn>,
     timeout_ms: c_int,
-    session: In<'_, ClientId>,
-    context: Context,
+    session: InPtr<'_, ClientId>,
+    context: UserContext,
     flags: c_int,
-) -> Zh {
+) -> RawHandle {
     zookeeper_init2(host, watcher, timeout_ms, session, context, flags, None)
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zookeeper_init2(
-    host: Text<'_>,
+    host: StrPtr<'_>,
     watcher: Option<WatcherFn>,
     timeout_ms: c_int,
-    session: In<'_, ClientId>,
-    context: Context,
+    session: InPtr<'_, ClientId>,
+    context: UserContext,
     flags: c_int,
     log: Option<LogFn>,
-) -> Zh {
-    let no_sasl = In::new(ptr::null());
+) -> RawHandle {
+    let no_sasl = InPtr::new(ptr::null());
     zookeeper_init_sasl(host, watcher, timeout_ms, session, context, flags, log, no_sasl)
 }
 
 /// Logs in on each connection, unless `sasl` is null.
 #[unsafe(no_mangle)]
 extern "C" fn zookeeper_init_sasl(
-    host: Text<'_>,
+    host: StrPtr<'_>,
     watcher: Option<WatcherFn>,
     timeout_ms: c_int,
-    session: In<'_, ClientId>,
-    context: Context,
+    session: InPtr<'_, ClientId>,
+    context: UserContext,
     flags: c_int,
     log: Option<LogFn>,
-    sasl: In<'_, Params>,
-) -> Zh {
+    sasl: InPtr<'_, SaslParams>,
+) -> RawHandle {
     let watcher = Watcher { call: watcher, context };
-    Opening { host, watcher, timeout_ms, session, flags, log, tls: None, sasl }.open()
+    InitArguments { host, watcher, timeout_ms, session, flags, log, tls: None, sasl }.open()
 }
 
 /// `files` names the CA, the client's certificates, its key and the key's password, with commas
@@ -86,18 +86,18 @@ extern "C" fn zookeeper_init_sasl(
 /// library ignores.
 #[unsafe(no_mangle)]
 extern "C" fn zookeeper_init_ssl(
-    host: Text<'_>,
-    files: Text<'_>,
+    host: StrPtr<'_>,
+    files: StrPtr<'_>,
     watcher: Option<WatcherFn>,
     timeout_ms: c_int,
-    session: In<'_, ClientId>,
-    context: Context,
+    session: InPtr<'_, ClientId>,
+    context: UserContext,
     flags: c_int,
-) -> Zh {
+) -> RawHandle {
     let mut files = files.get().unwrap_or_default().split(',').filter(|file| !file.is_empty());
     let Some(ca) = files.next() else {
         set_errno(libc::EINVAL);
-        return Zh::NONE;
+        return RawHandle::NONE;
     };
     let mut tls = Tls::new().ca_file(ca).verify(Verify::CaOnly);
     match (files.next(), files.next()) {
@@ -110,33 +110,35 @@ extern "C" fn zookeeper_init_ssl(
         (None, _) => {}
     }
     let watcher = Watcher { call: watcher, context };
-    let sasl = In::new(ptr::null());
-    Opening { host, watcher, timeout_ms, session, flags, log: None, tls: Some(tls), sasl }.open()
+    let sasl = InPtr::new(ptr::null());
+    InitArguments { host, watcher, timeout_ms, session, flags, log: None, tls: Some(tls), sasl }
+        .open()
 }
 
-impl Opening<'_> {
+impl InitArguments<'_> {
     /// Returns a null handle after an error, which `errno` explains.
-    fn open(self) -> Zh {
+    fn open(self) -> RawHandle {
         let opened = guard_or(Err(libc::ENOMEM), || self.try_open());
         opened.unwrap_or_else(|errno| {
             set_errno(errno);
-            Zh::NONE
+            RawHandle::NONE
         })
     }
 
-    fn try_open(self) -> Result<Zh, c_int> {
-        static LOGGER: Logger = Logger { callback_of: |ticket| *Handle::find(ticket)?.log.lock() };
+    fn try_open(self) -> Result<RawHandle, c_int> {
+        static LOGGER: Logger =
+            Logger { callback_of: |handle_id| *Handle::find(handle_id)?.log.lock() };
         log_lines::start(&LOGGER);
         let host = self.host.get().filter(|host| !host.is_empty()).ok_or(libc::EINVAL)?;
         self.log_start(host);
         let (list, chroot) = host.split_at(host.find('/').unwrap_or(host.len()));
         let list = servers::hosts(list, self.log).map_err(|why| match why {
-            Unusable::Invalid => libc::EINVAL,
-            Unusable::Unknown => libc::ENOENT,
+            HostListError::Invalid => libc::EINVAL,
+            HostListError::Unresolvable => libc::ENOENT,
         })?;
-        let sasl = self.sasl.get().map(Params::credentials).transpose().map_err(|refusal| {
-            log_lines::write(self.log, log_lines::ERROR, "zookeeper_init_sasl", &refusal.why);
-            refusal.errno
+        let sasl = self.sasl.get().map(SaslParams::credentials).transpose().map_err(|error| {
+            log_lines::write(self.log, log_lines::ERROR, "zookeeper_init_sasl", &error.why);
+            error.errno
         })?;
         let session = self.session.get().copied().unwrap_or_default();
         let id = SessionId::new(session);
@@ -153,7 +155,7 @@ impl Opening<'_> {
             }
         };
         if handle.start(start).is_none() {
-            // The program never gets the handle, so it will not close it.
+            // The caller never gets the handle, so it will not close it.
             handle.release();
             return Err(libc::EINVAL);
         }
@@ -162,17 +164,17 @@ impl Opening<'_> {
 
     fn builder(&self, host: &str, session: ClientId, handle: &Arc<Handle>) -> ClientBuilder {
         let timeout = Duration::from_millis(self.timeout_ms.max(1).unsigned_abs().into());
-        let last = LastCallback(handle.clone());
+        let last = LastCallbackGuard(handle.clone());
         let mut builder = Client::builder(host)
-            .name(&handle.ticket().to_string())
+            .name(&handle.handle_id().to_string())
             .stack_size(threads::default_stack_size())
             .session_timeout(timeout)
             // Much longer than the client takes to leave a server that does not answer at all.
             .call_timeout(timeout.max(Duration::from_secs(30)))
             .expiry_policy(ExpiryPolicy::Close)
             .when_disconnected(WhenDisconnected::TryNow)
-            .read_only(self.flags & ACCEPT_READ_ONLY != 0)
-            .shuffle(!IN_ORDER.load(Relaxed))
+            .read_only(self.flags & FLAG_READ_ONLY != 0)
+            .shuffle(!DETERMINISTIC_ORDER.load(Relaxed))
             // Apache's library has no limits, and an asynchronous call never waits there.
             .max_in_flight(usize::MAX)
             .max_unsent_bytes(usize::MAX)
@@ -189,7 +191,7 @@ impl Opening<'_> {
     }
 
     fn log_start(&self, host: &str) {
-        if self.flags & LOG_NO_ENVIRONMENT == 0 && log_lines::is_on(INFO) {
+        if self.flags & FLAG_NO_LOG_ENVIRONMENT == 0 && log_lines::is_enabled(INFO) {
             for line in environment::lines() {
                 log_lines::write(self.log, INFO, "log_env", &line);
             }
@@ -209,10 +211,11 @@ impl Opening<'_> {
     }
 }
 
-/// Held by the session's listener, which the event thread drops after its last callback.
-struct LastCallback(Arc<Handle>);
+/// Calls [`Handle::on_last_callback`] on drop. The state listener owns it, and the event thread
+/// drops that listener after its last callback.
+struct LastCallbackGuard(Arc<Handle>);
 
-impl Drop for LastCallback {
+impl Drop for LastCallbackGuard {
     fn drop(&mut self) {
         self.0.on_last_callback();
     }
@@ -220,7 +223,7 @@ impl Drop for LastCallback {
 
 /// Closes the session and the handle. Returns after the last callback, except inside a callback.
 #[unsafe(no_mangle)]
-extern "C" fn zookeeper_close(zh: Zh) -> c_int {
+extern "C" fn zookeeper_close(zh: RawHandle) -> c_int {
     guard_without_cancel(|| {
         let handle = zh.open()?;
         if !handle.begin_close() {
@@ -232,7 +235,7 @@ extern "C" fn zookeeper_close(zh: Zh) -> c_int {
         log_lines::write(*handle.log.lock(), INFO, "zookeeper_close", &line);
         let timeout = close_timeout(client.state(), client.in_flight());
         if client.close_timeout(timeout).is_err() {
-            // The program may free what its callbacks use as soon as this function returns.
+            // The caller may free what its callbacks use as soon as this function returns.
             let _ = client.close_timeout(Duration::MAX);
         }
         handle.release();
@@ -241,8 +244,8 @@ extern "C" fn zookeeper_close(zh: Zh) -> c_int {
 }
 
 /// Returns how long the close waits for a server. Like Apache's library, it gives the server 1.5 s
-/// to confirm the end of the session, and earlier requests up to 3 s more. Without a connection,
-/// the session ends by its timeout.
+/// to confirm the end of the session, and up to 3 s more to answer earlier requests. Without a
+/// connection, the session ends by its timeout.
 fn close_timeout(state: SessionState, in_flight: usize) -> Duration {
     if !state.is_connected() {
         return Duration::ZERO;
@@ -251,11 +254,11 @@ fn close_timeout(state: SessionState, in_flight: usize) -> Duration {
 }
 
 /// Whether new handles try the servers in the order of the list.
-static IN_ORDER: AtomicBool = AtomicBool::new(false);
+static DETERMINISTIC_ORDER: AtomicBool = AtomicBool::new(false);
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_deterministic_conn_order(yes: c_int) {
-    IN_ORDER.store(yes != 0, Relaxed);
+    DETERMINISTIC_ORDER.store(yes != 0, Relaxed);
 }
 
 #[cfg(test)]

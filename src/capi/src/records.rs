@@ -1,31 +1,31 @@
 //! The records of the protocol as C structs, and the functions that free what they contain.
 //!
-//! A program gets only a few of them: texts, data, ACLs, ids, lists of names and `Stat`. The others
-//! are the server's, and nothing fills them here. Their functions exist so that every program finds
-//! the functions that it was linked with.
+//! The caller gets only a few of them: strings, data, ACLs, ids, lists of names and `Stat`. This
+//! library never fills the other records. Their functions exist so that every program finds the
+//! symbols that it was linked with.
 
 use std::ffi::{CStr, c_char, c_int};
 
-/// A value inside a record.
-pub(crate) trait Value {
-    /// Frees what the value has from `malloc`, and forgets it, so that a second call does nothing.
+/// A record or a field that may own memory from `malloc`.
+pub(crate) trait Deallocate {
+    /// Frees the value's memory and clears its pointers, so that a second call does nothing.
     ///
     /// # Safety
     /// Its pointers are null or from `malloc`.
     unsafe fn free(&mut self);
 }
 
-impl Value for i32 {
+impl Deallocate for i32 {
     unsafe fn free(&mut self) {}
 }
 
-impl Value for i64 {
+impl Deallocate for i64 {
     unsafe fn free(&mut self) {}
 }
 
-impl Value for *mut c_char {
+impl Deallocate for *mut c_char {
     unsafe fn free(&mut self) {
-        // SAFETY: as the caller says.
+        // SAFETY: the caller guarantees this.
         unsafe { libc::free(std::mem::replace(self, std::ptr::null_mut()).cast()) };
     }
 }
@@ -38,9 +38,9 @@ pub(crate) struct Buffer {
     buff: *mut c_char,
 }
 
-impl Value for Buffer {
+impl Deallocate for Buffer {
     unsafe fn free(&mut self) {
-        // SAFETY: as the caller says.
+        // SAFETY: the caller guarantees this.
         unsafe { self.buff.free() };
     }
 }
@@ -53,24 +53,24 @@ macro_rules! records {
         #[repr(C)]
         pub(crate) struct $name { $(pub(crate) $field: $type),* }
 
-        impl Value for $name {
+        impl Deallocate for $name {
             unsafe fn free(&mut self) {
-                // SAFETY: as the caller says.
+                // SAFETY: the caller guarantees this.
                 unsafe { $(self.$field.free();)* }
             }
         }
 
-        freed_by!(concat!("deallocate_", stringify!($name)), $name);
+        export_deallocator!(concat!("deallocate_", stringify!($name)), $name);
     )* };
 }
 
 /// Defines the function that frees the content of a value.
-macro_rules! freed_by {
+macro_rules! export_deallocator {
     ($function:expr, $type:ty) => {
         const _: () = {
             #[unsafe(export_name = $function)]
             unsafe extern "C" fn deallocate(value: *mut $type) {
-                // SAFETY: the program passes a record of this library, or null.
+                // SAFETY: the caller passes a record of this library, or null.
                 unsafe { value.as_mut().into_iter().for_each(|value| value.free()) };
             }
         };
@@ -87,12 +87,13 @@ macro_rules! lists {
             pub(crate) data: *mut $item,
         }
 
-        impl Value for $name {
+        impl Deallocate for $name {
             unsafe fn free(&mut self) {
                 if self.data.is_null() || is_constant(self.data.cast()) {
                     return;
                 }
-                // SAFETY: the list has `count` items, and is from `malloc`, as the caller says.
+                // SAFETY: the list has `count` items, and is from `malloc`, the caller guarantees
+                // this.
                 unsafe {
                     for index in 0..usize::try_from(self.count).unwrap_or(0) {
                         (*self.data.add(index)).free();
@@ -106,7 +107,7 @@ macro_rules! lists {
         const _: () = {
             #[unsafe(export_name = concat!("deallocate_", stringify!($name)))]
             unsafe extern "C" fn deallocate(list: *mut $name) -> c_int {
-                // SAFETY: the program passes a list of this library, or null.
+                // SAFETY: the caller passes a list of this library, or null.
                 unsafe { list.as_mut().into_iter().for_each(|list| list.free()) };
                 0
             }
@@ -114,7 +115,7 @@ macro_rules! lists {
             /// Allocates `count` empty items for the list.
             #[unsafe(export_name = concat!("allocate_", stringify!($name)))]
             unsafe extern "C" fn allocate(list: *mut $name, count: i32) -> c_int {
-                // SAFETY: the program passes a place for a list, or null.
+                // SAFETY: the caller passes a pointer to a list, or null.
                 if let Some(list) = unsafe { list.as_mut() } {
                     *list = $name { count: 0, data: std::ptr::null_mut() };
                     if let Some(len) = usize::try_from(count).ok().filter(|len| *len > 0) {
@@ -129,8 +130,8 @@ macro_rules! lists {
     )* };
 }
 
-freed_by!("deallocate_String", *mut c_char);
-freed_by!("deallocate_Buffer", Buffer);
+export_deallocator!("deallocate_String", *mut c_char);
+export_deallocator!("deallocate_Buffer", Buffer);
 
 lists! {
     String_vector of *mut c_char
@@ -221,7 +222,7 @@ records! {
 #[repr(transparent)]
 struct Global<T>(T);
 
-// SAFETY: nothing here writes to it. A program that does so knows its own threads.
+// SAFETY: nothing here writes to it. A program that writes to it must synchronise its own threads.
 unsafe impl<T> Sync for Global<T> {}
 
 const fn id(scheme: &'static CStr, id: &'static CStr) -> Id {
@@ -231,26 +232,26 @@ const fn id(scheme: &'static CStr, id: &'static CStr) -> Id {
     Id { scheme: text(scheme), id: text(id) }
 }
 
-const fn one(acl: &'static Global<ACL>) -> Global<ACL_vector> {
+const fn single_entry_acl(acl: &'static Global<ACL>) -> Global<ACL_vector> {
     Global(ACL_vector { count: 1, data: (&raw const acl.0).cast_mut() })
 }
 
-static OPEN: Global<ACL> = Global(ACL { perms: 31, id: id(c"world", c"anyone") });
-static READ: Global<ACL> = Global(ACL { perms: 1, id: id(c"world", c"anyone") });
-static CREATOR: Global<ACL> = Global(ACL { perms: 31, id: id(c"auth", c"") });
+static OPEN_ENTRY: Global<ACL> = Global(ACL { perms: 31, id: id(c"world", c"anyone") });
+static READ_ENTRY: Global<ACL> = Global(ACL { perms: 1, id: id(c"world", c"anyone") });
+static CREATOR_ENTRY: Global<ACL> = Global(ACL { perms: 31, id: id(c"auth", c"") });
 
 #[unsafe(no_mangle)]
 static ZOO_ANYONE_ID_UNSAFE: Global<Id> = Global(id(c"world", c"anyone"));
 #[unsafe(no_mangle)]
 static ZOO_AUTH_IDS: Global<Id> = Global(id(c"auth", c""));
 #[unsafe(no_mangle)]
-static ZOO_OPEN_ACL_UNSAFE: Global<ACL_vector> = one(&OPEN);
+static ZOO_OPEN_ACL_UNSAFE: Global<ACL_vector> = single_entry_acl(&OPEN_ENTRY);
 #[unsafe(no_mangle)]
-static ZOO_READ_ACL_UNSAFE: Global<ACL_vector> = one(&READ);
+static ZOO_READ_ACL_UNSAFE: Global<ACL_vector> = single_entry_acl(&READ_ENTRY);
 #[unsafe(no_mangle)]
-static ZOO_CREATOR_ALL_ACL: Global<ACL_vector> = one(&CREATOR);
+static ZOO_CREATOR_ALL_ACL: Global<ACL_vector> = single_entry_acl(&CREATOR_ENTRY);
 
 /// Whether an array belongs to one of these constants, which cannot be freed.
 fn is_constant(data: *const ACL) -> bool {
-    [&OPEN, &READ, &CREATOR].into_iter().any(|acl| std::ptr::eq(&acl.0, data))
+    [&OPEN_ENTRY, &READ_ENTRY, &CREATOR_ENTRY].into_iter().any(|acl| std::ptr::eq(&acl.0, data))
 }

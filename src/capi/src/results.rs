@@ -1,12 +1,12 @@
-//! Results in the form that C programs get them. What they have to free is from `malloc`.
+//! Converts results to C structs. Memory that the caller has to free comes from `malloc`.
 
 use std::ffi::c_char;
 use std::ops::{Deref, DerefMut};
 
 use zookeeper_blocking::{Acl, ChildNames, Permissions};
 
-use crate::arguments::{In, Text};
-use crate::records::{self, ACL, ACL_vector, Id, String_vector, Value};
+use crate::arguments::{InPtr, StrPtr};
+use crate::records::{self, ACL, ACL_vector, Deallocate, Id, String_vector};
 
 impl From<zookeeper_blocking::Stat> for records::Stat {
     fn from(stat: zookeeper_blocking::Stat) -> Self {
@@ -26,9 +26,9 @@ impl From<zookeeper_blocking::Stat> for records::Stat {
     }
 }
 
-/// Returns a copy of the text, or null if there is no memory left. A text with a null character
-/// ends there.
-fn copy(text: &str) -> *mut c_char {
+/// Returns a copy of the text, or null if there is no memory left. The copy ends at the first null
+/// character.
+fn malloc_string(text: &str) -> *mut c_char {
     let len = text.bytes().position(|byte| byte == 0).unwrap_or(text.len());
     // SAFETY: the new memory has room for `len` bytes and one more.
     unsafe {
@@ -41,10 +41,10 @@ fn copy(text: &str) -> *mut c_char {
     }
 }
 
-/// Returns a list with these items. Without memory, it is empty.
-fn list<T>(items: impl ExactSizeIterator<Item = T>) -> (i32, *mut T) {
+/// Returns a list with these items. The list is empty if the allocation fails.
+fn malloc_array<T>(items: impl ExactSizeIterator<Item = T>) -> (i32, *mut T) {
     let count = items.len();
-    // An empty list has an address too: some programs take null for an error.
+    // Allocate even for an empty list, because some programs treat null as an error.
     // SAFETY: the function may be called with any size.
     let data: *mut T = unsafe { libc::calloc(count.max(1), size_of::<T>()).cast() };
     if data.is_null() {
@@ -59,20 +59,20 @@ fn list<T>(items: impl ExactSizeIterator<Item = T>) -> (i32, *mut T) {
 
 impl From<&ChildNames> for String_vector {
     fn from(names: &ChildNames) -> Self {
-        texts(names.iter())
+        string_vector(names.iter())
     }
 }
 
-pub(crate) fn texts(all: impl ExactSizeIterator<Item = impl AsRef<str>>) -> String_vector {
-    let (count, data) = list(all.map(|text| copy(text.as_ref())));
+pub(crate) fn string_vector(all: impl ExactSizeIterator<Item = impl AsRef<str>>) -> String_vector {
+    let (count, data) = malloc_array(all.map(|text| malloc_string(text.as_ref())));
     String_vector { count, data }
 }
 
 impl From<&[Acl]> for ACL_vector {
     fn from(acl: &[Acl]) -> Self {
-        let (count, data) = list(acl.iter().map(|one| {
-            let id = Id { scheme: copy(&one.scheme), id: copy(&one.id) };
-            ACL { perms: one.permissions.bits(), id }
+        let (count, data) = malloc_array(acl.iter().map(|entry| {
+            let id = Id { scheme: malloc_string(&entry.scheme), id: malloc_string(&entry.id) };
+            ACL { perms: entry.permissions.bits(), id }
         }));
         Self { count, data }
     }
@@ -80,29 +80,30 @@ impl From<&[Acl]> for ACL_vector {
 
 /// Returns the ACL of an argument.
 ///
-/// In place of one that is empty or not text, which the client refuses itself, this returns one
-/// that the servers refuse. So the program gets the error in the order of its calls, in the
-/// completion.
-pub(crate) fn acl(of: In<'_, ACL_vector>) -> Vec<Acl> {
-    let text = |text: *mut c_char| Text::new(text).get();
-    let convert = |one: &ACL| {
-        let permissions = Permissions::from_bits(one.perms);
-        let scheme = text(one.id.scheme)?;
+/// The client would refuse an empty or non-UTF-8 ACL at once. Such an ACL is replaced by an ACL
+/// that the servers refuse, so that the caller gets the error in its completion, in the order of
+/// its calls.
+pub(crate) fn acl(argument: InPtr<'_, ACL_vector>) -> Vec<Acl> {
+    let text = |text: *mut c_char| StrPtr::new(text).get();
+    let convert = |entry: &ACL| {
+        let permissions = Permissions::from_bits(entry.perms);
+        let scheme = text(entry.id.scheme)?;
         // The servers do not look at the id of the scheme `auth`.
-        let id = if scheme == "auth" { "" } else { text(one.id.id)? };
+        let id = if scheme == "auth" { "" } else { text(entry.id.id)? };
         Some(Acl::new(permissions, scheme, id))
     };
-    of.get()
-        .and_then(|list| In::new(list.data.cast_const()).array(list.count).ok())
+    argument
+        .get()
+        .and_then(|list| InPtr::new(list.data.cast_const()).array(list.count).ok())
         .and_then(|list| list.iter().map(convert).collect::<Option<Vec<_>>>())
         .filter(|list| !list.is_empty())
         .unwrap_or_else(|| vec![Acl::new(Permissions::ALL, "", "")])
 }
 
-/// A list that a program gets for the duration of a call.
-pub(crate) struct Temporary<T: Value>(pub(crate) T);
+/// A record that is lent to a callback, and freed on drop.
+pub(crate) struct OwnedRecord<T: Deallocate>(pub(crate) T);
 
-impl<T: Value> Deref for Temporary<T> {
+impl<T: Deallocate> Deref for OwnedRecord<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -110,16 +111,16 @@ impl<T: Value> Deref for Temporary<T> {
     }
 }
 
-impl<T: Value> DerefMut for Temporary<T> {
+impl<T: Deallocate> DerefMut for OwnedRecord<T> {
     fn deref_mut(&mut self) -> &mut T {
         &mut self.0
     }
 }
 
-impl<T: Value> Drop for Temporary<T> {
+impl<T: Deallocate> Drop for OwnedRecord<T> {
     fn drop(&mut self) {
-        // SAFETY: the list was made here, from `malloc`. The program may have freed it already,
-        // with a function that has then emptied it.
+        // SAFETY: the list was made here, from `malloc`. If the callback has freed it with a
+        // `deallocate_` function, its pointer is null.
         unsafe { self.0.free() };
     }
 }

@@ -1,4 +1,4 @@
-//! The id and password of a session, where a C program reads them.
+//! The id and password of a session, in memory that the C caller can read.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,33 +17,34 @@ pub(crate) struct ClientId {
 /// The memory that `zoo_client_id` returns.
 ///
 /// Programs read it at any time, also right after they have closed the handle, to continue the
-/// session with the next one. So the memory of the most recently closed handles is kept.
+/// session with a new handle. So the memory of the most recently closed handles is kept.
 pub(crate) struct SessionId(Arc<Mutex<ClientId>>);
 
-static CLOSED: Mutex<VecDeque<Arc<Mutex<ClientId>>>> = Mutex::new(VecDeque::new());
+static CLOSED_IDS: Mutex<VecDeque<Arc<Mutex<ClientId>>>> = Mutex::new(VecDeque::new());
 
-/// How many are kept.
-const KEPT: usize = 64;
+/// The number of closed handles whose memory is kept.
+const MAX_CLOSED_IDS: usize = 64;
 
 impl SessionId {
     pub(crate) fn new(id: ClientId) -> Self {
         Self(Arc::new(Mutex::new(id)))
     }
 
-    /// Asks the client for its session, and keeps the last answer after the end of the session.
+    /// Copies the client's session id and password. After the session has ended, the last copy
+    /// stays.
     pub(crate) fn refresh(&self, client: &Client) {
         let Ok(current) = client.session_credentials().map(|session| ClientId::from(&session))
         else {
             return;
         };
         let mut known = self.0.lock();
-        // The program may be reading it.
+        // Write only on a change, because the caller may be reading without the lock.
         if *known != current {
             *known = current;
         }
     }
 
-    pub(crate) fn place(&self) -> *const ClientId {
+    pub(crate) fn as_ptr(&self) -> *const ClientId {
         self.0.data_ptr()
     }
 }
@@ -60,9 +61,9 @@ impl From<&SessionCredentials> for ClientId {
 
 impl Drop for SessionId {
     fn drop(&mut self) {
-        let mut closed = CLOSED.lock();
+        let mut closed = CLOSED_IDS.lock();
         closed.push_back(self.0.clone());
-        if closed.len() > KEPT {
+        if closed.len() > MAX_CLOSED_IDS {
             closed.pop_front();
         }
     }

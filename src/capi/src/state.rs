@@ -1,31 +1,30 @@
-//! What a handle reports and keeps for the program. Nothing here contacts a server.
+//! The getters and setters of a handle. Nothing here contacts a server.
 
 use std::ffi::{c_char, c_int};
 use std::ptr;
 
-use crate::arguments::Context;
+use crate::arguments::UserContext;
 use crate::boundary::{guard_or, guard_without_cancel};
 use crate::codes::{CLOSED, ZINVALIDSTATE};
+use crate::handle_table::RawHandle;
 use crate::log_lines::LogFn;
 use crate::session_id::ClientId;
-use crate::tickets::Zh;
 use crate::watchers::WatcherFn;
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_state(zh: Zh) -> c_int {
+extern "C" fn zoo_state(zh: RawHandle) -> c_int {
     guard_or(CLOSED, || zh.find().map_or(CLOSED, |handle| handle.state()))
 }
 
 /// Returns an error once the session has ended, and for a handle that is closed.
 #[unsafe(no_mangle)]
-extern "C" fn is_unrecoverable(zh: Zh) -> c_int {
+extern "C" fn is_unrecoverable(zh: RawHandle) -> c_int {
     guard_without_cancel(|| if zh.open()?.state() < 0 { Err(ZINVALIDSTATE) } else { Ok(()) })
 }
 
-/// Returns the session timeout: the one that the server has granted, or before that, the one that
-/// the program has asked for.
+/// Returns the negotiated session timeout, or the requested timeout before the first connection.
 #[unsafe(no_mangle)]
-extern "C" fn zoo_recv_timeout(zh: Zh) -> c_int {
+extern "C" fn zoo_recv_timeout(zh: RawHandle) -> c_int {
     guard_or(0, || {
         let Some(handle) = zh.find() else { return 0 };
         let granted = handle.client().map_or(0, |client| client.session_timeout().as_millis());
@@ -36,25 +35,25 @@ extern "C" fn zoo_recv_timeout(zh: Zh) -> c_int {
 /// Returns a pointer to the session's id and password. It can be read for some time after the
 /// handle is closed.
 #[unsafe(no_mangle)]
-extern "C" fn zoo_client_id(zh: Zh) -> *const ClientId {
+extern "C" fn zoo_client_id(zh: RawHandle) -> *const ClientId {
     guard_or(ptr::null(), || {
         let Some(handle) = zh.find() else { return ptr::null() };
         if let Ok(client) = handle.client() {
             handle.session_id.refresh(client);
         }
-        handle.session_id.place()
+        handle.session_id.as_ptr()
     })
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_get_context(zh: Zh) -> Context {
-    guard_or(Context::NONE, || {
-        zh.find().map_or(Context::NONE, |handle| handle.session_watcher.lock().context)
+extern "C" fn zoo_get_context(zh: RawHandle) -> UserContext {
+    guard_or(UserContext::NONE, || {
+        zh.find().map_or(UserContext::NONE, |handle| handle.session_watcher.lock().context)
     })
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_set_context(zh: Zh, context: Context) {
+extern "C" fn zoo_set_context(zh: RawHandle, context: UserContext) {
     guard_or((), || {
         if let Some(handle) = zh.find() {
             handle.session_watcher.lock().context = context;
@@ -62,25 +61,32 @@ extern "C" fn zoo_set_context(zh: Zh, context: Context) {
     });
 }
 
-/// Replaces the session watcher, and returns the previous one. That is never null for an open
-/// handle: some programs call it from the new one.
+/// Replaces the session watcher, and returns the previous watcher. For an open handle the result is
+/// never null, because some programs call it from their new watcher.
 #[unsafe(no_mangle)]
-extern "C" fn zoo_set_watcher(zh: Zh, new: Option<WatcherFn>) -> Option<WatcherFn> {
-    unsafe extern "C" fn nobody(_: Zh, _: c_int, _: c_int, _: *const c_char, _: Context) {}
+extern "C" fn zoo_set_watcher(zh: RawHandle, new: Option<WatcherFn>) -> Option<WatcherFn> {
+    unsafe extern "C" fn ignore_event(
+        _: RawHandle,
+        _: c_int,
+        _: c_int,
+        _: *const c_char,
+        _: UserContext,
+    ) {
+    }
     guard_or(None, || {
         let handle = zh.find()?;
         let mut watcher = handle.session_watcher.lock();
-        std::mem::replace(&mut watcher.call, new).or(Some(nobody))
+        std::mem::replace(&mut watcher.call, new).or(Some(ignore_event))
     })
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_get_log_callback(zh: Zh) -> Option<LogFn> {
+extern "C" fn zoo_get_log_callback(zh: RawHandle) -> Option<LogFn> {
     guard_or(None, || *zh.find()?.log.lock())
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_set_log_callback(zh: Zh, callback: Option<LogFn>) {
+extern "C" fn zoo_set_log_callback(zh: RawHandle, callback: Option<LogFn>) {
     guard_or((), || {
         if let Some(handle) = zh.find() {
             *handle.log.lock() = callback;
@@ -91,12 +97,12 @@ extern "C" fn zoo_set_log_callback(zh: Zh, callback: Option<LogFn>) {
 /// Apache's library locks its list of credentials with these functions, and exports them by
 /// accident. There is nothing to lock here.
 #[unsafe(no_mangle)]
-extern "C" fn zoo_lock_auth(_: Zh) -> c_int {
+extern "C" fn zoo_lock_auth(_: RawHandle) -> c_int {
     0
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_unlock_auth(_: Zh) -> c_int {
+extern "C" fn zoo_unlock_auth(_: RawHandle) -> c_int {
     0
 }
 

@@ -1,11 +1,11 @@
-//! Watchers as C programs know them.
+//! The watchers of the C API.
 //!
 //! A watcher is a function with a context. It is called once with the node's event, and before that
-//! with every change of the session's state. Two watchers with the same function and
-//! context are one: however often it was set, it is called once for each event.
+//! with every change of the session's state. Two watchers with the same function and context count
+//! as one watcher: however often it was set, it is called once for each event.
 //!
-//! Each handle has a table of its watchers, so that a program can remove them. A watcher is in it
-//! from the call that sets it until it is called with its event.
+//! Each handle has a table of its watchers, so that the caller can remove them. A watcher is in the
+//! table from the call that sets it until it is called with its event.
 
 use std::collections::HashMap;
 use std::ffi::{c_char, c_int};
@@ -14,41 +14,42 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 
-use crate::arguments::Context;
-use crate::tickets::Zh;
+use crate::arguments::UserContext;
+use crate::handle_table::RawHandle;
 
-pub(crate) type WatcherFn = unsafe extern "C" fn(Zh, c_int, c_int, *const c_char, Context);
+pub(crate) type WatcherFn =
+    unsafe extern "C" fn(RawHandle, c_int, c_int, *const c_char, UserContext);
 
-/// A function of the program with its context, or nothing.
+/// The caller's watcher function, which may be null, with its context.
 #[derive(Clone, Copy)]
 pub(crate) struct Watcher {
     pub(crate) call: Option<WatcherFn>,
-    pub(crate) context: Context,
+    pub(crate) context: UserContext,
 }
 
 /// Watchers with the same identity count as one.
-pub(crate) type Identity = (usize, Context);
+pub(crate) type WatcherIdentity = (usize, UserContext);
 
 impl Watcher {
-    pub(crate) fn identity(self) -> Identity {
+    pub(crate) fn identity(self) -> WatcherIdentity {
         (self.call.map_or(0, |call| call as usize), self.context)
     }
 
-    pub(crate) fn notify(self, zh: Zh, kind: c_int, state: c_int, path: &str) {
+    pub(crate) fn notify(self, zh: RawHandle, kind: c_int, state: c_int, path: &str) {
         let Some(call) = self.call else { return };
         // A path has no null character.
         let path = std::ffi::CString::new(path).unwrap_or_default();
-        // SAFETY: the program promises a watcher function, which copes with the event thread.
+        // SAFETY: the caller guarantees a watcher function that can run on the event thread.
         unsafe { call(zh, kind, state, path.as_ptr(), self.context) };
     }
 }
 
-/// What a watch is on: the bits of `ZooWatcherType`.
+/// The kinds of watch: the bits of `ZooWatcherType`.
 pub(crate) const CHILDREN: c_int = 1;
 pub(crate) const DATA: c_int = 2;
 
 /// The watcher that one call has set.
-pub(crate) struct Registration {
+pub(crate) struct WatcherEntry {
     pub(crate) watcher: Watcher,
     /// [`CHILDREN`] or [`DATA`].
     pub(crate) kind: c_int,
@@ -56,7 +57,7 @@ pub(crate) struct Registration {
     is_set: AtomicBool,
 }
 
-impl Registration {
+impl WatcherEntry {
     pub(crate) fn is_set(&self) -> bool {
         self.is_set.load(Relaxed)
     }
@@ -66,24 +67,24 @@ impl Registration {
         self.is_set.swap(false, Relaxed)
     }
 
-    fn is_on(&self, kind: c_int) -> bool {
+    fn is_set_for(&self, kind: c_int) -> bool {
         self.is_set() && self.kind & kind != 0
     }
 }
 
 /// The watchers of a handle, by their paths.
 #[derive(Default)]
-pub(crate) struct Watchers(Mutex<HashMap<Arc<str>, Vec<Arc<Registration>>>>);
+pub(crate) struct WatcherTable(Mutex<HashMap<Arc<str>, Vec<Arc<WatcherEntry>>>>);
 
-impl Watchers {
+impl WatcherTable {
     /// Adds a watcher to the table. Returns the table's copy of the path, and the entry.
     pub(crate) fn register(
         &self,
         path: &str,
         kind: c_int,
         watcher: Watcher,
-    ) -> (Arc<str>, Arc<Registration>) {
-        let registration = Arc::new(Registration { watcher, kind, is_set: AtomicBool::new(true) });
+    ) -> (Arc<str>, Arc<WatcherEntry>) {
+        let registration = Arc::new(WatcherEntry { watcher, kind, is_set: AtomicBool::new(true) });
         let mut table = self.0.lock();
         let path = match table.get_key_value(path) {
             Some((known, _)) => known.clone(),
@@ -93,7 +94,7 @@ impl Watchers {
         (path, registration)
     }
 
-    pub(crate) fn unregister(&self, path: &str, registration: &Arc<Registration>) {
+    pub(crate) fn unregister(&self, path: &str, registration: &Arc<WatcherEntry>) {
         let mut table = self.0.lock();
         if let Some(others) = table.get_mut(path) {
             others.retain(|other| !Arc::ptr_eq(other, registration));
@@ -109,28 +110,29 @@ impl Watchers {
 
     /// Whether a watcher of this kind is set on the path.
     pub(crate) fn has(&self, path: &str, kind: c_int) -> bool {
-        self.0.lock().get(path).is_some_and(|all| all.iter().any(|one| one.is_on(kind)))
+        self.0.lock().get(path).is_some_and(|all| all.iter().any(|entry| entry.is_set_for(kind)))
     }
 
-    /// Returns where the calls so far have set a watcher on the path. `None` stands for any.
+    /// Returns the active registrations of `watcher` on the path. `None` matches every watcher.
     pub(crate) fn find(
         &self,
         path: &str,
         kind: c_int,
         watcher: Option<Watcher>,
-    ) -> Vec<Arc<Registration>> {
-        let is_meant = |one: &&Arc<Registration>| {
-            one.is_on(kind) && watcher.is_none_or(|it| it.identity() == one.watcher.identity())
+    ) -> Vec<Arc<WatcherEntry>> {
+        let is_match = |entry: &&Arc<WatcherEntry>| {
+            entry.is_set_for(kind)
+                && watcher.is_none_or(|it| it.identity() == entry.watcher.identity())
         };
-        self.0.lock().get(path).into_iter().flatten().filter(is_meant).cloned().collect()
+        self.0.lock().get(path).into_iter().flatten().filter(is_match).cloned().collect()
     }
 
-    /// Calls `discard` if the path has watchers of this kind, and none of them is set any more.
-    /// No call can set another one meanwhile.
+    /// Calls `discard` if the path has watchers of this kind, and none of them is set any more. No
+    /// call can set another watcher meanwhile.
     pub(crate) fn if_all_unset(&self, path: &str, kind: c_int, discard: impl FnOnce()) {
         let table = self.0.lock();
-        let of_kind = || table.get(path).into_iter().flatten().filter(|one| one.kind == kind);
-        if of_kind().next().is_some() && !of_kind().any(|one| one.is_set()) {
+        let of_kind = || table.get(path).into_iter().flatten().filter(|entry| entry.kind == kind);
+        if of_kind().next().is_some() && !of_kind().any(|entry| entry.is_set()) {
             discard();
         }
     }

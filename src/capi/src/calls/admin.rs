@@ -7,28 +7,29 @@ use zookeeper_blocking::op;
 
 use super::log;
 use super::read::DataOut;
-use crate::arguments::{Context, In, Out, Text};
-use crate::armed::{Armed, Watch};
+use crate::arguments::{InPtr, OutPtr, StrPtr, UserContext};
 use crate::boundary::guard;
 use crate::completions::{Completion, DataFn, Result, StringFn, VoidFn};
 use crate::handle::Handle;
+use crate::handle_table::RawHandle;
 use crate::records::Stat;
-use crate::tickets::Zh;
+use crate::watch_guard::{WatchGuard, WatcherChoice};
 use crate::watchers::{DATA, WatcherFn};
 
 /// Adds credentials. The handle keeps them, even if `done` gets the error that no server was
 /// reached.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_add_auth(
-    zh: Zh,
-    scheme: Text<'_>,
-    credential: In<'_, u8>,
+    zh: RawHandle,
+    scheme: StrPtr<'_>,
+    credential: InPtr<'_, u8>,
     len: c_int,
     done: Option<VoidFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
     guard(|| {
-        let (handle, scheme) = (zh.open()?, scheme.required()?);
+        let handle = zh.open()?;
+        let scheme = scheme.required()?;
         let credential = credential.data(len)?.unwrap_or_default().to_vec();
         let done = Completion::new(done, data);
         let finish = {
@@ -43,40 +44,46 @@ extern "C" fn zoo_add_auth(
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_async(zh: Zh, path: Text<'_>, done: Option<StringFn>, data: Context) -> c_int {
+extern "C" fn zoo_async(
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    done: Option<StringFn>,
+    data: UserContext,
+) -> c_int {
     guard(|| {
-        let (handle, path) = (zh.open()?, path.required()?);
+        let handle = zh.open()?;
+        let path = path.required()?;
         log(&handle, "zoo_async", path);
         let done = Completion::new(done, data);
         handle.submit(op::Sync::new(path), move |path| done.run(path))
     })
 }
 
-// The configuration. Its node is outside every chroot.
+// The ensemble's configuration. Its path ignores the chroot.
 
-const CONFIG: &str = "/zookeeper/config";
+const CONFIG_PATH: &str = "/zookeeper/config";
 
-fn config(zh: Zh, watch: Watch) -> Result<(Arc<Handle>, op::GetConfig)> {
+fn config(zh: RawHandle, watch: WatcherChoice) -> Result<(Arc<Handle>, op::GetConfig)> {
     let handle = zh.open()?;
-    log(&handle, "zoo_awgetconfig", CONFIG);
+    log(&handle, "zoo_awgetconfig", CONFIG_PATH);
     let mut read = op::GetConfig::new();
     if let Some(watcher) = watch.watcher(&handle) {
-        let armed = Armed::new(handle.clone(), CONFIG, DATA, watcher);
-        read = read.watch_with_states(move |event| armed.on_event(&event));
+        let watch_guard = WatchGuard::new(handle.clone(), CONFIG_PATH, DATA, watcher);
+        read = read.watch_with_states(move |event| watch_guard.on_event(&event));
     }
     Ok((handle, read))
 }
 
-fn get(zh: Zh, watch: Watch, to: DataOut) -> c_int {
+fn get(zh: RawHandle, watch: WatcherChoice, to: DataOut) -> c_int {
     guard(|| {
-        to.room()?;
+        to.capacity()?;
         let (handle, read) = config(zh, watch)?;
         let (data, stat) = handle.call(read)?;
         to.put(Some(&data), stat)
     })
 }
 
-fn get_async(zh: Zh, watch: Watch, done: Completion<DataFn>) -> c_int {
+fn get_async(zh: RawHandle, watch: WatcherChoice, done: Completion<DataFn>) -> c_int {
     guard(|| {
         let (handle, read) = config(zh, watch)?;
         handle.submit(read, move |found| done.run(found.map(|(data, stat)| (Some(data), stat))))
@@ -85,44 +92,54 @@ fn get_async(zh: Zh, watch: Watch, done: Completion<DataFn>) -> c_int {
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_getconfig(
-    zh: Zh,
+    zh: RawHandle,
     watch: c_int,
-    buffer: Out<u8>,
-    len: Out<c_int>,
-    stat: Out<Stat>,
+    buffer: OutPtr<u8>,
+    len: OutPtr<c_int>,
+    stat: OutPtr<Stat>,
 ) -> c_int {
-    get(zh, Watch::Flag(watch), DataOut { buffer, len, stat })
+    get(zh, WatcherChoice::Flag(watch), DataOut { buffer, len, stat })
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_wgetconfig(
-    zh: Zh,
+    zh: RawHandle,
     watcher: Option<WatcherFn>,
-    context: Context,
-    buffer: Out<u8>,
-    len: Out<c_int>,
-    stat: Out<Stat>,
+    context: UserContext,
+    buffer: OutPtr<u8>,
+    len: OutPtr<c_int>,
+    stat: OutPtr<Stat>,
 ) -> c_int {
-    get(zh, Watch::by(watcher, context), DataOut { buffer, len, stat })
+    get(zh, WatcherChoice::explicit(watcher, context), DataOut { buffer, len, stat })
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_agetconfig(zh: Zh, watch: c_int, done: Option<DataFn>, data: Context) -> c_int {
-    get_async(zh, Watch::Flag(watch), Completion::new(done, data))
+extern "C" fn zoo_agetconfig(
+    zh: RawHandle,
+    watch: c_int,
+    done: Option<DataFn>,
+    data: UserContext,
+) -> c_int {
+    get_async(zh, WatcherChoice::Flag(watch), Completion::new(done, data))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_awgetconfig(
-    zh: Zh,
+    zh: RawHandle,
     watcher: Option<WatcherFn>,
-    context: Context,
+    context: UserContext,
     done: Option<DataFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
-    get_async(zh, Watch::by(watcher, context), Completion::new(done, data))
+    get_async(zh, WatcherChoice::explicit(watcher, context), Completion::new(done, data))
 }
 
-fn reconfig(joining: Text<'_>, leaving: Text<'_>, members: Text<'_>, from: i64) -> op::Reconfig {
+fn reconfig(
+    joining: StrPtr<'_>,
+    leaving: StrPtr<'_>,
+    members: StrPtr<'_>,
+    from: i64,
+) -> op::Reconfig {
     let mut change = op::Reconfig::new().from_version(from);
     if let Some(servers) = joining.get() {
         change = change.joining(servers);
@@ -139,18 +156,18 @@ fn reconfig(joining: Text<'_>, leaving: Text<'_>, members: Text<'_>, from: i64) 
 /// Changes the ensemble if its configuration has the version `from`; -1 stands for any.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_reconfig(
-    zh: Zh,
-    joining: Text<'_>,
-    leaving: Text<'_>,
-    members: Text<'_>,
+    zh: RawHandle,
+    joining: StrPtr<'_>,
+    leaving: StrPtr<'_>,
+    members: StrPtr<'_>,
     from: i64,
-    buffer: Out<u8>,
-    len: Out<c_int>,
-    stat: Out<Stat>,
+    buffer: OutPtr<u8>,
+    len: OutPtr<c_int>,
+    stat: OutPtr<Stat>,
 ) -> c_int {
     guard(|| {
         let to = DataOut { buffer, len, stat };
-        to.room()?;
+        to.capacity()?;
         let (data, stat) = zh.open()?.call(reconfig(joining, leaving, members, from))?;
         to.put(Some(&data), stat)
     })
@@ -158,13 +175,13 @@ extern "C" fn zoo_reconfig(
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_areconfig(
-    zh: Zh,
-    joining: Text<'_>,
-    leaving: Text<'_>,
-    members: Text<'_>,
+    zh: RawHandle,
+    joining: StrPtr<'_>,
+    leaving: StrPtr<'_>,
+    members: StrPtr<'_>,
     from: i64,
     done: Option<DataFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
     guard(|| {
         let done = Completion::new(done, data);

@@ -1,33 +1,33 @@
 //! Locks for new C code, declared in `zookeeper_lock.h`. Apache's library does not have them.
 //!
-//! A program refers to a lock that it holds by its fence. So it has no pointer that it could free
-//! twice, or use after the release.
+//! The caller identifies a held lock by its fencing token. So the caller has no pointer that it
+//! could free twice, or use after the release.
 
 use std::ffi::c_int;
 use std::time::Duration;
 
 use zookeeper_blocking::recipes::Lock;
 
-use crate::arguments::{Out, Text};
+use crate::arguments::{OutPtr, StrPtr};
 use crate::boundary::{guard, guard_or, guard_without_cancel};
 use crate::codes::{ZBADARGUMENTS, ZOPERATIONTIMEOUT};
 use crate::completions::Result;
 use crate::handle::Handle;
+use crate::handle_table::RawHandle;
 use crate::records::String_vector;
 use crate::results;
-use crate::tickets::Zh;
 
-fn lock(handle: &Handle, path: Text<'_>) -> Result<Lock> {
+fn lock(handle: &Handle, path: StrPtr<'_>) -> Result<Lock> {
     Lock::new(handle.usable()?, path.required()?).map_err(|error| handle.code(&error))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zkb_lock(
-    zh: Zh,
-    path: Text<'_>,
-    name: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    name: StrPtr<'_>,
     timeout_ms: c_int,
-    fence: Out<i64>,
+    fence: OutPtr<i64>,
 ) -> c_int {
     guard(|| {
         let handle = zh.open()?;
@@ -48,7 +48,7 @@ extern "C" fn zkb_lock(
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zkb_is_held(zh: Zh, fence: i64) -> c_int {
+extern "C" fn zkb_is_held(zh: RawHandle, fence: i64) -> c_int {
     guard_or(0, || {
         let is_held =
             |handle: &Handle| handle.locks.lock().get(&fence).is_some_and(|l| l.is_held());
@@ -57,7 +57,7 @@ extern "C" fn zkb_is_held(zh: Zh, fence: i64) -> c_int {
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zkb_unlock(zh: Zh, fence: i64) -> c_int {
+extern "C" fn zkb_unlock(zh: RawHandle, fence: i64) -> c_int {
     guard_without_cancel(|| {
         let handle = zh.open()?;
         let held = handle.locks.lock().remove(&fence).ok_or(ZBADARGUMENTS)?;
@@ -66,11 +66,17 @@ extern "C" fn zkb_unlock(zh: Zh, fence: i64) -> c_int {
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zkb_contenders(zh: Zh, path: Text<'_>, names: Out<String_vector>) -> c_int {
+extern "C" fn zkb_contenders(
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    names: OutPtr<String_vector>,
+) -> c_int {
     guard(|| {
         let handle = zh.open()?;
         let found = lock(&handle, path)?.contenders().map_err(|error| handle.code(&error))?;
-        names.put_new(|| results::texts(found.iter().map(|one| one.identifier_text())));
+        names.put_new(|| {
+            results::string_vector(found.iter().map(|contender| contender.identifier_text()))
+        });
         Ok(())
     })
 }

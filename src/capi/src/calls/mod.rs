@@ -23,10 +23,10 @@ fn version(number: c_int) -> Version {
     if number == -1 { Version::Any } else { Version::Exactly(number) }
 }
 
-/// Logs a call in the name of the asynchronous function, as Apache's library does. Some programs
+/// Logs a call under the name of its asynchronous function, as Apache's library does. Some programs
 /// look for these lines.
 fn log(handle: &Handle, function: &str, path: &str) {
-    if log_lines::is_on(DEBUG) {
+    if log_lines::is_enabled(DEBUG) {
         let line = format!("Sending request for path [{path}] to {}", handle.server());
         log_lines::write(*handle.log.lock(), DEBUG, function, &line);
     }

@@ -1,31 +1,31 @@
-//! Transactions, as arrays of operations and of places for their results.
+//! Transactions, as an array of operations and an array for their results.
 
 use std::ffi::c_int;
 
 use zookeeper_blocking::{Error, OpResult, Transaction};
 
-use super::create::{NO_TTL, New};
+use super::create::{CreateCall, NO_TTL};
 use super::{version, write};
-use crate::arguments::{Context, In, Out, Text};
+use crate::arguments::{InPtr, OutPtr, StrPtr, UserContext};
 use crate::boundary::guard;
 use crate::codes::{ZOK, ZRUNTIMEINCONSISTENCY, ZUNIMPLEMENTED};
 use crate::completions::{Completion, Result, VoidFn};
 use crate::handle::Handle;
+use crate::handle_table::RawHandle;
 use crate::log_lines::{self, DEBUG};
 use crate::records::{ACL_vector, Stat};
-use crate::tickets::Zh;
 
 /// The `zoo_op_t` of the header.
 #[repr(C)]
-pub(crate) struct Operation<'a> {
+pub(crate) struct RawOperation<'a> {
     kind: c_int,
-    arguments: Arguments<'a>,
+    arguments: OperationArguments<'a>,
 }
 
 #[repr(C)]
-union Arguments<'a> {
+union OperationArguments<'a> {
     create: CreateArguments<'a>,
-    /// Of a deletion and of a check.
+    /// The arguments of a delete or a check.
     path: PathArguments<'a>,
     set: SetArguments<'a>,
 }
@@ -33,12 +33,12 @@ union Arguments<'a> {
 #[derive(Clone, Copy)]
 #[repr(C)]
 struct CreateArguments<'a> {
-    path: Text<'a>,
-    value: In<'a, u8>,
+    path: StrPtr<'a>,
+    value: InPtr<'a, u8>,
     len: c_int,
-    buffer: Out<u8>,
-    room: c_int,
-    acl: In<'a, ACL_vector>,
+    buffer: OutPtr<u8>,
+    capacity: c_int,
+    acl: InPtr<'a, ACL_vector>,
     mode: c_int,
     ttl_ms: i64,
 }
@@ -46,27 +46,27 @@ struct CreateArguments<'a> {
 #[derive(Clone, Copy)]
 #[repr(C)]
 struct PathArguments<'a> {
-    path: Text<'a>,
+    path: StrPtr<'a>,
     version: c_int,
 }
 
 #[derive(Clone, Copy)]
 #[repr(C)]
 struct SetArguments<'a> {
-    path: Text<'a>,
-    value: In<'a, u8>,
+    path: StrPtr<'a>,
+    value: InPtr<'a, u8>,
     len: c_int,
     version: c_int,
-    stat: Out<Stat>,
+    stat: OutPtr<Stat>,
 }
 
 /// The `zoo_op_result_t` of the header.
 #[repr(C)]
-pub(crate) struct OperationResult {
+pub(crate) struct RawOperationResult {
     code: c_int,
-    value: Out<u8>,
+    value: OutPtr<u8>,
     len: c_int,
-    stat: Out<Stat>,
+    stat: OutPtr<Stat>,
 }
 
 const CREATE: c_int = 1;
@@ -77,99 +77,115 @@ const CREATE2: c_int = 15;
 const CREATE_CONTAINER: c_int = 19;
 const CREATE_TTL: c_int = 21;
 
-/// Returns the kind of an operation that creates a node in this mode.
-fn creation(mode: c_int, usual: c_int) -> c_int {
+/// Returns the opcode for a create in this mode. Containers and TTL nodes have their own opcodes.
+fn create_opcode(mode: c_int, default_opcode: c_int) -> c_int {
     match mode {
         4 => CREATE_CONTAINER,
         5 | 6 => CREATE_TTL,
-        _ => usual,
+        _ => default_opcode,
     }
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_create_op_init<'a>(
-    to: Out<Operation<'a>>,
-    path: Text<'a>,
-    value: In<'a, u8>,
+    to: OutPtr<RawOperation<'a>>,
+    path: StrPtr<'a>,
+    value: InPtr<'a, u8>,
     len: c_int,
-    acl: In<'a, ACL_vector>,
+    acl: InPtr<'a, ACL_vector>,
     mode: c_int,
-    buffer: Out<u8>,
-    room: c_int,
+    buffer: OutPtr<u8>,
+    capacity: c_int,
 ) {
-    let create = CreateArguments { path, value, len, buffer, room, acl, mode, ttl_ms: 0 };
-    to.put(Operation { kind: creation(mode, CREATE), arguments: Arguments { create } });
+    let create = CreateArguments { path, value, len, buffer, capacity, acl, mode, ttl_ms: 0 };
+    to.put(RawOperation {
+        kind: create_opcode(mode, CREATE),
+        arguments: OperationArguments { create },
+    });
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_create2_op_init<'a>(
-    to: Out<Operation<'a>>,
-    path: Text<'a>,
-    value: In<'a, u8>,
+    to: OutPtr<RawOperation<'a>>,
+    path: StrPtr<'a>,
+    value: InPtr<'a, u8>,
     len: c_int,
-    acl: In<'a, ACL_vector>,
+    acl: InPtr<'a, ACL_vector>,
     mode: c_int,
-    buffer: Out<u8>,
-    room: c_int,
+    buffer: OutPtr<u8>,
+    capacity: c_int,
 ) {
-    let create = CreateArguments { path, value, len, buffer, room, acl, mode, ttl_ms: 0 };
-    to.put(Operation { kind: creation(mode, CREATE2), arguments: Arguments { create } });
+    let create = CreateArguments { path, value, len, buffer, capacity, acl, mode, ttl_ms: 0 };
+    to.put(RawOperation {
+        kind: create_opcode(mode, CREATE2),
+        arguments: OperationArguments { create },
+    });
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_delete_op_init<'a>(to: Out<Operation<'a>>, path: Text<'a>, version: c_int) {
+extern "C" fn zoo_delete_op_init<'a>(
+    to: OutPtr<RawOperation<'a>>,
+    path: StrPtr<'a>,
+    version: c_int,
+) {
     let path = PathArguments { path, version };
-    to.put(Operation { kind: DELETE, arguments: Arguments { path } });
+    to.put(RawOperation { kind: DELETE, arguments: OperationArguments { path } });
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_set_op_init<'a>(
-    to: Out<Operation<'a>>,
-    path: Text<'a>,
-    value: In<'a, u8>,
+    to: OutPtr<RawOperation<'a>>,
+    path: StrPtr<'a>,
+    value: InPtr<'a, u8>,
     len: c_int,
     version: c_int,
-    stat: Out<Stat>,
+    stat: OutPtr<Stat>,
 ) {
     let set = SetArguments { path, value, len, version, stat };
-    to.put(Operation { kind: SET, arguments: Arguments { set } });
+    to.put(RawOperation { kind: SET, arguments: OperationArguments { set } });
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_check_op_init<'a>(to: Out<Operation<'a>>, path: Text<'a>, version: c_int) {
+extern "C" fn zoo_check_op_init<'a>(
+    to: OutPtr<RawOperation<'a>>,
+    path: StrPtr<'a>,
+    version: c_int,
+) {
     let path = PathArguments { path, version };
-    to.put(Operation { kind: CHECK, arguments: Arguments { path } });
+    to.put(RawOperation { kind: CHECK, arguments: OperationArguments { path } });
 }
 
-/// Where the result of one operation goes.
-struct Place {
-    result: Out<OperationResult>,
-    path: Out<u8>,
-    room: c_int,
-    stat: Out<Stat>,
+/// The caller's output parameters for one operation.
+struct ResultPointers {
+    result: OutPtr<RawOperationResult>,
+    path: OutPtr<u8>,
+    capacity: c_int,
+    stat: OutPtr<Stat>,
 }
 
 /// Converts the operations. Nothing is sent, and no result written, if one of them is invalid.
 fn transaction<'a>(
     count: c_int,
-    operations: In<'a, Operation<'a>>,
-    results: Out<OperationResult>,
-) -> Result<(Transaction<'a>, Vec<Place>)> {
+    operations: InPtr<'a, RawOperation<'a>>,
+    results: OutPtr<RawOperationResult>,
+) -> Result<(Transaction<'a>, Vec<ResultPointers>)> {
     let operations = operations.array(count)?;
     let mut transaction = Transaction::new();
-    let mut places = Vec::with_capacity(operations.len());
-    for (index, Operation { kind, arguments }) in operations.iter().enumerate() {
+    let mut outputs = Vec::with_capacity(operations.len());
+    for (index, RawOperation { kind, arguments }) in operations.iter().enumerate() {
         let result = results.at(index);
-        let mut place = Place { result, path: Out::NONE, room: 0, stat: Out::NONE };
+        let mut pointers =
+            ResultPointers { result, path: OutPtr::NONE, capacity: 0, stat: OutPtr::NONE };
         // SAFETY: the kind says which arguments there are. All of them are plain values.
         transaction = match *kind {
             CREATE | CREATE2 | CREATE_CONTAINER | CREATE_TTL => {
-                let CreateArguments { path, value, len, buffer, room, acl, mode, ttl_ms } =
+                let CreateArguments { path, value, len, buffer, capacity, acl, mode, ttl_ms } =
                     unsafe { arguments.create };
                 let ttl_ms = if *kind == CREATE_TTL { ttl_ms } else { NO_TTL };
                 let with_stat = *kind == CREATE2;
-                (place.path, place.room) = (buffer, room);
-                let new = New { path, value, len, acl, mode, ttl_ms, with_stat };
+                pointers.path = buffer;
+                pointers.capacity = capacity;
+                let new = CreateCall { path, value, len, acl, mode, ttl_ms, with_stat };
                 transaction.op(new.operation()?)
             }
             DELETE => {
@@ -178,7 +194,7 @@ fn transaction<'a>(
             }
             SET => {
                 let SetArguments { path, value, len, version, stat } = unsafe { arguments.set };
-                place.stat = stat;
+                pointers.stat = stat;
                 transaction.op(write::set(path, value, len, version)?)
             }
             CHECK => {
@@ -187,17 +203,17 @@ fn transaction<'a>(
             }
             _ => return Err(ZUNIMPLEMENTED),
         };
-        places.push(place);
+        outputs.push(pointers);
     }
-    Ok((transaction, places))
+    Ok((transaction, outputs))
 }
 
 /// Writes the results. If the transaction was refused, the operation that caused it has its code,
-/// the ones before it `ZOK`, and the ones after it `ZRUNTIMEINCONSISTENCY`. None of them was
-/// applied, and no result points to a path or a `Stat`.
-fn fill(
+/// the earlier operations have `ZOK`, and the later operations have `ZRUNTIMEINCONSISTENCY`. None
+/// of them was applied, and no result points to a path or a `Stat`.
+fn write_results(
     handle: &Handle,
-    places: Vec<Place>,
+    outputs: Vec<ResultPointers>,
     reply: zookeeper_blocking::Result<Vec<OpResult>>,
 ) -> Result {
     let refused = match &reply {
@@ -205,15 +221,15 @@ fn fill(
         _ => None,
     };
     let reply = reply.map_err(|error| handle.code(&error));
-    for (index, place) in places.into_iter().enumerate() {
+    for (index, pointers) in outputs.into_iter().enumerate() {
         let code = match (&reply, refused) {
             (Ok(results), _) => {
                 let result = results.get(index);
                 if let Some(created) = result.and_then(OpResult::created) {
-                    place.path.put_text(&created.path, place.room);
+                    pointers.path.put_text(&created.path, pointers.capacity);
                 }
                 if let Some(stat) = result.and_then(OpResult::stat) {
-                    place.stat.put((*stat).into());
+                    pointers.stat.put((*stat).into());
                 }
                 ZOK
             }
@@ -221,15 +237,15 @@ fn fill(
             (Err(_), Some(refused)) if index > refused => ZRUNTIMEINCONSISTENCY,
             (Err(code), _) => *code,
         };
-        let Place { result, path, room, stat } = place;
-        let (value, stat) = if reply.is_ok() { (path, stat) } else { (Out::NONE, Out::NONE) };
-        result.put(OperationResult { code, value, len: room, stat });
+        let ResultPointers { result, path, capacity, stat } = pointers;
+        let (value, stat) = if reply.is_ok() { (path, stat) } else { (OutPtr::NONE, OutPtr::NONE) };
+        result.put(RawOperationResult { code, value, len: capacity, stat });
     }
     reply.map(drop)
 }
 
 fn log(handle: &Handle, count: c_int) {
-    if log_lines::is_on(DEBUG) {
+    if log_lines::is_enabled(DEBUG) {
         let line = format!("Sending multi request with {count} subrequests");
         log_lines::write(*handle.log.lock(), DEBUG, "zoo_amulti", &line);
     }
@@ -237,35 +253,36 @@ fn log(handle: &Handle, count: c_int) {
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_multi<'a>(
-    zh: Zh,
+    zh: RawHandle,
     count: c_int,
-    operations: In<'a, Operation<'a>>,
-    results: Out<OperationResult>,
+    operations: InPtr<'a, RawOperation<'a>>,
+    results: OutPtr<RawOperationResult>,
 ) -> c_int {
     guard(|| {
         let handle = zh.open()?;
-        let (transaction, places) = transaction(count, operations, results)?;
+        let (transaction, outputs) = transaction(count, operations, results)?;
         log(&handle, count);
         let reply = handle.call_raw(transaction)?;
-        fill(&handle, places, reply)
+        write_results(&handle, outputs, reply)
     })
 }
 
-/// The results, and the places that the operations name, are written before `done` is called.
+/// The results and the operations' output parameters are written before `done` is called.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_amulti<'a>(
-    zh: Zh,
+    zh: RawHandle,
     count: c_int,
-    operations: In<'a, Operation<'a>>,
-    results: Out<OperationResult>,
+    operations: InPtr<'a, RawOperation<'a>>,
+    results: OutPtr<RawOperationResult>,
     done: Option<VoidFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
     guard(|| {
         let handle = zh.open()?;
-        let (transaction, places) = transaction(count, operations, results)?;
+        let (transaction, outputs) = transaction(count, operations, results)?;
         log(&handle, count);
-        let (done, of) = (Completion::new(done, data), handle.clone());
-        handle.submit_raw(transaction, move |reply| done.run(fill(&of, places, reply)))
+        let done = Completion::new(done, data);
+        let owner = handle.clone();
+        handle.submit_raw(transaction, move |reply| done.run(write_results(&owner, outputs, reply)))
     })
 }

@@ -8,35 +8,35 @@ use zookeeper_blocking::WatchedEvent;
 use zookeeper_blocking::op::{self, Operation};
 
 use super::log;
-use crate::arguments::{Context, Out, Text};
-use crate::armed::{Armed, Watch};
+use crate::arguments::{OutPtr, StrPtr, UserContext};
 use crate::boundary::guard;
 use crate::codes::{ZBADARGUMENTS, ZNONODE};
 use crate::completions::{AclFn, Completion, DataFn, Result, StatFn, StringsFn, StringsStatFn};
 use crate::handle::Handle;
+use crate::handle_table::RawHandle;
 use crate::records::{ACL_vector, Stat, String_vector};
-use crate::tickets::Zh;
-use crate::watchers::{CHILDREN, DATA, Registration, WatcherFn};
+use crate::watch_guard::{WatchGuard, WatcherChoice};
+use crate::watchers::{CHILDREN, DATA, WatcherEntry, WatcherFn};
 
 /// A read that may set a watch.
-trait Read<'a>: Operation + Sized {
-    /// What the watch is on.
+trait WatchableRead<'a>: Operation + Sized {
+    /// The kind of watch: `DATA` or `CHILDREN`.
     const KIND: c_int;
-    /// The asynchronous function.
-    const FUNCTION: &'static str;
+    /// The name under which Apache's library logs this read.
+    const LOG_NAME: &'static str;
 
-    fn of(path: &'a str) -> Self;
+    fn from_path(path: &'a str) -> Self;
 
     fn watch(self, on_event: impl FnMut(WatchedEvent) + Send + 'static) -> Self;
 }
 
 macro_rules! reads {
     ($($operation:ident $kind:ident $function:literal)*) => { $(
-        impl<'a> Read<'a> for op::$operation<'a> {
+        impl<'a> WatchableRead<'a> for op::$operation<'a> {
             const KIND: c_int = $kind;
-            const FUNCTION: &'static str = $function;
+            const LOG_NAME: &'static str = $function;
 
-            fn of(path: &'a str) -> Self {
+            fn from_path(path: &'a str) -> Self {
                 Self::new(path)
             }
 
@@ -55,23 +55,39 @@ reads! {
 }
 
 /// The handle of a call, its operation, and the watcher that it sets.
-type Prepared<R> = (Arc<Handle>, R, Option<Arc<Registration>>);
+type PreparedRead<R> = (Arc<Handle>, R, Option<Arc<WatcherEntry>>);
 
-fn read<'a, R: Read<'a>>(zh: Zh, path: Text<'a>, watch: Watch) -> Result<Prepared<R>> {
-    let (handle, path) = (zh.open()?, path.required()?);
-    log(&handle, R::FUNCTION, path);
-    let Some(watcher) = watch.watcher(&handle) else { return Ok((handle, R::of(path), None)) };
-    let armed = Armed::new(handle.clone(), path, R::KIND, watcher);
-    let registration = armed.registration();
-    Ok((handle, R::of(path).watch(move |event| armed.on_event(&event)), Some(registration)))
+fn read<'a, R: WatchableRead<'a>>(
+    zh: RawHandle,
+    path: StrPtr<'a>,
+    watch: WatcherChoice,
+) -> Result<PreparedRead<R>> {
+    let handle = zh.open()?;
+    let path = path.required()?;
+    log(&handle, R::LOG_NAME, path);
+    let Some(watcher) = watch.watcher(&handle) else {
+        return Ok((handle, R::from_path(path), None));
+    };
+    let watch_guard = WatchGuard::new(handle.clone(), path, R::KIND, watcher);
+    let registration = watch_guard.registration();
+    Ok((
+        handle,
+        R::from_path(path).watch(move |event| watch_guard.on_event(&event)),
+        Some(registration),
+    ))
 }
 
 /// Reads, and waits for the reply.
-fn call<'a, R: Read<'a>>(zh: Zh, path: Text<'a>, watch: Watch) -> Result<R::Reply> {
+fn call<'a, R: WatchableRead<'a>>(
+    zh: RawHandle,
+    path: StrPtr<'a>,
+    watch: WatcherChoice,
+) -> Result<R::Reply> {
     let (handle, read, registration) = read::<R>(zh, path, watch)?;
     let reply = handle.call(read);
-    if let (Err(_), Some(registration)) = (&reply, registration) {
-        // The event thread, which takes it out of the table, may be busy.
+    let Some(registration) = registration else { return reply };
+    if reply.is_err() {
+        // Disable the watcher now, because the event thread, which unregisters it, may be busy.
         registration.unset();
     }
     reply
@@ -79,14 +95,19 @@ fn call<'a, R: Read<'a>>(zh: Zh, path: Text<'a>, watch: Watch) -> Result<R::Repl
 
 // Whether a node exists.
 
-fn exists(zh: Zh, path: Text<'_>, watch: Watch, stat: Out<Stat>) -> c_int {
+fn exists(zh: RawHandle, path: StrPtr<'_>, watch: WatcherChoice, stat: OutPtr<Stat>) -> c_int {
     guard(|| {
         stat.put(call::<op::Exists<'_>>(zh, path, watch)?.ok_or(ZNONODE)?.into());
         Ok(())
     })
 }
 
-fn exists_async(zh: Zh, path: Text<'_>, watch: Watch, done: Completion<StatFn>) -> c_int {
+fn exists_async(
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    watch: WatcherChoice,
+    done: Completion<StatFn>,
+) -> c_int {
     guard(|| {
         let (handle, read, _) = read::<op::Exists<'_>>(zh, path, watch)?;
         handle.submit(read, move |found| done.run(found.and_then(|stat| stat.ok_or(ZNONODE))))
@@ -94,78 +115,88 @@ fn exists_async(zh: Zh, path: Text<'_>, watch: Watch, done: Completion<StatFn>) 
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_exists(zh: Zh, path: Text<'_>, watch: c_int, stat: Out<Stat>) -> c_int {
-    exists(zh, path, Watch::Flag(watch), stat)
+extern "C" fn zoo_exists(
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    watch: c_int,
+    stat: OutPtr<Stat>,
+) -> c_int {
+    exists(zh, path, WatcherChoice::Flag(watch), stat)
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_wexists(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watcher: Option<WatcherFn>,
-    context: Context,
-    stat: Out<Stat>,
+    context: UserContext,
+    stat: OutPtr<Stat>,
 ) -> c_int {
-    exists(zh, path, Watch::by(watcher, context), stat)
+    exists(zh, path, WatcherChoice::explicit(watcher, context), stat)
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_aexists(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watch: c_int,
     done: Option<StatFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
-    exists_async(zh, path, Watch::Flag(watch), Completion::new(done, data))
+    exists_async(zh, path, WatcherChoice::Flag(watch), Completion::new(done, data))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_awexists(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watcher: Option<WatcherFn>,
-    context: Context,
+    context: UserContext,
     done: Option<StatFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
-    exists_async(zh, path, Watch::by(watcher, context), Completion::new(done, data))
+    exists_async(zh, path, WatcherChoice::explicit(watcher, context), Completion::new(done, data))
 }
 
 // The data of a node.
 
-/// Where the data of a node goes. `len` is the size of the buffer, and then the number of bytes in
-/// it; -1 for null data. Data that does not fit is cut.
+/// The output parameters for a node's data. On entry, `len` is the size of the buffer. On return,
+/// it is the number of bytes written, or -1 for null data. Longer data is truncated.
 #[derive(Clone, Copy)]
 pub(super) struct DataOut {
-    pub(super) buffer: Out<u8>,
-    pub(super) len: Out<c_int>,
-    pub(super) stat: Out<Stat>,
+    pub(super) buffer: OutPtr<u8>,
+    pub(super) len: OutPtr<c_int>,
+    pub(super) stat: OutPtr<Stat>,
 }
 
 impl DataOut {
     /// Returns the size of the buffer.
-    pub(super) fn room(self) -> Result<c_int> {
+    pub(super) fn capacity(self) -> Result<c_int> {
         self.len.get().ok_or(ZBADARGUMENTS)
     }
 
     pub(super) fn put(self, data: Option<&[u8]>, stat: zookeeper_blocking::Stat) -> Result {
-        let room = self.room()?;
-        self.len.put(data.map_or(-1, |data| self.buffer.put_bytes(data, room)));
+        let capacity = self.capacity()?;
+        self.len.put(data.map_or(-1, |data| self.buffer.put_bytes(data, capacity)));
         self.stat.put(stat.into());
         Ok(())
     }
 }
 
-fn get(zh: Zh, path: Text<'_>, watch: Watch, to: DataOut) -> c_int {
+fn get(zh: RawHandle, path: StrPtr<'_>, watch: WatcherChoice, to: DataOut) -> c_int {
     guard(|| {
-        to.room()?;
+        to.capacity()?;
         let (data, stat) = call::<op::GetDataOrNull<'_>>(zh, path, watch)?;
         to.put(data.as_deref(), stat)
     })
 }
 
-fn get_async(zh: Zh, path: Text<'_>, watch: Watch, done: Completion<DataFn>) -> c_int {
+fn get_async(
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    watch: WatcherChoice,
+    done: Completion<DataFn>,
+) -> c_int {
     guard(|| {
         let (handle, read, _) = read::<op::GetDataOrNull<'_>>(zh, path, watch)?;
         handle.submit(read, move |found| done.run(found))
@@ -174,55 +205,60 @@ fn get_async(zh: Zh, path: Text<'_>, watch: Watch, done: Completion<DataFn>) -> 
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_get(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watch: c_int,
-    buffer: Out<u8>,
-    len: Out<c_int>,
-    stat: Out<Stat>,
+    buffer: OutPtr<u8>,
+    len: OutPtr<c_int>,
+    stat: OutPtr<Stat>,
 ) -> c_int {
-    get(zh, path, Watch::Flag(watch), DataOut { buffer, len, stat })
+    get(zh, path, WatcherChoice::Flag(watch), DataOut { buffer, len, stat })
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_wget(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watcher: Option<WatcherFn>,
-    context: Context,
-    buffer: Out<u8>,
-    len: Out<c_int>,
-    stat: Out<Stat>,
+    context: UserContext,
+    buffer: OutPtr<u8>,
+    len: OutPtr<c_int>,
+    stat: OutPtr<Stat>,
 ) -> c_int {
-    get(zh, path, Watch::by(watcher, context), DataOut { buffer, len, stat })
+    get(zh, path, WatcherChoice::explicit(watcher, context), DataOut { buffer, len, stat })
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_aget(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watch: c_int,
     done: Option<DataFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
-    get_async(zh, path, Watch::Flag(watch), Completion::new(done, data))
+    get_async(zh, path, WatcherChoice::Flag(watch), Completion::new(done, data))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_awget(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watcher: Option<WatcherFn>,
-    context: Context,
+    context: UserContext,
     done: Option<DataFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
-    get_async(zh, path, Watch::by(watcher, context), Completion::new(done, data))
+    get_async(zh, path, WatcherChoice::explicit(watcher, context), Completion::new(done, data))
 }
 
 // The children of a node.
 
-fn children(zh: Zh, path: Text<'_>, watch: Watch, names: Out<String_vector>) -> c_int {
+fn children(
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    watch: WatcherChoice,
+    names: OutPtr<String_vector>,
+) -> c_int {
     guard(|| {
         let found = call::<op::GetChildren<'_>>(zh, path, watch)?;
         names.put_new(|| (&found).into());
@@ -230,7 +266,12 @@ fn children(zh: Zh, path: Text<'_>, watch: Watch, names: Out<String_vector>) -> 
     })
 }
 
-fn children_async(zh: Zh, path: Text<'_>, watch: Watch, done: Completion<StringsFn>) -> c_int {
+fn children_async(
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    watch: WatcherChoice,
+    done: Completion<StringsFn>,
+) -> c_int {
     guard(|| {
         let (handle, read, _) = read::<op::GetChildren<'_>>(zh, path, watch)?;
         handle.submit(read, move |found| done.run(found))
@@ -239,66 +280,71 @@ fn children_async(zh: Zh, path: Text<'_>, watch: Watch, done: Completion<Strings
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_get_children(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watch: c_int,
-    names: Out<String_vector>,
+    names: OutPtr<String_vector>,
 ) -> c_int {
-    children(zh, path, Watch::Flag(watch), names)
+    children(zh, path, WatcherChoice::Flag(watch), names)
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_wget_children(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watcher: Option<WatcherFn>,
-    context: Context,
-    names: Out<String_vector>,
+    context: UserContext,
+    names: OutPtr<String_vector>,
 ) -> c_int {
-    children(zh, path, Watch::by(watcher, context), names)
+    children(zh, path, WatcherChoice::explicit(watcher, context), names)
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_aget_children(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watch: c_int,
     done: Option<StringsFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
-    children_async(zh, path, Watch::Flag(watch), Completion::new(done, data))
+    children_async(zh, path, WatcherChoice::Flag(watch), Completion::new(done, data))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_awget_children(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watcher: Option<WatcherFn>,
-    context: Context,
+    context: UserContext,
     done: Option<StringsFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
-    children_async(zh, path, Watch::by(watcher, context), Completion::new(done, data))
+    children_async(zh, path, WatcherChoice::explicit(watcher, context), Completion::new(done, data))
 }
 
 // The children of a node, and its `Stat`.
 
 fn children2(
-    zh: Zh,
-    path: Text<'_>,
-    watch: Watch,
-    names: Out<String_vector>,
-    stat: Out<Stat>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    watch: WatcherChoice,
+    names: OutPtr<String_vector>,
+    stat: OutPtr<Stat>,
 ) -> c_int {
     guard(|| {
-        let (found, of) = call::<op::GetChildrenWithStat<'_>>(zh, path, watch)?;
+        let (found, node_stat) = call::<op::GetChildrenWithStat<'_>>(zh, path, watch)?;
         names.put_new(|| (&found).into());
-        stat.put(of.into());
+        stat.put(node_stat.into());
         Ok(())
     })
 }
 
-fn children2_async(zh: Zh, path: Text<'_>, watch: Watch, done: Completion<StringsStatFn>) -> c_int {
+fn children2_async(
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    watch: WatcherChoice,
+    done: Completion<StringsStatFn>,
+) -> c_int {
     guard(|| {
         let (handle, read, _) = read::<op::GetChildrenWithStat<'_>>(zh, path, watch)?;
         handle.submit(read, move |found| done.run(found))
@@ -307,68 +353,85 @@ fn children2_async(zh: Zh, path: Text<'_>, watch: Watch, done: Completion<String
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_get_children2(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watch: c_int,
-    names: Out<String_vector>,
-    stat: Out<Stat>,
+    names: OutPtr<String_vector>,
+    stat: OutPtr<Stat>,
 ) -> c_int {
-    children2(zh, path, Watch::Flag(watch), names, stat)
+    children2(zh, path, WatcherChoice::Flag(watch), names, stat)
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_wget_children2(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watcher: Option<WatcherFn>,
-    context: Context,
-    names: Out<String_vector>,
-    stat: Out<Stat>,
+    context: UserContext,
+    names: OutPtr<String_vector>,
+    stat: OutPtr<Stat>,
 ) -> c_int {
-    children2(zh, path, Watch::by(watcher, context), names, stat)
+    children2(zh, path, WatcherChoice::explicit(watcher, context), names, stat)
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_aget_children2(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watch: c_int,
     done: Option<StringsStatFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
-    children2_async(zh, path, Watch::Flag(watch), Completion::new(done, data))
+    children2_async(zh, path, WatcherChoice::Flag(watch), Completion::new(done, data))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_awget_children2(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     watcher: Option<WatcherFn>,
-    context: Context,
+    context: UserContext,
     done: Option<StringsStatFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
-    children2_async(zh, path, Watch::by(watcher, context), Completion::new(done, data))
+    children2_async(
+        zh,
+        path,
+        WatcherChoice::explicit(watcher, context),
+        Completion::new(done, data),
+    )
 }
 
 // The ACL of a node. It cannot be watched.
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_get_acl(zh: Zh, path: Text<'_>, acl: Out<ACL_vector>, stat: Out<Stat>) -> c_int {
+extern "C" fn zoo_get_acl(
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    acl: OutPtr<ACL_vector>,
+    stat: OutPtr<Stat>,
+) -> c_int {
     guard(|| {
-        let (handle, path) = (zh.open()?, path.required()?);
+        let handle = zh.open()?;
+        let path = path.required()?;
         log(&handle, "zoo_aget_acl", path);
-        let (found, of) = handle.call(op::GetAcl::new(path))?;
+        let (found, node_stat) = handle.call(op::GetAcl::new(path))?;
         acl.put_new(|| found.as_slice().into());
-        stat.put(of.into());
+        stat.put(node_stat.into());
         Ok(())
     })
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_aget_acl(zh: Zh, path: Text<'_>, done: Option<AclFn>, data: Context) -> c_int {
+extern "C" fn zoo_aget_acl(
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    done: Option<AclFn>,
+    data: UserContext,
+) -> c_int {
     guard(|| {
-        let (handle, path) = (zh.open()?, path.required()?);
+        let handle = zh.open()?;
+        let path = path.required()?;
         log(&handle, "zoo_aget_acl", path);
         let done = Completion::new(done, data);
         handle.submit(op::GetAcl::new(path), move |found| done.run(found))

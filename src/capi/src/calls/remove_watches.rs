@@ -2,33 +2,33 @@
 //!
 //! A removal affects the watchers of the calls that were made before it.
 //!
-//! A server knows paths, not watchers. So it removes its watches only for the functions that remove
-//! all watchers. For the others, it is asked whether it has them.
+//! A server tracks watches by path, and does not know watchers. So only the functions that remove
+//! all watchers send `removeWatches`. The other functions send `checkWatches`.
 
 use std::ffi::c_int;
 use std::sync::Arc;
 
 use zookeeper_blocking::{WatcherType, op};
 
-use crate::arguments::{Context, Text};
+use crate::arguments::{StrPtr, UserContext};
 use crate::boundary::guard;
 use crate::codes::{ZBADARGUMENTS, ZNOWATCHER};
 use crate::completions::{Completion, Result, VoidFn};
 use crate::handle::Handle;
-use crate::tickets::Zh;
-use crate::watchers::{CHILDREN, DATA, Registration, Watcher, WatcherFn};
+use crate::handle_table::RawHandle;
+use crate::watchers::{CHILDREN, DATA, Watcher, WatcherEntry, WatcherFn};
 
-/// What a program wants to have removed.
+/// The watchers that the caller wants to remove.
 #[derive(Clone, Copy)]
-enum Target {
+enum RemovalTarget {
     /// All watchers, and the watches on the server.
     All,
-    /// One watcher. As in Apache's library, one without a function stands for all watchers.
+    /// One watcher. As in Apache's library, a watcher with a null function stands for all watchers.
     Watcher(Watcher),
 }
 
-/// What a removal needs of the server.
-enum Request {
+/// The request that a removal sends to the server.
+enum RemovalRequest {
     Nothing,
     Check(WatcherType),
     Remove(WatcherType),
@@ -38,27 +38,28 @@ enum Request {
 struct Removal {
     handle: Arc<Handle>,
     path: String,
-    registrations: Vec<Arc<Registration>>,
+    registrations: Vec<Arc<WatcherEntry>>,
 }
 
 impl Removal {
     /// `local` is not 0 if the watchers are to be removed even if no server can be reached.
     fn new(
-        zh: Zh,
-        path: Text<'_>,
+        zh: RawHandle,
+        path: StrPtr<'_>,
         kind: c_int,
-        target: Target,
+        target: RemovalTarget,
         local: c_int,
-    ) -> Result<(Self, Request)> {
-        let (handle, path) = (zh.open()?, path.required()?);
-        // Checks the path, for which there may be no request.
+    ) -> Result<(Self, RemovalRequest)> {
+        let handle = zh.open()?;
+        let path = path.required()?;
+        // Validate the path here, because a local removal sends no request.
         handle.client()?.with_chroot(path).map_err(|_| ZBADARGUMENTS)?;
         if local == 0 {
             handle.usable()?;
         }
-        let of = watcher_type(kind).ok_or(ZNOWATCHER)?;
+        let watch_type = watcher_type(kind).ok_or(ZNOWATCHER)?;
         let watcher = match target {
-            Target::Watcher(watcher) if watcher.call.is_some() => Some(watcher),
+            RemovalTarget::Watcher(watcher) if watcher.call.is_some() => Some(watcher),
             _ => None,
         };
         let registrations = handle.watchers.find(path, kind, watcher);
@@ -66,9 +67,9 @@ impl Removal {
             return Err(ZNOWATCHER);
         }
         let request = match target {
-            _ if local != 0 => Request::Nothing,
-            Target::All => Request::Remove(of),
-            Target::Watcher(_) => Request::Check(of),
+            _ if local != 0 => RemovalRequest::Nothing,
+            RemovalTarget::All => RemovalRequest::Remove(watch_type),
+            RemovalTarget::Watcher(_) => RemovalRequest::Check(watch_type),
         };
         Ok((Self { handle, path: path.into(), registrations }, request))
     }
@@ -78,10 +79,10 @@ impl Removal {
             registration.unset();
         }
         let Ok(client) = self.handle.usable() else { return };
-        for (kind, of) in [(CHILDREN, WatcherType::Children), (DATA, WatcherType::Data)] {
-            // The client would keep their watches, and set them on each new connection. After an
-            // error it does so until the node changes.
-            let discard = || drop(client.remove_watches_local(&self.path, of));
+        for (kind, watch_type) in [(CHILDREN, WatcherType::Children), (DATA, WatcherType::Data)] {
+            // Remove the unused watches from the client, or it would restore them on each new
+            // connection. If this fails, they remain until the node changes.
+            let discard = || drop(client.remove_watches_local(&self.path, watch_type));
             self.handle.watchers.if_all_unset(&self.path, kind, discard);
         }
     }
@@ -91,21 +92,32 @@ fn watcher_type(kind: c_int) -> Option<WatcherType> {
     match kind {
         CHILDREN => Some(WatcherType::Children),
         DATA => Some(WatcherType::Data),
-        ANY => Some(WatcherType::Any),
+        ANY_KIND => Some(WatcherType::Any),
         _ => None,
     }
 }
 
-const ANY: c_int = CHILDREN | DATA;
+const ANY_KIND: c_int = CHILDREN | DATA;
 
-fn remove(zh: Zh, path: Text<'_>, kind: c_int, target: Target, local: c_int) -> c_int {
+fn remove(
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    kind: c_int,
+    target: RemovalTarget,
+    local: c_int,
+) -> c_int {
     guard(|| {
         let (removal, request) = Removal::new(zh, path, kind, target, local)?;
-        let (handle, path) = (&removal.handle, path.required()?);
+        let handle = &removal.handle;
+        let path = path.required()?;
         match request {
-            Request::Nothing => {}
-            Request::Check(of) => is_set(handle.call(op::CheckWatches::new(path, of))?)?,
-            Request::Remove(of) => handle.call(op::RemoveWatches::new(path, of))?,
+            RemovalRequest::Nothing => {}
+            RemovalRequest::Check(watch_type) => {
+                require_watch(handle.call(op::CheckWatches::new(path, watch_type))?)?
+            }
+            RemovalRequest::Remove(watch_type) => {
+                handle.call(op::RemoveWatches::new(path, watch_type))?
+            }
         }
         removal.finish();
         Ok(())
@@ -113,78 +125,96 @@ fn remove(zh: Zh, path: Text<'_>, kind: c_int, target: Target, local: c_int) -> 
 }
 
 fn remove_async(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     kind: c_int,
-    target: Target,
+    target: RemovalTarget,
     local: c_int,
     done: Completion<VoidFn>,
 ) -> c_int {
     guard(|| {
         let (removal, request) = Removal::new(zh, path, kind, target, local)?;
-        let (handle, path) = (removal.handle.clone(), path.required()?);
+        let handle = removal.handle.clone();
+        let path = path.required()?;
         let finish = move |removal: Removal, result: Result| {
             done.run(result.map(|()| removal.finish()));
         };
         match request {
-            Request::Nothing => {
+            RemovalRequest::Nothing => {
                 removal.finish();
-                // Nothing is sent for an empty list. Its result comes on the event thread.
+                // An empty `MultiRead` sends nothing. It only runs the completion on the event
+                // thread.
                 handle.submit(op::MultiRead::new(), move |_| done.run(Ok(())))
             }
-            Request::Check(of) => handle.submit(op::CheckWatches::new(path, of), move |found| {
-                finish(removal, found.and_then(is_set));
-            }),
-            Request::Remove(of) => handle
-                .submit(op::RemoveWatches::new(path, of), move |result| finish(removal, result)),
+            RemovalRequest::Check(watch_type) => {
+                handle.submit(op::CheckWatches::new(path, watch_type), move |found| {
+                    finish(removal, found.and_then(require_watch));
+                })
+            }
+            RemovalRequest::Remove(watch_type) => handle
+                .submit(op::RemoveWatches::new(path, watch_type), move |result| {
+                    finish(removal, result)
+                }),
         }
     })
 }
 
-fn is_set(found: bool) -> Result {
+fn require_watch(found: bool) -> Result {
     if found { Ok(()) } else { Err(ZNOWATCHER) }
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_remove_watches(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     kind: c_int,
     watcher: Option<WatcherFn>,
-    context: Context,
+    context: UserContext,
     local: c_int,
 ) -> c_int {
-    remove(zh, path, kind, Target::Watcher(Watcher { call: watcher, context }), local)
+    remove(zh, path, kind, RemovalTarget::Watcher(Watcher { call: watcher, context }), local)
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_remove_all_watches(zh: Zh, path: Text<'_>, kind: c_int, local: c_int) -> c_int {
-    remove(zh, path, kind, Target::All, local)
+extern "C" fn zoo_remove_all_watches(
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    kind: c_int,
+    local: c_int,
+) -> c_int {
+    remove(zh, path, kind, RemovalTarget::All, local)
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_aremove_watches(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     kind: c_int,
     watcher: Option<WatcherFn>,
-    context: Context,
+    context: UserContext,
     local: c_int,
     done: Option<VoidFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
     let done = Completion::new(done, data);
-    remove_async(zh, path, kind, Target::Watcher(Watcher { call: watcher, context }), local, done)
+    remove_async(
+        zh,
+        path,
+        kind,
+        RemovalTarget::Watcher(Watcher { call: watcher, context }),
+        local,
+        done,
+    )
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_aremove_all_watches(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     kind: c_int,
     local: c_int,
     done: Option<VoidFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
-    remove_async(zh, path, kind, Target::All, local, Completion::new(done, data))
+    remove_async(zh, path, kind, RemovalTarget::All, local, Completion::new(done, data))
 }

@@ -7,20 +7,20 @@ use std::ptr;
 
 use parking_lot::Mutex;
 
-use crate::arguments::Text;
+use crate::arguments::StrPtr;
 use crate::boundary::{guard, guard_or};
 use crate::codes::{self, ZBADARGUMENTS, ZSYSTEMERROR};
-use crate::servers::{Unusable, hosts};
-use crate::tickets::Zh;
+use crate::handle_table::RawHandle;
+use crate::servers::{HostListError, hosts};
 
-/// Replaces the servers. The handle moves to another one if its own is not in the list.
+/// Replaces the servers. The handle reconnects if its current server is not in the list.
 #[unsafe(no_mangle)]
-extern "C" fn zoo_set_servers(zh: Zh, list: Text<'_>) -> c_int {
+extern "C" fn zoo_set_servers(zh: RawHandle, list: StrPtr<'_>) -> c_int {
     guard(|| {
         let handle = zh.open()?;
         let hosts = hosts(list.required()?, *handle.log.lock()).map_err(|why| match why {
-            Unusable::Invalid => ZBADARGUMENTS,
-            Unusable::Unknown => ZSYSTEMERROR,
+            HostListError::Invalid => ZBADARGUMENTS,
+            HostListError::Unresolvable => ZSYSTEMERROR,
         })?;
         handle.usable()?.set_hosts(&hosts).map_err(|error| handle.code(&error))
     })
@@ -28,7 +28,7 @@ extern "C" fn zoo_set_servers(zh: Zh, list: Text<'_>) -> c_int {
 
 /// Does nothing: the client resolves names only when it connects, and on a thread of its own.
 #[unsafe(no_mangle)]
-extern "C" fn zoo_set_servers_resolution_delay(zh: Zh, delay_ms: c_int) -> c_int {
+extern "C" fn zoo_set_servers_resolution_delay(zh: RawHandle, delay_ms: c_int) -> c_int {
     guard(|| {
         zh.open()?;
         if delay_ms < -1 { Err(ZBADARGUMENTS) } else { Ok(()) }
@@ -37,28 +37,27 @@ extern "C" fn zoo_set_servers_resolution_delay(zh: Zh, delay_ms: c_int) -> c_int
 
 /// Does nothing: the client chooses the next server itself.
 #[unsafe(no_mangle)]
-extern "C" fn zoo_cycle_next_server(_: Zh) {}
+extern "C" fn zoo_cycle_next_server(_: RawHandle) {}
 
 /// Returns the address of the server as `1.2.3.4:2181`; empty without a connection.
 #[unsafe(no_mangle)]
-extern "C" fn zoo_get_current_server(zh: Zh) -> *const c_char {
+extern "C" fn zoo_get_current_server(zh: RawHandle) -> *const c_char {
     guard_or(ptr::null(), || match zh.find() {
-        Some(handle) => kept(&handle.server()).as_ptr(),
+        Some(handle) => intern(&handle.server()).as_ptr(),
         None => ptr::null(),
     })
 }
 
-/// Returns a string that is never freed, for a program that keeps the pointer. There is one for
-/// each server.
-fn kept(text: &str) -> &'static CStr {
-    static KEPT: Mutex<BTreeSet<&CStr>> = Mutex::new(BTreeSet::new());
+/// Interns a server's address. The string is never freed, because the caller may keep the pointer.
+fn intern(text: &str) -> &'static CStr {
+    static INTERNED: Mutex<BTreeSet<&CStr>> = Mutex::new(BTreeSet::new());
     let text = CString::new(text).unwrap_or_default();
-    let mut kept = KEPT.lock();
-    match kept.get(&*text) {
+    let mut strings = INTERNED.lock();
+    match strings.get(&*text) {
         Some(known) => known,
         None => {
             let text = Box::leak(text.into_boxed_c_str());
-            kept.insert(text);
+            strings.insert(text);
             text
         }
     }
@@ -68,36 +67,37 @@ fn kept(text: &str) -> &'static CStr {
 /// Null without a connection to a server that accepts writes.
 ///
 /// # Safety
-/// `address` is null, or has that room.
+/// `address` is null, or points to at least `len` bytes.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn zookeeper_get_connected_host(
-    zh: Zh,
+    zh: RawHandle,
     address: *mut libc::sockaddr,
     len: *mut libc::socklen_t,
 ) -> *mut libc::sockaddr {
     guard_or(ptr::null_mut(), || {
         let server = zh.find().filter(|handle| handle.state() == codes::CONNECTED);
         let server = server.and_then(|handle| handle.address());
+        let Some(server) = server else { return ptr::null_mut() };
         // SAFETY: the pointer is null or valid.
-        let (Some(server), Some(len)) = (server, unsafe { len.as_mut() }) else {
-            return ptr::null_mut();
-        };
+        let Some(len) = (unsafe { len.as_mut() }) else { return ptr::null_mut() };
         if address.is_null() {
             return address;
         }
         let server = RawAddress::from(server);
         let bytes = server.bytes();
-        let room = usize::try_from(*len).unwrap_or(0);
-        // SAFETY: there is room for `len` bytes, as the caller says.
+        let capacity = usize::try_from(*len).unwrap_or(0);
+        // SAFETY: there is room for `len` bytes, as the caller guarantees.
         unsafe {
-            address.cast::<u8>().copy_from_nonoverlapping(bytes.as_ptr(), bytes.len().min(room));
+            address
+                .cast::<u8>()
+                .copy_from_nonoverlapping(bytes.as_ptr(), bytes.len().min(capacity));
         }
         *len = libc::socklen_t::try_from(bytes.len()).unwrap_or(0);
         address
     })
 }
 
-/// An address as the system's functions have it.
+/// A socket address in the layout of libc.
 enum RawAddress {
     V4(libc::sockaddr_in),
     V6(libc::sockaddr_in6),
@@ -125,13 +125,13 @@ impl From<SocketAddr> for RawAddress {
 
 impl RawAddress {
     fn bytes(&self) -> &[u8] {
-        fn of<T>(value: &T) -> &[u8] {
-            // SAFETY: both structs consist of integers without gaps.
+        fn as_bytes<T>(value: &T) -> &[u8] {
+            // SAFETY: both structs consist of integers without padding.
             unsafe { std::slice::from_raw_parts(ptr::from_ref(value).cast(), size_of::<T>()) }
         }
         match self {
-            Self::V4(address) => of(address),
-            Self::V6(address) => of(address),
+            Self::V4(address) => as_bytes(address),
+            Self::V6(address) => as_bytes(address),
         }
     }
 }

@@ -5,17 +5,18 @@ use std::ffi::c_int;
 use zookeeper_blocking::op;
 
 use super::{log, version};
-use crate::arguments::{Context, In, Out, Text};
+use crate::arguments::{InPtr, OutPtr, StrPtr, UserContext};
 use crate::boundary::guard;
 use crate::completions::{Completion, Result, StatFn, VoidFn};
+use crate::handle_table::RawHandle;
 use crate::records::{ACL_vector, Stat};
 use crate::results;
-use crate::tickets::Zh;
 
 #[unsafe(no_mangle)]
-extern "C" fn zoo_delete(zh: Zh, path: Text<'_>, expected: c_int) -> c_int {
+extern "C" fn zoo_delete(zh: RawHandle, path: StrPtr<'_>, expected: c_int) -> c_int {
     guard(|| {
-        let (handle, path) = (zh.open()?, path.required()?);
+        let handle = zh.open()?;
+        let path = path.required()?;
         log(&handle, "zoo_adelete", path);
         handle.call(op::Delete::new(path).version(version(expected)))
     })
@@ -23,14 +24,15 @@ extern "C" fn zoo_delete(zh: Zh, path: Text<'_>, expected: c_int) -> c_int {
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_adelete(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     expected: c_int,
     done: Option<VoidFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
     guard(|| {
-        let (handle, path) = (zh.open()?, path.required()?);
+        let handle = zh.open()?;
+        let path = path.required()?;
         log(&handle, "zoo_adelete", path);
         let done = Completion::new(done, data);
         handle.submit(op::Delete::new(path).version(version(expected)), move |result| {
@@ -41,8 +43,8 @@ extern "C" fn zoo_adelete(
 
 /// Returns the operation of `zoo_set`, also for transactions. The length -1 stands for null data.
 pub(super) fn set<'a>(
-    path: Text<'a>,
-    value: In<'a, u8>,
+    path: StrPtr<'a>,
+    value: InPtr<'a, u8>,
     len: c_int,
     expected: c_int,
 ) -> Result<op::SetData<'a>> {
@@ -56,26 +58,27 @@ pub(super) fn set<'a>(
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_set(
-    zh: Zh,
-    path: Text<'_>,
-    value: In<'_, u8>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    value: InPtr<'_, u8>,
     len: c_int,
     expected: c_int,
 ) -> c_int {
-    zoo_set2(zh, path, value, len, expected, Out::NONE)
+    zoo_set2(zh, path, value, len, expected, OutPtr::NONE)
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_set2(
-    zh: Zh,
-    path: Text<'_>,
-    value: In<'_, u8>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    value: InPtr<'_, u8>,
     len: c_int,
     expected: c_int,
-    stat: Out<Stat>,
+    stat: OutPtr<Stat>,
 ) -> c_int {
     guard(|| {
-        let (handle, set) = (zh.open()?, set(path, value, len, expected)?);
+        let handle = zh.open()?;
+        let set = set(path, value, len, expected)?;
         log(&handle, "zoo_aset", path.required()?);
         stat.put(handle.call(set)?.into());
         Ok(())
@@ -84,35 +87,37 @@ extern "C" fn zoo_set2(
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_aset(
-    zh: Zh,
-    path: Text<'_>,
-    value: In<'_, u8>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
+    value: InPtr<'_, u8>,
     len: c_int,
     expected: c_int,
     done: Option<StatFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
     guard(|| {
-        let (handle, set) = (zh.open()?, set(path, value, len, expected)?);
+        let handle = zh.open()?;
+        let set = set(path, value, len, expected)?;
         log(&handle, "zoo_aset", path.required()?);
         let done = Completion::new(done, data);
         handle.submit(set, move |stat| done.run(stat))
     })
 }
 
-fn set_acl<'a>(path: &'a str, expected: c_int, acl: In<'_, ACL_vector>) -> op::SetAcl<'a> {
+fn set_acl<'a>(path: &'a str, expected: c_int, acl: InPtr<'_, ACL_vector>) -> op::SetAcl<'a> {
     op::SetAcl::new(path, results::acl(acl)).version(version(expected))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_set_acl(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     expected: c_int,
-    acl: In<'_, ACL_vector>,
+    acl: InPtr<'_, ACL_vector>,
 ) -> c_int {
     guard(|| {
-        let (handle, path) = (zh.open()?, path.required()?);
+        let handle = zh.open()?;
+        let path = path.required()?;
         log(&handle, "zoo_aset_acl", path);
         handle.call(set_acl(path, expected, acl)).map(drop)
     })
@@ -120,15 +125,16 @@ extern "C" fn zoo_set_acl(
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_aset_acl(
-    zh: Zh,
-    path: Text<'_>,
+    zh: RawHandle,
+    path: StrPtr<'_>,
     expected: c_int,
-    acl: In<'_, ACL_vector>,
+    acl: InPtr<'_, ACL_vector>,
     done: Option<VoidFn>,
-    data: Context,
+    data: UserContext,
 ) -> c_int {
     guard(|| {
-        let (handle, path) = (zh.open()?, path.required()?);
+        let handle = zh.open()?;
+        let path = path.required()?;
         log(&handle, "zoo_aset_acl", path);
         let done = Completion::new(done, data);
         handle.submit(set_acl(path, expected, acl), move |stat| done.run(stat))

@@ -1,13 +1,15 @@
-//! The order of callbacks, which is that of Apache's library:
+//! The order of callbacks, which is the same as in Apache's library:
 //!
 //! * A state of the session goes to the watchers of nodes, then to the session watcher. The
 //!   completions of the calls that were lost with the connection follow.
-//! * A deletion goes to the watchers that are on the node's children only, then to the others.
+//! * A deletion goes first to the watchers that watch only the node's children, then to the other
+//!   watchers.
 //! * No watcher is called once `zookeeper_close` has begun.
 //!
-//! The client reports the lost calls first, then the state, and then each watch by itself. So the
-//! receivers of these two events are gathered, and called before whatever the client reports next.
-//! All of this runs on the event thread, and no lock is held while the program's code runs.
+//! The client reports the lost calls first, then the state, and then each watch separately. So this
+//! module collects the watchers of a state change or a deletion in a batch, and flushes the batch
+//! before the client's next callback. All of this runs on the event thread, and no lock is held
+//! while the caller's code runs.
 
 use std::collections::HashSet;
 use std::ffi::c_int;
@@ -19,37 +21,37 @@ use zookeeper_blocking::{EventKind, WatchedEvent, op};
 
 use super::Handle;
 use crate::codes::{self, CONNECTED, DELETED_EVENT, SESSION_EVENT};
-use crate::watchers::{CHILDREN, DATA, Identity, Registration, Watcher};
+use crate::watchers::{CHILDREN, DATA, Watcher, WatcherEntry, WatcherIdentity};
 
 /// The callbacks that have to wait for others.
 #[derive(Default)]
-pub(super) struct Order {
-    /// Whether `gathered` has an event, for completions to look at without a lock.
-    is_gathering: AtomicBool,
-    gathered: Mutex<Option<Gathered>>,
+pub(super) struct CallbackOrder {
+    /// Whether `batch` has an event. Completions check this flag without a lock.
+    has_batch: AtomicBool,
+    batch: Mutex<Option<EventBatch>>,
     /// The completions of lost calls.
-    held: Mutex<Vec<Box<dyn FnOnce() + Send>>>,
-    /// The id of the last event of a node, and the watchers that were called for it.
-    notified: Mutex<(u64, HashSet<Identity>)>,
+    deferred: Mutex<Vec<Box<dyn FnOnce() + Send>>>,
+    /// The id of the last node event, and the watchers that were already called for that event.
+    notified: Mutex<(u64, HashSet<WatcherIdentity>)>,
 }
 
 /// An event, and the watches that have reported it so far.
-struct Gathered {
-    event: Event,
-    watches: Vec<Arc<Registration>>,
+struct EventBatch {
+    event: BatchedEvent,
+    watches: Vec<Arc<WatcherEntry>>,
 }
 
-enum Event {
+enum BatchedEvent {
     State(c_int),
     Deletion { id: u64, path: Arc<str> },
 }
 
 impl Handle {
     /// Reports a new state of the session, once its receivers are known.
-    pub(super) fn announce(self: &Arc<Self>, state: c_int) {
-        self.gather(Event::State(state), Vec::new());
+    pub(super) fn report_state(self: &Arc<Self>, state: c_int) {
+        self.start_batch(BatchedEvent::State(state), Vec::new());
         if self.watchers.is_empty() {
-            self.call_gathered();
+            self.flush_batch();
         }
     }
 
@@ -57,78 +59,82 @@ impl Handle {
     pub(crate) fn on_event(
         self: &Arc<Self>,
         path: &str,
-        watch: &Arc<Registration>,
+        watch: &Arc<WatcherEntry>,
         event: &WatchedEvent,
     ) {
-        if self.order.joins(watch, event) {
+        if self.order.add_to_batch(watch, event) {
             return;
         }
-        self.call_gathered();
-        let Some(kind) = codes::of_event(event.kind) else { return };
+        self.flush_batch();
+        let Some(kind) = codes::from_event(event.kind) else { return };
         let other_kind = (CHILDREN | DATA) ^ watch.kind;
         if kind == DELETED_EVENT && self.watchers.has(path, other_kind) {
-            let deletion = Event::Deletion { id: event.id, path: event.path.clone() };
-            self.gather(deletion, vec![watch.clone()]);
-        } else if watch.unset() && self.order.is_first(event.id, watch.watcher) {
+            let deletion = BatchedEvent::Deletion { id: event.id, path: event.path.clone() };
+            self.start_batch(deletion, vec![watch.clone()]);
+        } else if watch.unset() && self.order.mark_notified(event.id, watch.watcher) {
             // The servers send no other state.
             self.notify(watch.watcher, kind, CONNECTED, &event.path);
         }
     }
 
-    /// Keeps the completion of a lost call until the watchers have heard of the next state.
-    pub(super) fn hold(&self, completion: Box<dyn FnOnce() + Send>) {
-        self.order.held.lock().push(completion);
+    /// Defers the completion of a lost call until the watchers have been notified of the next
+    /// state.
+    pub(super) fn defer(&self, completion: Box<dyn FnOnce() + Send>) {
+        self.order.deferred.lock().push(completion);
     }
 
-    pub(super) fn call_held(&self) {
-        let held = std::mem::take(&mut *self.order.held.lock());
-        held.into_iter().for_each(|completion| completion());
+    pub(super) fn run_deferred(&self) {
+        let deferred = std::mem::take(&mut *self.order.deferred.lock());
+        deferred.into_iter().for_each(|completion| completion());
     }
 
-    fn gather(self: &Arc<Self>, event: Event, watches: Vec<Arc<Registration>>) {
-        *self.order.gathered.lock() = Some(Gathered { event, watches });
-        self.order.is_gathering.store(true, Relaxed);
-        // The client may have nothing to report for a long time. It answers an empty list itself,
-        // after the last watch. If it has ended, its last callback is near.
+    fn start_batch(self: &Arc<Self>, event: BatchedEvent, watches: Vec<Arc<WatcherEntry>>) {
+        *self.order.batch.lock() = Some(EventBatch { event, watches });
+        self.order.has_batch.store(true, Relaxed);
+        // Schedule a flush, because the client's next callback may be far off. An empty `MultiRead`
+        // sends nothing, and completes after the last watch. If the client has ended, its last
+        // callback flushes the batch.
         let handle = self.clone();
         if let Ok(client) = self.client() {
-            let _ = client.submit_with(op::MultiRead::new(), move |_| handle.call_gathered());
+            let _ = client.submit_with(op::MultiRead::new(), move |_| handle.flush_batch());
         }
     }
 
-    /// Calls the receivers of the gathered event, if there is one.
+    /// Calls the watchers of the pending batch, if there is a batch.
     #[inline]
-    pub(super) fn call_gathered(&self) {
-        if !self.order.is_gathering.load(Relaxed) {
+    pub(super) fn flush_batch(&self) {
+        if !self.order.has_batch.load(Relaxed) {
             return;
         }
-        self.order.is_gathering.store(false, Relaxed);
-        let Some(Gathered { event, watches }) = self.order.gathered.lock().take() else { return };
+        self.order.has_batch.store(false, Relaxed);
+        let Some(EventBatch { event, watches }) = self.order.batch.lock().take() else { return };
         match event {
-            Event::State(state) => self.notify_of_state(state, &watches),
-            Event::Deletion { id, path } => self.notify_of_deletion(id, &path, &watches),
+            BatchedEvent::State(state) => self.notify_of_state(state, &watches),
+            BatchedEvent::Deletion { id, path } => self.notify_of_deletion(id, &path, &watches),
         }
     }
 
-    fn notify_of_state(&self, state: c_int, watches: &[Arc<Registration>]) {
-        let last = *self.session_watcher.lock();
-        let mut notified = HashSet::from([last.identity()]);
+    fn notify_of_state(&self, state: c_int, watches: &[Arc<WatcherEntry>]) {
+        let session_watcher = *self.session_watcher.lock();
+        let mut notified = HashSet::from([session_watcher.identity()]);
         for watch in watches {
             if watch.is_set() && notified.insert(watch.watcher.identity()) {
                 self.notify(watch.watcher, SESSION_EVENT, state, "");
             }
         }
-        self.notify(last, SESSION_EVENT, state, "");
-        self.call_held();
+        self.notify(session_watcher, SESSION_EVENT, state, "");
+        self.run_deferred();
     }
 
-    fn notify_of_deletion(&self, id: u64, path: &str, watches: &[Arc<Registration>]) {
+    fn notify_of_deletion(&self, id: u64, path: &str, watches: &[Arc<WatcherEntry>]) {
         let receivers = |kind| -> Vec<Watcher> {
             let set = watches.iter().filter(|watch| watch.kind == kind && watch.unset());
-            set.map(|watch| watch.watcher).filter(|one| self.order.is_first(id, *one)).collect()
+            set.map(|watch| watch.watcher)
+                .filter(|watcher| self.order.mark_notified(id, *watcher))
+                .collect()
         };
-        let of_data = receivers(DATA);
-        for watcher in receivers(CHILDREN).into_iter().chain(of_data) {
+        let data_watchers = receivers(DATA);
+        for watcher in receivers(CHILDREN).into_iter().chain(data_watchers) {
             self.notify(watcher, DELETED_EVENT, CONNECTED, path);
         }
     }
@@ -140,19 +146,20 @@ impl Handle {
     }
 }
 
-impl Order {
-    /// Adds a watch to the receivers of the gathered event, if it reports that one.
-    fn joins(&self, watch: &Arc<Registration>, reported: &WatchedEvent) -> bool {
-        if !self.is_gathering.load(Relaxed) {
+impl CallbackOrder {
+    /// Adds a watch to the pending batch if it reports the batch's event. Returns whether it was
+    /// added.
+    fn add_to_batch(&self, watch: &Arc<WatcherEntry>, reported: &WatchedEvent) -> bool {
+        if !self.has_batch.load(Relaxed) {
             return false;
         }
-        let mut gathered = self.gathered.lock();
-        let Some(Gathered { event, watches }) = &mut *gathered else { return false };
+        let mut batch = self.batch.lock();
+        let Some(EventBatch { event, watches }) = &mut *batch else { return false };
         let is_same = match *event {
             // A watch also ends when it is removed.
-            Event::State(state) if reported.kind == EventKind::Ended => state < 0,
-            Event::State(_) => reported.kind == EventKind::StateChanged,
-            Event::Deletion { id, .. } => id == reported.id,
+            BatchedEvent::State(state) if reported.kind == EventKind::Ended => state < 0,
+            BatchedEvent::State(_) => reported.kind == EventKind::StateChanged,
+            BatchedEvent::Deletion { id, .. } => id == reported.id,
         };
         if is_same {
             watches.push(watch.clone());
@@ -160,8 +167,8 @@ impl Order {
         is_same
     }
 
-    /// Whether this watcher has not been called for the event yet.
-    fn is_first(&self, event: u64, watcher: Watcher) -> bool {
+    /// Records that a watcher is called for an event. Returns false if it was called before.
+    fn mark_notified(&self, event: u64, watcher: Watcher) -> bool {
         let (last, notified) = &mut *self.notified.lock();
         if std::mem::replace(last, event) != event {
             notified.clear();

@@ -1,6 +1,6 @@
-//! The lists of callbacks that the library makes for a program that has a user and a password file.
+//! The lists of callbacks that the library builds from a user name and a password file.
 //!
-//! A list and all that it refers to are one allocation, which the program ends with `free`.
+//! A list and all that it refers to are one allocation, which the caller releases with `free`.
 
 use std::cell::RefCell;
 use std::ffi::{CStr, OsStr, c_char, c_int, c_uint, c_ulong, c_void};
@@ -10,17 +10,17 @@ use std::os::unix::ffi::OsStrExt;
 use std::ptr;
 
 use super::{
-    CB_AUTHNAME, CB_GETREALM, CB_LIST_END, CB_PASS, CB_USER, Callback, RawSecret, SASL_OK,
+    CB_AUTHNAME, CB_GETREALM, CB_LIST_END, CB_PASS, CB_USER, RawSecret, SASL_OK, SaslCallback,
 };
-use crate::arguments::{In, Out};
+use crate::arguments::{InPtr, OutPtr};
 use crate::boundary::guard_or;
 
 const SASL_FAIL: c_int = -1;
 const SASL_BUFOVER: c_int = -3;
 const SASL_BADPARAM: c_int = -7;
 
-/// The most bytes of a password, and that are read of its file.
-const MAX_PASSWORD: usize = 1023;
+/// The maximum length of a password. No more bytes are read from its file.
+const MAX_PASSWORD_BYTES: usize = 1023;
 
 /// The `zoo_sasl_password_t` of the header.
 #[derive(Clone, Copy)]
@@ -36,49 +36,54 @@ struct PasswordSource {
 type DecryptFn =
     unsafe extern "C" fn(*const u8, usize, *mut c_void, *mut u8, usize, *mut usize) -> c_int;
 
-/// The start of the allocation. The texts follow.
+/// The start of the allocation. The strings follow.
 #[repr(C)]
-struct List {
-    callbacks: [Callback; 5],
+struct CallbackList {
+    callbacks: [SaslCallback; 5],
     password: PasswordSource,
 }
 
 /// # Safety
-/// Each pointer is null, or a text.
+/// Each pointer is null, or a NUL-terminated string.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn zoo_sasl_make_basic_callbacks(
     user: *const c_char,
     realm: *const c_char,
     file: *const c_char,
-) -> *mut Callback {
+) -> *mut SaslCallback {
     let password = PasswordSource { file, context: ptr::null_mut(), decrypt: None };
-    // SAFETY: as the caller says.
-    unsafe { zoo_sasl_make_password_callbacks(user, realm, In::new(&password)) }
+    // SAFETY: the caller guarantees this.
+    unsafe { zoo_sasl_make_password_callbacks(user, realm, InPtr::new(&password)) }
 }
 
 /// # Safety
-/// The user, the realm and the name of the file are null, or texts.
+/// The user, the realm and the name of the file are null, or NUL-terminated strings.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn zoo_sasl_make_password_callbacks(
     user: *const c_char,
     realm: *const c_char,
-    password: In<'_, PasswordSource>,
-) -> *mut Callback {
+    password: InPtr<'_, PasswordSource>,
+) -> *mut SaslCallback {
     let Some(&password) = password.get() else { return ptr::null_mut() };
     let texts = [user, realm, password.file].map(|text| {
-        // SAFETY: as the caller says.
-        (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) }.to_bytes_with_nul())
+        if text.is_null() {
+            return None;
+        }
+        // SAFETY: the caller guarantees this.
+        Some(unsafe { CStr::from_ptr(text) }.to_bytes_with_nul())
     });
-    let len = size_of::<List>() + texts.iter().flatten().map(|text| text.len()).sum::<usize>();
-    // SAFETY: the allocation has room for the list and the texts, and is aligned for any type.
+    let len =
+        size_of::<CallbackList>() + texts.iter().flatten().map(|text| text.len()).sum::<usize>();
+    // SAFETY: the allocation has room for the list and the strings, and is aligned for any type.
     unsafe {
-        let list = libc::malloc(len).cast::<List>();
+        let list = libc::malloc(len).cast::<CallbackList>();
         if list.is_null() {
             return ptr::null_mut();
         }
         let mut end = list.add(1).cast::<u8>();
         let [user, realm, file] = texts.map(|text| {
-            let (Some(text), copy) = (text, end) else { return ptr::null_mut() };
+            let Some(text) = text else { return ptr::null_mut() };
+            let copy = end;
             copy.copy_from_nonoverlapping(text.as_ptr(), text.len());
             end = end.add(text.len());
             copy.cast::<c_void>()
@@ -90,8 +95,11 @@ unsafe extern "C" fn zoo_sasl_make_password_callbacks(
             (CB_PASS, get_password as *const c_void, (&raw mut (*list).password).cast()),
             (CB_LIST_END, ptr::null(), ptr::null_mut()),
         ]
-        .map(|(id, function, context)| Callback { id, function, context });
-        list.write(List { callbacks, password: PasswordSource { file: file.cast(), ..password } });
+        .map(|(id, function, context)| SaslCallback { id, function, context });
+        list.write(CallbackList {
+            callbacks,
+            password: PasswordSource { file: file.cast(), ..password },
+        });
         list.cast()
     }
 }
@@ -100,7 +108,7 @@ extern "C" fn get_realm(
     realm: *const c_char,
     _id: c_int,
     _offered: *const *const c_char,
-    result: Out<*const c_char>,
+    result: OutPtr<*const c_char>,
 ) -> c_int {
     result.put(realm);
     SASL_OK
@@ -109,8 +117,8 @@ extern "C" fn get_realm(
 extern "C" fn get_name(
     name: *const c_char,
     _id: c_int,
-    result: Out<*const c_char>,
-    len: Out<c_uint>,
+    result: OutPtr<*const c_char>,
+    len: OutPtr<c_uint>,
 ) -> c_int {
     result.put(name);
     // The name ends with a null character.
@@ -118,21 +126,23 @@ extern "C" fn get_name(
     SASL_OK
 }
 
-/// Has room for a null character after the longest password.
-type Password = RawSecret<{ MAX_PASSWORD + 1 }>;
+/// A `sasl_secret_t` with room for a null character after the longest password.
+type Password = RawSecret<{ MAX_PASSWORD_BYTES + 1 }>;
 
-/// Returns a password that is valid until the thread asks for the next one. So several threads can
-/// open handles with one list.
+/// Returns a password that is valid until this thread's next call. So several threads can open
+/// handles with one list.
 extern "C" fn get_password(
     _connection: *mut c_void,
-    source: In<'_, PasswordSource>,
+    source: InPtr<'_, PasswordSource>,
     _id: c_int,
-    result: Out<*mut Password>,
+    result: OutPtr<*mut Password>,
 ) -> c_int {
-    thread_local!(static LAST: RefCell<Option<Box<Password>>> = const { RefCell::new(None) });
+    thread_local! {
+        static LAST_PASSWORD: RefCell<Option<Box<Password>>> = const { RefCell::new(None) };
+    }
     guard_or(SASL_FAIL, || match source.get().ok_or(SASL_BADPARAM).and_then(PasswordSource::read) {
         Ok(password) => {
-            result.put(LAST.with_borrow_mut(|last| &raw mut **last.insert(password)));
+            result.put(LAST_PASSWORD.with_borrow_mut(|last| &raw mut **last.insert(password)));
             SASL_OK
         }
         Err(code) => code,
@@ -141,27 +151,33 @@ extern "C" fn get_password(
 
 impl PasswordSource {
     fn read(&self) -> Result<Box<Password>, c_int> {
-        let mut password = Box::new(Password { len: 0, data: [0; MAX_PASSWORD + 1] });
-        let content = match (self.file.is_null(), self.decrypt) {
-            (true, Some(_)) => return Err(SASL_BADPARAM),
-            (true, None) => prompt(),
-            (false, _) => self.read_file(),
+        let mut password = Box::new(Password { len: 0, data: [0; MAX_PASSWORD_BYTES + 1] });
+        let content = if !self.file.is_null() {
+            self.read_file()
+        } else if self.decrypt.is_none() {
+            prompt()
+        } else {
+            return Err(SASL_BADPARAM);
         };
         let mut content = content.ok_or(SASL_FAIL)?;
         let mut len = content.len();
         if let Some(decrypt) = self.decrypt {
             content.push(0);
             let to = password.data.as_mut_ptr();
-            // SAFETY: the program promises a function of this type, and both lengths are right.
+            // SAFETY: the caller guarantees a function of this type, and both lengths are right.
             match unsafe {
-                decrypt(content.as_ptr(), len, self.context, to, MAX_PASSWORD, &mut len)
+                decrypt(content.as_ptr(), len, self.context, to, MAX_PASSWORD_BYTES, &mut len)
             } {
-                SASL_OK if len > MAX_PASSWORD => return Err(SASL_BUFOVER),
+                SASL_OK if len > MAX_PASSWORD_BYTES => return Err(SASL_BUFOVER),
                 SASL_OK => {}
                 code => return Err(code),
             }
         } else {
-            len = content.iter().position(|byte| *byte == b'\n').unwrap_or(len).min(MAX_PASSWORD);
+            len = content
+                .iter()
+                .position(|byte| *byte == b'\n')
+                .unwrap_or(len)
+                .min(MAX_PASSWORD_BYTES);
             password.data[..len].copy_from_slice(&content[..len]);
         }
         // As with Apache's library, the password ends at a null character.
@@ -172,10 +188,10 @@ impl PasswordSource {
     }
 
     fn read_file(&self) -> Option<Vec<u8>> {
-        // SAFETY: the name is a text in the list's allocation.
+        // SAFETY: the name is a string in the list's allocation.
         let name = OsStr::from_bytes(unsafe { CStr::from_ptr(self.file) }.to_bytes());
-        let mut content = Vec::with_capacity(MAX_PASSWORD + 1);
-        File::open(name).ok()?.take(MAX_PASSWORD as u64).read_to_end(&mut content).ok()?;
+        let mut content = Vec::with_capacity(MAX_PASSWORD_BYTES + 1);
+        File::open(name).ok()?.take(MAX_PASSWORD_BYTES as u64).read_to_end(&mut content).ok()?;
         Some(content)
     }
 }
@@ -185,10 +201,13 @@ fn prompt() -> Option<Vec<u8>> {
     unsafe extern "C" {
         fn getpass(prompt: *const c_char) -> *mut c_char;
     }
-    // SAFETY: the function returns null, or a text in a buffer of its own.
+    // SAFETY: the function returns null, or a string in its own buffer.
     unsafe {
         let typed = getpass(c"Password: ".as_ptr());
-        let password = (!typed.is_null()).then(|| CStr::from_ptr(typed).to_bytes().to_vec())?;
+        if typed.is_null() {
+            return None;
+        }
+        let password = CStr::from_ptr(typed).to_bytes().to_vec();
         typed.write_bytes(0, password.len());
         Some(password)
     }

@@ -1,5 +1,5 @@
 //! The arguments of `zookeeper_init_sasl`. They are made for Cyrus SASL, which this library does
-//! not use: it asks the program's callbacks itself, and gives the answers to the client's own SASL.
+//! not use: it calls the caller's callbacks itself, and gives the answers to the client's own SASL.
 
 mod callbacks;
 
@@ -8,23 +8,23 @@ use std::{mem, ptr, slice};
 
 use zookeeper_blocking::{Sasl, Secret};
 
-use crate::arguments::Text;
+use crate::arguments::StrPtr;
 use crate::codes::ZUNIMPLEMENTED;
 
 /// The `zoo_sasl_params_t` of the header.
 #[repr(C)]
-pub(crate) struct Params {
+pub(crate) struct SaslParams {
     service: *const c_char,
     host: *const c_char,
     mechanisms: *const c_char,
     /// Null, or a list that ends with the id [`CB_LIST_END`].
-    callbacks: *const Callback,
+    callbacks: *const SaslCallback,
 }
 
 /// Cyrus's `sasl_callback_t`. The id says which type the function has.
 #[derive(Clone, Copy)]
 #[repr(C)]
-struct Callback {
+struct SaslCallback {
     id: c_ulong,
     function: *const c_void,
     context: *mut c_void,
@@ -52,24 +52,24 @@ struct RawSecret<const N: usize = 0> {
     data: [u8; N],
 }
 
-/// Why there is no handle.
-pub(crate) struct Refusal {
+/// Why the SASL parameters cannot be used.
+pub(crate) struct SaslError {
     pub(crate) errno: c_int,
     pub(crate) why: String,
 }
 
-fn unimplemented(why: impl Into<String>) -> Refusal {
-    Refusal { errno: ZUNIMPLEMENTED, why: why.into() }
+fn unimplemented(why: impl Into<String>) -> SaslError {
+    SaslError { errno: ZUNIMPLEMENTED, why: why.into() }
 }
 
-fn invalid(why: impl Into<String>) -> Refusal {
-    Refusal { errno: libc::EINVAL, why: why.into() }
+fn invalid(why: impl Into<String>) -> SaslError {
+    SaslError { errno: libc::EINVAL, why: why.into() }
 }
 
-impl Params {
-    /// Returns the credentials for the first mechanism of the list that the client has.
-    pub(crate) fn credentials(&self) -> Result<Sasl, Refusal> {
-        let list = Text::new(self.mechanisms).get().ok_or_else(|| invalid("no mechlist"))?;
+impl SaslParams {
+    /// Returns the credentials for the first mechanism in the list that the client supports.
+    pub(crate) fn credentials(&self) -> Result<Sasl, SaslError> {
+        let list = StrPtr::new(self.mechanisms).get().ok_or_else(|| invalid("no mechlist"))?;
         for name in list.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_') {
             if name.eq_ignore_ascii_case("DIGEST-MD5") {
                 return self.digest();
@@ -80,14 +80,15 @@ impl Params {
         Err(unimplemented(format!("the mechlist {list:?} has neither DIGEST-MD5 nor GSSAPI")))
     }
 
-    /// The servers accept one service, host and realm for this mechanism, so those of the program
-    /// are not needed.
-    fn digest(&self) -> Result<Sasl, Refusal> {
+    /// Returns DIGEST-MD5 credentials. Ignores the caller's service, host and realm, because the
+    /// servers accept only one value for each.
+    fn digest(&self) -> Result<Sasl, SaslError> {
         let missing = |id| unimplemented(format!("DIGEST-MD5 needs {id} among the callbacks"));
         let user = self.callback(CB_AUTHNAME).ok_or_else(|| missing("SASL_CB_AUTHNAME"))?;
         let password = self.callback(CB_PASS).ok_or_else(|| missing("SASL_CB_PASS"))?;
         let user = user.name()?;
-        let acts_as = self.callback(CB_USER).map(Callback::name).transpose()?.unwrap_or_default();
+        let acts_as =
+            self.callback(CB_USER).map(SaslCallback::name).transpose()?.unwrap_or_default();
         if !acts_as.is_empty() && acts_as != user {
             return Err(unimplemented(format!("{user:?} cannot act as {acts_as:?}")));
         }
@@ -96,31 +97,32 @@ impl Params {
 
     fn kerberos(&self) -> Sasl {
         let mut kerberos = Sasl::kerberos();
-        if let Some(service) = Text::new(self.service).get() {
+        if let Some(service) = StrPtr::new(self.service).get() {
             kerberos = kerberos.service(service);
         }
-        if let Some(host) = Text::new(self.host).get() {
+        if let Some(host) = StrPtr::new(self.host).get() {
             kerberos = kerberos.host(host);
         }
         kerberos.into()
     }
 
     /// Returns the callback with this id, if it has a function.
-    fn callback(&self, id: c_ulong) -> Option<Callback> {
+    fn callback(&self, id: c_ulong) -> Option<SaslCallback> {
         if self.callbacks.is_null() {
             return None;
         }
         // SAFETY: the list is read up to its end.
         let all = (0..).map(|index| unsafe { *self.callbacks.add(index) });
-        let found = all.take_while(|one| one.id != CB_LIST_END).find(|one| one.id == id);
-        found.filter(|one| !one.function.is_null())
+        let found = all.take_while(|entry| entry.id != CB_LIST_END).find(|entry| entry.id == id);
+        found.filter(|entry| !entry.function.is_null())
     }
 }
 
-impl Callback {
-    /// Asks a [`NameFn`]. A null pointer is an empty name.
-    fn name(self) -> Result<String, Refusal> {
-        let (mut name, mut len) = (ptr::null(), 0);
+impl SaslCallback {
+    /// Calls a [`NameFn`]. A null pointer is an empty name.
+    fn name(self) -> Result<String, SaslError> {
+        let mut name = ptr::null();
+        let mut len = 0;
         // SAFETY: the id promises this type.
         let code = unsafe {
             let call = mem::transmute::<*const c_void, NameFn>(self.function);
@@ -131,7 +133,7 @@ impl Callback {
         }
         let name = match len {
             _ if name.is_null() => Some(""),
-            0 => Text::new(name).get(),
+            0 => StrPtr::new(name).get(),
             // SAFETY: the callback has returned that many bytes.
             _ => std::str::from_utf8(unsafe { slice::from_raw_parts(name.cast(), len as usize) })
                 .ok(),
@@ -139,9 +141,10 @@ impl Callback {
         name.map(str::to_owned).ok_or_else(|| invalid("the user's name is not UTF-8"))
     }
 
-    /// Asks a [`PasswordFn`].
-    fn password(self) -> Result<Secret, Refusal> {
-        // Most callbacks refuse a null `sasl_conn_t`. This is larger than Cyrus's.
+    /// Calls a [`PasswordFn`].
+    fn password(self) -> Result<Secret, SaslError> {
+        // Most callbacks refuse a null `sasl_conn_t`. This zeroed buffer is larger than that
+        // struct.
         let mut connection = vec![0_u64; 2048];
         let mut secret = ptr::null_mut();
         // SAFETY: the id promises this type.

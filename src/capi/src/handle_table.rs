@@ -1,6 +1,6 @@
 //! The table of handles, and the numbers by which C programs refer to them.
 //!
-//! The `zhandle_t *` of a program is a ticket: a number that was never an address and is never
+//! The caller's `zhandle_t *` is a handle id: a number that was never an address and is never
 //! reused. So a handle that is used after its close is reported as unknown, instead of causing a
 //! use after free.
 //!
@@ -14,40 +14,40 @@ use std::sync::atomic::{AtomicPtr, AtomicUsize, Ordering};
 
 use parking_lot::RwLock;
 
-/// A handle as C programs have it: a ticket, or a null pointer.
+/// The C caller's `zhandle_t *`: a handle id, or a null pointer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(transparent)]
-pub(crate) struct Zh(*mut Opaque);
+pub(crate) struct RawHandle(*mut Opaque);
 
 /// The type that a `zhandle_t *` appears to point to.
 pub(crate) enum Opaque {}
 
-impl Zh {
+impl RawHandle {
     pub(crate) const NONE: Self = Self(ptr::null_mut());
 
-    pub(crate) fn new(ticket: usize) -> Self {
-        Self(ptr::without_provenance_mut(ticket))
+    pub(crate) fn new(handle_id: usize) -> Self {
+        Self(ptr::without_provenance_mut(handle_id))
     }
 
-    pub(crate) fn ticket(self) -> usize {
+    pub(crate) fn handle_id(self) -> usize {
         self.0.addr()
     }
 }
 
-static NEXT: AtomicUsize = AtomicUsize::new(1);
+static NEXT_ID: AtomicUsize = AtomicUsize::new(1);
 
-/// Returns the number for a new handle.
-pub(crate) fn next() -> usize {
+/// Returns the id for a new handle.
+pub(crate) fn next_id() -> usize {
     // Programs may expect the alignment of a pointer.
-    NEXT.fetch_add(1, Ordering::Relaxed) << 4
+    NEXT_ID.fetch_add(1, Ordering::Relaxed) << 4
 }
 
-/// The entries by their tickets. The pointer is null until the first entry, and in a forked child.
-pub(crate) struct Tickets<T>(AtomicPtr<Table<T>>);
+/// The entries by handle id. The pointer is null until the first entry, and in a forked child.
+pub(crate) struct HandleTable<T>(AtomicPtr<Table<T>>);
 
 type Table<T> = RwLock<HashMap<usize, Arc<T>>>;
 
-impl<T: Send + Sync> Tickets<T> {
+impl<T: Send + Sync> HandleTable<T> {
     pub(crate) const fn new() -> Self {
         Self(AtomicPtr::new(ptr::null_mut()))
     }
@@ -57,11 +57,11 @@ impl<T: Send + Sync> Tickets<T> {
         self.0.store(ptr::null_mut(), Ordering::Release);
     }
 
-    pub(crate) fn find(&self, ticket: usize) -> Option<Arc<T>> {
-        self.table()?.read().get(&ticket).cloned()
+    pub(crate) fn find(&self, handle_id: usize) -> Option<Arc<T>> {
+        self.table()?.read().get(&handle_id).cloned()
     }
 
-    pub(crate) fn insert(&self, ticket: usize, entry: Arc<T>) {
+    pub(crate) fn insert(&self, handle_id: usize, entry: Arc<T>) {
         let table = self.table().unwrap_or_else(|| {
             let new = Box::into_raw(Box::<Table<T>>::default());
             let order = Ordering::AcqRel;
@@ -69,7 +69,8 @@ impl<T: Send + Sync> Tickets<T> {
                 // SAFETY: a published table is never freed.
                 Ok(_) => unsafe { &*new },
                 Err(other) => {
-                    // SAFETY: no other thread has seen the new table. The other one is never freed.
+                    // SAFETY: no other thread has seen the new table. The published table is never
+                    // freed.
                     unsafe {
                         drop(Box::from_raw(new));
                         &*other
@@ -77,13 +78,13 @@ impl<T: Send + Sync> Tickets<T> {
                 }
             }
         });
-        table.write().insert(ticket, entry);
+        table.write().insert(handle_id, entry);
     }
 
-    pub(crate) fn remove(&self, ticket: usize) {
+    pub(crate) fn remove(&self, handle_id: usize) {
         if let Some(table) = self.table() {
             // Dropped after the lock is released.
-            let entry = table.write().remove(&ticket);
+            let entry = table.write().remove(&handle_id);
             drop(entry);
         }
     }
