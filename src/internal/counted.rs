@@ -58,8 +58,7 @@ impl Codec {
     }
 }
 
-/// Passes an outcome from one end of a slot to the other within one thread. Returns true if it
-/// arrived.
+/// Passes an outcome through a slot within one thread. Returns true if the outcome arrived.
 pub fn hand_off() -> bool {
     let slot = Slot::take();
     let completion = Completion::slot(&slot);
@@ -69,7 +68,7 @@ pub fn hand_off() -> bool {
     sent && finished && slot.try_take().is_some()
 }
 
-/// Splits a stream into frames, in pieces like those from a socket.
+/// Splits a stream into frames, in pieces of the size that a socket would deliver.
 #[derive(Debug)]
 pub struct Cutter(FrameBuffer);
 
@@ -136,7 +135,8 @@ impl Session {
 
     /// Processes the replies of a server, and returns how many effects they had.
     pub fn answers(&mut self, stream: &[u8]) -> usize {
-        let (machine, now) = (&mut self.machine, self.now);
+        let machine = &mut self.machine;
+        let now = self.now;
         let mut effects = Vec::new();
         machine.received(stream.len(), now);
         feed(&mut self.frames, stream, |piece| {
@@ -147,7 +147,8 @@ impl Session {
     }
 }
 
-/// Each read receives as much as there is space for.
+/// Feeds `stream` into `frames` in reads that fill the free space, and calls `each` for every
+/// frame.
 fn feed(frames: &mut FrameBuffer, mut stream: &[u8], mut each: impl FnMut(Piece<'_>)) {
     while !stream.is_empty() {
         let space = frames.space();

@@ -1,7 +1,7 @@
 //! The server of the examples in the documentation. No stability is promised.
 
 /// Starts a server that runs until the process ends, and returns its connect string. Without the
-/// feature `testing` there is none, and the example is only compiled.
+/// feature `testing` it returns `None`, and the example is only compiled.
 #[allow(clippy::expect_used, reason = "a panic is how a doc test fails")]
 pub fn example_server() -> Option<&'static str> {
     #[cfg(feature = "testing")]

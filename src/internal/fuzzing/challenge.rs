@@ -1,12 +1,12 @@
-//! The tokens of a SASL server.
+//! Tests the SASL client with arbitrary tokens from a server.
 
 use crate::session::digest_md5::DigestMd5;
 use crate::session::sasl::{Mechanism, Step};
 
-/// Answers up to three tokens of a server: each part of `data` that ends with a zero byte is one.
+/// Answers up to three tokens of a server. Zero bytes separate the tokens in `data`.
 ///
-/// Checked: no panic, memory use that depends on the received bytes, a short answer to a challenge,
-/// which never contains the password, and no success without a proof.
+/// Checks that nothing panics, that memory use depends only on the received bytes, that the answer
+/// to a challenge is short and never contains the password, and that the login needs a proof.
 pub fn challenge(data: &[u8], allow: &dyn Fn(usize)) {
     const PASSWORD: &str = "open sesame";
     let mut client = DigestMd5::new("bob".into(), PASSWORD.into(), "nonce".into());

@@ -1,7 +1,7 @@
 //! Compares the frame buffer with a simple split of the whole stream, however the stream is divided
 //! into reads.
 
-use super::BASE;
+use super::BASE_ALLOCATION;
 use super::script::Script;
 use crate::proto::frame::{FrameBuffer, FrameError, Piece, begin_frame, end_frame};
 
@@ -11,28 +11,28 @@ use crate::proto::frame::{FrameBuffer, FrameError, Piece, begin_frame, end_frame
 /// as needed. The rest describes the stream; see `stream`.
 pub fn frames(data: &[u8], allow: &dyn Fn(usize)) {
     let mut script = Script(data);
-    let max_frame = script.pick(&LIMITS);
-    let cuts = script.bytes(7);
+    let max_frame = script.pick(&FRAME_LIMITS);
+    let read_sizes = script.bytes(7);
     let stream = stream(&mut script);
     // Many tiny reads of a large stream test nothing new.
-    let least = stream.len() / 2048 + 1;
-    let mut wanted = Cut { rest: &stream, max_frame, torn: false };
+    let min_read = stream.len() / 2048 + 1;
+    let mut reference = ReferenceSplitter { rest: &stream, max_frame, is_truncated: false };
     let mut buffer = FrameBuffer::new(max_frame);
     let mut rest = stream.as_slice();
 
-    allow(BASE.max(2 * stream.len() + BASE / 2));
-    for cut in cuts.iter().chain([&0]).cycle() {
+    allow(BASE_ALLOCATION.max(2 * stream.len() + BASE_ALLOCATION / 2));
+    for read_size in read_sizes.iter().chain([&0]).cycle() {
         if rest.is_empty() {
             break;
         }
         let space = buffer.space();
-        assert!(space.len() >= BASE / 16, "room for {} bytes", space.len());
-        let most = match usize::from(*cut) {
+        assert!(space.len() >= BASE_ALLOCATION / 16, "room for {} bytes", space.len());
+        let max_read = match usize::from(*read_size) {
             0 => usize::MAX,
             n @ ..128 => n,
             n => (n - 127) * 64,
         };
-        let n = most.max(least).min(space.len()).min(rest.len());
+        let n = max_read.max(min_read).min(space.len()).min(rest.len());
         let (now, later) = rest.split_at(n);
         if let Some(space) = space.get_mut(..n) {
             space.copy_from_slice(now);
@@ -40,27 +40,30 @@ pub fn frames(data: &[u8], allow: &dyn Fn(usize)) {
         buffer.filled(n);
         rest = later;
         // Complete frames must remain in the buffer until they are taken.
-        if cut % 3 != 2 && drain(&mut buffer, &mut wanted).is_err() {
+        if read_size % 3 != 2 && drain(&mut buffer, &mut reference).is_err() {
             return;
         }
     }
-    if drain(&mut buffer, &mut wanted).is_err() {
+    if drain(&mut buffer, &mut reference).is_err() {
         return;
     }
-    let over = wanted.next();
-    assert!(matches!(over, Ok(None)), "{over:?} did not come out");
-    let clean = wanted.rest.is_empty() && !wanted.torn;
+    let leftover = reference.next();
+    assert!(matches!(leftover, Ok(None)), "{leftover:?} did not come out");
+    let clean = reference.rest.is_empty() && !reference.is_truncated;
     assert_eq!(buffer.is_empty(), clean);
 }
 
 /// Compares all complete frames. An error ends the stream, and is permanent.
-fn drain(buffer: &mut FrameBuffer, wanted: &mut Cut<'_>) -> Result<(), FrameError> {
+fn drain(
+    buffer: &mut FrameBuffer,
+    reference: &mut ReferenceSplitter<'_>,
+) -> Result<(), FrameError> {
     loop {
         match buffer.next() {
-            Ok(Some(piece)) => assert_eq!(Ok(Some(piece)), wanted.next()),
+            Ok(Some(piece)) => assert_eq!(Ok(Some(piece)), reference.next()),
             Ok(None) => return Ok(()),
             Err(error) => {
-                assert_eq!(wanted.next(), Err(error));
+                assert_eq!(reference.next(), Err(error));
                 assert_eq!(buffer.next(), Err(error));
                 return Err(error);
             }
@@ -72,7 +75,7 @@ fn drain(buffer: &mut FrameBuffer, wanted: &mut Cut<'_>) -> Result<(), FrameErro
 /// script.
 fn stream(script: &mut Script<'_>) -> Vec<u8> {
     let mut out = Vec::new();
-    while !script.is_over() && out.len() < MOST {
+    while !script.is_over() && out.len() < MAX_STREAM_BYTES {
         let tag = script.byte();
         let start = begin_frame(&mut out);
         match tag {
@@ -92,15 +95,15 @@ fn stream(script: &mut Script<'_>) -> Vec<u8> {
     out
 }
 
-/// The frames of a stream that is completely available.
-struct Cut<'a> {
+/// The reference implementation: splits a complete stream into frames.
+struct ReferenceSplitter<'a> {
     rest: &'a [u8],
     max_frame: usize,
     /// Whether the last frame is over the limit and incomplete.
-    torn: bool,
+    is_truncated: bool,
 }
 
-impl<'a> Cut<'a> {
+impl<'a> ReferenceSplitter<'a> {
     fn next(&mut self) -> Result<Option<Piece<'a>>, FrameError> {
         let Some((len, body)) = self.rest.split_first_chunk() else {
             return Ok(None);
@@ -114,11 +117,11 @@ impl<'a> Cut<'a> {
         let Some(bytes) = body.get(..shown) else {
             return Ok(None);
         };
-        self.torn = len > body.len();
+        self.is_truncated = len > body.len();
         self.rest = body.get(len..).unwrap_or_default();
         Ok(Some(if oversize { Piece::Oversize { head: bytes, len } } else { Piece::Frame(bytes) }))
     }
 }
 
-const LIMITS: [usize; 8] = [0, 2, 16, 17, 100, 4_096, 1 << 20, usize::MAX];
-const MOST: usize = 256 * 1024;
+const FRAME_LIMITS: [usize; 8] = [0, 2, 16, 17, 100, 4_096, 1 << 20, usize::MAX];
+const MAX_STREAM_BYTES: usize = 256 * 1024;

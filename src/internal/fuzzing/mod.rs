@@ -2,8 +2,8 @@
 //!
 //! Each one derives the actions of a hostile peer from its input, performs them, and panics if this
 //! crate reacts incorrectly. The expected results come from models: the frame buffer is compared
-//! with a split of the whole stream, the session machine with a record of the outcomes that it must
-//! deliver. So the same functions serve cargo-fuzz and a short run in the ordinary tests.
+//! with a split of the whole stream, and the session machine with a record of the outcomes that it
+//! must deliver. So the same functions serve cargo-fuzz and a short run in the ordinary tests.
 //!
 //! `allow` is called before received bytes are processed, with the number of bytes that may be
 //! allocated from then on (`usize::MAX` means any number). A target that counts allocations
@@ -30,4 +30,4 @@ pub use server::server;
 pub use session::session;
 
 /// The bytes that a decoder may allocate for any input: the initial size of the frame buffer.
-const BASE: usize = 64 * 1024;
+const BASE_ALLOCATION: usize = 64 * 1024;

@@ -1,6 +1,6 @@
 //! Tests every decoder of messages from the server.
 
-use super::BASE;
+use super::BASE_ALLOCATION;
 use super::script::Script;
 use crate::client::chroot::Chroot;
 use crate::client::identities::Identities;
@@ -20,30 +20,31 @@ use crate::proto::multi;
 
 /// Decodes bytes as the reply to an operation, or as another record of the server.
 ///
-/// The first byte selects the decoder, the second one is the error code in the header (128 means
+/// The first byte selects the decoder, the second byte is the error code in the header (128 means
 /// none), and the rest is the body.
 pub fn replies(data: &[u8], allow: &dyn Fn(usize)) {
     let mut script = Script(data);
-    let read = script.pick(READERS);
+    let read = script.pick(DECODERS);
     let code = i32::from(script.byte()) - 128;
     // An empty name takes 4 bytes in the message and 24 in memory, in a vector that doubles its
     // capacity.
-    allow(BASE + 48 * data.len());
-    read(Given { code, body: script.0 });
+    allow(BASE_ALLOCATION + 48 * data.len());
+    read(ServerMessage { code, body: script.0 });
 }
 
 /// The message of the server.
 #[derive(Clone, Copy)]
-struct Given<'a> {
+struct ServerMessage<'a> {
     code: i32,
     body: &'a [u8],
 }
 
-impl Given<'_> {
+impl ServerMessage<'_> {
     /// Decodes the body as the reply to `op`, and prints any error.
-    fn answers<O: Operation>(self, mut op: O) {
+    fn decode_as<O: Operation>(self, mut op: O) {
         let chroot = Chroot::new("/app");
-        let (name, path) = (O::NAME, op.path().to_owned());
+        let name = O::NAME;
+        let path = op.path().to_owned();
         let Ok((request, memo)) = op.encode(&chroot, &mut Buffer::default()) else {
             return;
         };
@@ -62,79 +63,79 @@ impl Given<'_> {
     }
 }
 
-/// One decoder per kind of reply. Add new ones at the end, because the corpus refers to them by
+/// One decoder per kind of reply. Add new decoders at the end, because the corpus refers to them by
 /// position.
-const READERS: &[fn(Given<'_>)] = &[
-    |given| given.answers(op::GetData::new("/a")),
-    |given| given.answers(op::GetDataOrNull::new("/a")),
-    |given| given.answers(op::Exists::new("/a")),
-    |given| given.answers(op::GetChildren::new("/a")),
-    |given| given.answers(op::GetChildrenWithStat::new("/a")),
-    |given| given.answers(op::GetAcl::new("/a")),
-    |given| given.answers(op::SetAcl::new("/a", [Acl::open()])),
-    |given| given.answers(op::SetData::new("/a", "x")),
-    |given| given.answers(op::Delete::new("/a")),
-    |given| given.answers(op::Create::new("/a")),
-    |given| given.answers(op::Create::new("/a").mode(op::CreateMode::Container)),
-    |given| given.answers(op::Sync::new("/a")),
-    |given| given.answers(op::GetEphemerals::new("/a")),
-    |given| given.answers(op::GetAllChildrenNumber::new("/a")),
-    |given| given.answers(op::WhoAmI),
-    |given| given.answers(op::GetConfig::new()),
-    |given| given.answers(op::Reconfig::new().joining("server.4=localhost:1:2;3")),
-    |given| given.answers(op::RemoveWatches::new("/a", op::WatcherType::Any)),
-    |given| given.answers(op::CheckWatches::new("/a", op::WatcherType::Data)),
-    |given| given.answers(op::MultiRead::new().get_data("/a").get_children("/b")),
-    |given| given.answers(Transaction::new().check("/a", 1).delete("/a", 1)),
-    |given| {
+const DECODERS: &[fn(ServerMessage<'_>)] = &[
+    |message| message.decode_as(op::GetData::new("/a")),
+    |message| message.decode_as(op::GetDataOrNull::new("/a")),
+    |message| message.decode_as(op::Exists::new("/a")),
+    |message| message.decode_as(op::GetChildren::new("/a")),
+    |message| message.decode_as(op::GetChildrenWithStat::new("/a")),
+    |message| message.decode_as(op::GetAcl::new("/a")),
+    |message| message.decode_as(op::SetAcl::new("/a", [Acl::open()])),
+    |message| message.decode_as(op::SetData::new("/a", "x")),
+    |message| message.decode_as(op::Delete::new("/a")),
+    |message| message.decode_as(op::Create::new("/a")),
+    |message| message.decode_as(op::Create::new("/a").mode(op::CreateMode::Container)),
+    |message| message.decode_as(op::Sync::new("/a")),
+    |message| message.decode_as(op::GetEphemerals::new("/a")),
+    |message| message.decode_as(op::GetAllChildrenNumber::new("/a")),
+    |message| message.decode_as(op::WhoAmI),
+    |message| message.decode_as(op::GetConfig::new()),
+    |message| message.decode_as(op::Reconfig::new().joining("server.4=localhost:1:2;3")),
+    |message| message.decode_as(op::RemoveWatches::new("/a", op::WatcherType::Any)),
+    |message| message.decode_as(op::CheckWatches::new("/a", op::WatcherType::Data)),
+    |message| message.decode_as(op::MultiRead::new().get_data("/a").get_children("/b")),
+    |message| message.decode_as(Transaction::new().check("/a", 1).delete("/a", 1)),
+    |message| {
         let transaction = Transaction::new().op(op::Create::new("/a"));
-        given.answers(transaction.op(op::SetData::new("/a", "x")));
+        message.decode_as(transaction.op(op::SetData::new("/a", "x")));
     },
     connect_response,
     notification,
     header,
     set_watches,
-    |given| drop(multi::results(given.body)),
+    |message| drop(multi::results(message.body)),
 ];
 
-fn connect_response(given: Given<'_>) {
-    if let Ok(response) = ConnectResponse::decode(given.body) {
+fn connect_response(message: ServerMessage<'_>) {
+    if let Ok(response) = ConnectResponse::decode(message.body) {
         let mut out = Vec::new();
         response.encode(&mut out);
         assert_eq!(ConnectResponse::decode(&out), Ok(response));
     }
 }
 
-fn notification(given: Given<'_>) {
-    if let Ok(event) = WatcherEvent::decode(given.body) {
+fn notification(message: ServerMessage<'_>) {
+    if let Ok(event) = WatcherEvent::decode(message.body) {
         let mut out = Vec::new();
         event.encode(&mut Writer::new(&mut out));
         assert_eq!(WatcherEvent::decode(&out), Ok(event));
     }
 }
 
-fn header(given: Given<'_>) {
-    let mut reader = Reader::new(given.body);
+fn header(message: ServerMessage<'_>) {
+    let mut reader = Reader::new(message.body);
     if let Ok(header) = ReplyHeader::decode(&mut reader) {
         let mut out = Vec::new();
         header.encode(&mut Writer::new(&mut out));
         out.extend_from_slice(reader.rest());
-        assert_eq!(out, given.body);
+        assert_eq!(out, message.body);
     }
 }
 
 /// Puts paths, one per line, into the lists, then decodes the request again.
-fn set_watches(given: Given<'_>) {
-    let sent = if given.code & 1 == 1 { 5 } else { 3 };
-    let text = String::from_utf8_lossy(given.body);
+fn set_watches(message: ServerMessage<'_>) {
+    let sent = if message.code & 1 == 1 { 5 } else { 3 };
+    let text = String::from_utf8_lossy(message.body);
     let mut lists: [Vec<&str>; 5] = Default::default();
     let mut batch = SetWatches::new();
     let mut predicted = batch.len_with("") - 4;
-    for (line, place) in text.lines().zip((0..sent).cycle()) {
-        if let Some(list) = lists.get_mut(place) {
+    for (line, index) in text.lines().zip((0..sent).cycle()) {
+        if let Some(list) = lists.get_mut(index) {
             predicted = batch.len_with(line);
             list.push(line);
-            batch.push(place, line);
+            batch.push(index, line);
         }
     }
     let mut out = Vec::new();

@@ -17,15 +17,15 @@ impl<'a> Script<'a> {
         *first
     }
 
-    /// Returns up to `most` bytes.
-    pub(super) fn bytes(&mut self, most: usize) -> &'a [u8] {
-        let (taken, rest) = self.0.split_at(most.min(self.0.len()));
+    /// Returns up to `max_len` bytes.
+    pub(super) fn bytes(&mut self, max_len: usize) -> &'a [u8] {
+        let (taken, rest) = self.0.split_at(max_len.min(self.0.len()));
         self.0 = rest;
         taken
     }
 
     /// Returns one of `choices`, which must not be empty.
-    #[allow(clippy::indexing_slicing, reason = "the place is below the number of choices")]
+    #[allow(clippy::indexing_slicing, reason = "the index is below the number of choices")]
     pub(super) fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
         choices[usize::from(self.byte()) % choices.len()]
     }

@@ -6,69 +6,71 @@ use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use super::BASE;
+use super::BASE_ALLOCATION;
 use super::script::Script;
 use crate::path;
 use crate::server::{ConnectionId, Effect, Ensemble, Release, Settings};
 
-const CLIENTS: usize = 3;
+const CLIENT_COUNT: usize = 3;
 const PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 40_000);
 
 /// The bytes that the server may allocate for each byte that it has received.
-const GROWTH: usize = 1024;
+const MAX_BYTES_PER_INPUT_BYTE: usize = 1024;
 
 /// Lets three clients send bytes, lose their connections and wait.
 ///
 /// The first bytes select the release, the number of members and a size of reads. Two servers get
 /// the same bytes, one of them in reads of that size, and must have the same effects. A client's
-/// requests close no other connection. At the end the tree is sound, and the journal restores it.
+/// requests close no other connection. At the end the tree is consistent, and the journal restores
+/// it.
 pub fn server(data: &[u8], allow: &dyn Fn(usize)) {
     let mut script = Script(data);
     let release = script.pick(&[Release::V3_9, Release::V3_8_0, Release::V3_4]);
     let members = script.pick(&[1, 3]);
     let settings = Settings { release, members, journal: true, ..Settings::default() };
     let start = Instant::now();
-    let mut whole = Run::new(&settings, start, usize::MAX);
-    let mut pieces = Run::new(&settings, start, script.pick(&[1, 3, 7, 20]));
+    let mut whole = ServerHarness::new(&settings, start, usize::MAX);
+    let mut pieces = ServerHarness::new(&settings, start, script.pick(&[1, 3, 7, 20]));
 
     let mut received = 0;
     while !script.is_over() {
-        let client = usize::from(script.byte()) % CLIENTS;
+        let client = usize::from(script.byte()) % CLIENT_COUNT;
         let step = match script.byte() {
-            ..250 => Step::Send(input::bytes(&mut script, whole.session(client).is_some())),
-            250..253 => Step::HangUp,
-            _ => Step::Wait(Duration::from_millis(100) * script.byte().into()),
+            ..250 => ClientStep::Send(input::bytes(&mut script, whole.session(client).is_some())),
+            250..253 => ClientStep::HangUp,
+            _ => ClientStep::Wait(Duration::from_millis(100) * script.byte().into()),
         };
-        if let Step::Send(bytes) = &step {
+        if let ClientStep::Send(bytes) = &step {
             received += bytes.len();
         }
-        allow(BASE + GROWTH * received);
-        let effects = whole.take(client, &step);
-        assert!(effects == pieces.take(client, &step), "the size of reads changes the effects");
+        allow(BASE_ALLOCATION + MAX_BYTES_PER_INPUT_BYTE * received);
+        let effects = whole.perform(client, &step);
+        assert!(effects == pieces.perform(client, &step), "the size of reads changes the effects");
     }
     allow(usize::MAX);
     whole.check_state();
 }
 
-enum Step {
+enum ClientStep {
     Send(Vec<u8>),
     HangUp,
     Wait(Duration),
 }
 
-struct Run {
+struct ServerHarness {
     ensemble: Ensemble,
     now: Instant,
     read_size: usize,
     /// The last connection of each client.
-    clients: [Option<ConnectionId>; CLIENTS],
+    clients: [Option<ConnectionId>; CLIENT_COUNT],
     open: BTreeSet<ConnectionId>,
     journal: Vec<Vec<u8>>,
 }
 
-impl Run {
+impl ServerHarness {
     fn new(settings: &Settings, now: Instant, read_size: usize) -> Self {
-        let (ensemble, clients) = (ensemble(settings, now), [None; CLIENTS]);
+        let ensemble = ensemble(settings, now);
+        let clients = [None; CLIENT_COUNT];
         Self { ensemble, now, read_size, clients, open: BTreeSet::new(), journal: Vec::new() }
     }
 
@@ -91,21 +93,21 @@ impl Run {
     }
 
     /// Takes a step, and returns its effects.
-    fn take(&mut self, client: usize, step: &Step) -> Vec<Effect> {
+    fn perform(&mut self, client: usize, step: &ClientStep) -> Vec<Effect> {
         let id = self.connection(client).unwrap_or_else(|| self.connect(client));
         let session = self.session(client);
         let sessions = [0, 1, 2].map(|each| (self.connection(each), self.session(each)));
         match step {
-            Step::Send(bytes) => {
+            ClientStep::Send(bytes) => {
                 for read in bytes.chunks(self.read_size) {
                     self.ensemble.receive(id, read, self.now);
                 }
             }
-            Step::HangUp => {
+            ClientStep::HangUp => {
                 self.ensemble.disconnected(id, self.now);
                 self.open.remove(&id);
             }
-            Step::Wait(time) => {
+            ClientStep::Wait(time) => {
                 self.now += *time;
                 self.ensemble.tick(self.now);
             }
@@ -115,13 +117,14 @@ impl Run {
             match effect {
                 Effect::Send(to, frame) => {
                     assert!(self.open.contains(to), "bytes for a closed connection");
-                    // Without a session, they may be the answer to a four-letter word.
+                    // Without a session, the bytes may be the answer to a four-letter word.
                     assert!(session.is_none() || is_frame(frame), "no frame: {frame:02x?}");
                 }
                 Effect::Close(closed) => {
                     assert!(self.open.remove(closed), "a connection is closed twice");
-                    // A handshake can take a session over, and time can end one.
-                    let is_request = session.is_some() && matches!(step, Step::Send(_));
+                    // Only a handshake that takes over a session, or an expiry, may close another
+                    // connection.
+                    let is_request = session.is_some() && matches!(step, ClientStep::Send(_));
                     let is_own = sessions.contains(&(Some(*closed), session));
                     assert!(!is_request || is_own, "a request closes another's connection");
                 }
@@ -133,7 +136,8 @@ impl Run {
     }
 
     fn check_state(&self) {
-        let (tree, sessions) = (self.ensemble.tree(), self.ensemble.sessions());
+        let tree = self.ensemble.tree();
+        let sessions = self.ensemble.sessions();
         for (path, node) in &tree {
             assert!(path::validate(path).is_ok(), "a node has the path {path:?}");
             let children = tree.keys().filter(|it| path::parent(it) == Some(path)).count();

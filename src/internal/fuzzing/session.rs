@@ -2,7 +2,8 @@
 //! against a server that may send anything.
 //!
 //! The input is a script, and each step is a decision of the IO thread or of the server. [`Model`]
-//! records which outcomes the machine must deliver, [`Server`] which requests it has sent.
+//! records which outcomes the machine must deliver, and [`HostileServer`] records which requests
+//! the machine has sent.
 
 mod model;
 mod server;
@@ -10,9 +11,9 @@ mod server;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use self::model::{Model, Token};
-use self::server::Server;
-use super::BASE;
+use self::model::{Model, RequestToken};
+use self::server::HostileServer;
+use super::BASE_ALLOCATION;
 use super::script::Script;
 use crate::proto::code::Code;
 use crate::proto::frame::{self, FrameBuffer, Piece};
@@ -26,9 +27,9 @@ use crate::session::{Arming, Change, Disconnect, Handover, Machine, Options, Req
 
 /// Runs the script. The first byte selects the options, the others are steps.
 ///
-/// Checked in every step: no panic, no invalid change of state, the effects of one cause in their
-/// order, and memory use that depends on the received bytes. Checked at the end: exactly one
-/// outcome for each request, and exactly one end for each watch.
+/// Each step checks that nothing panics, that every change of state is valid, that the effects of
+/// one cause are in order, and that memory use depends only on the received bytes. At the end, each
+/// request must have had exactly one outcome, and each watch must have ended exactly once.
 pub fn session(data: &[u8], allow: &dyn Fn(usize)) {
     let mut script = Script(data);
     let options = script.byte();
@@ -48,45 +49,45 @@ pub fn session(data: &[u8], allow: &dyn Fn(usize)) {
     if options & 8 != 0 {
         machine.attach(Handover::new(7, [7; 16]));
     }
-    let mut run = Run {
+    let mut run = SessionHarness {
         machine,
         now: Instant::now(),
         max_reply,
         connection: None,
         model: Model::default(),
         auths: 0,
-        over: false,
+        has_ended: false,
         allow,
     };
-    while !script.is_over() && !run.over {
+    while !script.is_over() && !run.has_ended {
         run.step(&mut script, first_xid);
-        run.carry_out();
+        run.apply_effects();
     }
     run.machine.terminate(SessionState::Closed, &mut run.model.effects);
-    run.model.carry_out();
+    run.model.apply_effects();
     run.model.assert_complete();
     assert_eq!(run.machine.watch_count(), 0);
 }
 
-struct Run<'a> {
-    machine: Machine<Token, WatchId>,
+struct SessionHarness<'a> {
+    machine: Machine<RequestToken, WatchId>,
     now: Instant,
     max_reply: usize,
-    connection: Option<Connection>,
+    connection: Option<ScriptedConnection>,
     model: Model,
     auths: usize,
     /// Whether the IO thread has ended: the machine is in a terminal state.
-    over: bool,
+    has_ended: bool,
     allow: &'a dyn Fn(usize),
 }
 
 /// The IO thread's state for one connection, and the server at its other end.
-struct Connection {
+struct ScriptedConnection {
     frames: FrameBuffer,
-    server: Server,
+    server: HostileServer,
 }
 
-impl Run<'_> {
+impl SessionHarness<'_> {
     fn step(&mut self, script: &mut Script<'_>, first_xid: i32) {
         match script.byte() % 20 {
             0 => self.connect(first_xid),
@@ -97,14 +98,18 @@ impl Run<'_> {
             6 => self.unwatch(script),
             7 => {
                 let path = script.pick(&PATHS);
-                self.machine.end_watches(path, script.pick(&TYPES), &mut self.model.effects);
+                self.machine.end_watches(
+                    path,
+                    script.pick(&WATCHER_TYPES),
+                    &mut self.model.effects,
+                );
             }
             8 => drop(self.machine.close_session(self.now)),
             9 => self.write(usize::from(script.byte()) + 1),
             10 => self.write(usize::MAX),
             11 => {
                 let len = script.byte();
-                if let Some(Connection { server, .. }) = &mut self.connection {
+                if let Some(ScriptedConnection { server, .. }) = &mut self.connection {
                     server.is_valid = false;
                     self.model.forged = true;
                 }
@@ -119,22 +124,22 @@ impl Run<'_> {
             13 => match script.byte() % 8 {
                 0 => {
                     self.machine.terminate(SessionState::Closed, &mut self.model.effects);
-                    self.over = true;
+                    self.has_ended = true;
                 }
                 1..5 => self.batch(script),
                 _ => {}
             },
             n => {
-                let Some(Connection { server, .. }) = &mut self.connection else { return };
+                let Some(ScriptedConnection { server, .. }) = &mut self.connection else { return };
                 let bytes = match n {
                     14 => server.handshake(script, self.machine.session_id()),
                     15 | 16 => server.answer(script, self.max_reply),
                     17 => server.notification(script),
-                    18 => server.special(script),
+                    18 => server.ping_or_auth_reply(script),
                     _ => server.too_large(script, self.max_reply),
                 };
-                for (member, what, in_turn) in server.responses.drain(..) {
-                    self.model.record(member, what, in_turn);
+                for (member, what, in_order) in server.responses.drain(..) {
+                    self.model.record(member, what, in_order);
                 }
                 self.model.forged |= server.forged;
                 let cut = usize::from(script.byte()).min(bytes.len());
@@ -148,13 +153,14 @@ impl Run<'_> {
     }
 
     fn connect(&mut self, first_xid: i32) {
-        let looking = [SessionState::Connecting, SessionState::Disconnected];
-        if self.connection.is_some() || !looking.contains(&self.machine.state()) {
+        let connecting_states = [SessionState::Connecting, SessionState::Disconnected];
+        if self.connection.is_some() || !connecting_states.contains(&self.machine.state()) {
             return;
         }
         self.machine.connected(self.now, Duration::from_secs(1));
         let frames = FrameBuffer::new(self.max_reply);
-        self.connection = Some(Connection { frames, server: Server::new(first_xid) });
+        self.connection =
+            Some(ScriptedConnection { frames, server: HostileServer::new(first_xid) });
         self.model.new_server();
     }
 
@@ -213,7 +219,8 @@ impl Run<'_> {
             return;
         }
         let (token, members) = self.model.new_batch(count);
-        let (mut frame, op) = (Vec::new(), OpCode::GetData);
+        let mut frame = Vec::new();
+        let op = OpCode::GetData;
         for member in members {
             frame::request(&mut frame, op, |out| {
                 WatchedRead { path: &member.path(), watch: false }.encode(&mut Writer::new(out));
@@ -223,12 +230,13 @@ impl Run<'_> {
             .send(Request { frame: frame.into(), count, op, change: None, token }, self.now);
     }
 
-    /// Adds one of a few credentials, since each is sent again on each connection.
+    /// Adds credentials, at most eight times, because all of them are sent again on each
+    /// connection.
     fn add_auth(&mut self, script: &mut Script<'_>) {
         let credential = script.bytes(2).to_vec();
         if self.auths < 8 {
             self.auths += 1;
-            let token = (script.byte() % 2 == 0).then(|| self.model.new_auth());
+            let token = if script.byte() % 2 == 0 { Some(self.model.new_auth()) } else { None };
             self.machine.add_auth("digest".into(), credential.into(), token);
         }
     }
@@ -239,11 +247,11 @@ impl Run<'_> {
         self.machine.unwatch(path, id, self.now, &mut self.model.effects);
     }
 
-    /// The socket accepts up to `most` bytes, and the server receives them.
-    fn write(&mut self, most: usize) {
+    /// The socket accepts up to `max_len` bytes, and the server receives them.
+    fn write(&mut self, max_len: usize) {
         let Some(connection) = &mut self.connection else { return };
         let output = self.machine.output();
-        let (taken, _) = output.split_at(most.min(output.len()));
+        let (taken, _) = output.split_at(max_len.min(output.len()));
         let n = taken.len();
         if n > 0 {
             connection.server.receive(taken);
@@ -256,7 +264,7 @@ impl Run<'_> {
         for bytes in reads {
             let mut rest = *bytes;
             while !rest.is_empty() {
-                let Some(Connection { frames, .. }) = &mut self.connection else { return };
+                let Some(ScriptedConnection { frames, .. }) = &mut self.connection else { return };
                 let space = frames.space();
                 let n = rest.len().min(space.len());
                 let (now, later) = rest.split_at(n);
@@ -275,7 +283,7 @@ impl Run<'_> {
 
     fn handle_frames(&mut self) -> Result<(), Disconnect> {
         let held = 512 * (1 + self.model.len() + self.auths) + 2 * self.machine.output().len();
-        let Some(Connection { frames, .. }) = &mut self.connection else { return Ok(()) };
+        let Some(ScriptedConnection { frames, .. }) = &mut self.connection else { return Ok(()) };
         loop {
             frames.set_max_frame(self.machine.largest_reply());
             let piece = frames.next().map_err(|error| Disconnect::Protocol(error.to_string()))?;
@@ -285,21 +293,21 @@ impl Run<'_> {
             // The reply to the `sync` of a renewed session is not for a caller.
             let catches_up = self.machine.epoch() > 1 && !self.machine.is_serving();
 
-            (self.allow)(BASE / 4 + 16 * bytes.len() + held);
+            (self.allow)(BASE_ALLOCATION / 4 + 16 * bytes.len() + held);
             let done = self.machine.on_piece(piece, self.now, &mut self.model.effects);
             (self.allow)(usize::MAX);
 
             let moved = self.machine.last_zxid() != zxid && !catches_up;
             let expired = self.machine.state() == SessionState::Expired;
             assert!(!moved || expired || self.model.has_reply(), "only replies move the zxid");
-            self.model.carry_out();
+            self.model.apply_effects();
             done?;
         }
     }
 
     /// Reacts like the IO thread.
     fn on_disconnect(&mut self, reason: &Disconnect) {
-        self.model.carry_out();
+        self.model.apply_effects();
         match reason {
             Disconnect::Protocol(why) => {
                 let is_valid = self.connection.as_ref().is_some_and(|c| c.server.is_valid);
@@ -316,17 +324,17 @@ impl Run<'_> {
             }
             Disconnect::AuthFailed => {
                 assert_eq!(self.machine.state(), SessionState::AuthFailed);
-                self.over = true;
+                self.has_ended = true;
             }
             Disconnect::Closed => {
                 self.machine.terminate(SessionState::Closed, &mut self.model.effects);
-                self.over = true;
+                self.has_ended = true;
             }
         }
     }
 
     fn expired(&mut self) {
-        self.carry_out();
+        self.apply_effects();
         if self.machine.state() == SessionState::Expired {
             assert_eq!(self.machine.watch_count(), 0, "a watch outlived its session");
             assert_eq!((self.machine.session_id(), self.machine.last_zxid()), (0, 0));
@@ -334,8 +342,8 @@ impl Run<'_> {
         }
     }
 
-    fn carry_out(&mut self) {
-        self.model.carry_out();
+    fn apply_effects(&mut self) {
+        self.model.apply_effects();
         assert_eq!(self.machine.watch_count(), self.model.armed());
         assert_eq!(self.machine.state(), self.model.state());
         if let Some(until) = self.machine.lease_until() {
@@ -362,7 +370,7 @@ const REQUESTS: [(OpCode, Option<WatchKind>, Option<WatcherType>); 13] = [
 ];
 
 const PATHS: [&str; 7] = ["/", "/a", "/a/b", "/a/b/c", "/b", "/é", "/zookeeper/config"];
-const TYPES: [WatcherType; 6] = [
+const WATCHER_TYPES: [WatcherType; 6] = [
     WatcherType::Any,
     WatcherType::Children,
     WatcherType::Data,
@@ -370,7 +378,7 @@ const TYPES: [WatcherType; 6] = [
     WatcherType::Recursive,
     WatcherType::Any,
 ];
-const CODES: [i32; 10] = [
+const ERROR_CODES: [i32; 10] = [
     0,
     0,
     0,
@@ -382,4 +390,4 @@ const CODES: [i32; 10] = [
     Code::MarshallingError.raw(),
     i32::MIN,
 ];
-const EVENTS: [i32; 6] = [1, 2, 3, 4, 0, -1];
+const EVENT_KINDS: [i32; 6] = [1, 2, 3, 4, 0, -1];

@@ -1,5 +1,5 @@
-//! Creates the bytes of a client. Most are valid, so that the damaged ones meet a server with
-//! sessions, nodes and watches.
+//! Creates the bytes of a client. Most requests are valid, so that the damaged requests reach a
+//! server with sessions, nodes and watches.
 
 use super::super::script::Script;
 use crate::proto::frame::{begin_frame, end_frame};
@@ -17,29 +17,29 @@ enum Field {
     Bool,
     Scheme,
     /// The operations of a multi or a multiRead.
-    Parts(&'static [Shape]),
+    Parts(&'static [RequestLayout]),
 }
 
 use Field::*;
 
 /// An opcode, and the fields of its request.
-type Shape = (i32, &'static [Field]);
+type RequestLayout = (i32, &'static [Field]);
 
-const CREATE: &[Field] = &[Path, Data, Acl, Flags];
+const CREATE_FIELDS: &[Field] = &[Path, Data, Acl, Flags];
 
-const WRITES: &[Shape] = &[
-    (1, CREATE),
-    (15, CREATE),
-    (19, CREATE),
+const WRITES: &[RequestLayout] = &[
+    (1, CREATE_FIELDS),
+    (15, CREATE_FIELDS),
+    (19, CREATE_FIELDS),
     (21, &[Path, Data, Acl, Flags, Long]),
     (2, &[Path, Version]),
     (5, &[Path, Data, Version]),
     (13, &[Path, Version]),
 ];
 
-const READS: &[Shape] = &[(4, &[Path, Bool]), (8, &[Path, Bool])];
+const READS: &[RequestLayout] = &[(4, &[Path, Bool]), (8, &[Path, Bool])];
 
-const OTHERS: &[Shape] = &[
+const OTHER_REQUESTS: &[RequestLayout] = &[
     (3, &[Path, Bool]),
     (6, &[Path]),
     (7, &[Path, Acl, Version]),
@@ -47,7 +47,7 @@ const OTHERS: &[Shape] = &[
     (11, &[]),
     (12, &[Path, Bool]),
     (14, &[Parts(WRITES)]),
-    (14, &[Parts(&[(1, CREATE), (14, &[Parts(READS)]), (4, &[Path, Bool])])]),
+    (14, &[Parts(&[(1, CREATE_FIELDS), (14, &[Parts(READS)]), (4, &[Path, Bool])])]),
     (16, &[Data, Data, Data, Long]),
     (17, &[Path, Flags]),
     (18, &[Path, Flags]),
@@ -66,7 +66,7 @@ const OTHERS: &[Shape] = &[
 const PATHS: &[&str] =
     &["/a", "/b", "/a/a", "/a/b", "/a", "/b", "/a/a/a", "/a/", "/", "", "a", "/zookeeper", "/é"];
 
-const IDS: &[(&str, &str)] = &[
+const ACL_IDS: &[(&str, &str)] = &[
     ("world", "anyone"),
     ("world", "anyone"),
     ("world", "anyone"),
@@ -77,19 +77,20 @@ const IDS: &[(&str, &str)] = &[
     ("ip", "::/0"),
 ];
 
-const WORDS: &[&[u8; 4]] = &[
+const FOUR_LETTER_WORDS: &[&[u8; 4]] = &[
     b"conf", b"cons", b"crst", b"dirs", b"dump", b"envi", b"gtmk", b"hash", b"isro", b"mntr",
     b"ruok", b"srst", b"srvr", b"stat", b"stmk", b"wchc", b"wchp", b"wchs",
 ];
 
-/// Returns a request, or a handshake if there is no session. It may be damaged, or be replaced.
+/// Returns a request, or a handshake if there is no session. The result may be damaged, or replaced
+/// by other bytes.
 pub(super) fn bytes(script: &mut Script<'_>, has_session: bool) -> Vec<u8> {
     let mut out = Vec::new();
     let start = begin_frame(&mut out);
     let w = &mut Writer::new(&mut out);
     if has_session {
-        let shapes = script.pick(&[WRITES, WRITES, READS, OTHERS, OTHERS]);
-        let (opcode, fields) = script.pick(shapes);
+        let layouts = script.pick(&[WRITES, WRITES, READS, OTHER_REQUESTS, OTHER_REQUESTS]);
+        let (opcode, fields) = script.pick(layouts);
         w.i32(script.byte().into());
         w.i32(opcode);
         fields.iter().for_each(|it| field(*it, script, w));
@@ -102,7 +103,8 @@ pub(super) fn bytes(script: &mut Script<'_>, has_session: bool) -> Vec<u8> {
         w.buffer(Some(&[0; 16]));
         field(Bool, script, w);
     }
-    let (damage, at) = (script.byte(), 4 + usize::from(script.byte()) % (out.len() - 4));
+    let damage = script.byte();
+    let at = 4 + usize::from(script.byte()) % (out.len() - 4);
     let len = usize::from(script.byte() % 32);
     match damage {
         ..200 => {}
@@ -113,7 +115,7 @@ pub(super) fn bytes(script: &mut Script<'_>, has_session: bool) -> Vec<u8> {
             overwrite(&mut out, at, &number.to_be_bytes());
         }
         240..245 => out.extend_from_slice(script.bytes(len)),
-        245..250 => return script.pick(WORDS).to_vec(),
+        245..250 => return script.pick(FOUR_LETTER_WORDS).to_vec(),
         _ => return script.bytes(len).to_vec(),
     }
     end_frame(&mut out, start);
@@ -140,7 +142,7 @@ fn field(kind: Field, script: &mut Script<'_>, w: &mut Writer<'_>) {
             let count = script.pick(&[1, 1, 1, 1, 2, 3, 0]);
             w.count(count);
             for _ in 0..count {
-                let (scheme, id) = script.pick(IDS);
+                let (scheme, id) = script.pick(ACL_IDS);
                 w.i32(script.pick(&[31, 31, 31, 1, 16, -1]));
                 w.string(scheme);
                 w.string(id);
@@ -150,10 +152,10 @@ fn field(kind: Field, script: &mut Script<'_>, w: &mut Writer<'_>) {
         Version => w.i32(script.pick(&[-1, -1, 0, 1])),
         Long => w.i64(script.pick(&[1, 5_000, 0, -1, (1 << 40) - 1, i64::MAX, i64::MIN])),
         Bool => w.bool(script.pick(&[true, false])),
-        Scheme => w.string(script.pick(IDS).0),
-        Parts(shapes) => {
+        Scheme => w.string(script.pick(ACL_IDS).0),
+        Parts(layouts) => {
             for _ in 0..script.byte() % 4 {
-                let (opcode, fields) = script.pick(shapes);
+                let (opcode, fields) = script.pick(layouts);
                 part_header(opcode, w);
                 fields.iter().for_each(|it| field(*it, script, w));
             }

@@ -10,32 +10,32 @@ use crate::session::{Change, Effect, Failure, Outcome, Request};
 
 /// The number of a request, in the order of sending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Token(u32);
+pub(super) struct RequestToken(u32);
 
 /// One request of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Member {
-    token: Token,
+pub(super) struct BatchRequest {
+    token: RequestToken,
     at: u32,
 }
 
-impl Member {
+impl BatchRequest {
     /// Returns a path that no other request has.
     pub(super) fn path(self) -> String {
-        format!("{MEMBER}{}/{}", self.token.0, self.at)
+        format!("{BATCH_PATH_PREFIX}{}/{}", self.token.0, self.at)
     }
 
     pub(super) fn of_path(path: &str) -> Option<Self> {
-        let (token, at) = path.strip_prefix(MEMBER)?.split_once('/')?;
-        Some(Self { token: Token(token.parse().ok()?), at: at.parse().ok()? })
+        let (token, at) = path.strip_prefix(BATCH_PATH_PREFIX)?.split_once('/')?;
+        Some(Self { token: RequestToken(token.parse().ok()?), at: at.parse().ok()? })
     }
 }
 
-const MEMBER: &str = "/batch/";
+const BATCH_PATH_PREFIX: &str = "/batch/";
 
 /// What a server replied to one request of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Response {
+pub(super) enum RecordedReply {
     Reply { code: i32, zxid: i64, body: Vec<u8> },
     TooLarge,
 }
@@ -43,14 +43,15 @@ pub(super) enum Response {
 /// Whether a reply has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Arrival {
-    Perhaps,
-    Surely,
-    /// Out of order. If its turn does not come, it is lost with the connection.
-    Early,
+    Possible,
+    Certain,
+    /// The reply came out of order. It is lost with the connection unless the earlier replies
+    /// arrive.
+    OutOfOrder,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Expected {
+enum ExpectedOutcome {
     Answer,
     /// A batch with this number of requests.
     Answers(u32),
@@ -61,11 +62,11 @@ enum Expected {
 /// Carries out effects like the IO thread, and records what is still outstanding.
 #[derive(Debug, Default)]
 pub(super) struct Model {
-    pub(super) effects: Vec<Effect<Token, WatchId>>,
-    expected: BTreeMap<Token, Expected>,
+    pub(super) effects: Vec<Effect<RequestToken, WatchId>>,
+    expected: BTreeMap<RequestToken, ExpectedOutcome>,
     /// The replies of the current server to requests in batches.
-    responses: BTreeMap<Member, (Response, Arrival)>,
-    /// Whether that server sent messages that were not recorded.
+    responses: BTreeMap<BatchRequest, (RecordedReply, Arrival)>,
+    /// Whether the current server sent messages that were not recorded.
     pub(super) forged: bool,
     /// The watches that may still have events, and whether the reply that set them has arrived.
     watches: HashMap<WatchId, bool>,
@@ -76,28 +77,28 @@ pub(super) struct Model {
 }
 
 impl Model {
-    pub(super) fn new_request(&mut self) -> Token {
-        self.expect(Expected::Answer)
+    pub(super) fn new_request(&mut self) -> RequestToken {
+        self.expect(ExpectedOutcome::Answer)
     }
 
     /// Returns a batch of `count` requests.
-    pub(super) fn new_batch(&mut self, count: u32) -> (Token, Vec<Member>) {
-        let token = self.expect(Expected::Answers(count));
-        (token, (0..count).map(|at| Member { token, at }).collect())
+    pub(super) fn new_batch(&mut self, count: u32) -> (RequestToken, Vec<BatchRequest>) {
+        let token = self.expect(ExpectedOutcome::Answers(count));
+        (token, (0..count).map(|at| BatchRequest { token, at }).collect())
     }
 
     /// Records the only reply of a server to this request.
-    pub(super) fn record(&mut self, member: Member, response: Response, in_turn: bool) {
-        let arrival = if in_turn { Arrival::Perhaps } else { Arrival::Early };
+    pub(super) fn record(&mut self, member: BatchRequest, response: RecordedReply, in_order: bool) {
+        let arrival = if in_order { Arrival::Possible } else { Arrival::OutOfOrder };
         assert_eq!(self.responses.insert(member, (response, arrival)), None, "{member:?}");
     }
 
     /// Records that all replies so far have arrived.
     pub(super) fn all_arrived(&mut self) {
         for (_, arrival) in
-            self.responses.values_mut().filter(|(_, arrival)| *arrival == Arrival::Perhaps)
+            self.responses.values_mut().filter(|(_, arrival)| *arrival == Arrival::Possible)
         {
-            *arrival = Arrival::Surely;
+            *arrival = Arrival::Certain;
         }
     }
 
@@ -107,14 +108,14 @@ impl Model {
         self.forged = false;
     }
 
-    pub(super) fn new_auth(&mut self) -> Token {
-        self.expect(Expected::Acknowledgement)
+    pub(super) fn new_auth(&mut self) -> RequestToken {
+        self.expect(ExpectedOutcome::Acknowledgement)
     }
 
-    fn expect(&mut self, what: Expected) -> Token {
+    fn expect(&mut self, what: ExpectedOutcome) -> RequestToken {
         self.tokens += 1;
-        self.expected.insert(Token(self.tokens), what);
-        Token(self.tokens)
+        self.expected.insert(RequestToken(self.tokens), what);
+        RequestToken(self.tokens)
     }
 
     pub(super) fn new_watch(&mut self) -> WatchId {
@@ -125,8 +126,8 @@ impl Model {
 
     /// Returns the number of outstanding outcomes, to estimate the memory that they take.
     pub(super) fn len(&self) -> usize {
-        let each = |expected: &Expected| {
-            if let Expected::Answers(count) = expected { *count as usize } else { 1 }
+        let each = |expected: &ExpectedOutcome| {
+            if let ExpectedOutcome::Answers(count) = expected { *count as usize } else { 1 }
         };
         self.expected.values().map(each).sum::<usize>() + self.watches.len()
     }
@@ -144,7 +145,7 @@ impl Model {
     /// answered.
     pub(super) fn has_reply(&self) -> bool {
         let in_batch =
-            self.expected.values().any(|expected| matches!(expected, Expected::Answers(_)));
+            self.expected.values().any(|expected| matches!(expected, ExpectedOutcome::Answers(_)));
         in_batch
             || self.effects.iter().any(|effect| match effect {
                 Effect::Done { token, outcome, .. } => {
@@ -152,13 +153,13 @@ impl Model {
                         Outcome::Reply(_) | Outcome::Failed(Failure::TooLarge { .. }) => true,
                         Outcome::Failed(_) | Outcome::Batch(_) => false,
                     };
-                    is_reply && self.expected.get(token) == Some(&Expected::Answer)
+                    is_reply && self.expected.get(token) == Some(&ExpectedOutcome::Answer)
                 }
                 _ => false,
             })
     }
 
-    pub(super) fn carry_out(&mut self) {
+    pub(super) fn apply_effects(&mut self) {
         let mut last_failed = None;
         for effect in std::mem::take(&mut self.effects) {
             match effect {
@@ -166,30 +167,30 @@ impl Model {
                     let expected = self.expected.remove(&token);
                     assert!(expected.is_some(), "{token:?} ends twice: {outcome:?}");
                     let (failed, in_order) = match (&outcome, expected) {
-                        (Outcome::Batch(answers), Some(Expected::Answers(sent))) => {
+                        (Outcome::Batch(answers), Some(ExpectedOutcome::Answers(sent))) => {
                             assert_eq!(count, sent, "{token:?}");
                             let failed = self.check_answers(token, sent, answers);
                             (failed, !failed)
                         }
                         (Outcome::Batch(_), expected) => {
                             assert!(
-                                matches!(expected, Some(Expected::Answers(_))),
+                                matches!(expected, Some(ExpectedOutcome::Answers(_))),
                                 "{token:?}: {expected:?}"
                             );
                             (false, false)
                         }
-                        (other, Some(Expected::Answers(sent))) => {
+                        (other, Some(ExpectedOutcome::Answers(sent))) => {
                             assert_eq!(sent, 0, "a batch ends as {other:?}");
                             (false, false)
                         }
                         (Outcome::Failed(failure), expected) => {
                             assert_eq!(count, 1);
                             self.check_failure(*failure);
-                            (expected == Some(Expected::Answer), false)
+                            (expected == Some(ExpectedOutcome::Answer), false)
                         }
                         (Outcome::Reply(reply), expected) => {
                             assert_eq!(count, 1);
-                            (false, reply.code == 0 && expected == Some(Expected::Answer))
+                            (false, reply.code == 0 && expected == Some(ExpectedOutcome::Answer))
                         }
                     };
                     if failed {
@@ -198,8 +199,9 @@ impl Model {
                     }
                     if in_order {
                         let mut earlier = self.expected.range(..token);
-                        let passed =
-                            |(_, expected): (_, &Expected)| *expected == Expected::Acknowledgement;
+                        let passed = |(_, expected): (_, &ExpectedOutcome)| {
+                            *expected == ExpectedOutcome::Acknowledgement
+                        };
                         assert!(earlier.all(passed), "overtaken");
                     }
                     if let Some((_, id)) = armed {
@@ -210,8 +212,8 @@ impl Model {
                 Effect::Unsent(Request { count, change, token, .. }) => {
                     let expected = self.expected.remove(&token);
                     let sent = match expected {
-                        Some(Expected::Answers(sent)) => sent,
-                        expected => u32::from(expected == Some(Expected::Answer)),
+                        Some(ExpectedOutcome::Answers(sent)) => sent,
+                        expected => u32::from(expected == Some(ExpectedOutcome::Answer)),
                     };
                     assert_eq!(count, sent, "{token:?}: {expected:?}");
                     assert!(Some(token) > last_failed, "not the oldest first");
@@ -249,35 +251,37 @@ impl Model {
         assert_eq!(self.announced, self.published, "published and not announced");
     }
 
-    /// Checks that each request of a batch got the server's reply. Returns whether some have none.
-    fn check_answers(&self, token: Token, count: u32, answers: &Answers) -> bool {
+    /// Checks that each request of a batch got the server's reply. Returns whether any request was
+    /// lost.
+    fn check_answers(&self, token: RequestToken, count: u32, answers: &Answers) -> bool {
         let mut lost = None;
         for (at, ended) in (0..count).zip(answers.each()) {
-            let member = Member { token, at };
+            let member = BatchRequest { token, at };
             let response = self.responses.get(&member);
             match ended {
                 Ended::Failed(Failure::TooLarge { .. }) => {
                     assert!(
                         self.forged
                             || response
-                                .is_some_and(|(response, _)| *response == Response::TooLarge)
+                                .is_some_and(|(response, _)| *response == RecordedReply::TooLarge)
                     );
                 }
                 Ended::Failed(failure) => {
                     self.check_failure(failure);
                     assert!(lost.is_none_or(|lost| lost == failure), "{lost:?}, {failure:?}");
                     lost = Some(failure);
-                    let arrival = response.is_some_and(|(_, arrival)| *arrival == Arrival::Surely);
+                    let arrival = response.is_some_and(|(_, arrival)| *arrival == Arrival::Certain);
                     assert!(self.forged || !arrival, "{member:?} had an answer: {response:?}");
                     continue;
                 }
                 Ended::Reply { code, zxid, body } => {
                     let body = body.as_written();
                     let same = response.is_some_and(|(response, _)| match response {
-                        Response::TooLarge => false,
-                        Response::Reply { code: c, zxid: z, body: b } => {
+                        RecordedReply::TooLarge => false,
+                        RecordedReply::Reply { code: c, zxid: z, body: b } => {
                             // The zxid of a refusal is not used.
-                            (*c, *z) == (code, zxid)
+                            *c == code
+                                && *z == zxid
                                 && (**b == *body || code != 0 && body.is_empty())
                         }
                     });

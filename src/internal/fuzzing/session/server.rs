@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use super::model::{Member, Response};
-use super::{CODES, EVENTS, PATHS};
+use super::model::{BatchRequest, RecordedReply};
+use super::{ERROR_CODES, EVENT_KINDS, PATHS};
 use crate::fuzzing::script::Script;
 use crate::proto::code::Code;
 use crate::proto::connect::ConnectResponse;
@@ -18,7 +18,7 @@ use crate::session::link::after;
 
 /// The server's end of one connection.
 #[derive(Debug)]
-pub(super) struct Server {
+pub(super) struct HostileServer {
     /// The start of an incomplete frame.
     partial: Vec<u8>,
     has_handshake: bool,
@@ -27,29 +27,30 @@ pub(super) struct Server {
     /// The number of pings and credentials that have not been answered.
     pings: usize,
     auths: usize,
-    /// Whether this server has sent only valid messages. Then none of them is a reason to close the
+    /// Whether this server has sent only valid messages. If so, the client must not close the
     /// connection.
     pub(super) is_valid: bool,
     /// Whether it has answered a request that was not sent. The client might send exactly that
     /// request next.
     pub(super) forged: bool,
     next_xid: i32,
-    unanswered: VecDeque<Received>,
-    /// Its replies to requests in batches, and whether each was in order, until they are recorded.
-    pub(super) responses: Vec<(Member, Response, bool)>,
+    unanswered: VecDeque<PendingRequest>,
+    /// The replies to batch requests that the model has not recorded yet, and whether each was in
+    /// order.
+    pub(super) responses: Vec<(BatchRequest, RecordedReply, bool)>,
     zxid: i64,
 }
 
 #[derive(Clone, Debug)]
-struct Received {
+struct PendingRequest {
     xid: i32,
     /// Set if the request belongs to a batch.
-    member: Option<Member>,
-    /// The same for each read, if reads were merged.
-    reads: Vec<Option<Member>>,
+    member: Option<BatchRequest>,
+    /// For merged reads, the batch request of each read, if it belongs to a batch.
+    reads: Vec<Option<BatchRequest>>,
 }
 
-impl Server {
+impl HostileServer {
     pub(super) fn new(first_xid: i32) -> Self {
         Self {
             partial: Vec::new(),
@@ -77,17 +78,18 @@ impl Server {
             match reader.buffer() {
                 Ok(Some(frame)) if self.has_handshake => {
                     let mut header = Reader::new(frame);
-                    let (xid, op) = (header.i32(), header.i32().map(OpCode::from_raw));
+                    let xid = header.i32();
+                    let op = header.i32().map(OpCode::from_raw);
                     let op = op.unwrap_or_default();
                     if op == Some(OpCode::MultiRead) {
                         let reads = merged::separate(frame_of(&before, frame.len()));
                         let path = |read: Vec<u8>| Reader::new(read.get(12..)?).string().ok();
-                        let reads = reads.map(|read| Member::of_path(&path(read)?)).collect();
-                        self.note(xid.unwrap_or_default(), op, None, reads);
+                        let reads = reads.map(|read| BatchRequest::of_path(&path(read)?)).collect();
+                        self.record_request(xid.unwrap_or_default(), op, None, reads);
                     } else {
                         let path = header.string().ok();
-                        let member = path.as_deref().and_then(Member::of_path);
-                        self.note(xid.unwrap_or_default(), op, member, Vec::new());
+                        let member = path.as_deref().and_then(BatchRequest::of_path);
+                        self.record_request(xid.unwrap_or_default(), op, member, Vec::new());
                     }
                 }
                 Ok(Some(frame)) => {
@@ -104,12 +106,12 @@ impl Server {
         }
     }
 
-    fn note(
+    fn record_request(
         &mut self,
         xid: i32,
         op: Option<OpCode>,
-        member: Option<Member>,
-        reads: Vec<Option<Member>>,
+        member: Option<BatchRequest>,
+        reads: Vec<Option<BatchRequest>>,
     ) {
         match xid {
             XID_PING => {
@@ -129,7 +131,7 @@ impl Server {
                     self.next_xid = after(self.next_xid);
                 }
                 self.closing = op == Some(OpCode::CloseSession);
-                self.unanswered.push_back(Received { xid, member, reads });
+                self.unanswered.push_back(PendingRequest { xid, member, reads });
             }
         }
     }
@@ -148,33 +150,35 @@ impl Server {
         frame(|out| ConnectResponse { timeout_ms, session_id, password, read_only }.encode(out))
     }
 
-    /// Answers the oldest request, a later one, or one that does not exist.
+    /// Answers the oldest request, a later request, or a request that was never sent.
     pub(super) fn answer(&mut self, script: &mut Script<'_>, max_reply: usize) -> Vec<u8> {
         // The first request may have arrived together with the handshake.
         self.is_valid &= self.has_replied;
-        let (err, place) = (script.pick(&CODES), script.byte());
-        let place = if place < 128 { 0 } else { usize::from(place - 128) % 4 };
-        let received = self.unanswered.remove(place);
+        let err = script.pick(&ERROR_CODES);
+        let index = script.byte();
+        let index = if index < 128 { 0 } else { usize::from(index - 128) % 4 };
+        let received = self.unanswered.remove(index);
         self.forged |= received.is_none();
         let xid = received.as_ref().map_or(self.next_xid, |received| received.xid);
-        if let Some(Received { reads, .. }) =
+        if let Some(PendingRequest { reads, .. }) =
             received.as_ref().filter(|received| !received.reads.is_empty())
         {
-            self.is_valid &= place == 0 || err != 0;
-            let err = if place == 0 { 0 } else { err };
+            self.is_valid &= index == 0 || err != 0;
+            let err = if index == 0 { 0 } else { err };
             return self.answer_merged(script, xid, reads, err, max_reply);
         }
         let len = usize::from(script.byte() % 64);
-        let (zxid, body) = (self.zxid(script), script.bytes(len));
+        let zxid = self.zxid(script);
+        let body = script.bytes(len);
         match received.as_ref().and_then(|received| received.member) {
             Some(member) => {
-                self.is_valid &= (place == 0 || err != 0) && is_of_request(err);
-                let response = Response::Reply { code: err, zxid, body: body.to_vec() };
-                self.responses.push((member, response, place == 0));
+                self.is_valid &= (index == 0 || err != 0) && is_request_error(err);
+                let response = RecordedReply::Reply { code: err, zxid, body: body.to_vec() };
+                self.responses.push((member, response, index == 0));
             }
             // A refusal of the watches, or a body that reports a moved session. There is no need to
             // distinguish them.
-            None => self.is_valid &= received.is_some() && place == 0 && err == 0 && len == 0,
+            None => self.is_valid &= received.is_some() && index == 0 && err == 0 && len == 0,
         }
         reply(ReplyHeader { xid, zxid, err }, body)
     }
@@ -184,15 +188,15 @@ impl Server {
         &mut self,
         script: &mut Script<'_>,
         xid: i32,
-        reads: &[Option<Member>],
+        reads: &[Option<BatchRequest>],
         err: i32,
         max_reply: usize,
     ) -> Vec<u8> {
         let zxid = self.zxid(script);
-        let in_turn = self.unanswered.front().is_none_or(|next| next.xid != xid) && err == 0;
+        let in_order = self.unanswered.front().is_none_or(|next| next.xid != xid) && err == 0;
         let mut body = Vec::new();
         for member in reads {
-            let code = if err == 0 { script.pick(&CODES) } else { err };
+            let code = if err == 0 { script.pick(&ERROR_CODES) } else { err };
             let mut result = Vec::new();
             if code == 0 {
                 let len = usize::from(script.byte() % 64);
@@ -208,15 +212,16 @@ impl Server {
                 w.i32(code);
             }
             body.extend_from_slice(&result);
-            self.is_valid &= is_of_request(code);
+            self.is_valid &= is_request_error(code);
             // The IO thread reads the probe's reply whatever the limit is, but this harness does not.
             self.is_valid &= member.is_some() || code != 0 || max_reply > 1024;
             if let Some(member) = member {
-                let response = match HEADER + result.len() > max_reply {
-                    true => Response::TooLarge,
-                    false => Response::Reply { code, zxid, body: result },
+                let response = if REPLY_HEADER_BYTES + result.len() > max_reply {
+                    RecordedReply::TooLarge
+                } else {
+                    RecordedReply::Reply { code, zxid, body: result }
                 };
-                self.responses.push((*member, response, in_turn));
+                self.responses.push((*member, response, in_order));
             }
         }
         body.extend_from_slice(multi::EMPTY);
@@ -227,15 +232,15 @@ impl Server {
         self.is_valid &= self.has_replied;
         let path = script.pick(&PATHS).into();
         let mut body = Vec::new();
-        let event = WatcherEvent { kind: script.pick(&EVENTS), state: 3, path };
+        let event = WatcherEvent { kind: script.pick(&EVENT_KINDS), state: 3, path };
         event.encode(&mut Writer::new(&mut body));
         reply(ReplyHeader { xid: XID_NOTIFICATION, zxid: self.zxid(script), err: 0 }, &body)
     }
 
     /// Returns the reply to a ping or to credentials.
-    pub(super) fn special(&mut self, script: &mut Script<'_>) -> Vec<u8> {
+    pub(super) fn ping_or_auth_reply(&mut self, script: &mut Script<'_>) -> Vec<u8> {
         let xid = script.pick(&[XID_PING, XID_AUTH]);
-        let err = if xid == XID_AUTH { script.pick(&CODES) } else { 0 };
+        let err = if xid == XID_AUTH { script.pick(&ERROR_CODES) } else { 0 };
         let received = if xid == XID_PING { &mut self.pings } else { &mut self.auths };
         self.is_valid &= self.has_replied && *received > 0;
         *received = received.saturating_sub(1);
@@ -245,7 +250,7 @@ impl Server {
     /// Returns the start of a frame over the limit, and as much of the rest as the script contains.
     pub(super) fn too_large(&mut self, script: &mut Script<'_>, max_reply: usize) -> Vec<u8> {
         let len = script.pick(&[101, 1_000, (1 << 20) + 1, i32::MAX]);
-        let err = script.pick(&CODES);
+        let err = script.pick(&ERROR_CODES);
         let received = self.unanswered.pop_front();
         self.forged |= received.is_none();
         let xid = received
@@ -255,25 +260,26 @@ impl Server {
         let mut out = len.to_be_bytes().to_vec();
         ReplyHeader { xid, zxid, err }.encode(&mut Writer::new(&mut out));
         let sent = usize::try_from(len).unwrap_or(0).min(1_000);
-        let body = vec![0; sent - HEADER];
+        let body = vec![0; sent - REPLY_HEADER_BYTES];
         out.extend_from_slice(&body);
         let whole = out.len() == 4 + usize::try_from(len).unwrap_or(usize::MAX);
         // Merged reads have a higher size limit. The client may accept the frame, and then finds no
         // result in it.
         self.forged |= received.as_ref().is_some_and(|received| !received.reads.is_empty());
         let member = received.as_ref().and_then(|received| received.member);
-        self.is_valid &= member.is_some() && whole && is_of_request(err);
+        self.is_valid &= member.is_some() && whole && is_request_error(err);
         if let Some(member) = member {
-            let response = match whole && sent <= max_reply {
-                true => Response::Reply { code: err, zxid, body },
-                false => Response::TooLarge,
+            let response = if whole && sent <= max_reply {
+                RecordedReply::Reply { code: err, zxid, body }
+            } else {
+                RecordedReply::TooLarge
             };
             self.responses.push((member, response, true));
         }
         out
     }
 
-    /// Returns a zxid: a larger one, the same, or none.
+    /// Returns the last zxid, a larger zxid, or -1.
     fn zxid(&mut self, script: &mut Script<'_>) -> i64 {
         match script.byte() % 4 {
             0 => -1,
@@ -286,7 +292,7 @@ impl Server {
 }
 
 /// Whether a code concerns only the request, not the session.
-fn is_of_request(code: i32) -> bool {
+fn is_request_error(code: i32) -> bool {
     !matches!(Code::from_raw(code), Code::SessionExpired | Code::SessionMoved)
 }
 
@@ -296,7 +302,7 @@ fn frame_of<'a>(reader: &Reader<'a>, len: usize) -> &'a [u8] {
 }
 
 /// The size of a reply header.
-const HEADER: usize = 16;
+const REPLY_HEADER_BYTES: usize = 16;
 
 fn reply(header: ReplyHeader, body: &[u8]) -> Vec<u8> {
     frame(|out| {
