@@ -57,9 +57,9 @@ impl<T: Send + Sync + 'static> Modeled<T> {
     }
 }
 
-/// Unlike `Configuration::open`, this waits for a server even if there is a default, and a refused
-/// first value is `Unreadable`. The configuration keeps its callbacks, and does not keep the client
-/// alive.
+/// Unlike `Configuration::open`, this waits for a server even if there is a default, and fails with
+/// `Unreadable` if `read` rejects the first value. The configuration keeps its callbacks, and does
+/// not keep the client alive.
 fn open<T: Send + Sync + 'static>(
     client: &Client,
     path: &str,
@@ -71,6 +71,6 @@ fn open<T: Send + Sync + 'static>(
             client_log!(Warn, client.label(), "{path}: {why}");
             Err(Error::Recipe { why: RecipeError::Unreadable, at })
         }
-        opened => opened.map_err(super::old_timeout),
+        opened => opened.map_err(super::to_legacy_timeout),
     }
 }

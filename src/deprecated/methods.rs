@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-use super::{deadline, old_timeout};
+use super::{deadline, to_legacy_timeout};
 use crate::recipes::barrier::Inside;
 use crate::recipes::discovery::{Registration, ServiceCache};
 use crate::recipes::lease::HeldLease;
@@ -52,7 +52,7 @@ macro_rules! recv_settled {
                 quiet: Duration,
                 timeout: Duration,
             ) -> Result<Option<$state>> {
-                self.wait_settled(quiet, timeout).map_err(old_timeout)
+                self.wait_settled(quiet, timeout).map_err(to_legacy_timeout)
             }
         }
     )*};
@@ -66,7 +66,7 @@ macro_rules! join_timeout {
         impl $party {
             #[deprecated = "use `join`, which waits up to the client's call timeout"]
             pub fn join_timeout(&self, timeout: Duration) -> Result<Membership> {
-                self.node().keep_timeout(timeout).map(Membership).map_err(old_timeout)
+                self.node().keep_timeout(timeout).map(Membership).map_err(to_legacy_timeout)
             }
         }
     )*};

@@ -7,7 +7,7 @@
 //! | file | what it contains |
 //! |---|---|
 //! | [`names`] | the types that `recipes` re-exports |
-//! | [`methods`] | renamed methods, and those with a timeout of their own |
+//! | [`methods`] | renamed methods, and methods with their own timeout |
 //! | [`configuration`] | the constructors of `Configuration` |
 //! | [`queue_methods`] | the methods of `Queue`, `LockingQueue` and `HeldItem` |
 //! | [`queues`] | the four queues with delays or ids |
@@ -34,8 +34,8 @@ fn deadline(timeout: Duration) -> Deadline {
     Deadline::after(timeout)
 }
 
-/// The first release returned `Error::Timeout` also if other clients kept the call waiting.
-fn old_timeout(error: Error) -> Error {
+/// Converts a recipe's timeout to `Error::Timeout`, which the first release returned for it.
+fn to_legacy_timeout(error: Error) -> Error {
     match error {
         Error::Recipe { why: RecipeError::TimedOut { .. }, at } => {
             Error::Timeout { sent: false, at }

@@ -1,8 +1,8 @@
 //! The types that the first release had directly in `recipes`.
 //!
-//! Those that moved into a family are re-exported, although a re-export cannot warn. A deprecated
-//! alias would be a second item, and so be ambiguous in a program that imports both `recipes::*`
-//! and `recipes::lock::*`.
+//! The types that moved into a family are re-exported, although a re-export cannot warn. A
+//! deprecated alias would be a second item, and so be ambiguous in a program that imports both
+//! `recipes::*` and `recipes::lock::*`.
 
 pub use super::queues::{
     DelayQueue, DelayedItem, IdItem, IdQueue, LockingDelayQueue, LockingIdQueue,

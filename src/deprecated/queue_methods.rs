@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use super::{deadline, old_timeout};
+use super::{deadline, to_legacy_timeout};
 use crate::recipes::queue::{HeldItem, Item, QueueKind};
 use crate::recipes::{LockingQueue, NameStyle, Queue};
 use crate::{Client, Result};
@@ -13,7 +13,7 @@ macro_rules! shared_methods {
         impl $queue {
             #[deprecated = "use `put(Item::new(data).priority(priority))`"]
             pub fn put_priority(&self, data: impl AsRef<[u8]>, priority: i32) -> Result<String> {
-                self.put(item(data).priority(priority)).map_err(old_timeout)
+                self.put(item(data).priority(priority)).map_err(to_legacy_timeout)
             }
 
             #[deprecated = "use `put_timeout(Item::new(data).priority(priority), timeout)`"]
@@ -23,7 +23,7 @@ macro_rules! shared_methods {
                 priority: i32,
                 timeout: Duration,
             ) -> Result<String> {
-                self.put_timeout(item(data).priority(priority), timeout).map_err(old_timeout)
+                self.put_timeout(item(data).priority(priority), timeout).map_err(to_legacy_timeout)
             }
 
             #[deprecated = "use `try_put(Item::new(data).priority(priority))`"]
@@ -41,7 +41,7 @@ macro_rules! shared_methods {
                 items: impl IntoIterator<Item = I>,
                 priority: impl Into<Option<i32>>,
             ) -> Result<Vec<String>> {
-                self.put_many(with_priority(items, priority.into())).map_err(old_timeout)
+                self.put_many(with_priority(items, priority.into())).map_err(to_legacy_timeout)
             }
 
             #[deprecated = "use `put_many`, which waits up to the client's call timeout"]
@@ -78,7 +78,7 @@ macro_rules! shared_methods {
                 items: impl Iterator<Item = Item>,
                 timeout: Duration,
             ) -> Result<Vec<String>> {
-                self.$($items).+.put(items, deadline(timeout)).map_err(old_timeout)
+                self.$($items).+.put(items, deadline(timeout)).map_err(to_legacy_timeout)
             }
         }
     };
@@ -103,18 +103,18 @@ impl Queue {
     }
 
     #[deprecated = "use `take_many`"]
-    pub fn take_all(&self, most: usize) -> Result<Vec<Item>> {
-        self.take_many(most).map_err(old_timeout)
+    pub fn take_all(&self, max_count: usize) -> Result<Vec<Item>> {
+        self.take_many(max_count).map_err(to_legacy_timeout)
     }
 
     #[deprecated = "use `take_many`, which waits up to the client's call timeout"]
-    pub fn take_all_timeout(&self, most: usize, timeout: Duration) -> Result<Vec<Item>> {
-        self.items.take("take", most, deadline(timeout)).map_err(old_timeout)
+    pub fn take_all_timeout(&self, max_count: usize, timeout: Duration) -> Result<Vec<Item>> {
+        self.items.take("take", max_count, deadline(timeout)).map_err(to_legacy_timeout)
     }
 
     #[deprecated = "use `try_take_many`"]
-    pub fn try_take_all(&self, most: usize) -> Result<Vec<Item>> {
-        self.try_take_many(most)
+    pub fn try_take_all(&self, max_count: usize) -> Result<Vec<Item>> {
+        self.try_take_many(max_count)
     }
 }
 
@@ -126,18 +126,18 @@ impl LockingQueue {
     }
 
     #[deprecated = "use `get_many`"]
-    pub fn get_all(&self, most: usize) -> Result<Vec<HeldItem>> {
-        self.get_many(most).map_err(old_timeout)
+    pub fn get_all(&self, max_count: usize) -> Result<Vec<HeldItem>> {
+        self.get_many(max_count).map_err(to_legacy_timeout)
     }
 
     #[deprecated = "use `get_many`, which waits up to the client's call timeout"]
-    pub fn get_all_timeout(&self, most: usize, timeout: Duration) -> Result<Vec<HeldItem>> {
-        self.holds.get_until("get", most, deadline(timeout)).map_err(old_timeout)
+    pub fn get_all_timeout(&self, max_count: usize, timeout: Duration) -> Result<Vec<HeldItem>> {
+        self.holds.get_until("get", max_count, deadline(timeout)).map_err(to_legacy_timeout)
     }
 
     #[deprecated = "use `try_get_many`"]
-    pub fn try_get_all(&self, most: usize) -> Result<Vec<HeldItem>> {
-        self.try_get_many(most)
+    pub fn try_get_all(&self, max_count: usize) -> Result<Vec<HeldItem>> {
+        self.try_get_many(max_count)
     }
 }
 

@@ -4,8 +4,8 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use super::old_timeout;
 use super::queue_methods::item;
+use super::to_legacy_timeout;
 use crate::recipes::queue::consumer::FromItem;
 use crate::recipes::queue::{ConsumerBuilder, HeldItem, Item, QueueKind};
 use crate::recipes::{LockingQueue, Queue};
@@ -78,8 +78,8 @@ macro_rules! shared_methods {
                 Self(self.0.acl(acl))
             }
 
-            pub fn max_items(self, most: usize) -> Self {
-                Self(self.0.max_items(most))
+            pub fn max_items(self, max_count: usize) -> Self {
+                Self(self.0.max_items(max_count))
             }
 
             pub fn path(&self) -> &str {
@@ -118,27 +118,31 @@ macro_rules! plain_methods {
             }
 
             pub fn take(&self) -> Result<$item> {
-                self.0.take().map(FromItem::from_item).map_err(old_timeout)
+                self.0.take().map(FromItem::from_item).map_err(to_legacy_timeout)
             }
 
             pub fn take_timeout(&self, timeout: Duration) -> Result<$item> {
-                self.0.take_timeout(timeout).map(FromItem::from_item).map_err(old_timeout)
+                self.0.take_timeout(timeout).map(FromItem::from_item).map_err(to_legacy_timeout)
             }
 
             pub fn try_take(&self) -> Result<Option<$item>> {
                 Ok(self.0.try_take()?.map(FromItem::from_item))
             }
 
-            pub fn take_all(&self, most: usize) -> Result<Vec<$item>> {
-                self.0.take_all(most).map(from_items)
+            pub fn take_all(&self, max_count: usize) -> Result<Vec<$item>> {
+                self.0.take_all(max_count).map(from_items)
             }
 
-            pub fn take_all_timeout(&self, most: usize, timeout: Duration) -> Result<Vec<$item>> {
-                self.0.take_all_timeout(most, timeout).map(from_items)
+            pub fn take_all_timeout(
+                &self,
+                max_count: usize,
+                timeout: Duration,
+            ) -> Result<Vec<$item>> {
+                self.0.take_all_timeout(max_count, timeout).map(from_items)
             }
 
-            pub fn try_take_all(&self, most: usize) -> Result<Vec<$item>> {
-                self.0.try_take_all(most).map(from_items)
+            pub fn try_take_all(&self, max_count: usize) -> Result<Vec<$item>> {
+                self.0.try_take_all(max_count).map(from_items)
             }
 
             pub fn consumer<E: Into<Box<dyn StdError + Send + Sync>>>(
@@ -162,27 +166,31 @@ macro_rules! locking_methods {
             }
 
             pub fn get(&self) -> Result<HeldItem> {
-                self.0.get().map_err(old_timeout)
+                self.0.get().map_err(to_legacy_timeout)
             }
 
             pub fn get_timeout(&self, timeout: Duration) -> Result<HeldItem> {
-                self.0.get_timeout(timeout).map_err(old_timeout)
+                self.0.get_timeout(timeout).map_err(to_legacy_timeout)
             }
 
             pub fn try_get(&self) -> Result<Option<HeldItem>> {
                 self.0.try_get()
             }
 
-            pub fn get_all(&self, most: usize) -> Result<Vec<HeldItem>> {
-                self.0.get_all(most)
+            pub fn get_all(&self, max_count: usize) -> Result<Vec<HeldItem>> {
+                self.0.get_all(max_count)
             }
 
-            pub fn get_all_timeout(&self, most: usize, timeout: Duration) -> Result<Vec<HeldItem>> {
-                self.0.get_all_timeout(most, timeout)
+            pub fn get_all_timeout(
+                &self,
+                max_count: usize,
+                timeout: Duration,
+            ) -> Result<Vec<HeldItem>> {
+                self.0.get_all_timeout(max_count, timeout)
             }
 
-            pub fn try_get_all(&self, most: usize) -> Result<Vec<HeldItem>> {
-                self.0.try_get_all(most)
+            pub fn try_get_all(&self, max_count: usize) -> Result<Vec<HeldItem>> {
+                self.0.try_get_all(max_count)
             }
 
             pub fn consumer<E: Into<Box<dyn StdError + Send + Sync>>>(
@@ -198,11 +206,12 @@ macro_rules! locking_methods {
 locking_methods!(LockingDelayQueue, QueueKind::Delay);
 locking_methods!(LockingIdQueue, QueueKind::Id);
 
-/// Writes the three forms of a put whose second argument is passed to the method `$set` of `Item`.
+/// Defines the three forms of a put. Their second argument is passed to the method `$set` of
+/// `Item`.
 macro_rules! put_methods {
     ($put:ident, $put_timeout:ident, $try_put:ident, $set:ident: $value:ty) => {
         pub fn $put(&self, data: impl AsRef<[u8]>, $set: $value) -> Result<String> {
-            self.0.put(item(data).$set($set)).map_err(old_timeout)
+            self.0.put(item(data).$set($set)).map_err(to_legacy_timeout)
         }
 
         pub fn $put_timeout(
@@ -211,7 +220,7 @@ macro_rules! put_methods {
             $set: $value,
             timeout: Duration,
         ) -> Result<String> {
-            self.0.put_timeout(item(data).$set($set), timeout).map_err(old_timeout)
+            self.0.put_timeout(item(data).$set($set), timeout).map_err(to_legacy_timeout)
         }
 
         pub fn $try_put(&self, data: impl AsRef<[u8]>, $set: $value) -> Result<Option<String>> {
@@ -231,7 +240,7 @@ macro_rules! delay_methods {
                 items: impl IntoIterator<Item = I>,
                 delay: Duration,
             ) -> Result<Vec<String>> {
-                self.0.put_many(with_delay(items, delay)).map_err(old_timeout)
+                self.0.put_many(with_delay(items, delay)).map_err(to_legacy_timeout)
             }
 
             pub fn put_all_timeout<I: AsRef<[u8]>>(
@@ -269,7 +278,7 @@ macro_rules! id_methods {
                 &self,
                 items: impl IntoIterator<Item = (I, S)>,
             ) -> Result<Vec<String>> {
-                self.0.put_many(items.into_iter().map(with_id)).map_err(old_timeout)
+                self.0.put_many(items.into_iter().map(with_id)).map_err(to_legacy_timeout)
             }
 
             pub fn put_all_timeout<I: AsRef<[u8]>, S: AsRef<str>>(
@@ -304,7 +313,7 @@ fn from_items<I: FromItem>(items: Vec<Item>) -> Vec<I> {
     items.into_iter().map(I::from_item).collect()
 }
 
-/// All items get the same time, so that they are served in their order even if the clock is set.
+/// Gives all items the same due time, so that they keep their order even if the wall clock jumps.
 fn with_delay(
     items: impl IntoIterator<Item: AsRef<[u8]>>,
     delay: Duration,

@@ -1,14 +1,14 @@
 //! The first release's `QueueSharder`: several queues below one path, and more when they get long.
 //!
 //! ```text
-//! <path>/queue-<uuid>                         persistent: a shard, which is a queue
-//! <leader path>/_c_<uuid>-latch-<sequence>    ephemeral: a sharder; the first one leads
+//! <path>/queue-<uuid>                         persistent: a shard, which is a queue <leader
+//! path>/_c_<uuid>-latch-<sequence>    ephemeral: a sharder; the first sharder leads
 //! ```
 //!
 //! This is the layout of Curator's `QueueSharder`. Each sharder has a thread, which opens new
 //! shards and counts their items. A shard is long from `threshold` items on, and gets no more items
-//! until it is down to half of that. At each count that finds a long shard, the leader adds one.
-//! Shards are never removed.
+//! until it is down to half of that. At each count that finds a long shard, the leader adds a
+//! shard. Shards are never removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -44,7 +44,7 @@ pub struct QueueSharder {
 #[must_use = "dropping it drops the shards' handles"]
 pub struct QueueShards<Q> {
     path: String,
-    state: Arc<Mutex<State<Q>>>,
+    state: Arc<Mutex<ShardState<Q>>>,
     /// Lets `pick` return a shard without an `Option`.
     first: Arc<Q>,
     latch: Arc<Latch>,
@@ -53,8 +53,8 @@ pub struct QueueShards<Q> {
     _stop: crossbeam_channel::Sender<()>,
 }
 
-struct State<Q> {
-    /// By path.
+struct ShardState<Q> {
+    /// The shards by path.
     shards: BTreeMap<String, Arc<Q>>,
     /// The paths of the long shards.
     long: BTreeSet<String>,
@@ -88,13 +88,13 @@ impl QueueSharder {
         self
     }
 
-    pub fn look_every(mut self, pause: Duration) -> Self {
-        self.interval = pause.max(MIN_INTERVAL);
+    pub fn look_every(mut self, interval: Duration) -> Self {
+        self.interval = interval.max(MIN_INTERVAL);
         self
     }
 
-    pub fn max_shards(mut self, most: usize) -> Self {
-        self.max_shards = most;
+    pub fn max_shards(mut self, max_count: usize) -> Self {
+        self.max_shards = max_count;
         self
     }
 
@@ -112,29 +112,34 @@ impl QueueSharder {
         mut make: impl FnMut(&str) -> Result<Q> + Send + 'static,
     ) -> Result<QueueShards<Q>> {
         let started = Instant::now();
-        let in_time = || self.client.with_timeout(timeout.saturating_sub(started.elapsed()));
-        let mut paths = self.list(&in_time())?.into_iter();
-        let first_path = paths.next().map_or_else(|| self.add(&in_time()), Ok)?;
+        let with_remaining_time =
+            || self.client.with_timeout(timeout.saturating_sub(started.elapsed()));
+        let mut paths = self.list(&with_remaining_time())?.into_iter();
+        let first_path = match paths.next() {
+            Some(path) => path,
+            None => self.add(&with_remaining_time())?,
+        };
         let first = Arc::new(make(&first_path)?);
         let mut shards = BTreeMap::from([(first_path, first.clone())]);
         for path in paths {
             let shard = Arc::new(make(&path)?);
             shards.insert(path, shard);
         }
-        let state = State { shards, long: BTreeSet::new(), failure: None, is_closed: false };
+        let state = ShardState { shards, long: BTreeSet::new(), failure: None, is_closed: false };
         let state = Arc::new(Mutex::new(state));
         let latch = Arc::new(self.election.latch(|_| {})?);
 
-        let ((wake, changed), (_stop, stopped)) = (bounded(1), bounded(0));
+        let (wake, changed) = bounded(1);
+        let (_stop, stopped) = bounded(0);
         let _watch = ChildrenWatch::new(&self.client, &self.path)?.on_change(move |_| {
             let _ = wake.try_send(());
         })?;
         let path = self.path.clone();
-        let running =
-            Running { sharder: self, state: state.clone(), latch: Arc::downgrade(&latch) };
+        let sharder_thread =
+            SharderThread { sharder: self, state: state.clone(), latch: Arc::downgrade(&latch) };
         thread::Builder::new()
             .name("zk-shards".into())
-            .spawn(move || running.run(make, changed, &stopped))
+            .spawn(move || sharder_thread.run(make, changed, &stopped))
             .map_err(|source| Error::Start { source: Arc::new(source) })?;
         Ok(QueueShards { path, state, first, latch, _watch, _stop })
     }
@@ -145,7 +150,7 @@ impl QueueSharder {
             Err(error) if error.is_no_node() => Vec::new(),
             names => names?,
         };
-        let shards = names.iter().filter(|name| name.starts_with(PREFIX));
+        let shards = names.iter().filter(|name| name.starts_with(SHARD_PREFIX));
         Ok(shards.map(|name| path::join(&self.path, name)).collect())
     }
 
@@ -153,14 +158,14 @@ impl QueueSharder {
     fn add(&self, client: &Client) -> Result<String> {
         let hex = |digits| (0..digits).map(|_| fastrand::digit(16)).collect::<String>();
         let uuid = [8, 4, 4, 4, 12].map(hex).join("-");
-        let path = path::join(&self.path, &format!("{PREFIX}{uuid}"));
+        let path = path::join(&self.path, &format!("{SHARD_PREFIX}{uuid}"));
         client.ensure_path_with(&path, CreateMode::Persistent, &self.acl)?;
         Ok(path)
     }
 }
 
 impl<Q> QueueShards<Q> {
-    /// Returns a random shard; a long one only if all are long.
+    /// Returns a random shard. Returns a long shard only if all shards are long.
     pub fn pick(&self) -> Arc<Q> {
         let state = self.state.lock();
         let short = state.shards.iter().filter(|(path, _)| !state.long.contains(*path));
@@ -193,7 +198,10 @@ impl<Q> QueueShards<Q> {
     }
 
     pub fn close(self) -> Result<()> {
-        self.failure().filter(Error::is_terminal).map_or(Ok(()), Err)
+        match self.failure() {
+            Some(error) if error.is_terminal() => Err(error),
+            _ => Ok(()),
+        }
     }
 }
 
@@ -203,7 +211,7 @@ impl<Q> Drop for QueueShards<Q> {
         state.is_closed = true;
         let shards = std::mem::take(&mut state.shards);
         drop(state);
-        // On this thread, and not under the lock: they are the program's values.
+        // The shards are the caller's values, so drop them on this thread and without the lock.
         drop(shards);
     }
 }
@@ -221,14 +229,14 @@ impl<Q> fmt::Debug for QueueShards<Q> {
 }
 
 /// The state of the thread.
-struct Running<Q> {
+struct SharderThread<Q> {
     sharder: QueueSharder,
-    state: Arc<Mutex<State<Q>>>,
+    state: Arc<Mutex<ShardState<Q>>>,
     /// Weak, so that dropping the handle gives up the lead even while the thread is in a call.
     latch: Weak<Latch>,
 }
 
-impl<Q> Running<Q> {
+impl<Q> SharderThread<Q> {
     fn run(
         &self,
         mut make: impl FnMut(&str) -> Result<Q>,
@@ -250,8 +258,9 @@ impl<Q> Running<Q> {
                 round = self.count_and_add();
                 next_count = deadline(interval).0;
             }
-            wake_at = if round.is_ok() { next_count } else { deadline(interval.min(MAX_PAUSE)).0 };
-            // An outage is no failure: the sharder waits until it is over.
+            wake_at =
+                if round.is_ok() { next_count } else { deadline(interval.min(MAX_BACKOFF)).0 };
+            // An outage is not a failure: the sharder waits until it is over.
             let failure = round.err().filter(|error| !error.is_transient());
             if let Some(error) = &failure {
                 client_log!(
@@ -286,7 +295,7 @@ impl<Q> Running<Q> {
         Ok(())
     }
 
-    /// Notes which shards are long. If there is one, the leader adds a shard.
+    /// Records which shards are long. If any shard is long, the leader adds a shard.
     fn count_and_add(&self) -> Result<()> {
         let QueueSharder { client, path, threshold, max_shards, .. } = &self.sharder;
         let shards = self.sharder.list(client)?;
@@ -317,10 +326,10 @@ impl<Q> Running<Q> {
     }
 }
 
-const PREFIX: &str = "queue-";
+const SHARD_PREFIX: &str = "queue-";
 
 /// Counting more often would flood the servers.
 const MIN_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The longest pause after an error.
-const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// The longest backoff after an error.
+const MAX_BACKOFF: Duration = Duration::from_secs(30);

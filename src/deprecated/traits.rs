@@ -14,7 +14,8 @@ impl RefUnwindSafe for StateEvents {}
 impl UnwindSafe for CacheEvents {}
 impl RefUnwindSafe for CacheEvents {}
 
-/// Credentials were `impl Into<Vec<u8>>`. These are the other types of `std` that convert so.
+/// The first release took credentials as `impl Into<Vec<u8>>`, so `Secret` converts from the
+/// remaining types of `std` that implement it.
 macro_rules! secret_from {
     ($($bytes:ty),*) => {$(
         #[doc(hidden)]
