@@ -194,7 +194,8 @@ mod tests {
     #[test]
     fn request_is_postponed_by_its_pause_and_sent_now_without_one() {
         let submit = || {
-            let (frame, token) = (Buffer::default(), Completion::slot(&Slot::take()));
+            let frame = Buffer::default();
+            let token = Completion::slot(&Slot::take());
             let request = Request { frame, count: 1, op: OpCode::Delete, change: None, token };
             Submit { request, epoch: 1, pipeline: None }
         };

@@ -141,7 +141,8 @@ mod tests {
     }
 
     fn fire(id: u64, last: bool) -> Event {
-        let (kind, state) = (EventKind::DataChanged, SessionState::Connected);
+        let kind = EventKind::DataChanged;
+        let state = SessionState::Connected;
         let event = WatchedEvent { kind, path: "/a".into(), state, zxid: None, id: 1 };
         Event::Fire { id: WatchId(id), event, last }
     }
@@ -207,7 +208,9 @@ mod tests {
                 std::thread::spawn(move || run_repeating(&events, &Label::default(), EVERY));
             // The first interval starts with the first task.
             std::thread::sleep(2 * EVERY);
-            let (start, (sender, calls), mut left) = (Instant::now(), unbounded(), 3);
+            let start = Instant::now();
+            let (sender, calls) = unbounded();
+            let mut left = 3;
             let task = move || {
                 sender.send(start.elapsed()).unwrap();
                 left -= 1;

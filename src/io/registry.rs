@@ -26,10 +26,12 @@ impl Registry {
         &self,
         name: String,
     ) -> Arc<Registered<T>> {
-        let (key, mut values) = ((TypeId::of::<T>(), name), self.0.lock());
+        let key = (TypeId::of::<T>(), name);
+        let mut values = self.0.lock();
         let found = values.get(&key).and_then(Weak::upgrade).and_then(|it| it.downcast().ok());
         found.unwrap_or_else(|| {
-            let (value, registry) = (T::default(), self.clone());
+            let value = T::default();
+            let registry = self.clone();
             let new = Arc::new(Registered { value, key: key.clone(), registry });
             let weak = Arc::downgrade(&new);
             values.insert(key, weak);

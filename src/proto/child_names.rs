@@ -348,7 +348,8 @@ mod tests {
 
     #[test]
     fn first_name_and_size_can_be_asked() {
-        let (some, none) = (ChildNames::from_iter(["bc", "a"]), ChildNames::default());
+        let some = ChildNames::from_iter(["bc", "a"]);
+        let none = ChildNames::default();
         assert_eq!((some.first(), some.is_empty(), some.text_len()), (Some("bc"), false, 3));
         assert_eq!((none.first(), none.is_empty(), none.text_len()), (None, true, 0));
     }

@@ -179,7 +179,8 @@ mod tests {
 
     #[test]
     fn set_watches_leaves_out_the_lists_that_old_servers_do_not_know() {
-        let (mut one, mut two) = (Vec::new(), Vec::new());
+        let mut one = Vec::new();
+        let mut two = Vec::new();
         let batch = set_watches(&[(0, "/a")]);
         assert!(!batch.needs_two());
         batch.encode(&mut one, 7);
@@ -195,7 +196,8 @@ mod tests {
         let mut batch = set_watches(&[(0, "/a"), (1, "/b"), (4, "/c")]);
         batch.clear();
         assert!(batch.is_empty() && !batch.needs_two());
-        let (mut used, mut fresh) = (Vec::new(), Vec::new());
+        let mut used = Vec::new();
+        let mut fresh = Vec::new();
         batch.push(2, "/d");
         batch.encode(&mut used, 1);
         set_watches(&[(2, "/d")]).encode(&mut fresh, 1);

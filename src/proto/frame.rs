@@ -91,7 +91,8 @@ impl FrameBuffer {
         let too_small = self.buf.len() < len;
         if too_large {
             self.buf.copy_within(self.start..self.end, 0);
-            (self.start, self.end) = (0, held);
+            self.start = 0;
+            self.end = held;
             self.buf.truncate(len);
             self.buf.shrink_to_fit();
         } else if too_small {
@@ -101,7 +102,8 @@ impl FrameBuffer {
         if held == 0 || too_large || too_small || self.buf.len() - self.start < room {
             let front = self.buf.as_ptr().align_offset(PAGE) % PAGE;
             self.buf.copy_within(self.start..self.end, front);
-            (self.start, self.end) = (front, front + held);
+            self.start = front;
+            self.end = front + held;
         }
         self.buf.get_mut(self.end..).unwrap_or_default()
     }

@@ -112,7 +112,9 @@ impl<'a> Results<'a> {
     fn next_of(&mut self, fits: impl Fn(OpCode) -> bool) -> Result<(i32, &'a [u8]), DecodeError> {
         let r = &mut self.0;
         let header = r.clone();
-        let (kind, done, err) = (r.i32()?, r.bool()?, r.i32()?);
+        let kind = r.i32()?;
+        let done = r.bool()?;
+        let err = r.i32()?;
         let body = r.rest();
         match OpCode::from_raw(kind).filter(|op| !done && fits(*op)) {
             None if kind == NO_OP && !done => return Ok((r.i32()?, &[])),

@@ -273,7 +273,9 @@ pub(crate) struct AuthRequest<'a> {
 impl AuthRequest<'_> {
     /// Returns the length of the whole request, including its header.
     pub(crate) fn len(&self) -> usize {
-        let (header, kind, lengths) = (8, 4, 2 * 4);
+        let header = 8;
+        let kind = 4;
+        let lengths = 2 * 4;
         header + kind + lengths + self.scheme.len() + self.credential.len()
     }
 

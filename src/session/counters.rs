@@ -287,9 +287,11 @@ mod tests {
 
     #[test]
     fn each_reply_of_a_read_counts_with_its_own_operation_outcome_and_latency() {
-        let (mut recorder, start) = (Recorder::default(), Instant::now());
+        let mut recorder = Recorder::default();
+        let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
-        let (ok, refused) = (RequestOutcome::Ok, RequestOutcome::Refused);
+        let ok = RequestOutcome::Ok;
+        let refused = RequestOutcome::Refused;
         for (op, outcome, sent) in [
             (OpCode::Create2, ok, 0),
             (OpCode::Create2, ok, 0),

@@ -141,7 +141,9 @@ impl Challenge {
             return Err(format!("{} bytes", token.len()));
         }
         let text = std::str::from_utf8(token).map_err(|_| "not UTF-8")?;
-        let (mut realm, mut nonce, mut algorithm) = (None, None, None);
+        let mut realm = None;
+        let mut nonce = None;
+        let mut algorithm = None;
         let mut offers_auth = true;
         let mut rest = text.trim();
         while !rest.is_empty() {

@@ -64,7 +64,9 @@ fn in_create(r: &mut Reader<'_>) -> Result<usize, DecodeError> {
 fn in_multi(mut r: Reader<'_>) -> Result<usize, DecodeError> {
     let mut added = 0;
     loop {
-        let (op, _done, _err) = (r.i32()?, r.bool()?, r.i32()?);
+        let op = r.i32()?;
+        let _done = r.bool()?;
+        let _err = r.i32()?;
         match OpCode::from_raw(op) {
             Some(OpCode::Create | OpCode::Create2 | OpCode::CreateContainer) => {
                 added += in_create(&mut r)?;

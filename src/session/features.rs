@@ -114,7 +114,8 @@ mod tests {
     #[test]
     fn server_is_asked_until_it_says_no_or_hangs_up_twice_and_again_after_an_hour() {
         let host = |port| Host { name: "h".into(), port };
-        let (mut old, now) = (OldServers::default(), Instant::now());
+        let mut old = OldServers::default();
+        let now = Instant::now();
         old.add(&host(1), true, now);
         old.add(&host(2), false, now);
         assert!(!old.contains(&host(1), now) && old.contains(&host(2), now));

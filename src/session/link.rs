@@ -223,8 +223,8 @@ impl<T, W> Link<T, W> {
     /// The oldest request counts only if it is a read. A recipe sends its reads right behind a
     /// write or a `sync`, and they are meant to share its round trip.
     pub(crate) fn output(&self) -> &[u8] {
-        let (frames, policy) =
-            (self.in_flight.len().saturating_sub(self.joined), &self.merge_policy);
+        let frames = self.in_flight.len().saturating_sub(self.joined);
+        let policy = &self.merge_policy;
         let counts_oldest =
             || matches!(self.front_op(), Some(OpCode::GetData | OpCode::GetChildren));
         self.out.pending(policy.holds(frames) && (policy.holds(frames - 1) || counts_oldest()))

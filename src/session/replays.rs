@@ -55,7 +55,8 @@ mod tests {
 
     #[test]
     fn only_deletions_that_may_come_twice_are_remembered() {
-        let (mut replays, both) = (Replays::default(), Arc::from("/both"));
+        let mut replays = Replays::default();
+        let both = Arc::from("/both");
         replays.sent();
         replays.expect_twice(&both);
         for n in 0..100 {

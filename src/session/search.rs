@@ -424,10 +424,12 @@ impl Search {
                 self.note(&host, why);
                 self.probing.stop();
                 self.session_over = Some(now + timeout);
-                (self.session_timeout, self.leader_behind_since) = (timeout, None);
+                self.session_timeout = timeout;
+                self.leader_behind_since = None;
                 // The lookups may be days old, except that of the search for a better server.
                 self.confirmed = self.preferred.iter().cloned().collect();
-                (self.searching_since, self.report_at) = (now, now + REPORT_AFTER);
+                self.searching_since = now;
+                self.report_at = now + REPORT_AFTER;
                 // After a connection that lasted only a moment, there is no reason to hurry.
                 if now.saturating_duration_since(since) >= GOOD_AFTER {
                     self.backoff.reset();

@@ -84,7 +84,8 @@ impl Completion {
     /// Records what the request waits for. That stays with it while it is in the session machine.
     pub(crate) fn set_waits(&mut self, waits: Waits, is_pipelined: bool) {
         if let Some(slot) = &mut self.0 {
-            (slot.waits, slot.is_pipelined) = (waits, is_pipelined);
+            slot.waits = waits;
+            slot.is_pipelined = is_pipelined;
         }
     }
 

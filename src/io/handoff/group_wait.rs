@@ -146,7 +146,8 @@ mod tests {
         let turn = Arc::new(AtomicUsize::new(0));
         let callers: Vec<_> = (0..8)
             .map(|_| {
-                let (group, turn) = (group.clone(), turn.clone());
+                let group = group.clone();
+                let turn = turn.clone();
                 thread::spawn(move || {
                     for wanted in 1..=200 {
                         let from = Instant::now();

@@ -179,8 +179,9 @@ mod tests {
         let inside = Arc::new(AtomicUsize::new(0));
         let threads: Vec<_> = (0..8)
             .map(|thread| {
-                let (in_flight_limit, most, inside) =
-                    (in_flight_limit.clone(), most.clone(), inside.clone());
+                let in_flight_limit = in_flight_limit.clone();
+                let most = most.clone();
+                let inside = inside.clone();
                 let n = 1 + thread % 5;
                 thread::spawn(move || {
                     for _ in 0..300 {
@@ -240,7 +241,8 @@ mod tests {
         // Sometimes the one is in flight, sometimes the other, but always at least one.
         let busy: Vec<_> = (0..2)
             .map(|_| {
-                let (in_flight_limit, over) = (in_flight_limit.clone(), over.clone());
+                let in_flight_limit = in_flight_limit.clone();
+                let over = over.clone();
                 thread::spawn(move || {
                     assert!(in_flight_limit.enter(1, 0, None, || false));
                     while !over.load(Ordering::Relaxed) {
@@ -278,7 +280,8 @@ mod tests {
         // unnoticed.
         let enough = Arc::new(AtomicBool::new(false));
         let large = {
-            let (in_flight_limit, enough) = (in_flight_limit.clone(), enough.clone());
+            let in_flight_limit = in_flight_limit.clone();
+            let enough = enough.clone();
             thread::spawn(move || {
                 in_flight_limit.enter(2, 0, None, || enough.load(Ordering::SeqCst))
             })

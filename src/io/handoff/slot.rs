@@ -425,8 +425,10 @@ mod tests {
 
     #[test]
     fn only_a_call_that_was_not_sent_is_taken_back() {
-        let (unsent, sent) = (Slot::take(), Slot::take());
-        let (queued, claimed) = (Completion::slot(&unsent), Completion::slot(&sent));
+        let unsent = Slot::take();
+        let sent = Slot::take();
+        let queued = Completion::slot(&unsent);
+        let claimed = Completion::slot(&sent);
         assert!(claimed.claim());
         assert!(unsent.abandon_unsent() && !sent.abandon_unsent());
         assert!(!queued.claim());

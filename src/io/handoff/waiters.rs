@@ -64,7 +64,8 @@ impl<'a> Registration<'a> {
 impl Drop for Registration<'_> {
     fn drop(&mut self) {
         for list in &self.0 {
-            let (id, mut waiters) = (thread::current().id(), list.0.lock());
+            let id = thread::current().id();
+            let mut waiters = list.0.lock();
             let is_own = |waiter: &Waiter| matches!(waiter, Waiter::Thread(it) if it.id() == id);
             if let Some(at) = waiters.iter().position(is_own) {
                 waiters.swap_remove(at);

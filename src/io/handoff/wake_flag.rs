@@ -55,7 +55,8 @@ mod tests {
     #[test]
     fn only_a_thread_that_sleeps_is_woken_and_only_once() {
         for is_idle in [false, true] {
-            let (flag, mut rings) = (WakeFlag::new(), 0);
+            let flag = WakeFlag::new();
+            let mut rings = 0;
             assert_eq!(flag.may_sleep(|| is_idle), is_idle);
             (0..2).for_each(|_| flag.wake(|| rings += 1));
             assert_eq!(rings, u8::from(is_idle));

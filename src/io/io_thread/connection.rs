@@ -55,7 +55,8 @@ impl IoThread {
             if bytes.is_empty() && !is_behind || !connection.writable {
                 return;
             }
-            let (len, mut taken) = (bytes.len(), 0);
+            let len = bytes.len();
+            let mut taken = 0;
             let written = connection.transport.write(bytes, &mut taken);
             if written.is_ok() || taken > 0 {
                 // Also before an error: what the server may have received must not be sent again.

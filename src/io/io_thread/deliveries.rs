@@ -194,7 +194,8 @@ mod tests {
                 scope.spawn(|| slot.wait_until(Some(deadline), start, &shared.group, || true));
             // Longer than a caller sleeps at first. Whoever is not asleep by then needs no call.
             thread::sleep(Duration::from_millis(150));
-            let (path, state) = ("/a".into(), SessionState::Connected);
+            let path = "/a".into();
+            let state = SessionState::Connected;
             let event = WatchedEvent { kind: EventKind::Created, path, state, zxid: None, id: 1 };
             deliveries.store_event(WatchId(1), Sink::Handle(sender.clone()), event, true);
             let outcome = Outcome::Failed(Failure::Closed { sent: true });

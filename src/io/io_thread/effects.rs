@@ -98,7 +98,8 @@ impl IoThread {
 
     pub(super) fn on_publish(&mut self, state: SessionState) {
         if state.is_connected() {
-            let (id, granted) = (self.machine.session_id(), self.machine.timeout());
+            let id = self.machine.session_id();
+            let granted = self.machine.timeout();
             self.shared.label.set_session_id(id);
             if id != self.shared.session_id() && granted != self.requested_timeout {
                 let asked = self.requested_timeout;

@@ -78,7 +78,8 @@ impl Bench {
         change(&mut setup);
         let poll = Poll::new().unwrap();
         let waker = mio::Waker::new(poll.registry(), IoThread::WAKER).unwrap();
-        let ((requests, queue), (heard, events)) = (unbounded(), unbounded());
+        let (requests, queue) = unbounded();
+        let (heard, events) = unbounded();
         let limit = InFlightLimit::new(setup.in_flight, setup.unsent_bytes);
         let shared = Arc::new(Shared::new(
             requests,
@@ -116,7 +117,8 @@ impl Bench {
         self.io.add_auths(true);
         self.io.machine.connected(self.now, T);
         let timeout_ms = if id == 0 { 0 } else { T.as_millis() as i32 };
-        let (password, read_only) = (vec![9; 16], Some(read_only));
+        let password = vec![9; 16];
+        let read_only = Some(read_only);
         let answer = ConnectResponse { timeout_ms, session_id: id, password, read_only };
         let mut bytes = Vec::new();
         answer.encode(&mut bytes);
@@ -171,7 +173,8 @@ impl Bench {
         let mut frame = Buffer::default();
         frame::request(&mut frame, OpCode::GetData, |out| out.extend_from_slice(&vec![0; len]));
         assert!(self.shared.in_flight_limit.try_enter(1, frame.len()), "there is a place");
-        let (op, change) = (OpCode::GetData, change.map(Box::new));
+        let op = OpCode::GetData;
+        let change = change.map(Box::new);
         let request = Request { frame, count: 1, op, change, token };
         Submit { request, epoch: self.io.machine.epoch(), pipeline: None }
     }
@@ -199,7 +202,8 @@ impl Bench {
 
     fn watch_by(&self, id: u64, sink: Sink) -> Slot {
         let slot = Slot::take();
-        let (path, kind) = ("/a".into(), WatchKind::Data);
+        let path = "/a".into();
+        let kind = WatchKind::Data;
         let arming = Arming { path, kind, id: WatchId(id), sink };
         let submit = self.submit_of(Completion::slot(&slot), 5, Some(Change::Arm(arming)));
         self.shared.command(Command::Submit(submit)).unwrap();
@@ -213,7 +217,8 @@ impl Bench {
     fn auth(&self, is_kept: bool) -> Slot {
         assert!(self.shared.in_flight_limit.try_enter(1, 0), "there is a place");
         let slot = Slot::take();
-        let (scheme, credential) = ("digest".into(), b"a:b".to_vec().into());
+        let scheme = "digest".into();
+        let credential = b"a:b".to_vec().into();
         let token = Completion::slot(&slot);
         self.shared.command(Command::AddAuth { scheme, credential, is_kept, token }).unwrap();
         slot
@@ -340,7 +345,8 @@ fn watch_hears_of_the_connection_and_then_of_its_end_alone() {
         _ => None,
     });
     let changed = |state| (EventKind::StateChanged, state, false);
-    let (lost, back) = (changed(SessionState::Disconnected), changed(SessionState::Connected));
+    let lost = changed(SessionState::Disconnected);
+    let back = changed(SessionState::Connected);
     let end = (EventKind::Ended, SessionState::Expired, true);
     assert_eq!(heard.collect::<Vec<_>>(), [lost, back, lost, end]);
 }
@@ -479,7 +485,8 @@ fn callback_is_called_at_its_deadline_and_then_the_thread_sleeps() {
         events.filter(|event| matches!(event, Event::Complete { .. })).count()
     };
     let callback = |bench: &Bench, after: u64| {
-        let (deadline, events) = (bench.now + ms(after), bench.shared.events.clone());
+        let deadline = bench.now + ms(after);
+        let events = bench.shared.events.clone();
         let token = Completion::callback(|_| (), Some(deadline), events);
         let submit = bench.submit_of(token, 5, None);
         bench.shared.command(Command::Submit(submit)).unwrap();
@@ -541,7 +548,8 @@ fn session_margin() -> Duration {
 fn events_reach_a_handle_and_nothing_else_does() {
     let mut bench = Bench::connected();
     let (sender, heard) = watch_events();
-    let (path, kind) = ("/a".into(), WatchKind::Data);
+    let path = "/a".into();
+    let kind = WatchKind::Data;
     let arming = Arming { path, kind, id: WatchId(1), sink: Sink::Handle(sender) };
     let slot = Slot::take();
     let submit = bench.submit_of(Completion::slot(&slot), 5, Some(Change::Arm(arming)));

@@ -195,7 +195,8 @@ mod tests {
     #[test]
     fn beside_busy_threads_the_cpu_is_kept() {
         let mut yielding = Yielding::new();
-        let (slice, moment) = (Duration::from_millis(4), Duration::from_micros(3));
+        let slice = Duration::from_millis(4);
+        let moment = Duration::from_micros(3);
         assert!(yields(&mut yielding, 1_000, slice) <= 3);
         assert!(yields(&mut yielding, 100_000, slice) <= 10);
         assert_eq!(reads(&mut yielding, 100, true), 0, "a look needs a yield before it");

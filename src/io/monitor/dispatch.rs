@@ -60,7 +60,8 @@ impl Dispatcher {
         started: Instant,
         error: Option<&Error>,
     ) {
-        let (took, session_id) = (started.elapsed(), self.label.session_id());
+        let took = started.elapsed();
+        let session_id = self.label.session_id();
         let report = move |monitor: &dyn Monitor,
                            client: Name<'_>,
                            path: &str,
@@ -69,7 +70,8 @@ impl Dispatcher {
             monitor.request(&RequestEvent { client, session_id, op, path, outcome, error, took });
         };
         if MODE.get() == Mode::Forward {
-            let (path, error) = (path.to_owned(), error.cloned());
+            let path = path.to_owned();
+            let error = error.cloned();
             self.forward(move |monitor, client| report(monitor, client, &path, error.as_ref()));
         } else {
             self.call(&|monitor, client| report(monitor, client, path, error));
@@ -84,7 +86,8 @@ impl Dispatcher {
     ) {
         let session_id = self.label.session_id();
         self.forward(move |monitor, client| {
-            let (server, reason) = (server.as_deref(), reason.as_deref());
+            let server = server.as_deref();
+            let reason = reason.as_deref();
             monitor.session(&SessionEvent { client, session_id, state, server, reason });
         });
     }
@@ -123,7 +126,8 @@ pub(crate) struct RequestReport {
 impl RequestReport {
     #[cold]
     pub(crate) fn begin(dispatcher: &Dispatcher, op: &'static str, path: &str) -> Box<Self> {
-        let (dispatcher, started) = (dispatcher.clone(), Instant::now());
+        let dispatcher = dispatcher.clone();
+        let started = Instant::now();
         Box::new(Self { dispatcher, op, path: path.to_owned(), started })
     }
 

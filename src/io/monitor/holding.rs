@@ -30,8 +30,11 @@ impl Subject {
         change: RecipeChange,
         duration: Duration,
     ) -> impl Fn(&dyn Monitor, Option<&str>) + Send + 'static {
-        let (Self { recipe, session_id, fence, .. }, path) = (self, self.path.clone());
-        let (recipe, session_id, fence) = (*recipe, *session_id, *fence);
+        let Self { recipe, session_id, fence, .. } = self;
+        let path = self.path.clone();
+        let recipe = *recipe;
+        let session_id = *session_id;
+        let fence = *fence;
         move |monitor, client| {
             let path = &*path;
             let event = RecipeEvent { client, session_id, recipe, path, fence, change, duration };
@@ -71,7 +74,8 @@ pub(crate) struct Holdings(Mutex<Vec<Weak<Holding>>>);
 
 impl Holdings {
     pub(crate) fn begin(&self, subject: Subject, lease: Arc<SessionLease>) -> Arc<Holding> {
-        let (since, has_ended) = (Instant::now(), AtomicBool::new(false));
+        let since = Instant::now();
+        let has_ended = AtomicBool::new(false);
         let holding = Arc::new(Holding { subject, lease, since, has_ended });
         let mut list = self.0.lock();
         if list.len() == list.capacity() {

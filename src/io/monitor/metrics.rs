@@ -43,7 +43,8 @@ impl MetricsMonitor {
 
 impl Monitor for MetricsMonitor {
     fn request(&self, event: &RequestEvent<'_>) {
-        let (op, outcome) = (("op", event.op), ("outcome", event.outcome.name()));
+        let op = ("op", event.op);
+        let outcome = ("outcome", event.outcome.name());
         counter!("zookeeper_requests_total", labels(event.client, &[op, outcome])).increment(1);
         histogram!("zookeeper_request_duration_seconds", labels(event.client, &[op]))
             .record(event.took);
@@ -62,7 +63,8 @@ impl Monitor for MetricsMonitor {
     }
 
     fn recipe(&self, event: &RecipeEvent<'_>) {
-        let (recipe, change) = (("recipe", event.recipe), ("change", event.change.name()));
+        let recipe = ("recipe", event.recipe);
+        let change = ("change", event.change.name());
         counter!("zookeeper_recipe_changes_total", labels(event.client, &[recipe, change]))
             .increment(1);
         let name = match event.change {

@@ -290,7 +290,8 @@ mod tests {
 
     #[test]
     fn preparations_that_never_end_are_followed_by_others_ever_more_rarely() {
-        let (start, at) = (Instant::now(), |port| SocketAddr::new([127, 0, 0, 1].into(), port));
+        let start = Instant::now();
+        let at = |port| SocketAddr::new([127, 0, 0, 1].into(), port);
         let mut running = vec![Preparation { id: 0, address: at(2), since: start }];
         for second in 0..60 {
             let since = start + Duration::from_secs(second as u64);

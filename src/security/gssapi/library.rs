@@ -249,7 +249,8 @@ impl Api {
             NameKind::Service => oid(HOSTBASED_SERVICE),
             NameKind::Principal => oid(PRINCIPAL_NAME),
         };
-        let (mut minor, mut handle) = (0, null_mut());
+        let mut minor = 0;
+        let mut handle = null_mut();
         let mut text = borrowed(text.as_bytes());
         // SAFETY: the library copies the text.
         let major =
@@ -286,7 +287,8 @@ impl Api {
         let kerberos = oid(KERBEROS);
         let mechanisms = OidSet { count: 1, elements: &kerberos };
         let client = client.map_or(null_mut(), |name| name.0.handle);
-        let (mut minor, mut handle) = (0, null_mut());
+        let mut minor = 0;
+        let mut handle = null_mut();
         // SAFETY: all texts live until the end of this function; the library copies them.
         let major = call(|| unsafe {
             (self.acquire_cred_from)(
@@ -308,7 +310,8 @@ impl Api {
     /// Overwrites and frees the tickets in a cache.
     pub(super) fn destroy_cache(&self, name: &str) {
         let Ok(name) = CString::new(name) else { return };
-        let (mut context, mut cache) = (null_mut(), null_mut());
+        let mut context = null_mut();
+        let mut cache = null_mut();
         // SAFETY: each handle is used only if the library has returned it, and is released once.
         call(|| unsafe {
             if (self.init_context)(&mut context) == 0 {
@@ -334,7 +337,8 @@ impl Api {
     }
 
     fn text(&self, code: Status, kind: c_int) -> Option<String> {
-        let (mut minor, mut more) = (0, 0);
+        let mut minor = 0;
+        let mut more = 0;
         let mut text = empty();
         let mechanism = oid(KERBEROS);
         // SAFETY: the library allocates the text, and `take` releases it.
@@ -364,8 +368,10 @@ impl Name {
     /// Returns the Kerberos principal of this name. For a service, this may ask the name server,
     /// which each use of the name would otherwise do. A result of this function is only copied.
     pub(super) fn resolve(&self) -> Result<Self, GssError> {
-        let (api, mechanism) = (self.0.api, oid(KERBEROS));
-        let (mut minor, mut handle) = (0, null_mut());
+        let api = self.0.api;
+        let mechanism = oid(KERBEROS);
+        let mut minor = 0;
+        let mut handle = null_mut();
         // SAFETY: the handle belongs to `self`, and the library returns a new one.
         let major = call(|| unsafe {
             (api.canonicalize_name)(&mut minor, self.0.handle, &mechanism, &mut handle)
@@ -385,7 +391,8 @@ impl Credentials {
     /// Returns the principal that they belong to.
     pub(super) fn owner(&self) -> Result<Name, GssError> {
         let api = self.0.api;
-        let (mut minor, mut handle) = (0, null_mut());
+        let mut minor = 0;
+        let mut handle = null_mut();
         // SAFETY: the handle belongs to `self`. The results that are not wanted may be null.
         let major = call(|| unsafe {
             (api.inquire_cred)(
@@ -414,7 +421,8 @@ impl Context {
         let api = self.context.api;
         let mut input = from_server.map_or_else(empty, borrowed);
         let mut output = empty();
-        let (mut minor, mut flags) = (0, 0);
+        let mut minor = 0;
+        let mut flags = 0;
         let mechanism = oid(KERBEROS);
         // SAFETY: all handles belong to `self`, and the input lives long enough.
         let major = call(|| unsafe {
@@ -447,8 +455,11 @@ impl Context {
     /// Opens a message of the server.
     pub(super) fn unwrap(&mut self, message: &[u8]) -> Result<Secret, GssError> {
         let api = self.context.api;
-        let (mut minor, mut private, mut quality) = (0, 0, 0);
-        let (mut input, mut output) = (borrowed(message), empty());
+        let mut minor = 0;
+        let mut private = 0;
+        let mut quality = 0;
+        let mut input = borrowed(message);
+        let mut output = empty();
         // SAFETY: as in `step`.
         let major = call(|| unsafe {
             (api.unwrap)(
@@ -467,8 +478,10 @@ impl Context {
     /// Signs a message to the server.
     pub(super) fn wrap(&mut self, message: &[u8]) -> Result<Secret, GssError> {
         let api = self.context.api;
-        let (mut minor, mut private) = (0, 0);
-        let (mut input, mut output) = (borrowed(message), empty());
+        let mut minor = 0;
+        let mut private = 0;
+        let mut input = borrowed(message);
+        let mut output = empty();
         // SAFETY: as in `step`.
         let major = call(|| unsafe {
             (api.wrap)(&mut minor, self.context.handle, 0, 0, &mut input, &mut private, &mut output)

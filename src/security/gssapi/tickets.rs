@@ -116,7 +116,8 @@ impl Tickets {
             Err(error) => {
                 let reason = self.without_ticket(&error);
                 if matches!(error.minor, PREAUTH_FAILED | CLIENT_REVOKED) {
-                    let (mut wrong_key, now) = (self.wrong_key.lock(), Instant::now());
+                    let mut wrong_key = self.wrong_key.lock();
+                    let now = Instant::now();
                     *wrong_key =
                         Some(WrongKey::after(wrong_key.take(), reason.clone(), modified, now));
                 }
@@ -162,7 +163,8 @@ impl Tickets {
         host: &Host,
         store: &[(&str, String)],
     ) -> Result<GssApi, GssError> {
-        let (options, known) = (&self.options, self.server(host));
+        let options = &self.options;
+        let known = self.server(host);
         let (server, server_name) = self.principal(api, host)?;
         let client = match options.user() {
             Some(name) => Some(api.name(name, NameKind::Principal)?),
@@ -192,8 +194,10 @@ impl Tickets {
 
     /// Returns a server's name as the options have it, and its principal.
     fn principal(&self, api: &'static Api, host: &Host) -> Result<(String, Name), GssError> {
-        let (options, known) = (&self.options, self.server(host));
-        let (service, host) = (&options.service, options.host.as_ref().unwrap_or(&host.name));
+        let options = &self.options;
+        let known = self.server(host);
+        let service = &options.service;
+        let host = options.host.as_ref().unwrap_or(&host.name);
         let (server, kind) = match &options.principal {
             Some(principal) => (principal.clone(), NameKind::Principal),
             // With an empty realm, `krb5.conf` or the KDC says which one the host is in.
@@ -322,7 +326,9 @@ mod tests {
 
     #[test]
     fn wrong_key_is_tried_again_after_a_growing_pause_or_with_another_file() {
-        let (old, new, now) = (None, Some(SystemTime::UNIX_EPOCH), Instant::now());
+        let old = None;
+        let new = Some(SystemTime::UNIX_EPOCH);
+        let now = Instant::now();
         let mut last = None;
         for seconds in [30, 60, 120, 240, 480, 600, 600] {
             let wrong = WrongKey::after(last, "rejected".into(), old, now);

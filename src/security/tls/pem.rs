@@ -76,7 +76,8 @@ impl Pem {
         decode: impl Fn(&str, &str) -> Result<Option<T>, &'static str>,
     ) -> Result<Vec<(usize, T)>, String> {
         let at = |line: usize, why: &str| format!("{}: line {line}: {why}", self.name);
-        let (mut items, mut open) = (Vec::new(), None);
+        let mut items = Vec::new();
+        let mut open = None;
         // Large enough, so that it leaves no copy by growing.
         let mut body = Zeroizing::new(String::with_capacity(self.text.len()));
         let lines = (1..).zip(self.text.lines().map(str::trim));
@@ -106,7 +107,8 @@ impl Pem {
     }
 
     fn lacks(&self, kind: Kind) -> String {
-        let (name, (_, what)) = (&self.name, kind.names());
+        let name = &self.name;
+        let (_, what) = kind.names();
         format!("{name}: the file contains no {what} in PEM format")
     }
 }

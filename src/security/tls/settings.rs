@@ -207,7 +207,8 @@ impl Tls {
     /// For a store, pass its path twice, and see [`identity_password`](Self::identity_password).
     #[doc(alias("keystore", "keyStore", "certfile", "keyfile"))]
     pub fn identity_files(mut self, certificate: impl AsRef<Path>, key: impl AsRef<Path>) -> Self {
-        let (certificate, key) = (certificate.as_ref().to_owned(), key.as_ref().to_owned());
+        let certificate = certificate.as_ref().to_owned();
+        let key = key.as_ref().to_owned();
         self.identity = Some(Identity::Files { certificate, key });
         self
     }

@@ -272,7 +272,8 @@ fn keys(
             (Contents::of_bytes(pem.expose(), "the PEM text of the identity")?, None)
         }
     };
-    let (mut usable, mut problems) = (Vec::new(), Vec::new());
+    let mut usable = Vec::new();
+    let mut problems = Vec::new();
     for entry in contents.entries(key_file, unlock)? {
         match entry.and_then(|entry| certified_key(entry, provider)) {
             Ok(key) => usable.push(key),

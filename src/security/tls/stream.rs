@@ -83,7 +83,8 @@ impl Stream {
             }
             match self.process(space) {
                 Ok(Some(n)) => {
-                    (read, without_data) = (read + n, 0);
+                    read = read + n;
+                    without_data = 0;
                     continue;
                 }
                 Ok(None) => {}

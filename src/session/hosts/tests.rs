@@ -284,7 +284,8 @@ fn current_server_removed_drops_the_connection() {
     let current = host("s1", 2181);
     list.connected(&current);
     assert!(list.replace(servers(2, 3), Some(&current)));
-    let (a, b) = (list.next(), list.next());
+    let a = list.next();
+    let b = list.next();
     assert_ne!(a, b);
     // Both have failed, so the move is over.
     assert_eq!(list.next(), host("s2", 2181));
@@ -434,7 +435,8 @@ fn rebalancing_evens_the_load() {
         ((1, 3), (4, 6)),  // all new
         ((1, 3), (1, 3)),  // the same
     ] {
-        let (before, after) = (servers(before.0, before.1), servers(after.0, after.1));
+        let before = servers(before.0, before.1);
+        let after = servers(after.0, after.1);
         assert_even(&spread(&before, &after, clients), &after, clients);
     }
 }
@@ -444,7 +446,8 @@ fn rebalancing_moves_no_client_without_need() {
     // From 3 to 5 servers, two of five clients must move. From 5 to 3, only those whose server was
     // removed.
     for (before, after, moved) in [(3, 5, 12_000), (5, 3, 12_000)] {
-        let (before, after) = (servers(1, before), servers(1, after));
+        let before = servers(1, before);
+        let after = servers(1, after);
         let mut seeds = Rng::with_seed(3);
         let mut drops: usize = 0;
         for client in 0..30_000 {
@@ -512,7 +515,8 @@ fn new_list_is_shuffled_like_the_first() {
 
 #[test]
 fn client_that_stays_finds_its_server_in_the_new_list() {
-    let (mut list, own) = (fixed(servers(1, 4)), host("s2", 2181));
+    let mut list = fixed(servers(1, 4));
+    let own = host("s2", 2181);
     list.connected(&own);
     assert!(!list.replace(servers(2, 4), Some(&own)));
     assert_eq!(names(&mut list.clone(), 3), "s3 s4 s2");

@@ -168,7 +168,8 @@ impl<T, W: Clone> Machine<T, W> {
 
     /// Returns what another client needs to continue the session, if there is one.
     pub(crate) fn handover(&self) -> Option<Handover> {
-        let (id, timeout) = (self.id, self.first_timeout);
+        let id = self.id;
+        let timeout = self.first_timeout;
         (id != 0).then(|| Handover { id, password: self.password.clone(), timeout })
     }
 

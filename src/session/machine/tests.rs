@@ -209,7 +209,8 @@ impl Bench {
     }
 
     fn get_at(&mut self, path: &str, token: u32) {
-        let (op, mut frame) = (OpCode::GetData, Vec::new());
+        let op = OpCode::GetData;
+        let mut frame = Vec::new();
         frame::request(&mut frame, op, |out| {
             Writer::new(out).string(path);
             out.push(0);

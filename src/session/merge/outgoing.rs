@@ -306,7 +306,8 @@ mod tests {
 
     #[test]
     fn read_can_still_be_joined_after_a_large_write_before_it_was_given_back() {
-        let (mut alone, mut behind) = (Outgoing::default(), Outgoing::default());
+        let mut alone = Outgoing::default();
+        let mut behind = Outgoing::default();
         let mut write = Vec::new();
         frame::request(&mut write, OpCode::SetData, |out| out.extend_from_slice(&vec![7; KEEP]));
         behind.push(&write, 1);
@@ -349,7 +350,8 @@ mod tests {
 
     #[test]
     fn ping_ends_the_merging() {
-        let (mut out, mut policy) = (Outgoing::default(), MergePolicy::new());
+        let mut out = Outgoing::default();
+        let mut policy = MergePolicy::new();
         read(&mut out, "/a", &mut policy);
         ping(&mut out);
         assert_eq!(read(&mut out, "/b", &mut policy), 1);
@@ -358,7 +360,8 @@ mod tests {
     #[test]
     fn frame_has_no_more_reads_than_the_policy_allows_also_if_they_repeat() {
         for last in [1, 100] {
-            let (mut out, mut policy) = (Outgoing::default(), MergePolicy::new());
+            let mut out = Outgoing::default();
+            let mut policy = MergePolicy::new();
             let reads = (0..100).map(|n| read(&mut out, &format!("/{}", last.min(n)), &mut policy));
             assert_eq!(reads.max(), Some(policy.max_reads()), "{last}");
         }
@@ -366,7 +369,8 @@ mod tests {
 
     #[test]
     fn only_a_request_of_which_a_part_is_written_is_begun() {
-        let (mut out, frame) = (Outgoing::default(), get("/a"));
+        let mut out = Outgoing::default();
+        let frame = get("/a");
         // The handshake has 0 in place of an xid.
         (0..3).for_each(|xid| out.push(&frame, xid));
         for begun in [None, Some(frame.len()), Some(frame.len())] {

@@ -257,7 +257,8 @@ mod tests {
 
     #[test]
     fn reads_wait_only_for_a_server_that_is_near() {
-        let (mut policy, sent) = (MergePolicy::new(), Instant::now());
+        let mut policy = MergePolicy::new();
+        let sent = Instant::now();
         policy.replied(100, Some(sent), sent + NEAR);
         assert!(!policy.holds(AT_ONCE + 1));
         policy.replied(100, Some(sent), sent + NEAR / 2);

@@ -33,7 +33,8 @@ impl Diagnosis {
     /// Returns the hosts to ask, if that is due now.
     pub(super) fn due(&mut self, now: Instant) -> Option<Vec<Host>> {
         self.deadline().filter(|at| *at <= now)?;
-        (self.next, self.is_asking) = (None, true);
+        self.next = None;
+        self.is_asking = true;
         Some(self.hosts.clone())
     }
 
@@ -47,7 +48,8 @@ impl Diagnosis {
         if !causes.is_empty() {
             self.schedule(now);
         }
-        (self.causes, self.is_asking) = (causes, false);
+        self.causes = causes;
+        self.is_asking = false;
     }
 
     /// Replaces the reasons of the hosts whose cause is known.

@@ -38,7 +38,8 @@ struct Kinds {
 
 impl Failures {
     pub(super) fn new(hosts: &[Host]) -> Self {
-        let (last, untried) = (Vec::new(), hosts.to_vec());
+        let last = Vec::new();
+        let untried = hosts.to_vec();
         Self {
             last,
             lookups: HashMap::new(),
@@ -205,7 +206,8 @@ mod tests {
 
     #[test]
     fn silent_address_counts_again_when_the_hosts_are_expected_to_work() {
-        let (hosts, address) = (hosts("zk"), SocketAddr::new([10, 0, 0, 1].into(), 2181));
+        let hosts = hosts("zk");
+        let address = SocketAddr::new([10, 0, 0, 1].into(), 2181);
         let mut failures = Failures::new(&hosts);
         failures.note_silent(address);
         failures.expect(&hosts);
@@ -214,7 +216,8 @@ mod tests {
 
     #[test]
     fn failures_of_the_old_hosts_do_not_count_for_the_new_ones() {
-        let (old, new) = (hosts("old"), hosts("new"));
+        let old = hosts("old");
+        let new = hosts("new");
         let mut failures = Failures::new(&old);
         rounds_until_unrecoverable(&mut failures, &old);
         failures.note(&old[0], "refused".into(), true);

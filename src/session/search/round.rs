@@ -115,7 +115,8 @@ impl Search {
         }
         let id = self.next_id;
         self.next_id = self.next_id.wrapping_add(1).max(1);
-        let (awaited, give_up) = (Some(now + DIAL_AWAITED), now + DIAL_MAX);
+        let awaited = Some(now + DIAL_AWAITED);
+        let give_up = now + DIAL_MAX;
         self.dials.push(Dial {
             id,
             host: host.clone(),
@@ -204,7 +205,8 @@ impl Search {
     pub(super) fn is_tried(&self, host: &Host) -> bool {
         let Round { addresses, overtaken, left, is_first, .. } = &self.round;
         // In the first round, the address of the lost connection comes before its host's turn.
-        let (mut turns, left) = (self.hosts.clone(), if *is_first { *left } else { 0 });
+        let mut turns = self.hosts.clone();
+        let left = if *is_first { *left } else { 0 };
         let counts = |other: &Host, address| other == host && !self.failures.was_silent(address);
         addresses.iter().chain(overtaken).any(|(other, address)| counts(other, *address))
             || self.count_addresses() > 1
@@ -257,7 +259,8 @@ impl Search {
         self.hurried_until = until;
         let round = &mut self.round;
         round.others = now + round.others.saturating_duration_since(round.begins);
-        (round.begins, round.next_dial) = (now, now);
+        round.begins = now;
+        round.next_dial = now;
         true
     }
 

@@ -26,7 +26,8 @@ impl Search {
         }
         match (question, verdict) {
             (Question::Preferred, Verdict::ReadWrite(host, address)) => {
-                (self.preferred, self.is_fallback) = (Some((host.clone(), address)), true);
+                self.preferred = Some((host.clone(), address));
+                self.is_fallback = true;
                 Some(Decision::ReturnTo(host))
             }
             (Question::Foreign, Verdict::NotOneEnsemble(proof)) => Some(Decision::Warn(proof)),

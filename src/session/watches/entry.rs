@@ -154,7 +154,8 @@ impl<W> Entry<W> {
     /// the request must only check for them, because the removal would affect others.
     pub(super) fn removing(&mut self, watcher_type: WatcherType) -> bool {
         if watcher_type == WatcherType::Any {
-            (self.requested, self.stale) = (Modes::NONE, false);
+            self.requested = Modes::NONE;
+            self.stale = false;
             return false;
         }
         let only_checks = self.requested.any();
@@ -173,8 +174,11 @@ impl<W> Entry<W> {
     pub(super) fn renew(&mut self) {
         let mut needed = Modes::NONE;
         self.watchers.iter().for_each(|w| needed.add(w.kind));
-        (self.requested, self.confirmed) = (needed, needed);
-        (self.relied, self.paired, self.stale) = (false, false, false);
+        self.requested = needed;
+        self.confirmed = needed;
+        self.relied = false;
+        self.paired = false;
+        self.stale = false;
     }
 }
 

@@ -81,7 +81,8 @@ fn comes_back() {
     open(&group);
     let given = Arc::new(AtomicUsize::new(0));
     let waits = |until: usize| {
-        let (group, given) = (group.clone(), given.clone());
+        let group = group.clone();
+        let given = given.clone();
         move || {
             for wanted in 1..=until {
                 while given.load(Ordering::Acquire) < wanted {
@@ -105,7 +106,8 @@ fn somebody_keeps_watch() {
     let group = Arc::new(GroupWait::default());
     let over = Arc::new(AtomicBool::new(false));
     let waits = || {
-        let (group, over) = (group.clone(), over.clone());
+        let group = group.clone();
+        let over = over.clone();
         move || {
             while !over.load(Ordering::Acquire) {
                 group.wait(Duration::from_millis(50), false, || over.load(Ordering::Acquire));

@@ -20,7 +20,8 @@ fn everybody_enters() {
     let in_flight_limit = Arc::new(InFlightLimit::new(2, 1));
     let inside = Arc::new(AtomicUsize::new(0));
     let pass = |n: usize| {
-        let (in_flight_limit, inside) = (in_flight_limit.clone(), inside.clone());
+        let in_flight_limit = in_flight_limit.clone();
+        let inside = inside.clone();
         move || {
             assert!(in_flight_limit.enter(n, 0, None, || false));
             assert!(inside.fetch_add(n, Ordering::AcqRel) + n <= 2, "too many");

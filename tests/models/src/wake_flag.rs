@@ -22,7 +22,9 @@ fn all_are_taken(callers: usize) {
     let io = thread::current();
     let callers: Vec<_> = (0..callers)
         .map(|_| {
-            let (wake_flag, queue, io) = (wake_flag.clone(), queue.clone(), io.clone());
+            let wake_flag = wake_flag.clone();
+            let queue = queue.clone();
+            let io = io.clone();
             thread::spawn(move || {
                 for _ in 0..2 {
                     queue.fetch_add(1, Ordering::Relaxed);

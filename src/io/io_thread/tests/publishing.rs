@@ -68,7 +68,8 @@ fn question_is_either_withdrawn_or_answered_even_after_its_deadline() {
 
 #[test]
 fn background_work_is_waited_for_until_the_deadline() {
-    let (bench, deadline) = (Bench::new(), Instant::now() + ms(20));
+    let bench = Bench::new();
+    let deadline = Instant::now() + ms(20);
     let _work = bench.shared.clean_ups.begin();
     bench.shared.clean_ups.wait(deadline);
     assert!(Instant::now() >= deadline);
@@ -78,7 +79,9 @@ fn background_work_is_waited_for_until_the_deadline() {
 fn event_thread_is_waited_for_only_on_request() {
     let poll = Poll::new().unwrap();
     let waker = mio::Waker::new(poll.registry(), IoThread::WAKER).unwrap();
-    let (requests, events, ended) = (unbounded().0, unbounded().0, unbounded().1);
+    let requests = unbounded().0;
+    let events = unbounded().0;
+    let ended = unbounded().1;
     let limit = InFlightLimit::new(1, FEW_BYTES);
     let shared = Shared::new(requests, events, waker, limit, Security::default(), ended, never());
     assert!(shared.wait_ended(Instant::now(), false));

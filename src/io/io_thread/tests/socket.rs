@@ -12,7 +12,8 @@ fn connected() -> (Bench, TcpStream) {
     let mut bench = Bench::connected();
     bench.wrote();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, token) = (listener.local_addr().unwrap(), Token(1));
+    let address = listener.local_addr().unwrap();
+    let token = Token(1);
     let registry = bench.io.poll.registry();
     let mut transport =
         Transport::dial(address, &mut Prepared::default(), registry, token).unwrap();

@@ -56,7 +56,8 @@ pub(super) fn who_is_foreign(hosts: &[Host], security: &Security) -> Verdict {
 
 /// Compares two servers, of which `first` was asked before `second` in each round.
 fn proof(first: &[Reading], second: &[Reading]) -> Option<&'static str> {
-    let (one, other) = (steady(first)?, steady(second)?);
+    let one = steady(first)?;
+    let other = steady(second)?;
     let falls = |from: &[Reading], to: &[Reading]| from.iter().zip(to).all(|(a, b)| a.exceeds(b));
     let differ = falls(first, second) || falls(second, first.get(1..)?);
     match (one.role, other.role) {

@@ -27,9 +27,12 @@ impl<'a> Certificate<'a> {
     pub(super) fn parse(encoded: &'a [u8]) -> Result<Self, Fault> {
         let mut fields = Element::first(encoded)?.inner()?.sequence()?;
         let _version = fields.optional(|field| field.is_tagged(0))?;
-        let (_serial, _signature) = (fields.field()?, fields.field()?);
-        let (issuer, validity) = (fields.field()?.encoded, fields.field()?);
-        let (subject, public_key) = (fields.field()?, fields.field()?);
+        let _serial = fields.field()?;
+        let _signature = fields.field()?;
+        let issuer = fields.field()?.encoded;
+        let validity = fields.field()?;
+        let subject = fields.field()?;
+        let public_key = fields.field()?;
         let mut extensions = Vec::new();
         for field in fields {
             let Some(list) = Some(field?).filter(|field| field.is_tagged(3)) else { continue };
@@ -45,7 +48,8 @@ impl<'a> Certificate<'a> {
 
     /// Returns this certificate and those of its CAs, as far as they are among `all`.
     pub(super) fn chain(&self, all: &[Self]) -> Vec<Vec<u8>> {
-        let (mut chain, mut last) = (vec![self.encoded.to_vec()], self);
+        let mut chain = vec![self.encoded.to_vec()];
+        let mut last = self;
         while last.issuer != last.subject.encoded && chain.len() < MAX_CHAIN {
             let Some(next) = all.iter().find(|other| other.may_have_issued(last)) else { break };
             if chain.iter().any(|known| known == next.encoded) {
@@ -140,7 +144,8 @@ pub(crate) fn with_public_key(mut entry: Entry) -> Entry {
 /// Source: RFC 5915, `ECPrivateKey`.
 fn completed(key: &[u8], certificate: &[u8]) -> Result<Option<Bytes>, Fault> {
     let mut outer = Element::whole(key)?.sequence()?;
-    let (version, algorithm) = (outer.field()?, outer.field()?);
+    let version = outer.field()?;
+    let algorithm = outer.field()?;
     if algorithm.identified()?.0 != "1.2.840.10045.2.1" {
         return Ok(None);
     }
@@ -149,7 +154,8 @@ fn completed(key: &[u8], certificate: &[u8]) -> Result<Option<Bytes>, Fault> {
         return Ok(None);
     }
     let mut public = Certificate::parse(certificate)?.public_key.sequence()?;
-    let (_algorithm, point) = (public.field()?, public.field()?);
+    let _algorithm = public.field()?;
+    let point = public.field()?;
     let encode = |tag, parts: &[&[u8]]| -> Result<Bytes, Fault> {
         Ok(AnyRef::new(tag, &Zeroizing::new(parts.concat()))?.to_der()?.into())
     };

@@ -41,7 +41,8 @@ impl Budget {
 /// Decrypts an `EncryptedPrivateKeyInfo`.
 pub(super) fn pkcs8(bytes: &[u8], password: &Secret, budget: &mut Budget) -> Result<Bytes, Fault> {
     let mut fields = Element::whole(bytes)?.sequence()?;
-    let (algorithm, encrypted) = (fields.field()?, fields.field()?.octets()?);
+    let algorithm = fields.field()?;
+    let encrypted = fields.field()?.octets()?;
     decrypt(algorithm, encrypted, password, budget)
 }
 
@@ -162,7 +163,8 @@ fn jks(data: &[u8], password: &Secret) -> Result<Bytes, Fault> {
     }
     let (salt, rest) = data.split_first_chunk::<20>().ok_or(Fault::Damaged)?;
     let (encrypted, checksum) = rest.split_last_chunk::<20>().ok_or(Fault::Damaged)?;
-    let (password, mut stream) = (utf16(password), Zeroizing::new(*salt));
+    let password = utf16(password);
+    let mut stream = Zeroizing::new(*salt);
     let mut plain = Zeroizing::new(encrypted.to_vec());
     for block in plain.chunks_mut(20) {
         *stream = sha1(&[&password, &*stream]);

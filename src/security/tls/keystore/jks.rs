@@ -23,7 +23,9 @@ pub(super) fn read(bytes: &[u8], password: &Secret, verifies: bool) -> Result<St
     };
     let mut store = Store::default();
     for _ in 0..input.number()? {
-        let (kind, alias, _date) = (input.number()?, input.text()?, input.take(8)?);
+        let kind = input.number()?;
+        let alias = input.text()?;
+        let _date = input.take(8)?;
         match kind {
             1 if store.keys.len() == MAX_KEYS => return Err(Fault::Keys),
             1 => {

@@ -96,7 +96,8 @@ pub(super) fn entries(
     name: &str,
     unlock: &Unlock,
 ) -> Result<Vec<Result<Entry, String>>, String> {
-    let (passwords, mut budget) = (Passwords::read(unlock)?, Budget::new());
+    let passwords = Passwords::read(unlock)?;
+    let mut budget = Budget::new();
     let Store { mut keys, .. } = open(format, bytes, &passwords.store, false, &mut budget)?;
     if let Some(alias) = &unlock.alias {
         let known: Vec<_> = keys.iter().map(|key| key.alias.clone()).collect();

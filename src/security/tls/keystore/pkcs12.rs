@@ -43,7 +43,8 @@ fn decrypt(part: Element<'_>, password: &Secret, budget: &mut Budget) -> Result<
     let mut fields = part.sequence()?;
     let _version = fields.field()?;
     let (_, mut fields) = fields.field()?.identified()?;
-    let (algorithm, encrypted) = (fields.field()?, fields.field()?.octets()?);
+    let algorithm = fields.field()?;
+    let encrypted = fields.field()?.octets()?;
     let plain = encryption::decrypt(algorithm, encrypted, password, budget)?;
     // One of 256 wrong passwords leaves valid padding.
     Element::whole(&plain).and_then(Element::sequence).map_err(|_| Fault::Password)?;
@@ -69,7 +70,8 @@ impl Bags {
     fn add_all(&mut self, part: &[u8]) -> Result<(), Fault> {
         for bag in Element::whole(part)?.sequence()? {
             let (kind, mut fields) = bag?.identified()?;
-            let (value, attributes) = (fields.field()?.inner()?, fields.next().transpose()?);
+            let value = fields.field()?.inner()?;
+            let attributes = fields.next().transpose()?;
             match kind.as_str() {
                 KEY | ENCRYPTED_KEY if self.keys.len() == MAX_KEYS => return Err(Fault::Keys),
                 KEY | ENCRYPTED_KEY => {
@@ -103,7 +105,8 @@ impl Bags {
             };
             let own = own.or_else(|| find(&|bag| !bag.is_trusted && bag.alias == key.alias));
             let chain = own.and_then(|own| all.get(own)).map(|own| own.chain(&all));
-            let (Bag { alias, bytes, .. }, chain) = (key, chain.unwrap_or_default());
+            let Bag { alias, bytes, .. } = key;
+            let chain = chain.unwrap_or_default();
             store.keys.push(StoredKey { alias, chain, bytes, is_encrypted });
         }
         Ok(store)

@@ -161,7 +161,8 @@ fn write_keeps_the_data_that_was_not_read_yet() {
 #[test]
 fn full_socket_takes_only_a_part_and_a_closed_one_fails() {
     let (mut client, _server) = connected();
-    let (bytes, mut taken) = (vec![0; 32 << 20], 0);
+    let bytes = vec![0; 32 << 20];
+    let mut taken = 0;
     client.write(&bytes, &mut taken).unwrap();
     assert!(client.is_behind() && taken < bytes.len());
     assert!(client.records >= (taken / RECORD) as u64);
@@ -185,7 +186,8 @@ fn read_takes_everything_that_the_socket_has() {
 
 #[test]
 fn queue_that_is_never_empty_keeps_its_order_and_its_size() {
-    let (mut queue, mut first) = (Queue::default(), [0; 10]);
+    let mut queue = Queue::default();
+    let mut first = [0; 10];
     queue.push(&[0; 10]);
     for n in 1..100 {
         queue.push(&[n; 10]);

@@ -200,7 +200,8 @@ fn merged_reads_in_flight_are_bounded_however_small_their_nodes_were() {
         assert!(bench.machine.is_saturated() || !with_common);
         // The last reads wait for others.
         bench.request(OpCode::SetData, 0, None);
-        let (mut most, mut copies) = (0, 0);
+        let mut most = 0;
+        let mut copies = 0;
         for frame in bench.wrote() {
             if frame.op != OpCode::MultiRead.raw() {
                 bench.reply(frame.xid, 1, 0, &[0; 72]).unwrap();
@@ -289,7 +290,8 @@ fn merged_reads_that_were_not_sent_come_back_one_by_one() {
         bench.get(4);
         bench.machine.disconnected(&mut bench.fx);
     }
-    let (single, merged) = (alone.said(), bench.said());
+    let single = alone.said();
+    let merged = bench.said();
     assert!(matches!(single[2], Said::Unsent(2, _)), "{single:?}");
     // The xids differ, and are overwritten when the requests are sent again.
     let without_xids = |mut said: Vec<Said>| {
@@ -525,7 +527,8 @@ impl Model {
             let frame: Vec<u8> = self.received.drain(..end).collect();
             let Wrote { xid, op, body } = frames(&frame).remove(0);
             let mut reader = Reader::new(&body);
-            let (mut err, mut results) = (0, Vec::new());
+            let mut err = 0;
+            let mut results = Vec::new();
             if op == OpCode::MultiRead.raw() {
                 while reader.i32().unwrap() != -1 {
                     reader.bytes(5).unwrap();

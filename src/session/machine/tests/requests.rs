@@ -375,7 +375,8 @@ fn an_answer_that_is_too_large_fails_one_of_a_batch() {
     Writer::new(&mut head).i32(2);
     Writer::new(&mut head).i64(5);
     Writer::new(&mut head).i32(0);
-    let (now, len) = (bench.now, 9_000_000);
+    let now = bench.now;
+    let len = 9_000_000;
     let piece = Piece::Oversize { head: &head, len };
     bench.machine.on_piece(piece, now, &mut bench.fx).unwrap();
     bench.reply(3, 5, 0, b"body").unwrap();
@@ -472,7 +473,8 @@ fn requests_that_the_socket_did_not_take_whole_come_back_as_they_were() {
     bench.batch(2, 5);
     bench.get(6);
     let sent = frames(bench.machine.output());
-    let (flag, op) = (sent[1].body.last(), sent[2].op);
+    let flag = sent[1].body.last();
+    let op = sent[2].op;
     assert_eq!((flag, op), (Some(&0), OpCode::CheckWatches.raw()), "adapted");
     // All of the first and a part of the second.
     bench.machine.wrote(4 + 15 + 7);

@@ -186,7 +186,8 @@ fn deletion_that_is_replayed_for_two_one_shot_watches_is_reported_once() {
     bench.connect();
     bench.grant(7, 6_000, false).unwrap();
     bench.said();
-    let (created, deleted) = (1, 2);
+    let created = 1;
+    let deleted = 2;
     let heard = |said: Vec<Said>| said.contains(&Said::Heard(5, EventKind::Deleted, false));
     bench.event(deleted, "/a", -1).unwrap();
     assert!(heard(bench.said()));

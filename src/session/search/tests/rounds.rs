@@ -48,9 +48,11 @@ fn ensemble_without_a_quorum_is_not_called_more_often_than_one_server() {
         // The session timeout has passed by then, and the servers are asked whether they are
         // behind.
         net.run_until_connected(ms(5_000));
-        (net.dialed, net.asked) = (Vec::new(), Vec::new());
+        net.dialed = Vec::new();
+        net.asked = Vec::new();
         net.run_until_connected(ms(10_000));
-        let (dials, questions) = (net.dialed.len(), net.asked.len());
+        let dials = net.dialed.len();
+        let questions = net.asked.len();
         assert!(dials <= 40 && (5..=10).contains(&questions), "{count}: {dials}, {questions}");
     }
 }
@@ -283,7 +285,8 @@ fn address_that_does_not_answer_is_dialed_once_and_holds_up_nobody() {
         let mut net = Net::new(by_address(2), &peers, ms(10_000));
         assert_eq!(net.run_until_connected(ms(4_900)), None);
         let dials = |wanted| net.dialed.iter().filter(|(_, address)| *address == wanted).count();
-        let (first, second) = (dials(at(1)), dials(at(2)));
+        let first = dials(at(1));
+        let second = dials(at(2));
         assert!(first.min(second) == 1 && first.max(second) >= 5, "{peers:?}: {first}, {second}");
     }
 }

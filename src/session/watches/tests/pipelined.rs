@@ -316,7 +316,8 @@ impl Client {
 
     fn serve(&mut self) {
         if let Some((id, kind, path)) = self.server.serve() {
-            let (due, heard) = (vec![], vec![]);
+            let due = vec![];
+            let heard = vec![];
             self.watches.push(Watch {
                 id,
                 kind,
@@ -454,7 +455,9 @@ impl Client {
             Step::Arm(..) | Step::Remove(..) if !self.is_connected => {}
             Step::Arm(kind, path, refused) => {
                 self.ids += 1;
-                let (path, kind, id) = (PATHS[path].into(), KINDS[kind], WatchId(self.ids));
+                let path = PATHS[path].into();
+                let kind = KINDS[kind];
+                let id = WatchId(self.ids);
                 self.send(Change::Arm(Arming { path, kind, id, sink: () }), refused);
             }
             Step::Drop(at) => {
@@ -503,7 +506,8 @@ impl Client {
 fn check(one_mode: bool, steps: Vec<Step>) -> Result<(), TestCaseError> {
     let nodes = PATHS.map(|path| (path.to_owned(), Changed::default())).into();
     let server = Server { one_mode, nodes, ..Server::default() };
-    let (table, watches) = (Watches::new(), vec![]);
+    let table = Watches::new();
+    let watches = vec![];
     let mut client =
         Client { table, server, watches, ids: 0, is_connected: true, seen: 0, unsent: vec![] };
     for step in steps {
@@ -553,7 +557,8 @@ fn read_does_not_rely_on_a_persistent_watch_that_was_dropped_between_two_connect
         let kind = KINDS.iter().position(|known| *known == kind).unwrap();
         Step::Arm(kind, 0, false)
     });
-    let (serve, take_in) = (Step::Serve, Step::TakeIn);
+    let serve = Step::Serve;
+    let take_in = Step::TakeIn;
     let lose = Step::Lose(false);
     let before = [persistent, child, serve, serve, take_in, take_in, lose, Step::Drop(0)];
     let after = [Step::Return, data, serve, take_in, Step::Set(0)];

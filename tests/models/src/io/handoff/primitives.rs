@@ -57,8 +57,8 @@ pub(crate) mod thread {
     /// Ends by an unpark or by the clock. The limit counts from the time that the thread has read
     /// last, because no more time passes after a tick.
     pub(crate) fn park_timeout(limit: Duration) {
-        let (until, Thread(thread, parking)) =
-            (super::clock::Instant::last_read() + limit, current());
+        let until = super::clock::Instant::last_read() + limit;
+        let Thread(thread, parking) = current();
         super::clock::unpark_at_ticks(&thread);
         let is_early = super::clock::Instant::now() < until && !super::clock::is_running();
         if is_early && !parking.lock().unwrap().has_token {
