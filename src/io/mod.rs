@@ -15,7 +15,7 @@
 //! |---|---|
 //! | when does a session count as lost, with its locks? | `io_thread/lease.rs` decides; [`session_lease`] reports it |
 //! | where do callbacks run, and what if one panics? | [`event_thread`] |
-//! | where do the recipes' background tasks run? | [`task_thread`] |
+//! | where do the recipes' background tasks run? | [`task_thread`]; they wait in [`task_queue`] |
 //! | where does work run that may block, such as a name lookup? | [`detached`] |
 //! | what can callers ask of the IO thread? | [`command`] |
 //! | when does a call time out? | `client/call/wait.rs`; with a callback, `sweep` in `io_thread/commands.rs` |
@@ -49,6 +49,7 @@ pub(crate) mod random;
 pub(crate) mod registry;
 pub(crate) mod session_lease;
 pub(crate) mod shared;
+pub(crate) mod task_queue;
 pub(crate) mod task_thread;
 pub(crate) mod threads;
 pub(crate) mod when_disconnected;

@@ -26,7 +26,7 @@ use crate::io::monitor::dispatch::Dispatcher;
 use crate::io::monitor::holding::Holdings;
 use crate::io::registry::Registry;
 use crate::io::session_lease::{Loss, SessionLease};
-use crate::io::task_thread::TaskThread;
+use crate::io::task_queue::TaskQueue;
 use crate::security::Security;
 use crate::session::Request;
 use crate::session::counters::Counters;
@@ -57,7 +57,7 @@ pub(crate) struct Shared {
     /// Woken when the state or the epoch changes, and when `left_behind` falls.
     pub(crate) waiters: Waiters,
     pub(crate) clean_ups: Arc<CleanUps>,
-    pub(crate) tasks: TaskThread,
+    pub(crate) tasks: TaskQueue,
     pub(crate) connect_hooks: ConnectHooks,
     pub(crate) registry: Registry,
     origin: Instant,
@@ -131,7 +131,7 @@ impl Shared {
             left_behind: AtomicUsize::new(0),
             waiters: Waiters::default(),
             clean_ups: Arc::default(),
-            tasks: TaskThread::default(),
+            tasks: TaskQueue::default(),
             connect_hooks: ConnectHooks::default(),
             registry: Registry::default(),
             origin: Instant::now(),

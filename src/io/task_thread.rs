@@ -8,56 +8,30 @@
 //! A task ends by being dropped. The thread that closes a task drops it itself, unless it is in its
 //! turn. So a close never waits for other tasks.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, Thread};
 use std::time::Instant;
-use std::{fmt, io};
 
 use parking_lot::Mutex;
 
 use crate::deadline::Deadline;
-use crate::io::clean_ups::CleanUp;
-use crate::io::handoff::waiters::{Schedule, Waiters, sleep};
+use crate::io::handoff::waiters::{Waiters, sleep};
 use crate::io::monitor::dispatch::forward_from_this_thread;
 use crate::io::shared::Shared;
+use crate::io::task_queue::TaskState;
+pub(crate) use crate::io::task_queue::{Entry, Turns};
 use crate::session::state::SessionState;
 
-/// The work of a task.
-pub(crate) trait Turns: Send {
-    /// Takes one short turn. Returns the latest time for the next one, or `None` at the end.
-    fn take_turn(&mut self, own: &Arc<Entry>) -> Option<Deadline>;
-}
-
-/// The thread, and the tasks that wait for their turn.
-#[derive(Debug, Default)]
-pub(crate) struct TaskThread(Arc<Mutex<Queue>>);
-
-#[derive(Debug, Default)]
-struct Queue {
-    ready: VecDeque<Arc<Entry>>,
-    /// `None` while there is no task.
-    thread: Option<Thread>,
-}
-
-/// One task.
-pub(crate) struct Entry {
-    id: u64,
-    queue: Arc<Mutex<Queue>>,
-    is_queued: AtomicBool,
-    is_closed: AtomicBool,
-    /// Woken by a close.
-    pub(crate) waiters: Waiters,
-    place: Mutex<Place>,
-}
-
-enum Place {
-    Waiting(Box<dyn Turns>),
-    /// In its turn. From a close until its end, it counts as a clean-up.
-    Running(Option<CleanUp>),
-    Ended,
+/// The state of the task thread: the tasks that have had a turn, and their timers.
+#[derive(Default)]
+pub(crate) struct TaskThread {
+    /// The tasks by id, each with the deadline for its next turn.
+    all: BTreeMap<u64, (Arc<Entry>, Deadline)>,
+    timers: BTreeSet<(Instant, u64)>,
 }
 
 impl TaskThread {
@@ -65,11 +39,11 @@ impl TaskThread {
     pub(crate) fn add(shared: &Arc<Shared>, task: Box<dyn Turns>) -> io::Result<Arc<Entry>> {
         let entry = Arc::new(Entry {
             id: shared.next_id(),
-            queue: shared.tasks.0.clone(),
+            queue: shared.tasks.clone(),
             is_queued: AtomicBool::new(true),
             is_closed: AtomicBool::new(false),
             waiters: Waiters::default(),
-            place: Mutex::new(Place::Waiting(task)),
+            state: Mutex::new(TaskState::Waiting(task)),
         });
         let mut queue = shared.tasks.0.lock();
         if queue.thread.is_none() {
@@ -81,7 +55,7 @@ impl TaskThread {
                 builder = builder.stack_size(bytes);
             }
             let shared = shared.clone();
-            let thread = builder.spawn(move || Tasks::default().run(&shared))?;
+            let thread = builder.spawn(move || Self::default().run(&shared))?;
             queue.thread = Some(thread.thread().clone());
         }
         queue.ready.push_back(entry.clone());
@@ -89,85 +63,7 @@ impl TaskThread {
         drop(queue);
         Ok(entry)
     }
-}
 
-impl Entry {
-    /// Schedules the task again.
-    pub(crate) fn wake(self: &Arc<Self>) {
-        self.clone().schedule().iter().for_each(Thread::unpark);
-    }
-
-    pub(crate) fn is_closed(&self) -> bool {
-        self.is_closed.load(Ordering::SeqCst)
-    }
-
-    /// Ends the task: now, or after its current turn.
-    pub(crate) fn close(self: &Arc<Self>, shared: &Shared) {
-        let mut place = self.place.lock();
-        self.is_closed.store(true, Ordering::SeqCst);
-        if let Place::Running(clean_up) = &mut *place {
-            clean_up.get_or_insert_with(|| shared.clean_ups.begin());
-            return self.waiters.wake_all();
-        }
-        let task = std::mem::replace(&mut *place, Place::Ended);
-        drop(place);
-        drop(task);
-        // So that the thread forgets it.
-        self.wake();
-    }
-
-    /// Returns the latest time for the next turn, or `None` if the task has ended.
-    fn take_turn(self: &Arc<Self>) -> Option<Deadline> {
-        // Before the turn: what happens during it causes another one.
-        self.is_queued.swap(false, Ordering::SeqCst);
-        let mut place = self.place.lock();
-        let Place::Waiting(mut task) = std::mem::replace(&mut *place, Place::Running(None)) else {
-            *place = Place::Ended;
-            return None;
-        };
-        drop(place);
-        // The program's logger may panic, which must not end the other tasks.
-        let next = catch_unwind(AssertUnwindSafe(|| task.take_turn(self))).ok().flatten();
-        let mut place = self.place.lock();
-        if next.is_some() && !self.is_closed() {
-            *place = Place::Waiting(task);
-            return next;
-        }
-        drop(place);
-        let _ = catch_unwind(AssertUnwindSafe(|| drop(task)));
-        *self.place.lock() = Place::Ended;
-        None
-    }
-}
-
-impl Schedule for Entry {
-    fn schedule(self: Arc<Self>) -> Option<Thread> {
-        if self.is_queued.swap(true, Ordering::SeqCst) {
-            return None;
-        }
-        let mut queue = self.queue.lock();
-        // Without a thread, this task has ended.
-        let thread = queue.thread.clone()?;
-        queue.ready.push_back(self.clone());
-        Some(thread)
-    }
-}
-
-impl fmt::Debug for Entry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Entry").field("id", &self.id).finish_non_exhaustive()
-    }
-}
-
-/// What the thread knows of the tasks that have had a turn.
-#[derive(Default)]
-struct Tasks {
-    /// By id, each with the latest time for its next turn.
-    all: BTreeMap<u64, (Arc<Entry>, Deadline)>,
-    timers: BTreeSet<(Instant, u64)>,
-}
-
-impl Tasks {
     fn run(mut self, shared: &Shared) {
         forward_from_this_thread();
         let mut seen = SessionMark::of(shared);
@@ -211,6 +107,47 @@ impl Tasks {
             self.timers.extend(next.0.map(|at| (at, entry.id)));
             self.all.insert(entry.id, (entry, next));
         }
+    }
+}
+
+impl Entry {
+    /// Ends the task: now, or after its current turn.
+    pub(crate) fn close(self: &Arc<Self>, shared: &Shared) {
+        let mut state = self.state.lock();
+        self.is_closed.store(true, Ordering::SeqCst);
+        if let TaskState::Running(clean_up) = &mut *state {
+            clean_up.get_or_insert_with(|| shared.clean_ups.begin());
+            return self.waiters.wake_all();
+        }
+        let task = std::mem::replace(&mut *state, TaskState::Ended);
+        drop(state);
+        drop(task);
+        // So that the thread forgets it.
+        self.wake();
+    }
+
+    /// Returns the latest time for the next turn, or `None` if the task has ended.
+    fn take_turn(self: &Arc<Self>) -> Option<Deadline> {
+        // Before the turn: what happens during it causes another one.
+        self.is_queued.swap(false, Ordering::SeqCst);
+        let mut state = self.state.lock();
+        let TaskState::Waiting(mut task) = std::mem::replace(&mut *state, TaskState::Running(None))
+        else {
+            *state = TaskState::Ended;
+            return None;
+        };
+        drop(state);
+        // The program's logger may panic, which must not end the other tasks.
+        let next = catch_unwind(AssertUnwindSafe(|| task.take_turn(self))).ok().flatten();
+        let mut state = self.state.lock();
+        if next.is_some() && !self.is_closed() {
+            *state = TaskState::Waiting(task);
+            return next;
+        }
+        drop(state);
+        let _ = catch_unwind(AssertUnwindSafe(|| drop(task)));
+        *self.state.lock() = TaskState::Ended;
+        None
     }
 }
 

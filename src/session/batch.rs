@@ -6,7 +6,7 @@
 
 use crate::proto::body::Body;
 use crate::proto::buffer::Buffer;
-use crate::session::Failure;
+use crate::session::failure::Failure;
 
 /// The outcomes of the requests of one batch.
 #[derive(Debug, Default)]

@@ -17,41 +17,15 @@
 //! ```
 
 mod connect_string;
+mod host;
 
-use std::fmt;
 use std::time::Duration;
 
 use fastrand::Rng;
 
 pub(crate) use self::connect_string::ConnectString;
+pub(crate) use self::host::Host;
 use crate::backoff::{Backoff, jittered};
-
-/// A server, as written in the connect string.
-///
-/// Two hosts are equal if their names and ports are; nothing is resolved.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Host {
-    /// A host name or an address. An IPv6 address has no brackets here.
-    pub(crate) name: String,
-    pub(crate) port: u16,
-}
-
-impl Default for Host {
-    /// The default server of ZooKeeper's own tools: `localhost:2181`.
-    fn default() -> Self {
-        Self { name: "localhost".into(), port: DEFAULT_PORT }
-    }
-}
-
-impl fmt::Display for Host {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.name.contains(':') {
-            write!(f, "[{}]:{}", self.name, self.port)
-        } else {
-            write!(f, "{}:{}", self.name, self.port)
-        }
-    }
-}
 
 /// The servers in the order in which they are tried, and the current position.
 ///
@@ -248,9 +222,6 @@ fn old_probability(old: usize, before: usize, after: usize) -> f64 {
     let shrunk_by = before.saturating_sub(after);
     (old as f64 * shrunk_by as f64) / (after as f64 * gone as f64)
 }
-
-/// ZooKeeper's default client port; `ConnectStringParser.DEFAULT_PORT`.
-const DEFAULT_PORT: u16 = 2181;
 
 /// The first delay that is not zero.
 const BASE_DELAY: Duration = Duration::from_millis(50);

@@ -14,12 +14,13 @@ use crate::proto::header::ReplyHeader;
 use crate::proto::merged;
 use crate::proto::opcode::OpCode;
 use crate::session::batch::Answers;
+use crate::session::failure::Failure;
 use crate::session::heartbeat::Heartbeat;
 use crate::session::merge::outgoing::{Outgoing, split_frame};
 use crate::session::merge::policy::{MergePolicy, ReadId};
 use crate::session::replays::Replays;
+use crate::session::request::Change;
 use crate::session::sasl::Mechanism;
-use crate::session::{Change, Failure};
 
 /// The sender of a request.
 #[derive(Debug)]

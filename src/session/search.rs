@@ -28,6 +28,7 @@ mod handshake;
 mod lookup;
 mod remembered;
 mod round;
+mod step;
 mod verdicts;
 
 use std::collections::VecDeque;
@@ -36,38 +37,12 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 
-pub(crate) use self::round::{DIAL_MAX, STILL_CONNECTING};
+pub(crate) use self::step::Step;
 use crate::error::{FailedHost, Reason};
 use crate::session::hosts::{Host, HostList, ReconnectDelay};
 use crate::session::probing::{Probing, Question};
 use crate::session::search::diagnosis::Diagnosis;
-use crate::session::search::failures::Failures;
-use crate::session::search::round::STILL_RESOLVING;
-
-/// The next thing to do.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
-    /// Resolve the host's name, and report the result to [`Search::resolved`].
-    Resolve(Host),
-    /// Connect to the address, and report the result to [`Search::refused`] or
-    /// [`Search::connected`]. Everything that precedes the ZooKeeper handshake belongs to this
-    /// step: certificates and tickets are fetched before it, and the TLS handshake follows it.
-    Dial { id: usize, host: Host, address: SocketAddr },
-    /// Ask the other servers, and report the result to [`Search::verdict`].
-    Probe(Question),
-    /// Ask these hosts why they close connections, and report the result to [`Search::verdict`].
-    Diagnose(Vec<Host>),
-    /// Log that there has been no connection for this long. [`Search::tried`] returns the reasons.
-    Report(Duration),
-    /// Each host of the round has failed for a reason that will not go away by itself. The next
-    /// round follows nevertheless.
-    Unrecoverable {
-        /// Whether each host refused the client's identity.
-        refused: bool,
-    },
-    /// Each host has failed since the last connection, or since the last step of this kind.
-    EachFailed,
-}
+use crate::session::search::failures::{Failures, STILL_RESOLVING};
 
 /// Why a connection ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -558,6 +533,11 @@ impl Search {
         self.failures.note(host, why, is_last);
     }
 }
+
+/// How long an address may take to accept a connection.
+pub(crate) const DIAL_MAX: Duration = Duration::from_secs(5);
+
+pub(crate) const STILL_CONNECTING: &str = "still connecting";
 
 /// The period over which the clients of a failed server turn to the others. With a thousand
 /// clients, that is four per millisecond, and each one is connected again after an eighth of a

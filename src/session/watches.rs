@@ -17,13 +17,15 @@
 //!   the removal would reach the server after the request ([`Entry::arming`]).
 
 mod entry;
-mod kind;
+pub(super) mod id;
+pub(super) mod kind;
 mod small_list;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use entry::{Entry, Modes, SendAs, Watcher};
+pub(crate) use id::WatchId;
 pub(crate) use kind::WatchKind;
 
 use crate::path;
@@ -33,11 +35,7 @@ use crate::proto::jute::Writer;
 use crate::proto::opcode::OpCode;
 use crate::proto::request::AddWatchRequest;
 use crate::proto::watcher_type::WatcherType;
-use crate::session::{Arming, Change};
-
-/// The id of a watch. It is assigned by the client and never used twice.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct WatchId(pub(crate) u64);
+use crate::session::request::{Arming, Change};
 
 /// What must be done on the server after a watcher was removed or a watch was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

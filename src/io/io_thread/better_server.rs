@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::IoThread;
+use super::{EnsembleCheck, IoThread};
 use crate::io::log_targets::ADVICE;
 use crate::io::logging::client_log;
 use crate::io::net::probe;
@@ -11,20 +11,6 @@ use crate::session::hosts::Host;
 use crate::session::probing::{Question, Verdict};
 use crate::session::search::{Cause, Decision};
 use crate::session::state::SessionState;
-
-/// When to ask whether the hosts are one ensemble. That costs connections to all of them, so a
-/// client asks only if it has a reason to doubt it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum EnsembleCheck {
-    /// If the zxids have no epoch, as those of a standalone server.
-    IfStandalone,
-    /// A server did not know a session that should still have been valid.
-    Due,
-    /// Not before the next such expiry.
-    Done,
-    /// The warning is in the log.
-    Never,
-}
 
 impl IoThread {
     /// Plans the next question of a client that is connected to a server with a quorum.

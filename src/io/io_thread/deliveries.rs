@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::thread::Thread;
 
-use super::Sink;
+use crate::io::command::Sink;
 use crate::io::handoff::completion::Completion;
 use crate::io::handoff::event::Event;
 use crate::io::handoff::slot::{Abandoned, Wake};

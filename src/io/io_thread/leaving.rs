@@ -6,16 +6,8 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Connection, IoThread};
+use super::{Connection, IoThread, Leaving};
 use crate::session::search::Cause;
-
-/// See the [module](self).
-#[derive(Debug)]
-pub(super) struct Leaving {
-    why: &'static str,
-    /// When to leave even if replies are missing.
-    pub(super) by: Instant,
-}
 
 impl IoThread {
     /// Closes the connection as soon as all requests in flight are answered. A client that is about

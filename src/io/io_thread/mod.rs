@@ -21,11 +21,9 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use better_server::EnsembleCheck;
 use crossbeam_channel::{Receiver, Sender};
 use deliveries::Deliveries;
 pub(crate) use deliveries::FEW_BYTES;
-use leaving::Leaving;
 use mio::{Events, Poll, Token};
 use yielding::Yielding;
 
@@ -93,6 +91,28 @@ struct Connection {
     at_end: bool,
     /// Set when the client is about to move to another server.
     leaving: Option<Leaving>,
+}
+
+/// A planned move to another server; see [`leaving`].
+#[derive(Debug)]
+struct Leaving {
+    why: &'static str,
+    /// When to leave even if replies are missing.
+    by: Instant,
+}
+
+/// When to ask whether the hosts are one ensemble. That costs connections to all of them, so a
+/// client asks only if it has a reason to doubt it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum EnsembleCheck {
+    /// If the zxids have no epoch, as those of a standalone server.
+    IfStandalone,
+    /// A server did not know a session that should still have been valid.
+    Due,
+    /// Not before the next such expiry.
+    Done,
+    /// The warning is in the log.
+    Never,
 }
 
 /// The result of reading from the socket.

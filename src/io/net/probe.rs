@@ -5,15 +5,17 @@
 //! may ask whether a host that it prefers serves again, and whether the hosts are one ensemble.
 
 mod foreign;
+mod srvr;
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::io::command::Command;
 use crate::io::detached;
 use crate::io::net::four_letter;
+use crate::io::net::probe::srvr::{ANSWER_TIMEOUT, Role, State};
 use crate::io::shared::Shared;
 use crate::security::Security;
 use crate::session::hosts::Host;
@@ -130,66 +132,6 @@ fn states_at(host: &Host, addresses: &[SocketAddr], security: &Security) -> Vec<
     addresses.iter().filter_map(state).collect()
 }
 
-/// What a server answers to `srvr`, which servers allow by default.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
-    /// It has a quorum, and this zxid.
-    Serving(Role, i64),
-    ReadOnly,
-    NoQuorum,
-    /// It closes the connection without an answer.
-    Closes,
-    Unknown,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Role {
-    Leader,
-    Standalone,
-    /// A follower or an observer.
-    Learner,
-}
-
-impl State {
-    fn parse(srvr: &str) -> Self {
-        let mode = srvr.lines().find_map(|line| line.strip_prefix("Mode: "));
-        match (mode, served_zxid(srvr)) {
-            (Some("read-only"), _) => Self::ReadOnly,
-            (Some("leader"), Some(zxid)) => Self::Serving(Role::Leader, zxid),
-            (Some("standalone"), Some(zxid)) => Self::Serving(Role::Standalone, zxid),
-            (Some(_), Some(zxid)) => Self::Serving(Role::Learner, zxid),
-            _ if srvr.contains("not currently serving requests") => Self::NoQuorum,
-            _ if srvr.is_empty() => Self::Closes,
-            _ => Self::Unknown,
-        }
-    }
-
-    /// Returns why such a server closes the connection of a client that has seen `last_zxid`.
-    fn cause(self, last_zxid: i64, security: &Security) -> Option<String> {
-        Some(match self {
-            Self::Serving(_, zxid) if zxid < last_zxid => format!(
-                "the server is behind: it has zxid {zxid:#x}, and this client has seen \
-                 {last_zxid:#x}"
-            ),
-            Self::ReadOnly => "the server has no quorum, and is read-only".into(),
-            Self::NoQuorum => "the server has no quorum, or is still starting".into(),
-            Self::Closes if !security.is_tls() => {
-                "the server closes each connection without an answer: the port may require TLS or \
-                 not be a ZooKeeper client port, or this host may have too many connections to it"
-                    .into()
-            }
-            Self::Serving(..) | Self::Closes | Self::Unknown => return None,
-        })
-    }
-}
-
-fn served_zxid(srvr: &str) -> Option<i64> {
-    let line = srvr.lines().find_map(|line| line.strip_prefix("Zxid: 0x"))?;
-    u64::from_str_radix(line.trim(), 16).ok().map(|zxid| zxid as i64)
-}
-
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-
 #[cfg(test)]
 mod tests {
     use std::io::{Read as _, Write as _};
@@ -197,13 +139,6 @@ mod tests {
     use std::thread;
 
     use super::*;
-
-    #[test]
-    fn the_zxid_of_srvr_is_read_in_hex() {
-        let text = "Zookeeper version: 3.8.0\nZxid: 0x1000000f2\nMode: standalone\n";
-        assert_eq!(served_zxid(text), Some(0x1_0000_00f2));
-        assert_eq!(served_zxid("Zxid: none"), None);
-    }
 
     /// A server that answers one four-letter word.
     fn server(answer: &'static str) -> Host {

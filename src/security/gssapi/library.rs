@@ -8,6 +8,7 @@
 #![allow(unsafe_code)]
 
 mod exit;
+mod status;
 
 use std::ffi::{CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
@@ -17,6 +18,7 @@ use libloading::Library;
 
 use self::exit::call;
 pub(super) use self::exit::guard_exit;
+use self::status::{CONTINUE, ERRORS, Status};
 use crate::secret::Secret;
 
 /// The functions of the library.
@@ -41,7 +43,6 @@ pub(super) struct Api {
     _library: Library,
 }
 
-type Status = u32;
 type Handle = *mut c_void;
 type ImportName = unsafe extern "C" fn(*mut Status, *mut Buffer, *const Oid, *mut Handle) -> Status;
 type CanonicalizeName =
@@ -539,11 +540,6 @@ const PRINCIPAL_NAME: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01";
 const INITIATE: c_int = 1;
 const MUTUAL: u32 = 2;
 const INTEGRITY: u32 = 32;
-
-/// `GSS_S_CONTINUE_NEEDED`, `GSS_S_FAILURE`, and the bits of a status that mean an error.
-const CONTINUE: Status = 1;
-const FAILURE: Status = 13 << 16;
-const ERRORS: Status = 0xffff_0000;
 
 /// `GSS_C_GSS_CODE` and `GSS_C_MECH_CODE`.
 const GSS_CODE: c_int = 1;

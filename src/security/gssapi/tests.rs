@@ -1,8 +1,15 @@
 //! The exchange with servers that misbehave. The live tests have a real library, KDC and server.
 
-use super::library::NameKind;
+use std::sync::Arc;
+
+use super::Kerberos;
+use super::exchange::{GssApi, Stage};
+use super::known_server::KnownServer;
 use super::library::scripted::{self, UNRELEASED, VERDICT, Verdict};
-use super::*;
+use super::library::{Context, NameKind};
+use crate::error::ConnectFailure;
+use crate::proto::code::Code;
+use crate::session::sasl::{Mechanism, Step};
 
 /// An exchange whose ticket has been sent.
 fn started() -> GssApi {

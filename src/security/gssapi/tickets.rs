@@ -9,10 +9,11 @@ use parking_lot::Mutex;
 
 use crate::backoff::Backoff;
 use crate::error::{ConnectFailure, Reason};
-use crate::io::random;
+use crate::security::gssapi::cache::Cache;
+use crate::security::gssapi::exchange::{GssApi, Stage};
 use crate::security::gssapi::known_server::KnownServer;
 use crate::security::gssapi::library::{self, Api, Context, GssError, Name, NameKind};
-use crate::security::gssapi::{GssApi, Kerberos, Stage};
+use crate::security::gssapi::settings::Kerberos;
 use crate::session::hosts::Host;
 
 /// A client's options, and what it remembers between its connections. Each connection attempt uses
@@ -30,14 +31,6 @@ pub(crate) struct Tickets {
     /// once.
     turn: Mutex<()>,
     wrong_key: Mutex<Option<WrongKey>>,
-}
-
-/// The tickets that were fetched with a keytab. They are in the memory of the library, and are
-/// destroyed when this is dropped.
-pub(super) struct Cache {
-    api: &'static Api,
-    pub(super) name: String,
-    process: u32,
 }
 
 /// The KDC has rejected the key of the keytab.
@@ -238,31 +231,6 @@ impl Tickets {
             None => ": run `kinit`, or see `Kerberos::keytab`".into(),
         };
         Reason::new(failure, format!("no Kerberos ticket: {text}{hint}"))
-    }
-}
-
-impl Cache {
-    fn new(api: &'static Api) -> Self {
-        Self {
-            api,
-            name: format!("MEMORY:zookeeper-{:016x}", random::bits()),
-            process: std::process::id(),
-        }
-    }
-}
-
-impl Drop for Cache {
-    fn drop(&mut self) {
-        // In a forked child, a thread of the parent may hold the library's locks for ever.
-        if self.process == std::process::id() {
-            self.api.destroy_cache(&self.name);
-        }
-    }
-}
-
-impl std::fmt::Debug for Cache {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Cache").finish_non_exhaustive()
     }
 }
 

@@ -3,34 +3,20 @@
 use std::fs::File;
 use std::path::Path;
 
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::CertificateDer;
 use zeroize::Zeroizing;
 
 use crate::security::tls::keystore;
 use crate::security::tls::password::TlsPassword;
 use crate::security::tls::pem::{Kind, Pem};
 use crate::security::tls::settings::{Tls, Unlock};
+use crate::security::tls::store_types::{Entry, Format};
 use crate::text::{self, TextError};
 
 /// The bytes of a file, or those that the program has passed.
 pub(super) struct Contents {
     pub(super) name: String,
     bytes: Zeroizing<Vec<u8>>,
-}
-
-/// A binary format for keys and certificates.
-#[derive(Clone, Copy)]
-pub(super) enum Format {
-    Jks,
-    Pkcs12,
-}
-
-/// A private key with its certificate, which those of the CAs follow.
-pub(super) struct Entry {
-    /// The file and the alias, for messages.
-    pub(super) name: String,
-    pub(super) chain: Vec<CertificateDer<'static>>,
-    pub(super) key: PrivateKeyDer<'static>,
 }
 
 impl Contents {

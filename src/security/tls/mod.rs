@@ -20,4 +20,5 @@ pub(crate) mod password;
 pub(crate) mod pem;
 pub(crate) mod settings;
 pub(crate) mod source;
+mod store_types;
 pub(crate) mod stream;

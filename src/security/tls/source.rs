@@ -18,12 +18,13 @@ use rustls::{ClientConfig, Error, InconsistentKeys, NamedGroup, RootCertStore};
 use crate::error::{ConnectFailure, Reason};
 use crate::io::log_targets::CERTIFICATES;
 use crate::io::logging::{Label, client_log};
-use crate::security::tls::contents::{Contents, Entry};
+use crate::security::tls::contents::Contents;
 use crate::security::tls::custom_verifiers::{Names, OtherNames, Pinned};
 use crate::security::tls::failure::is_before_version_3;
 use crate::security::tls::keystore;
 use crate::security::tls::pem::Kind;
 use crate::security::tls::settings::{Identity, Tls, TlsVersion, Trust, Unlock, Verify};
+use crate::security::tls::store_types::Entry;
 use crate::session::hosts::Host;
 
 /// The TLS settings of a client, with the configuration that was last made from them.

@@ -7,8 +7,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use crate::secret::Secret;
-use crate::security::tls::contents::{Entry, Format};
 use crate::security::tls::settings::Unlock;
+use crate::security::tls::store_types::{Entry, Format};
 
 pub(super) fn authorities(
     format: Format,

@@ -6,7 +6,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use crate::path;
-use crate::session::hosts::{DEFAULT_PORT, Host};
+use crate::session::hosts::host::{DEFAULT_PORT, Host};
 
 /// A parsed connect string: `host[:port],host[:port],…[/chroot]`.
 ///

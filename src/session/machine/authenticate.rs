@@ -23,32 +23,21 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Auth, Effects, Machine, protocol};
+use super::internal_requests::send_probe;
+use super::{Auth, Effects, Login, Machine, protocol};
 use crate::proto::body::Body;
 use crate::proto::code::Code;
 use crate::proto::frame;
-use crate::proto::header::{self, ReplyHeader, XID_AUTH, XID_PING};
+use crate::proto::header::{self, ReplyHeader, XID_AUTH};
 use crate::proto::jute::{Reader, Writer};
-use crate::proto::multi::MultiWriter;
 use crate::proto::opcode::OpCode;
-use crate::proto::request::{AuthRequest, WatchedRead};
+use crate::proto::request::AuthRequest;
 use crate::secret::Secret;
+use crate::session::effect::{Disconnect, Effect};
 use crate::session::link::{Link, Owner, Phase, Probe, Sent};
+use crate::session::outcome::{Outcome, Reply};
 use crate::session::sasl::{self, Mechanism, Step};
 use crate::session::state::SessionState;
-use crate::session::{Disconnect, Effect, Outcome, Reply};
-
-/// Whether the program may still be about to log in.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Login {
-    /// No server has answered yet.
-    Unknown,
-    /// A server requires a login, and the program has neither logged in nor made a request yet. The
-    /// client sends nothing of its own for half the session timeout, and a refusal does not end it.
-    Awaited,
-    /// The program uses the client as it is.
-    Settled,
-}
 
 impl<T, W: Clone> Machine<T, W> {
     /// Sets the SASL mechanism for the next connection.
@@ -337,38 +326,6 @@ impl<T, W: Clone> Machine<T, W> {
     }
 }
 
-/// Sends the probe, unless it was already sent or there is none.
-pub(super) fn send_probe<T, W>(link: &mut Link<T, W>, catches_up: bool, now: Instant) {
-    let Probe::Due(op) = link.probe else { return };
-    link.probe = Probe::Sent(op);
-    if catches_up {
-        send_sync(link, Owner::CatchUp, now);
-    }
-    if op == OpCode::Ping {
-        return send_ping(link);
-    }
-    // An empty multi_read can crash ClickHouse Keeper.
-    link.send_own(Owner::Probe, op, now, |out| {
-        let mut reads = MultiWriter::new(out);
-        WatchedRead { path: OWN_PATH, watch: false }.encode(&mut reads.op(OpCode::GetData));
-        reads.finish();
-    });
-}
-
-/// Sends a `sync` of the client's own.
-pub(super) fn send_sync<T, W>(link: &mut Link<T, W>, owner: Owner<T>, now: Instant) {
-    link.send_own(owner, OpCode::Sync, now, |out| Writer::new(out).string(OWN_PATH));
-}
-
-/// Sends a ping.
-pub(super) fn send_ping<T, W>(link: &mut Link<T, W>) {
-    link.write_raw(|out| {
-        let start = frame::begin_frame(out);
-        header::request_header(out, XID_PING, OpCode::Ping);
-        frame::end_frame(out, start);
-    });
-}
-
 fn send_auth<T, W>(link: &mut Link<T, W>, auths: &[Auth<T>], index: usize) {
     let Some(auth) = auths.get(index) else { return };
     let request = AuthRequest { scheme: &auth.scheme, credential: auth.credential.expose() };
@@ -390,9 +347,6 @@ fn send_token<T, W>(link: &mut Link<T, W>, token: &Secret, now: Instant) {
     link.make_room_for_secret(frame.len());
     link.send(&frame, Sent::new(Owner::Sasl, OpCode::Sasl), None, now);
 }
-
-/// The path in the client's own requests. It has no data, and need not exist or be readable.
-const OWN_PATH: &str = "/zookeeper";
 
 /// Servers raise a short session timeout to two of their ticks, which is 4 s by default. The time
 /// limit of a login follows a raised timeout only up to this value.

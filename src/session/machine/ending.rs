@@ -6,11 +6,14 @@ use super::{Effects, Machine, ended_event, no_password};
 use crate::proto::buffer::Buffer;
 use crate::proto::opcode::OpCode;
 use crate::session::counters::RequestOutcome;
+use crate::session::effect::Effect;
 use crate::session::ephemerals::Ephemerals;
+use crate::session::failure::Failure;
 use crate::session::link::{LOST, Link, Lost, Owner, Phase};
+use crate::session::outcome::Outcome;
+use crate::session::request::{Change, Request};
 use crate::session::state::SessionState;
 use crate::session::watches::Watches;
-use crate::session::{Change, Effect, Failure, Outcome, Request};
 
 impl<T, W: Clone> Machine<T, W> {
     /// Notes that the server has closed the connection. If it is Keeper, returns the request that

@@ -6,12 +6,13 @@
 
 mod authenticate;
 mod ending;
+mod internal_requests;
 mod receive;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use authenticate::{Login, send_ping, send_probe, send_sync};
+use internal_requests::{send_ping, send_probe, send_sync};
 
 use crate::proto::connect::ConnectRequest;
 use crate::proto::event::EventKind;
@@ -22,15 +23,16 @@ use crate::proto::request::RemoveWatchesRequest;
 use crate::proto::watcher_type::WatcherType;
 use crate::secret::Secret;
 use crate::session::counters::Recorder;
+use crate::session::effect::{Disconnect, Effect};
 use crate::session::ephemerals::Ephemerals;
 use crate::session::event::WatchedEvent;
 use crate::session::features::{MissingFeatures, ServerFeature};
 use crate::session::heartbeat::Heartbeat;
 use crate::session::link::{Link, Owner, Phase, Probe, Sent};
+use crate::session::request::Request;
 use crate::session::sasl::Mechanism;
 use crate::session::state::SessionState;
 use crate::session::watches::{Disarm, WatchId, WatchKind, Watches};
-use crate::session::{Disconnect, Effect, Request};
 
 /// The machine's fixed options.
 #[derive(Clone, Debug)]
@@ -71,6 +73,18 @@ struct Auth<T> {
     credential: Secret,
     /// The calls that wait for an acknowledgement.
     tokens: Vec<T>,
+}
+
+/// Whether the program may still be about to log in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Login {
+    /// No server has answered yet.
+    Unknown,
+    /// A server requires a login, and the program has neither logged in nor made a request yet. The
+    /// client sends nothing of its own for half the session timeout, and a refusal does not end it.
+    Awaited,
+    /// The program uses the client as it is.
+    Settled,
 }
 
 /// The session's state machine; see the [module](super).

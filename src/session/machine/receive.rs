@@ -17,11 +17,14 @@ use crate::proto::opcode::OpCode;
 use crate::proto::reply;
 use crate::proto::watcher_type::WatcherType;
 use crate::session::counters::RequestOutcome;
+use crate::session::effect::{Disconnect, Effect};
 use crate::session::event::WatchedEvent;
+use crate::session::failure::Failure;
 use crate::session::heartbeat::Heartbeat;
 use crate::session::link::{Answered, Link, Match, Owner, Phase, after};
+use crate::session::outcome::{Outcome, Reply};
+use crate::session::request::{Arming, Change};
 use crate::session::watches::{Disarm, WatchId, WatchKind};
-use crate::session::{Arming, Change, Disconnect, Effect, Failure, Outcome, Reply};
 
 impl<T, W: Clone> Machine<T, W> {
     /// Handles a frame, or the start of one that is too large to read.

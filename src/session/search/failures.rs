@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::error::{FailedHost, Reason};
 use crate::session::hosts::Host;
-use crate::session::search::{STILL_RESOLVING, Step};
+use crate::session::search::step::Step;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -161,6 +161,8 @@ impl Failures {
 
 /// How many rounds in a row must fail permanently before hosts with names count as unusable.
 const ROUNDS_BY_NAME: u32 = 3;
+
+pub(super) const STILL_RESOLVING: &str = "the host name is still being resolved";
 
 #[cfg(test)]
 mod tests {

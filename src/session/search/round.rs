@@ -5,7 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use crate::session::hosts::Host;
-use crate::session::search::{Dial, Lookup, Round, Search, Stage, Step};
+use crate::session::search::{
+    DIAL_MAX, Dial, Lookup, Round, STILL_CONNECTING, Search, Stage, Step,
+};
 
 impl Round {
     pub(super) fn new(hosts: usize, begins: Instant) -> Self {
@@ -282,15 +284,9 @@ impl Search {
 const HURRY_BURST: u32 = 10;
 const HURRY_PER_HOST: Duration = Duration::from_millis(100);
 
-/// How long an address may take to accept a connection.
-pub(crate) const DIAL_MAX: Duration = Duration::from_secs(5);
-
 /// How long a round waits for it.
 const DIAL_AWAITED: Duration = Duration::from_secs(1);
 
 /// After this time, the name server counts as silent: the last known addresses are tried, and the
 /// round continues. It is not zero because a changed address may belong to another ensemble by now.
 const NAME_SERVER_SILENT: Duration = Duration::from_millis(100);
-
-pub(crate) const STILL_CONNECTING: &str = "still connecting";
-pub(super) const STILL_RESOLVING: &str = "the host name is still being resolved";

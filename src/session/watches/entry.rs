@@ -15,8 +15,9 @@
 //! reaches it is known when that request is sent ([`Entry::requested`]), and the mode that it had
 //! when it sent an event is known from the last reply before that event ([`Entry::confirmed`]).
 
+use super::id::WatchId;
+use super::kind::WatchKind;
 use super::small_list::{Keyed, SmallList};
-use super::{WatchId, WatchKind};
 use crate::proto::watcher_type::WatcherType;
 
 #[derive(Debug)]

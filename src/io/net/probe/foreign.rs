@@ -14,7 +14,7 @@
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use super::{ANSWER_TIMEOUT, Role, State};
+use super::srvr::{ANSWER_TIMEOUT, Role, State};
 use crate::io::net::four_letter;
 use crate::security::Security;
 use crate::session::hosts::Host;

@@ -13,7 +13,7 @@ use std::{process, thread};
 
 use libloading::Library;
 
-use super::{FAILURE, Status};
+use super::status::{FAILURE, Status};
 
 /// The number of threads in the library.
 static CALLS: AtomicU32 = AtomicU32::new(0);

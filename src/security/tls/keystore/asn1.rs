@@ -4,7 +4,8 @@ use der::asn1::{AnyRef, ObjectIdentifier};
 use der::{Decode, EncodingRules, Header, Reader, SliceReader, Tag};
 use zeroize::Zeroizing;
 
-use super::{Bytes, Fault};
+use super::error::Fault;
+use super::store::Bytes;
 
 /// A value with its tag.
 #[derive(Clone, Copy)]

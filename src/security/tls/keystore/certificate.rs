@@ -10,8 +10,9 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use zeroize::{Zeroize, Zeroizing};
 
 use super::asn1::Element;
-use super::{Bytes, Fault};
-use crate::security::tls::contents::Entry;
+use super::error::Fault;
+use super::store::Bytes;
+use crate::security::tls::store_types::Entry;
 
 pub(super) struct Certificate<'a> {
     encoded: &'a [u8],

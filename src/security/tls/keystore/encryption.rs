@@ -10,6 +10,8 @@
 
 use std::num::NonZeroU32;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt, InnerIvInit, KeyInit};
 use der::Tag;
@@ -17,18 +19,16 @@ use ring::{digest, hmac, pbkdf2};
 use zeroize::Zeroizing;
 
 use super::asn1::{Element, Fields};
-use super::{Bytes, Fault, base64};
+use super::error::{Fault, MAX_ITERATIONS};
+use super::store::Bytes;
 use crate::secret::Secret;
 
 /// The iterations that a file may still ask for. Without a limit, a damaged count could take hours.
 pub(super) struct Budget(u32);
 
 impl Budget {
-    /// Java has this limit for each single count. `keytool` asks for 10,000 to 100,000.
-    pub(super) const ITERATIONS: u32 = 5_000_000;
-
     pub(super) fn new() -> Self {
-        Self(Self::ITERATIONS)
+        Self(MAX_ITERATIONS)
     }
 
     fn spend(&mut self, count: u64) -> Result<NonZeroU32, Fault> {
@@ -284,6 +284,10 @@ pub(super) fn sha1(parts: &[&[u8]]) -> [u8; 20] {
 
 fn md5(parts: &[&[u8]]) -> Zeroizing<[u8; 16]> {
     Zeroizing::new(md5::compute(Zeroizing::new(parts.concat())).0)
+}
+
+pub(super) fn base64(text: &str) -> Result<Vec<u8>, Fault> {
+    STANDARD.decode(text).map_err(|_| Fault::Damaged)
 }
 
 #[cfg(test)]

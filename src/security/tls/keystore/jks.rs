@@ -10,7 +10,8 @@
 //! Source: `sun.security.provider.JavaKeyStore` of OpenJDK.
 
 use super::encryption::{sha1, utf16};
-use super::{Fault, MAX_KEYS, Store, StoredKey};
+use super::error::{Fault, MAX_KEYS};
+use super::store::{Store, StoredKey};
 use crate::secret::Secret;
 
 pub(super) fn read(bytes: &[u8], password: &Secret, verifies: bool) -> Result<Store, Fault> {

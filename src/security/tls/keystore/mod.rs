@@ -6,6 +6,7 @@
 //! | [`encryption`] | from a password to a key, and the limit for that work |
 //! | [`asn1`], [`certificate`] | the fields of the structures, split by the crate `der` |
 //! | [`choice`] | which of several keys a server gets |
+//! | [`store`], [`error`] | the result of reading a store |
 //!
 //! The ciphers are those of RustCrypto, and the hashes those of *ring*. The crates that read whole
 //! stores do not fit: `p12-keystore` has one password for the store and its keys, and depends on a
@@ -15,65 +16,25 @@ mod asn1;
 mod certificate;
 mod choice;
 mod encryption;
+mod error;
 mod jks;
 mod pkcs12;
+mod store;
 
 use std::mem;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use zeroize::Zeroizing;
 
 pub(super) use certificate::{has_common_name, with_public_key};
 pub(super) use choice::resolver;
-use encryption::Budget;
+use encryption::{Budget, base64};
+use error::Fault;
+use store::{Bytes, Store, StoredKey};
 
 use crate::secret::Secret;
-use crate::security::tls::contents::{Entry, Format};
 use crate::security::tls::password::TlsPassword;
 use crate::security::tls::settings::Unlock;
-
-/// What a store contains.
-#[derive(Default)]
-struct Store {
-    trusted: Vec<Vec<u8>>,
-    keys: Vec<StoredKey>,
-}
-
-struct StoredKey {
-    alias: String,
-    chain: Vec<Vec<u8>>,
-    /// PKCS #8: `EncryptedPrivateKeyInfo`, or `PrivateKeyInfo`.
-    bytes: Bytes,
-    is_encrypted: bool,
-}
-
-type Bytes = Zeroizing<Vec<u8>>;
-
-/// Why bytes cannot be read. No message quotes a password.
-#[derive(Debug, thiserror::Error)]
-enum Fault {
-    #[error("the file is damaged or cut off")]
-    Damaged,
-    #[error("the file asks for more than {} iterations in all", Budget::ITERATIONS)]
-    Iterations,
-    #[error("the store has more than {MAX_KEYS} keys")]
-    Keys,
-    #[error("the password is wrong, or the file is damaged")]
-    Password,
-    #[error("{0} is not supported; write the file again with AES-256-CBC, PBKDF2 and SHA-256")]
-    Unsupported(String),
-}
-
-impl From<der::Error> for Fault {
-    fn from(_: der::Error) -> Self {
-        Self::Damaged
-    }
-}
-
-/// Each key is decrypted, and its chain is looked up.
-const MAX_KEYS: usize = 100;
+use crate::security::tls::store_types::{Entry, Format};
 
 /// Returns the trusted certificates of a store, at least one.
 pub(super) fn authorities(
@@ -189,8 +150,4 @@ impl Passwords {
 fn private_key(mut bytes: Bytes) -> Result<PrivateKeyDer<'static>, Fault> {
     asn1::Element::whole(&bytes)?.sequence()?;
     PrivateKeyDer::try_from(mem::take(&mut *bytes)).map_err(|_| Fault::Damaged)
-}
-
-fn base64(text: &str) -> Result<Vec<u8>, Fault> {
-    STANDARD.decode(text).map_err(|_| Fault::Damaged)
 }

@@ -8,7 +8,8 @@
 use super::asn1::Element;
 use super::certificate::Certificate;
 use super::encryption::{self, Budget};
-use super::{Bytes, Fault, MAX_KEYS, Store, StoredKey};
+use super::error::{Fault, MAX_KEYS};
+use super::store::{Bytes, Store, StoredKey};
 use crate::secret::Secret;
 
 pub(super) fn read(

@@ -4,6 +4,7 @@
 
 use std::cell::Cell;
 
+use super::status::FAILURE;
 use super::*;
 
 /// What `gss_init_sec_context` reports for the server's token.

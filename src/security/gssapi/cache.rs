@@ -1,0 +1,37 @@
+//! A ticket cache in memory.
+
+use crate::io::random;
+use crate::security::gssapi::library::Api;
+
+/// The tickets that were fetched with a keytab. They are in the memory of the library, and are
+/// destroyed when this is dropped.
+pub(super) struct Cache {
+    pub(super) api: &'static Api,
+    pub(super) name: String,
+    process: u32,
+}
+
+impl Cache {
+    pub(super) fn new(api: &'static Api) -> Self {
+        Self {
+            api,
+            name: format!("MEMORY:zookeeper-{:016x}", random::bits()),
+            process: std::process::id(),
+        }
+    }
+}
+
+impl Drop for Cache {
+    fn drop(&mut self) {
+        // In a forked child, a thread of the parent may hold the library's locks for ever.
+        if self.process == std::process::id() {
+            self.api.destroy_cache(&self.name);
+        }
+    }
+}
+
+impl std::fmt::Debug for Cache {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Cache").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,125 @@
+//! The SASL exchange of the mechanism GSSAPI.
+//!
+//! ```text
+//! client                                  server
+//!   ticket                             ─▶
+//!                                      ◀─  proof that the server has its key
+//!   empty token                        ─▶
+//!                                      ◀─  the security layers that it offers, signed
+//!   "none", signed                     ─▶
+//!                                      ◀─  null token: success
+//! ```
+//!
+//! Source: RFC 4752, and `ZooKeeperSaslClient` for the names.
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::error::{ConnectFailure, Reason};
+use crate::proto::code::Code;
+use crate::secret::Secret;
+use crate::security::gssapi::cache::Cache;
+use crate::security::gssapi::known_server::KnownServer;
+use crate::security::gssapi::library::{Context, GssError};
+use crate::session::sasl::{Mechanism, Step, unavailable};
+
+/// One exchange.
+pub(crate) struct GssApi {
+    pub(super) context: Context,
+    pub(super) server: String,
+    pub(super) stage: Stage,
+    pub(super) known: Arc<KnownServer>,
+    /// Where the ticket is from, if the client has fetched it with a keytab.
+    pub(super) cache: Option<Arc<Cache>>,
+}
+
+pub(super) enum Stage {
+    /// The first token, which has not been sent yet.
+    Ticket(Secret),
+    /// The server has to prove who it is.
+    Proof,
+    /// The server has to offer security layers.
+    Layers,
+    /// The server has to accept the choice.
+    Choice,
+}
+
+impl GssApi {
+    fn refused(&self, code: Code) -> Reason {
+        let server = &self.server;
+        let why = format!("the server rejected the Kerberos ticket for {server}: {code}");
+        self.rejected(Reason::new(ConnectFailure::Credentials, why))
+    }
+
+    /// Notes the rejection. Unless it is final, the client tries again with a new ticket.
+    fn rejected(&self, reason: Reason) -> Reason {
+        let is_final = self.known.rejected(self.cache.as_ref().map(|cache| cache.name.as_str()));
+        if is_final { reason } else { Reason::new(ConnectFailure::Unreachable, reason.why) }
+    }
+
+    pub(super) fn done(&self) -> Step {
+        self.known.accepted();
+        Step::Done
+    }
+
+    fn next(&mut self, token: &[u8]) -> Result<Step, GssError> {
+        match self.stage {
+            Stage::Ticket(_) | Stage::Proof => {
+                let answer = self.context.step(Some(token))?;
+                if self.context.is_complete {
+                    self.stage = Stage::Layers;
+                }
+                Ok(Step::Send(answer))
+            }
+            Stage::Layers => {
+                let offer = self.context.unwrap(token)?;
+                if offer.expose().first().is_none_or(|layers| layers & NO_LAYER == 0) {
+                    let text =
+                        "the server requires a security layer, which ZooKeeper does not have"
+                            .into();
+                    return Err(GssError { minor: 0, text });
+                }
+                self.stage = Stage::Choice;
+                self.context.wrap(&[NO_LAYER, 0, 0, 0]).map(Step::Send)
+            }
+            Stage::Choice => Ok(self.done()),
+        }
+    }
+}
+
+impl Mechanism for GssApi {
+    fn first(&mut self) -> Secret {
+        match std::mem::replace(&mut self.stage, Stage::Proof) {
+            Stage::Ticket(ticket) => ticket,
+            _ => Secret::default(),
+        }
+    }
+
+    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, Reason> {
+        match (reply.map_err(|code| self.refused(code))?, &self.stage) {
+            (None, Stage::Choice) => Ok(self.done()),
+            // A server with `allowSaslFailedClients` rejects a ticket in the same way.
+            (None, Stage::Proof) => {
+                let mut reason = unavailable();
+                reason.why += "; or it has rejected the Kerberos ticket";
+                Err(self.rejected(reason))
+            }
+            (None, _) => Err(self.refused(Code::Ok)),
+            (Some(token), _) => self.next(token).map_err(|GssError { text, .. }| {
+                let why = format!(
+                    "Kerberos authentication failed (does the server use Krb5LoginModule?): {text}"
+                );
+                Reason::new(ConnectFailure::Credentials, why)
+            }),
+        }
+    }
+}
+
+impl fmt::Debug for GssApi {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("GssApi").field("server", &self.server).finish_non_exhaustive()
+    }
+}
+
+/// The layer that consists of nothing: RFC 4752, section 3.1.
+const NO_LAYER: u8 = 1;

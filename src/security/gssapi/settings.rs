@@ -1,0 +1,147 @@
+//! The Kerberos settings of a client.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+/// Kerberos credentials for [`ClientBuilder::sasl`](crate::ClientBuilder::sasl). Requires the
+/// feature `gssapi`.
+///
+/// By default, the client uses the tickets of the user who runs the program, as fetched by `kinit`.
+/// It keeps the principal of its first ticket, and refuses the tickets of a later `kinit` for
+/// another one. For a service, use a [keytab](Self::keytab): then the client fetches the tickets
+/// itself, whenever a new connection needs one.
+///
+/// ```no_run
+/// use zookeeper_blocking::{Client, Sasl};
+///
+/// let alice = Sasl::kerberos().keytab("alice@EXAMPLE.COM", "/etc/alice.keytab");
+/// let zk = Client::builder("zk1.example.com:2181").sasl(alice).connect()?;
+/// # Ok::<(), zookeeper_blocking::Error>(())
+/// ```
+///
+/// The client loads the system's Kerberos library, `libgssapi_krb5.so.2` of MIT Kerberos 1.11 or
+/// later, when it connects. The library reads `krb5.conf`, and respects the environment variables
+/// `KRB5_CONFIG` and `KRB5CCNAME`. It reads that file on the client's IO thread too, so keep it on
+/// a local disk.
+///
+/// Only new connections need a valid ticket. A connection continues after its ticket has expired.
+/// So a reconnect needs the KDC if the ticket has expired or was rejected, or if the server was not
+/// used before. MIT Kerberos 1.22 waits for a silent KDC without a limit, unless `krb5.conf` sets
+/// `request_timeout`.
+///
+/// # At exit
+/// If the program exits while the client is fetching a ticket, the exit waits for up to 2.5 s. The
+/// library would otherwise abort the process. For the same reason, an OpenSSL that the library uses
+/// is not cleaned up at the exit (`OPENSSL_INIT_NO_ATEXIT`). A small risk remains if a KDC answers
+/// right after that time.
+#[derive(Clone, Debug)]
+#[must_use = "credentials do nothing until they are passed to `ClientBuilder::sasl`"]
+pub struct Kerberos {
+    /// The client's principal and its keytab.
+    pub(super) keytab: Option<(String, PathBuf)>,
+    /// The principal that the ticket must have, if there is no keytab.
+    client: Option<String>,
+    pub(super) cache: Option<String>,
+    /// Whether the user's cache is tried if the keytab yields no ticket.
+    pub(super) tries_cache: bool,
+    pub(super) service: String,
+    pub(super) host: Option<String>,
+    pub(super) principal: Option<String>,
+    /// Whether the host name is used as it is, whatever `krb5.conf` says.
+    pub(super) is_host_exact: bool,
+}
+
+impl Kerberos {
+    pub(crate) fn new() -> Self {
+        Self {
+            keytab: None,
+            client: None,
+            cache: None,
+            tries_cache: false,
+            service: "zookeeper".into(),
+            host: None,
+            principal: None,
+            is_host_exact: false,
+        }
+    }
+
+    /// Fetches tickets for the principal `client` with the key in this file.
+    ///
+    /// Each client keeps its tickets in memory, and destroys them when it ends. If the KDC rejects
+    /// the key, the client does not try it again until the file has changed or 30 s have passed,
+    /// since the KDC may lock the account. That pause doubles, up to 10 minutes.
+    #[doc(alias("keyTab", "useKeyTab"))]
+    pub fn keytab(mut self, client: impl Into<String>, file: impl AsRef<Path>) -> Self {
+        self.keytab = Some((client.into(), file.as_ref().to_owned()));
+        self
+    }
+
+    /// Uses the tickets in this cache, a file or `TYPE:name`, and not in the default one. Has no
+    /// effect with a [keytab](Self::keytab).
+    #[doc(alias("ticketCache", "KRB5CCNAME"))]
+    pub fn ticket_cache(mut self, name: impl Into<String>) -> Self {
+        self.cache = Some(name.into());
+        self
+    }
+
+    /// Sets the service name of the servers. Defaults to `zookeeper`.
+    #[doc(alias("zookeeper.sasl.client.username", "sasl_service_name"))]
+    pub fn service(mut self, name: impl Into<String>) -> Self {
+        self.service = name.into();
+        self
+    }
+
+    /// Sets the host name in the principal of each server. Defaults to the name in the connect
+    /// string, to which `krb5.conf` applies (`dns_canonicalize_hostname`, `rdns`). The client keeps
+    /// the result until the server rejects a ticket, so a reconnect needs no name server. For the
+    /// other host names of the connect string, it asks in the background, one every 10 s. All
+    /// addresses of one host name must have the same principal.
+    pub fn host(mut self, name: impl Into<String>) -> Self {
+        self.host = Some(name.into());
+        self
+    }
+
+    /// Sets the whole principal of all servers, such as `zookeeper/zk.example.com@EXAMPLE.COM`.
+    #[doc(alias("zookeeper.server.principal"))]
+    pub fn principal(mut self, server: impl Into<String>) -> Self {
+        self.principal = Some(server.into());
+        self
+    }
+
+    /// Accepts only a ticket of this principal.
+    #[cfg(all(feature = "tls", feature = "sasl"))]
+    pub(crate) fn client(mut self, name: String) -> Self {
+        self.client = Some(name);
+        self
+    }
+
+    /// Uses the ticket cache too, if the keytab is missing or yields no ticket.
+    #[cfg(all(feature = "tls", feature = "sasl"))]
+    pub(crate) fn or_ticket_cache(mut self) -> Self {
+        self.tries_cache = true;
+        self
+    }
+
+    /// Keeps the name server from choosing the servers' principals.
+    #[cfg(all(feature = "tls", feature = "sasl"))]
+    pub(crate) fn exact_host(mut self) -> Self {
+        self.is_host_exact = true;
+        self
+    }
+
+    /// Returns the client's principal, if it is given.
+    pub(crate) fn user(&self) -> Option<&str> {
+        let of_keytab = self.keytab.as_ref().map(|(client, _)| client.as_str());
+        of_keytab.or(self.client.as_deref())
+    }
+
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let Some((_, file)) = self.keytab.as_ref().filter(|_| !self.tries_cache) else {
+            return Ok(());
+        };
+        let read = File::open(file).and_then(|mut file| file.read(&mut [0]));
+        read.map(drop)
+            .map_err(|error| format!("cannot read the keytab {}: {error}", file.display()))
+    }
+}

@@ -1,0 +1,29 @@
+//! The errors of reading a key store, and the limits that they name.
+
+/// Why bytes cannot be read. No message quotes a password.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Fault {
+    #[error("the file is damaged or cut off")]
+    Damaged,
+    #[error("the file asks for more than {MAX_ITERATIONS} iterations in all")]
+    Iterations,
+    #[error("the store has more than {MAX_KEYS} keys")]
+    Keys,
+    #[error("the password is wrong, or the file is damaged")]
+    Password,
+    #[error("{0} is not supported; write the file again with AES-256-CBC, PBKDF2 and SHA-256")]
+    Unsupported(String),
+}
+
+impl From<der::Error> for Fault {
+    fn from(_: der::Error) -> Self {
+        Self::Damaged
+    }
+}
+
+/// Each key is decrypted, and its chain is looked up.
+pub(super) const MAX_KEYS: usize = 100;
+
+/// The limit for the iterations of all key derivations in one file. Java has this limit for each
+/// single derivation. `keytool` uses 10,000 to 100,000.
+pub(super) const MAX_ITERATIONS: u32 = 5_000_000;

@@ -1,0 +1,58 @@
+//! What the session asks the IO thread to do.
+
+use std::sync::Arc;
+
+use crate::error::Reason;
+use crate::session::event::WatchedEvent;
+use crate::session::outcome::Outcome;
+use crate::session::request::Request;
+use crate::session::state::SessionState;
+use crate::session::watches::WatchId;
+
+/// What the IO thread has to do.
+#[derive(Debug)]
+pub(crate) enum Effect<T, W> {
+    /// A request, or `count` requests, ended. `armed` is the watch that the request set.
+    Done { token: T, outcome: Outcome, count: u32, armed: Option<(Arc<str>, WatchId)> },
+    /// The connection was lost before the server can have received this request. It can be sent
+    /// again.
+    Unsent(Request<T, W>),
+    /// A watch has an event. `last` is true if it is the last one.
+    Fire { id: WatchId, sink: W, event: WatchedEvent, last: bool },
+    /// A watch was never set, or its handle was dropped.
+    Forget { id: WatchId, sink: W },
+    /// Make this the state that all threads read.
+    Publish(SessionState),
+    /// Report the state to the listeners.
+    Announce(SessionState),
+    /// Warn that the paths of the session's ephemeral nodes have this size; see `ephemerals.rs`.
+    ManyEphemerals { bytes: usize },
+}
+
+impl<T, W> Effect<T, W> {
+    /// The number of requests that end with it.
+    pub(crate) fn completed(&self) -> usize {
+        if let Self::Done { count, .. } = self { *count as usize } else { 0 }
+    }
+}
+
+/// Why a connection has to be closed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Disconnect {
+    /// The server reported that the session has expired. The machine has handled it.
+    Expired,
+    /// The server rejected the credentials. The machine is in its terminal state.
+    AuthFailed,
+    /// This client cannot use this server.
+    Unusable(Reason),
+    /// The server violated the protocol, or requires another connection.
+    Protocol(String),
+    /// The server does not know multi_read, or cannot answer it. The next connection does not merge
+    /// reads.
+    NoMultiRead,
+    /// The server requires a login, which the program may still add. The next connection waits for
+    /// that.
+    AwaitsLogin,
+    /// The server has confirmed the end of the session.
+    Closed,
+}

@@ -1,0 +1,46 @@
+//! The requests that the client sends without a caller: the probe, `sync` and pings.
+
+use std::time::Instant;
+
+use crate::proto::frame;
+use crate::proto::header::{self, XID_PING};
+use crate::proto::jute::Writer;
+use crate::proto::multi::MultiWriter;
+use crate::proto::opcode::OpCode;
+use crate::proto::request::WatchedRead;
+use crate::session::link::{Link, Owner, Probe};
+
+/// Sends the probe, unless it was already sent or there is none.
+pub(super) fn send_probe<T, W>(link: &mut Link<T, W>, catches_up: bool, now: Instant) {
+    let Probe::Due(op) = link.probe else { return };
+    link.probe = Probe::Sent(op);
+    if catches_up {
+        send_sync(link, Owner::CatchUp, now);
+    }
+    if op == OpCode::Ping {
+        return send_ping(link);
+    }
+    // An empty multi_read can crash ClickHouse Keeper.
+    link.send_own(Owner::Probe, op, now, |out| {
+        let mut reads = MultiWriter::new(out);
+        WatchedRead { path: OWN_PATH, watch: false }.encode(&mut reads.op(OpCode::GetData));
+        reads.finish();
+    });
+}
+
+/// Sends a `sync` of the client's own.
+pub(super) fn send_sync<T, W>(link: &mut Link<T, W>, owner: Owner<T>, now: Instant) {
+    link.send_own(owner, OpCode::Sync, now, |out| Writer::new(out).string(OWN_PATH));
+}
+
+/// Sends a ping.
+pub(super) fn send_ping<T, W>(link: &mut Link<T, W>) {
+    link.write_raw(|out| {
+        let start = frame::begin_frame(out);
+        header::request_header(out, XID_PING, OpCode::Ping);
+        frame::end_frame(out, start);
+    });
+}
+
+/// The path in the client's own requests. It has no data, and need not exist or be readable.
+const OWN_PATH: &str = "/zookeeper";
