@@ -1,11 +1,11 @@
 //! Counts the clean-ups that `detach` must wait for: background requests, and threads that release
-//! what they hold after a cancel or a drop.
+//! their nodes after a cancel or a drop.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
-use crate::io::handoff::waiters::{Waiters, sleep};
+use crate::io::handoff::waiters::{Waiters, sleep_until};
 
 #[derive(Debug, Default)]
 pub(crate) struct CleanUps {
@@ -23,10 +23,10 @@ impl CleanUps {
         CleanUp(self.clone())
     }
 
-    /// Waits until none is running, or until `deadline`.
+    /// Waits until no clean-up is running, or until `deadline`.
     pub(crate) fn wait(&self, deadline: Instant) {
-        let is_idle = || (self.running.load(Ordering::SeqCst) == 0).then_some(());
-        sleep([&self.waiters], Some(deadline), is_idle);
+        let is_idle = || self.running.load(Ordering::SeqCst) == 0;
+        sleep_until([&self.waiters], Some(deadline), is_idle);
     }
 }
 

@@ -1,4 +1,4 @@
-//! What other threads send to the IO thread.
+//! The commands that other threads send to the IO thread.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -30,18 +30,19 @@ pub(crate) enum Command {
     AddAuth {
         scheme: String,
         credential: Secret,
-        /// Whether later connections send them even if the call fails for lack of a connection.
+        /// Whether later connections send the credentials even if this call fails for lack of a
+        /// connection.
         is_kept: bool,
         token: Completion,
     },
-    /// Deliver this reply to a request that no server has to answer.
+    /// Deliver this outcome to a request that the client answers itself, without a server.
     Reply(Completion, Outcome),
     /// A watch handle was dropped.
     Unwatch {
         path: Arc<str>,
         id: WatchId,
     },
-    /// Remove watches from a path without a request to the server. Returns how many there were.
+    /// Remove watches from a path without a request to the server. The answer is their number.
     EndWatches {
         path: String,
         watcher_type: WatcherType,
@@ -49,7 +50,8 @@ pub(crate) enum Command {
         ended: Question<usize>,
     },
     SetHosts(Vec<Host>),
-    /// The last sender is notified once the subscription has started.
+    /// Send the session's states to the first sender. The second sender is notified once the
+    /// subscription has started.
     Subscribe(SubscriberId, Sender<SessionState>, Sender<()>),
     Unsubscribe(SubscriberId),
     /// A caller abandoned a request that had not been sent.
@@ -57,7 +59,7 @@ pub(crate) enum Command {
     /// Return each host that has failed, with its last failure.
     Tried(Sender<Vec<FailedHost>>),
     Resolved(Host, Result<Vec<SocketAddr>, String>),
-    /// A connection attempt can continue.
+    /// The certificates and tickets for a connection attempt are ready, or have failed.
     Prepared {
         id: usize,
         address: SocketAddr,
@@ -75,14 +77,14 @@ pub(crate) enum Command {
         pin: Option<u64>,
         answer: Question<Handover>,
     },
-    /// End the client, but leave its session to the client that had it before.
+    /// End the client but not the session, which the client has only borrowed from another client.
     Leave,
     Close {
         deadline: Instant,
     },
 }
 
-/// The id of a queue of states.
+/// The id of a subscription to the session's states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SubscriberId(pub(crate) u64);
 
@@ -96,22 +98,22 @@ pub(crate) struct Submit {
 }
 
 impl Submit {
-    /// Returns the command to send the request after `pause`. Until then it has no place among the
-    /// requests in flight; from then on it has one, regardless of the limit.
-    pub(crate) fn after(self, pause: Duration, in_flight_limit: &InFlightLimit) -> Command {
-        match Instant::now().checked_add(pause).filter(|_| !pause.is_zero()) {
-            Some(at) => Command::Postpone(at, self),
-            None => {
-                in_flight_limit.force(self.request.frame.len());
-                Command::Submit(self)
+    /// Returns the command that sends the request after `delay`. The request holds no in-flight
+    /// permit during the delay. Afterwards it takes a permit even if the limit is reached.
+    pub(crate) fn after(self, delay: Duration, in_flight_limit: &InFlightLimit) -> Command {
+        if !delay.is_zero() {
+            if let Some(at) = Instant::now().checked_add(delay) {
+                return Command::Postpone(at, self);
             }
         }
+        in_flight_limit.force(self.request.frame.len());
+        Command::Submit(self)
     }
 
-    /// Ends the request's pipeline, because the request is never sent.
-    pub(crate) fn breaks_pipeline(&self) {
+    /// Breaks the request's pipeline, because the request will never be sent.
+    pub(crate) fn break_pipeline(&self) {
         if let Some(pipeline) = &self.pipeline {
-            pipeline.breaks();
+            pipeline.mark_broken();
         }
     }
 }
@@ -121,28 +123,28 @@ impl Submit {
 pub(crate) enum Sink {
     /// To the callback that the event thread has for the watch's id.
     Callback {
-        /// Whether it also gets the states of the session.
+        /// Whether the callback also gets the states of the session.
         wants_states: bool,
     },
-    /// Directly into the queue of a handle, so that a slow callback cannot delay them.
+    /// Directly into the queue of a watch handle, so that a slow callback cannot delay the events.
     Handle(WatchEventSender),
-    /// To the callback. The queue gets no event, but it ends with the watch: so other threads know
-    /// that a one-shot watch has fired before its callback runs.
+    /// To the callback. The sender's queue gets no event, but ends with the watch. So other threads
+    /// can see that a one-shot watch has fired, even before its callback runs.
     TrackedCallback { _sender: WatchEventSender },
 }
 
 /// The IO thread's end of a command that changes something and has an answer.
 ///
-/// A caller that stops waiting must know whether the change was made. So either the IO thread takes
-/// the question first, and then its answer will arrive soon, or the caller withdraws it first, and
-/// then nothing is changed.
+/// A caller that stops waiting must know whether the change was made. So the IO thread and the
+/// caller race to claim the question. If the IO thread wins, its answer arrives soon. If the caller
+/// wins, nothing is changed.
 #[derive(Debug)]
 pub(crate) struct Question<T> {
-    taken: Arc<AtomicBool>,
+    is_claimed: Arc<AtomicBool>,
     answer: Sender<T>,
 }
 
-/// Why there is no answer.
+/// Why a [`Question`] got no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unanswered {
     /// The IO thread refused the question, or has ended.
@@ -158,11 +160,11 @@ impl<T> Question<T> {
         send: impl FnOnce(Self) -> Result<(), E>,
     ) -> Result<T, Unanswered> {
         let (answer, answered) = bounded(1);
-        let taken = Arc::new(AtomicBool::new(false));
-        send(Self { taken: taken.clone(), answer }).map_err(|_| Unanswered::Refused)?;
+        let is_claimed = Arc::new(AtomicBool::new(false));
+        send(Self { is_claimed: is_claimed.clone(), answer }).map_err(|_| Unanswered::Refused)?;
         if let Some(deadline) = deadline {
             match answered.recv_deadline(deadline) {
-                Err(RecvTimeoutError::Timeout) if !taken.swap(true, Ordering::AcqRel) => {
+                Err(RecvTimeoutError::Timeout) if !is_claimed.swap(true, Ordering::AcqRel) => {
                     return Err(Unanswered::TakenBack);
                 }
                 Err(RecvTimeoutError::Timeout) => {}
@@ -174,11 +176,11 @@ impl<T> Question<T> {
 
     /// Makes the change and sends the answer, unless the question was withdrawn. Returns whether
     /// the change was made.
-    pub(crate) fn answer(self, does: impl FnOnce() -> T) -> bool {
-        let is_wanted = !self.taken.swap(true, Ordering::AcqRel);
+    pub(crate) fn answer(self, make_change: impl FnOnce() -> T) -> bool {
+        let is_wanted = !self.is_claimed.swap(true, Ordering::AcqRel);
         if is_wanted {
             // The caller waits until the answer arrives.
-            let _ = self.answer.send(does());
+            let _ = self.answer.send(make_change());
         }
         is_wanted
     }
@@ -192,7 +194,7 @@ mod tests {
     use crate::proto::opcode::OpCode;
 
     #[test]
-    fn request_is_postponed_by_its_pause_and_sent_now_without_one() {
+    fn request_is_postponed_by_its_delay_and_sent_now_without_a_delay() {
         let submit = || {
             let frame = Buffer::default();
             let token = Completion::slot(&Slot::take());
@@ -213,18 +215,18 @@ mod tests {
     }
 
     #[test]
-    fn question_that_was_taken_back_is_not_acted_on() {
+    fn withdrawn_question_is_not_acted_on() {
         let question = || {
             let (answer, answered) = bounded(1);
-            let taken = Arc::new(AtomicBool::new(false));
-            (Question { taken: taken.clone(), answer }, taken, answered)
+            let is_claimed = Arc::new(AtomicBool::new(false));
+            (Question { is_claimed: is_claimed.clone(), answer }, is_claimed, answered)
         };
         let (asked, _, answered) = question();
         assert!(asked.answer(|| 7));
         assert_eq!(answered.recv(), Ok(7));
 
-        let (asked, taken, answered) = question();
-        taken.store(true, Ordering::SeqCst);
+        let (asked, is_claimed, answered) = question();
+        is_claimed.store(true, Ordering::SeqCst);
         assert!(!asked.answer(|| -> i32 { panic!("nobody wants it") }));
         assert!(answered.recv().is_err());
     }

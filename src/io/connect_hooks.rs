@@ -1,4 +1,4 @@
-//! What the IO thread calls each time that the client has connected to a server with a quorum.
+//! Hooks that the IO thread calls each time the client connects to a server with a quorum.
 
 use std::sync::{Arc, Weak};
 
@@ -18,7 +18,8 @@ impl ConnectHooks {
         let mut hooks = self.0.lock();
         if hooks.len() == hooks.capacity() {
             hooks.retain(|hook| hook.strong_count() > 0);
-            // The next sweep comes after at least as many additions as there are hooks.
+            // Leave room for as many new hooks as there are live hooks, so that the sweeps take
+            // amortized constant time.
             let alive = hooks.len();
             hooks.reserve(alive);
         }

@@ -1,13 +1,13 @@
-//! The event thread, which is the only one of the two threads that runs user code.
+//! The event thread, which runs the user's callbacks so that the IO thread never does.
 //!
 //! It takes [`Event`]s one at a time, in the order in which the IO thread queued them, and handles
 //! each under `catch_unwind`. It owns all callbacks, and the IO thread knows watches only by their
 //! ids. So no user code, not even the drop of a captured value, runs on the thread that keeps the
 //! session alive.
 //!
-//! The queue is unbounded, so the IO thread never waits for user code and never drops an event. The
-//! last event is [`Event::Last`]. The end of the last sender could not mark the end, because
-//! clients have senders too.
+//! The queue is unbounded, so the IO thread never waits for user code and never drops an event.
+//! [`Event::Last`] ends the thread. A disconnect of the channel cannot end it, because client
+//! handles hold senders too.
 
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -20,10 +20,10 @@ use crossbeam_channel::{Receiver, RecvTimeoutError};
 
 /// Runs until [`Event::Last`].
 pub(crate) fn run(events: &Receiver<Event>, label: &Label) {
-    run_repeating(events, label, REPEAT_EVERY);
+    run_repeating(events, label, REPEAT_INTERVAL);
 }
 
-fn run_repeating(events: &Receiver<Event>, label: &Label, every: Duration) {
+fn run_repeating(events: &Receiver<Event>, label: &Label, interval: Duration) {
     let mut watches: HashMap<WatchId, WatchCallback> = HashMap::new();
     let mut listeners: Vec<(ListenerId, StateCallback)> = Vec::new();
     let mut repeated: Vec<Box<dyn FnMut() -> bool + Send>> = Vec::new();
@@ -31,15 +31,16 @@ fn run_repeating(events: &Receiver<Event>, label: &Label, every: Duration) {
     loop {
         if !repeated.is_empty() && Instant::now() >= repeat_at {
             repeated.retain_mut(|run| {
-                let mut goes_on = false;
-                guarded(label, "repeated task", || goes_on = run());
-                goes_on
+                let mut should_repeat = false;
+                guarded(label, "repeated task", || should_repeat = run());
+                should_repeat
             });
-            repeat_at = Instant::now() + every;
+            repeat_at = Instant::now() + interval;
         }
-        let next = match repeated.is_empty() {
-            true => events.recv().map_err(RecvTimeoutError::from),
-            false => events.recv_deadline(repeat_at),
+        let next = if repeated.is_empty() {
+            events.recv().map_err(RecvTimeoutError::from)
+        } else {
+            events.recv_deadline(repeat_at)
         };
         let event = match next {
             Ok(event) => event,
@@ -81,7 +82,7 @@ fn run_repeating(events: &Receiver<Event>, label: &Label, every: Duration) {
             }
             Event::Repeat(run) => {
                 if repeated.is_empty() {
-                    repeat_at = Instant::now() + every;
+                    repeat_at = Instant::now() + interval;
                 }
                 repeated.push(run);
             }
@@ -104,12 +105,13 @@ pub(crate) fn guarded(label: &Label, what: &str, run: impl FnOnce()) {
     if let Err(payload) = catch_unwind(AssertUnwindSafe(run)) {
         // The payload is a user's value, and its drop may panic again. So may the logger.
         let _ = catch_unwind(AssertUnwindSafe(move || drop(payload)));
-        let say = || client_log!(Warn, label, "a {what} panicked; the client continues");
-        let _ = catch_unwind(AssertUnwindSafe(say));
+        let log_panic = || client_log!(Warn, label, "a {what} panicked; the client continues");
+        let _ = catch_unwind(AssertUnwindSafe(log_panic));
     }
 }
 
-const REPEAT_EVERY: Duration = Duration::from_secs(5);
+/// The interval at which the tasks of [`Event::Repeat`] run.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {
@@ -123,16 +125,16 @@ mod tests {
     use crossbeam_channel::{Sender, unbounded};
 
     /// Counts its drops, and panics like a user's value might.
-    struct Bomb(Arc<AtomicUsize>);
+    struct PanicsOnDrop(Arc<AtomicUsize>);
 
-    impl Drop for Bomb {
+    impl Drop for PanicsOnDrop {
         fn drop(&mut self) {
             self.0.fetch_add(1, SeqCst);
             panic!("a panic that the test wants");
         }
     }
 
-    impl Bomb {
+    impl PanicsOnDrop {
         fn is_held(&self) {}
     }
 
@@ -186,14 +188,14 @@ mod tests {
         let (queue, events) = unbounded();
         let dropped = Arc::new(AtomicUsize::new(0));
         let bomb = |id| {
-            let bomb = Bomb(dropped.clone());
+            let bomb = PanicsOnDrop(dropped.clone());
             watch(id, move || bomb.is_held())
         };
-        let listener = Bomb(dropped.clone());
+        let listener = PanicsOnDrop(dropped.clone());
         let listener = Box::new(move |_| listener.is_held());
         send(&queue, [bomb(1), Event::Forget(WatchId(1)), bomb(2), fire(2, true)]);
         send(&queue, [Event::Listen(ListenerId(1), listener), Event::Unlisten(ListenerId(1))]);
-        // One is left at the end, and two arrive after it.
+        // One callback is still registered at the end, and two arrive after the end.
         send(&queue, [bomb(3), Event::Last, bomb(4), bomb(5)]);
         run(&events, &Label::default());
         assert_eq!(dropped.load(SeqCst), 6, "while a client still holds the queue");
@@ -201,13 +203,13 @@ mod tests {
 
     #[test]
     fn tasks_are_repeated_at_intervals_until_they_end_however_many_are_added() {
-        const EVERY: Duration = Duration::from_millis(20);
+        const INTERVAL: Duration = Duration::from_millis(20);
         for is_busy in [false, true] {
             let (queue, events) = unbounded();
             let thread =
-                std::thread::spawn(move || run_repeating(&events, &Label::default(), EVERY));
+                std::thread::spawn(move || run_repeating(&events, &Label::default(), INTERVAL));
             // The first interval starts with the first task.
-            std::thread::sleep(2 * EVERY);
+            std::thread::sleep(2 * INTERVAL);
             let start = Instant::now();
             let (sender, calls) = unbounded();
             let mut left = 3;
@@ -219,7 +221,7 @@ mod tests {
             send(&queue, [Event::Repeat(Box::new(task))]);
             let mut times = Vec::new();
             loop {
-                match calls.recv_timeout(EVERY / 10) {
+                match calls.recv_timeout(INTERVAL / 10) {
                     Ok(time) => times.push(time),
                     Err(error) if error.is_disconnected() => break,
                     Err(_) if is_busy => send(&queue, [Event::Repeat(Box::new(|| false))]),
@@ -228,7 +230,7 @@ mod tests {
                 assert!(start.elapsed() < Duration::from_secs(20), "only {times:?}");
             }
             assert_eq!(times.len(), 3);
-            assert!((1..).zip(&times).all(|(n, time)| *time >= n * EVERY), "{times:?}");
+            assert!((1..).zip(&times).all(|(n, time)| *time >= n * INTERVAL), "{times:?}");
             send(&queue, [Event::Last]);
             thread.join().unwrap();
         }

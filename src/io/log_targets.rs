@@ -1,11 +1,11 @@
-//! The log targets that users filter by, where a line's target is not its module path.
+//! The log targets of the lines whose target is not their module path. Users filter by them.
 
 /// A connection was lost, no server can be reached, or the servers refuse the client's identity.
 pub(crate) const OUTAGE: &str = "zookeeper_blocking::io::outage";
 
-/// The session works, but its settings could be better. Each client says that once.
+/// The session works, but its settings could be better. Each client logs each advice once.
 pub(crate) const ADVICE: &str = "zookeeper_blocking::io::advice";
 
-/// Certificates were read again, or could not be used. Filters for `zookeeper_blocking::io` match it.
+/// Certificates were read again, or could not be used.
 #[cfg(feature = "tls")]
 pub(crate) const CERTIFICATES: &str = "zookeeper_blocking::io::security::tls::source";

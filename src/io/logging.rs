@@ -44,7 +44,7 @@ impl Label {
         self.session_id.store(id, Ordering::Release);
     }
 
-    /// Returns `client NAME, session 0x1: `, without the parts that do not exist.
+    /// Returns `client NAME, session 0x1: `. A missing name or session is left out.
     pub(crate) fn prefix(&self) -> impl fmt::Display + '_ {
         Prefix(self)
     }

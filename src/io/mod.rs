@@ -8,8 +8,8 @@
 //! ```
 //!
 //! The IO thread never waits for other threads: slots and queues accept its data without blocking.
-//! The queues are unbounded. The number of requests is limited by [`handoff::in_flight_limit`]
-//! before they are queued, the number of events by what the server sends.
+//! The queues are unbounded. [`handoff::in_flight_limit`] limits the requests before they are
+//! queued, and only the server limits the events.
 //!
 //! | question | file |
 //! |---|---|
@@ -22,16 +22,16 @@
 //! | how does a caller get its reply, and who limits the requests in flight? | [`handoff`] |
 //! | how is a connection opened? | [`net`]; TLS and SASL: [`security`](crate::security) |
 //! | what does a log line begin with? | [`logging`] |
-//! | who calls the program's monitors? | [`monitor`] |
+//! | who calls the user's monitors? | [`monitor`] |
 //! | what does `detach` wait for? | [`clean_ups`] |
 //! | what if the process forks? | `is_forked` in [`shared`] |
 //! | when is a ping sent, which server is next, which request does a reply answer? | the [session](crate::session) decides |
 //!
 //! Shutdown: the IO thread enters a terminal state and answers all requests that it has. It drops
-//! its end of the request queue: requests that are still in it are answered by their `Drop`, and
-//! later sends fail. It then queues [`handoff::event::Event::Last`] and ends. The event thread
+//! its end of the request queue: the `Drop` of each queued request answers that request, and later
+//! sends fail. The IO thread then queues [`handoff::event::Event::Last`] and ends. The event thread
 //! processes its queue up to that event and ends. No thread joins itself: a close on the event
-//! thread does not wait for that thread.
+//! thread does not wait for the event thread.
 
 pub(crate) mod clean_ups;
 pub(crate) mod command;

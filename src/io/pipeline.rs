@@ -1,11 +1,11 @@
-//! Requests that all use one connection, or fail.
+//! A series of requests that must all use one connection, or fail.
 //!
-//! A server performs the requests of one connection in order, and none after a request that was
-//! lost with the connection. Without a pipeline, unsent requests are sent on the next connection,
-//! and are performed although earlier ones were lost.
+//! A server performs the requests of one connection in order, and performs no request that follows
+//! a lost request. Without a pipeline, unsent requests are sent on the next connection, and are
+//! performed although earlier requests were lost.
 //!
-//! A request that is never sent, for example because its deadline passed while it waited, also ends
-//! its pipeline: the requests after it must not be performed without it.
+//! A request that is never sent, for example because its deadline passed while it waited, also
+//! breaks its pipeline: the requests after it must not be performed without it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -17,21 +17,22 @@ pub(crate) struct Pipeline {
 }
 
 impl Pipeline {
-    /// Whether its requests may be sent on this connection, if there is one.
+    /// Whether the pipeline's requests may be sent on the connection with this number. `None` means
+    /// that there is no connection.
     pub(crate) fn may_use(&self, connection: Option<u64>) -> bool {
         match self.connection.load(Ordering::Relaxed) {
             0 => true,
-            own => connection == Some(own),
+            bound => connection == Some(bound),
         }
     }
 
-    /// Records that a request is sent on this connection.
-    pub(crate) fn uses(&self, connection: u64) {
+    /// Binds the pipeline to the connection on which one of its requests is sent.
+    pub(crate) fn bind(&self, connection: u64) {
         self.connection.store(connection, Ordering::Relaxed);
     }
 
-    /// Records that one of its requests is never sent.
-    pub(crate) fn breaks(&self) {
+    /// Breaks the pipeline, because one of its requests will never be sent.
+    pub(crate) fn mark_broken(&self) {
         self.connection.store(BROKEN, Ordering::Relaxed);
     }
 }

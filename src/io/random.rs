@@ -12,12 +12,13 @@ use std::time::Instant;
 
 use fastrand::Rng;
 
-/// Returns 64 bits that were never returned before, in this process or another one.
+/// Returns 64 bits that were never returned before, in this process or in any other process.
 pub(crate) fn bits() -> u64 {
     static COUNT: AtomicU64 = AtomicU64::new(0);
     let count = COUNT.fetch_add(1, Ordering::Relaxed);
-    // The keys come from the system, once per thread. A child has copies of the keys and of the
-    // counter, but another process id. An earlier process with the same id has another time.
+    // The hash keys come from the system, once per thread. A forked child has copies of the keys
+    // and of the counter, but another process id. An earlier process with the same id had another
+    // `Instant`.
     RandomState::new().hash_one((process::id(), count, Instant::now()))
 }
 

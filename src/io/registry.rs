@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 type Key = (TypeId, String);
 
-/// One value for each type and name. It holds a value only as long as somebody else does.
+/// Holds one value for each type and name. A value is removed when its last user drops it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Registry(Arc<Mutex<BTreeMap<Key, Weak<dyn Any + Send + Sync>>>>);
 
@@ -21,7 +21,7 @@ pub(crate) struct Registered<T> {
 }
 
 impl Registry {
-    /// Returns the value of this type and name, or a new one.
+    /// Returns the value of this type and name, and creates it if there is none.
     pub(crate) fn get<T: Default + Send + Sync + 'static>(
         &self,
         name: String,
@@ -51,7 +51,7 @@ impl<T> Deref for Registered<T> {
 impl<T> Drop for Registered<T> {
     fn drop(&mut self) {
         let mut values = self.registry.0.lock();
-        // Another thread may have replaced it already.
+        // Another thread may already have registered a new value under this key.
         if values.get(&self.key).is_some_and(|value| value.strong_count() == 0) {
             values.remove(&self.key);
         }

@@ -1,20 +1,19 @@
 //! The time during which a session is certainly valid. Other threads can wait for its end.
 //!
-//! Everything that depends on a session shares one [`SessionLease`]. The IO thread ends it when a
-//! server reports that the session has expired, when the client closes, or when the session *may*
-//! have expired: no request sent within the last session timeout was answered, so the servers may
-//! expire the session. This last case is decided by the local clock and needs no server. It happens
-//! earlier by a margin, so that it precedes the moment at which a server can give anything to
-//! another client.
+//! Everything that depends on a session shares one [`SessionLease`]. The IO thread ends the lease
+//! when a server reports that the session has expired, when the client closes, or when the session
+//! *may* have expired: no request sent within the last session timeout was answered. The local
+//! clock decides this last case, without a server. It ends the lease early by a [`margin`], before
+//! a server can give the session's locks to another client.
 //!
 //! A follower that is cut off from its leader keeps answering reads and pings until it notices
-//! (`syncLimit` ticks), while the leader expires the session. So while anybody uses the lease, only
+//! (`syncLimit` ticks), while the leader expires the session. So while the lease is in use, only
 //! replies that come from the leader extend it, and the heartbeat is a `sync`. A leader that is cut
-//! off answers a `sync` too, but its followers need as long to give up on it as it needs to step
-//! down, and the next leader starts each session's timeout again.
+//! off answers a `sync` too. That is safe: it steps down by the time its followers give up on it,
+//! and the next leader restarts each session's timeout.
 //!
 //! An ended lease never becomes valid again. If the session turns out to have survived, it gets a
-//! new lease, and everything that depended on the old one remains lost.
+//! new lease, and everything that depended on the old lease remains lost.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -79,8 +78,7 @@ impl SessionLease {
         self.loss.get().copied()
     }
 
-    /// Records the loss, and returns it. If a loss was recorded before, that one is kept and
-    /// returned.
+    /// Records the loss, unless a loss was recorded before. Returns the recorded loss.
     pub(crate) fn lose(&self, loss: Loss) -> Loss {
         *self.loss.get_or_init(|| loss)
     }
@@ -103,9 +101,9 @@ impl SessionLease {
 /// Observers that connect through a follower (`observerMasterPort`) report in two such steps, so
 /// their clients need a session timeout of four ticks.
 ///
-/// If the client pauses for longer than half a tick, a report may not mention it. Then the leader
-/// is behind by the pause and by half a tick, which together are less than twice the pause. So the
-/// client sends a [ping](crate::session::heartbeat) after half of the margin.
+/// If the client is idle for longer than half a tick, a report may not mention the client. Then the
+/// leader is behind by the idle time and by half a tick, which together are less than twice the
+/// idle time. So the client sends a [ping](crate::session::heartbeat) after half of the margin.
 ///
 /// Source: `Leader.java` (pings every half tick), `LearnerHandler.java` (the reply contains the
 /// session table).

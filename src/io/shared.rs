@@ -2,7 +2,7 @@
 //! requests.
 //!
 //! The IO thread publishes the session's state. Callers update the counters. A request takes no
-//! lock here, except for the limit when it is reached.
+//! lock here, unless it has to wait for an in-flight permit.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -42,13 +42,13 @@ pub(crate) struct Shared {
     wake_flag: WakeFlag,
     /// The epoch, shifted by 8 bits, and the state, so that both are read at once.
     word: AtomicU64,
-    /// The state once more, with the time at which it began.
+    /// A copy of the state, with the time at which the state began.
     since: Mutex<(SessionState, Instant)>,
     session_id: AtomicI64,
     last_zxid: AtomicI64,
     timeout_ms: AtomicU64,
-    /// The time until which the session is certainly valid, in nanoseconds since `origin`; 0 for
-    /// never.
+    /// The time until which the session is certainly valid, in nanoseconds since `origin`; 0 if
+    /// there is no such time.
     lease_until: AtomicU64,
     watches: AtomicUsize,
     /// The number of requests of recipes that were abandoned after they were sent, and that the
@@ -63,32 +63,33 @@ pub(crate) struct Shared {
     origin: Instant,
     pub(crate) in_flight_limit: InFlightLimit,
     pub(crate) security: Security,
-    /// The stack size of all threads, if the program has chosen one.
+    /// The stack size of all threads, if the user has chosen a size.
     pub(crate) stack_size: Option<usize>,
     pub(crate) label: Arc<Label>,
     pub(crate) counters: Arc<Counters>,
-    /// `None` if the program has set no monitor.
+    /// `None` if the user has set no monitor.
     pub(crate) monitor: Option<Dispatcher>,
     pub(crate) holdings: Holdings,
     pub(crate) group: GroupWait,
     next_id: AtomicU64,
-    /// An epoch, shifted by 8 bits, and the features that the servers of that session lack.
+    /// An epoch, shifted by 8 bits, and one bit for each feature that the servers of that session
+    /// lack.
     missing: AtomicU64,
     pid: u32,
     /// Whether a server has confirmed the end of the session, or there was no session to end.
     session_ended: AtomicBool,
-    /// The number of the last connection that was established.
+    /// The sequence number of the last established connection.
     connection: AtomicU64,
     server: Mutex<Option<Server>>,
     /// Why there is no connection, for the errors of calls. `None` if no host has failed.
     outage: Mutex<Option<Arc<str>>>,
     /// Why the client last lost a connection or a session.
     failure: Mutex<Option<Arc<str>>>,
-    /// The lease of the current session; it has ended while there is no session.
+    /// The lease of the current session. While there is no session, this is an ended lease.
     lease: Mutex<Arc<SessionLease>>,
-    /// Each `Session` holds a copy of this.
+    /// Each `Session` holds a clone, so the reference count shows whether the lease is in use.
     pub(crate) lease_users: Arc<()>,
-    /// Disconnected when the thread has ended.
+    /// Each channel is disconnected when its thread has ended.
     io_done: Receiver<()>,
     event_done: Receiver<()>,
 }
@@ -98,7 +99,7 @@ pub(crate) struct Shared {
 pub(crate) struct Server {
     /// As written in the connect string.
     pub(crate) host: String,
-    /// `None` if the connection was lost at that moment.
+    /// `None` if the connection was lost before its address could be read.
     pub(crate) address: Option<SocketAddr>,
 }
 
@@ -201,7 +202,8 @@ impl Shared {
     }
 
     pub(crate) fn publish(&self, epoch: u64, state: SessionState) {
-        // Under the lock, so that a thread that has seen the state in one place finds it in both.
+        // Store the word under the lock, so that a thread that has seen the new state in `word` or
+        // in `since` finds it in both.
         let mut since = self.since.lock();
         *since = (state, Instant::now());
         self.word.store(epoch << 8 | u64::from(state.as_u8()), Ordering::SeqCst);
@@ -213,7 +215,7 @@ impl Shared {
         *self.since.lock()
     }
 
-    /// Returns the number of the session and its state, read together.
+    /// Returns the epoch of the session and its state, read atomically.
     pub(crate) fn epoch_and_state(&self) -> (u64, SessionState) {
         let word = self.word.load(Ordering::SeqCst);
         (word >> 8, SessionState::from_u8((word & 0xff) as u8))
@@ -318,7 +320,8 @@ impl Shared {
         self.next_id.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Called before the refusal is delivered, so its caller finds it here.
+    /// Publishes the features that the servers lack. Called before a server's `Unimplemented` is
+    /// delivered, so that the caller of that request sees the feature as missing.
     pub(crate) fn publish_missing(&self, epoch: u64, features: u8) {
         self.missing.store(epoch << 8 | u64::from(features), Ordering::Release);
     }
@@ -334,18 +337,18 @@ impl Shared {
         std::process::id() != self.pid
     }
 
-    /// Like [`is_forked`](Self::is_forked), for code that asks with each call. `now` is the start
-    /// of the call.
+    /// Like [`is_forked`](Self::is_forked), but cheap enough for every call. `now` is the start of
+    /// the call.
     ///
-    /// Asking the system costs a system call, which is rarely necessary. A thread can only have
-    /// moved to another process by forking, which takes time: more than 100 µs, measured with two
-    /// idle threads. So a thread that was in this process less than 10 µs ago is still in it.
+    /// Reading the process id is a system call, which is rarely necessary. A thread can only move
+    /// to another process by forking, which takes time: more than 100 µs, measured with two idle
+    /// threads. So a thread that was in this process less than 10 µs ago is still in this process.
     pub(crate) fn is_forked_at(&self, now: Instant) -> bool {
-        let was_here = WAS_HERE.get().is_some_and(|(client, at)| {
-            client == self.address() && now.saturating_duration_since(at) < NO_FORK
+        let was_checked = LAST_FORK_CHECK.get().is_some_and(|(client, at)| {
+            client == self.address() && now.saturating_duration_since(at) < MIN_FORK_DURATION
         });
-        if was_here || !self.is_forked() {
-            WAS_HERE.set(Some((self.address(), now)));
+        if was_checked || !self.is_forked() {
+            LAST_FORK_CHECK.set(Some((self.address(), now)));
             return false;
         }
         true
@@ -354,14 +357,15 @@ impl Shared {
     /// Records that the IO thread has just answered the calling thread, so that both are in the
     /// same process.
     pub(crate) fn note_answered(&self) {
-        WAS_HERE.set(Some((self.address(), Instant::now())));
+        LAST_FORK_CHECK.set(Some((self.address(), Instant::now())));
     }
 
     fn address(&self) -> usize {
         std::ptr::from_ref(self).addr()
     }
 
-    /// Waits until the threads have ended. Returns false if they have not by `deadline`.
+    /// Waits until the IO thread has ended, and with `events_too` also the event thread. Returns
+    /// false at `deadline`.
     pub(crate) fn wait_ended(&self, deadline: Instant, events_too: bool) -> bool {
         use crossbeam_channel::RecvTimeoutError::Timeout;
         if self.io_done.recv_deadline(deadline) == Err(Timeout) {
@@ -374,8 +378,8 @@ impl Shared {
 thread_local! {
     /// The time at which the thread was last known to be in the process of a client, and the
     /// client's address.
-    static WAS_HERE: Cell<Option<(usize, Instant)>> = const { Cell::new(None) };
+    static LAST_FORK_CHECK: Cell<Option<(usize, Instant)>> = const { Cell::new(None) };
 }
 
 /// A fork takes longer than this.
-const NO_FORK: Duration = Duration::from_micros(10);
+const MIN_FORK_DURATION: Duration = Duration::from_micros(10);

@@ -65,7 +65,7 @@ impl Schedule for Entry {
             return None;
         }
         let mut queue = self.queue.0.lock();
-        // Without a thread, this task has ended.
+        // Without a task thread, all tasks have ended, including this task.
         let thread = queue.thread.clone()?;
         queue.ready.push_back(self.clone());
         Some(thread)

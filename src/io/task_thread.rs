@@ -1,12 +1,13 @@
-//! The thread that the background tasks of one client share. It begins with the first task, and
-//! ends with the last.
+//! The thread that the background tasks of one client share. It starts with the first task, and
+//! ends with the last task.
 //!
 //! Tasks take turns, first come, first served. A task gets a turn when it is
-//! [scheduled](Schedule), when the time that it has asked for has come, and when the state of the
-//! session changes. It is not the event thread, because callbacks may block that one.
+//! [scheduled](crate::io::handoff::waiters::Schedule), at the deadline that it has asked for, and
+//! when the state of the session changes. The tasks do not run on the event thread, because
+//! callbacks may block the event thread.
 //!
-//! A task ends by being dropped. The thread that closes a task drops it itself, unless it is in its
-//! turn. So a close never waits for other tasks.
+//! A task ends by being dropped. The thread that closes a task also drops the task, unless the task
+//! is in its turn. So a close never waits for other tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -19,7 +20,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use crate::deadline::Deadline;
-use crate::io::handoff::waiters::{Waiters, sleep};
+use crate::io::handoff::waiters::{Waiters, sleep_until};
 use crate::io::monitor::dispatch::forward_from_this_thread;
 use crate::io::shared::Shared;
 use crate::io::task_queue::TaskState;
@@ -84,10 +85,10 @@ impl TaskThread {
                 self.give_turn(entry);
                 continue;
             }
-            let has_news =
+            let has_work =
                 || !shared.tasks.0.lock().ready.is_empty() || SessionMark::of(shared) != seen;
             let until = self.timers.first().map(|(at, _)| *at);
-            sleep([&shared.waiters], until, || has_news().then_some(()));
+            sleep_until([&shared.waiters], until, has_work);
         }
     }
 
@@ -122,13 +123,14 @@ impl Entry {
         let task = std::mem::replace(&mut *state, TaskState::Ended);
         drop(state);
         drop(task);
-        // So that the thread forgets it.
+        // Wake the task thread, so that it removes the entry.
         self.wake();
     }
 
-    /// Returns the latest time for the next turn, or `None` if the task has ended.
+    /// Gives the task a turn. Returns the deadline for the next turn, or `None` if the task has
+    /// ended.
     fn take_turn(self: &Arc<Self>) -> Option<Deadline> {
-        // Before the turn: what happens during it causes another one.
+        // Reset the flag before the turn, so that a wake-up during the turn schedules another turn.
         self.is_queued.swap(false, Ordering::SeqCst);
         let mut state = self.state.lock();
         let TaskState::Waiting(mut task) = std::mem::replace(&mut *state, TaskState::Running(None))
@@ -137,7 +139,7 @@ impl Entry {
             return None;
         };
         drop(state);
-        // The program's logger may panic, which must not end the other tasks.
+        // The user's logger may panic, which must not end the other tasks.
         let next = catch_unwind(AssertUnwindSafe(|| task.take_turn(self))).ok().flatten();
         let mut state = self.state.lock();
         if next.is_some() && !self.is_closed() {
@@ -151,7 +153,7 @@ impl Entry {
     }
 }
 
-/// Differs whenever the session, its state or its connection has changed.
+/// A snapshot that changes whenever the session, its state or its connection changes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SessionMark((u64, SessionState), u64);
 

@@ -10,7 +10,7 @@ use crossbeam_channel::unbounded;
 use crate::io::event_thread;
 use crate::io::handoff::event::{Event, ListenerId};
 use crate::io::handoff::in_flight_limit::InFlightLimit;
-use crate::io::io_thread::{FEW_BYTES, IoThread, Setup};
+use crate::io::io_thread::{IoThread, MIN_REPORTED_BYTES, Setup};
 use crate::io::logging::client_log;
 use crate::io::monitor::dispatch::{Dispatcher, forward_from_this_thread};
 use crate::io::shared::Shared;
@@ -33,7 +33,8 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
     // sender ends.
     let (io_alive, io_done) = crossbeam_channel::bounded::<()>(0);
     let (event_alive, event_done) = crossbeam_channel::bounded::<()>(0);
-    let in_flight_limit = InFlightLimit::new(setup.in_flight, setup.unsent_bytes.max(FEW_BYTES));
+    let in_flight_limit =
+        InFlightLimit::new(setup.in_flight, setup.unsent_bytes.max(MIN_REPORTED_BYTES));
     let mut shared = Shared::new(
         requests,
         events.clone(),
@@ -47,12 +48,13 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
     let label = setup.label.clone();
     label.set_session_id(setup.attach.as_ref().map_or(0, |session| session.id));
     let monitors = Arc::new(std::mem::take(&mut setup.monitors));
-    shared.monitor =
-        (!monitors.is_empty()).then(|| Dispatcher::new(&monitors, events.clone(), label.clone()));
+    if !monitors.is_empty() {
+        shared.monitor = Some(Dispatcher::new(&monitors, events.clone(), label.clone()));
+    }
     shared.label = label.clone();
     let shared = Arc::new(shared);
 
-    let named = |thread: &str| {
+    let thread_builder = |thread: &str| {
         let builder = thread::Builder::new().name(match &shared.label.name {
             Some(name) => format!("{thread} {name}"),
             None => thread.into(),
@@ -65,14 +67,14 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
     for listener in std::mem::take(&mut setup.listeners) {
         let _ = events.send(Event::Listen(ListenerId(shared.next_id()), listener));
     }
-    let event = named("zk-event").spawn(move || {
+    let event = thread_builder("zk-event").spawn(move || {
         event_thread::run(&event_queue, &label);
         event_thread::guarded(&label, "drop of a monitor", move || drop(monitors));
         drop(event_queue);
         drop(event_alive);
     })?;
     let io_thread = IoThread::new(setup, poll, queue, shared.clone());
-    let spawned = named("zk-io").spawn({
+    let spawned = thread_builder("zk-io").spawn({
         let events = events.clone();
         let shared = shared.clone();
         move || {
@@ -80,17 +82,18 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
             forward_from_this_thread();
             let run = catch_unwind(AssertUnwindSafe(|| io_thread.run()));
             if run.is_err() {
-                // This is a bug in this crate, or in the program's logger. Close the client, so
-                // that it cannot remain in an undefined state.
+                // This is a bug in this crate, or in the user's logger. Close the client, so that
+                // it cannot remain in an undefined state.
                 let (epoch, _) = shared.epoch_and_state();
                 shared.publish_failure("the IO thread panicked");
                 shared.publish(epoch, SessionState::Closed);
                 let _ = catch_unwind(AssertUnwindSafe(|| io_thread.abort()));
-                // Last, because the logger may panic again, as `println!` does without a reader.
-                let say = || {
+                // Log last, because the logger may panic again, as `println!` does on a closed
+                // pipe.
+                let log_panic = || {
                     client_log!(Error, shared.label, "the IO thread panicked; the client is closed")
                 };
-                let _ = catch_unwind(AssertUnwindSafe(say));
+                let _ = catch_unwind(AssertUnwindSafe(log_panic));
             }
             // Requests that are still queued or in flight are answered by their `Drop`.
             let _ = catch_unwind(AssertUnwindSafe(|| drop(io_thread)));

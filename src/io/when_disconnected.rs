@@ -15,9 +15,9 @@ pub enum WhenDisconnected {
     TryEachServer,
     /// Fails at once with [`Error::ConnectionLoss`](crate::Error::ConnectionLoss); nothing is sent.
     Fail,
-    /// Like [`TryEachServer`](Self::TryEachServer), but the call does not wait for the pause
+    /// Like [`TryEachServer`](Self::TryEachServer), but the call does not wait for the backoff
     /// between two rounds of attempts: the client tries the servers at once. If they refuse
-    /// connections, it fails within milliseconds.
+    /// connections, the call fails within milliseconds.
     ///
     /// To spare the servers, calls start at most 10 such rounds in a row, and after that one per
     /// 100 ms for each server in the list. A call between these rounds fails at once.

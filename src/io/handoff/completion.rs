@@ -1,4 +1,4 @@
-//! The IO thread's end of a slot, and callbacks that wait in one.
+//! The IO thread's end of a slot, and the delivery of outcomes to callbacks.
 //!
 //! A [`Completion`] is sent with its request and returned with the outcome, which it delivers. If
 //! it is dropped on the way, because a queue was discarded or a thread died, its `Drop` delivers
@@ -30,9 +30,9 @@ impl<F: FnOnce(Outcome) + Send> Callback for Closure<F> {
     }
 }
 
-/// A user's callback is called and dropped on the event thread. Only if that thread has ended is it
-/// dropped here without being called: then the client was closed, and the user has been notified.
-/// This crate's own callbacks ([`Completion::on_io_thread`]) are called here.
+/// Passes an outcome to a callback. A user's callback is called and dropped on the event thread. If
+/// that thread has ended, the callback is dropped here without a call; the user already knows that
+/// the client is closed. This crate's own callbacks ([`Completion::on_io_thread`]) are called here.
 pub(crate) fn deliver(run: Box<dyn Callback>, outcome: Outcome) {
     match run.events().cloned() {
         Some(events) => drop(events.send(Event::Complete { run, outcome })),
@@ -68,20 +68,21 @@ impl Completion {
         Self(Some(Slot::with_callback(Box::new(callback))))
     }
 
-    /// Delivers nothing, because the request was refused before it was queued.
+    /// Cancels the delivery, because the request was refused before it was queued.
     pub(crate) fn defuse(&mut self) {
         if let Some(slot) = self.0.take() {
             slot.defuse();
         }
     }
 
-    /// Returns whether to send the request. It is not sent if its caller has abandoned it while it
-    /// was queued, or if its callback has timed out.
+    /// Marks the request as sent. Returns false if it must not be sent, because its caller has
+    /// abandoned it or its callback has timed out.
     pub(crate) fn claim(&self) -> bool {
         self.0.as_ref().is_some_and(Slot::claim)
     }
 
-    /// Records what the request waits for. That stays with it while it is in the session machine.
+    /// Stores the request's wait policy here, because only the completion stays with the request
+    /// inside the session machine.
     pub(crate) fn set_waits(&mut self, waits: Waits, is_pipelined: bool) {
         if let Some(slot) = &mut self.0 {
             slot.waits = waits;
@@ -98,22 +99,24 @@ impl Completion {
         self.0.as_ref().is_some_and(|slot| slot.is_pipelined)
     }
 
-    /// Takes [`claim`](Self::claim) back. Returns false if nobody waits for the outcome any more.
+    /// Undoes [`claim`](Self::claim). Returns false if nobody waits for the outcome any more.
     pub(crate) fn unclaim(&self) -> bool {
         self.0.as_ref().is_some_and(Slot::unclaim)
     }
 
     /// Whether the caller has abandoned the request, or its callback has timed out.
-    pub(crate) fn is_given_up(&self) -> bool {
-        self.0.as_ref().is_none_or(Slot::is_given_up)
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.0.as_ref().is_none_or(Slot::is_abandoned)
     }
 
-    /// Returns the deadline that the IO thread has to check, which only callbacks have.
-    pub(crate) fn watched_deadline(&self) -> Option<Instant> {
+    /// Returns the deadline of a callback, which the IO thread enforces. A waiting thread enforces
+    /// its own deadline.
+    pub(crate) fn callback_deadline(&self) -> Option<Instant> {
         self.0.as_ref().filter(|slot| slot.has_callback())?.callback_deadline()
     }
 
-    /// Delivers the outcome. Callbacks get it at once; for threads, returns which one to wake.
+    /// Delivers the outcome. A callback gets it at once. For a waiting thread, the result says how
+    /// to wake the thread.
     pub(crate) fn complete(mut self, outcome: Outcome) -> Result<Wake, Abandoned> {
         // If the callback has timed out, it was already called.
         let Some(slot) = self.0.take() else { return Err(Abandoned) };
@@ -126,7 +129,8 @@ impl Completion {
         }
     }
 
-    /// Times a callback out. If its reply arrives later, it is ignored.
+    /// Times a callback out if its deadline has passed, and returns whether it did. A later reply
+    /// is ignored.
     pub(crate) fn expire(&mut self, now: Instant) -> bool {
         let Some(slot) = self.0.as_ref().filter(|slot| slot.has_callback()) else { return false };
         let Some(callback) = slot.expire(|deadline| now >= deadline) else { return false };
@@ -169,7 +173,11 @@ mod tests {
         drop(refused);
         assert!(queue.is_empty());
         drop(Completion::callback(|_| (), None, events));
-        assert_eq!(queue.len(), 1, "one that was lost on the way is");
+        assert_eq!(
+            queue.len(),
+            1,
+            "a completion that is dropped on the way does call its callback"
+        );
     }
 
     #[test]
@@ -177,11 +185,11 @@ mod tests {
         let (events, queue) = unbounded();
         let deadline = Instant::now();
         let mut completion = Completion::callback(|_| (), Some(deadline), events);
-        assert_eq!(completion.watched_deadline(), Some(deadline));
+        assert_eq!(completion.callback_deadline(), Some(deadline));
         assert!(!completion.expire(deadline - Duration::from_nanos(1)));
         assert!(queue.is_empty());
         assert!(completion.expire(deadline));
-        assert!(!completion.expire(deadline) && completion.is_given_up());
+        assert!(!completion.expire(deadline) && completion.is_abandoned());
         drop(completion);
         assert_eq!(queue.len(), 1);
     }

@@ -34,9 +34,9 @@ pub(crate) enum Event {
     Repeat(Box<dyn FnMut() -> bool + Send>),
     /// A warning from a background request, logged on the event thread.
     Warn(String),
-    /// A call of the monitors, for a thread that must not make it.
+    /// Call the monitors on behalf of a thread that must not run user code.
     Run(Box<dyn FnOnce() + Send>),
-    /// No event follows this one.
+    /// The last event: the event thread ends.
     Last,
 }
 

@@ -1,18 +1,19 @@
-//! Wakes many callers together whose replies arrive in one read.
+//! Wakes many callers at once if their replies arrive in one read.
 //!
 //! Waking a thread costs a system call, and on a busy machine the woken thread takes the CPU from
 //! the IO thread at once. For each caller that would mean two thread switches. A group is instead
 //! woken by a single call, after all replies of a read have been delivered.
 //!
 //! This pays off only if the replies arrive together. If they arrive one by one, as from a server
-//! that is slower than its clients, each would wake everybody for nothing. So the IO thread
-//! observes how many of the waiting callers are answered by one read, and opens the group only
-//! while that is most of them ([`GroupWait::answered`]). Callers check this each time before they
-//! wait.
+//! that is slower than its clients, each reply would wake all callers for nothing. So the IO thread
+//! counts how many of the waiting callers one read answers, and keeps the group open only while
+//! reads answer most callers ([`GroupWait::record_read`]). A caller checks whether the group is
+//! open before each wait.
 //!
-//! A timer for each caller in the group would cost as much as its own wake-up. So one of them waits
-//! with a time limit, on behalf of all. When it ends, everybody checks the clock and the own slot.
-//! So nobody depends on a wake-up that was lost because the IO thread ended.
+//! A timer for each caller in the group would cost as much as waking each caller separately. So
+//! only one caller, the *timed waiter*, waits with a timeout. When that timeout ends, all callers
+//! wake up and check their deadlines and slots. So no caller hangs if the IO thread ends without a
+//! wake-up.
 
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -23,65 +24,67 @@ use crate::io::handoff::primitives::standard::{Condvar, Mutex, MutexGuard};
 /// See the [module](self).
 ///
 /// This uses the condition variable of the standard library, which wakes all waiting threads with
-/// one system call. That of `parking_lot` wakes one thread and queues the others on the mutex.
+/// one system call. The condition variable of `parking_lot` wakes one thread and queues the others
+/// on the mutex.
 #[derive(Debug, Default)]
 pub(crate) struct GroupWait {
-    open: AtomicBool,
-    /// How likely replies arrive together. Used only by the IO thread.
-    sure: AtomicU8,
-    state: Mutex<Inside>,
+    is_open: AtomicBool,
+    /// Rises with each read that answers most callers, and falls with any other read. Only the IO
+    /// thread uses it.
+    confidence: AtomicU8,
+    state: Mutex<GroupState>,
     notified: Condvar,
 }
 
 #[derive(Debug, Default)]
-struct Inside {
-    /// One caller is waiting with a time limit.
-    watched: bool,
+struct GroupState {
+    /// Whether a caller waits with a timeout on behalf of all.
+    has_timed_waiter: bool,
     /// The number of wake-ups so far.
     notifications: u64,
-    /// The number of callers that wait without a time limit.
-    trusting: usize,
+    /// The number of callers that wait without a timeout, and rely on the timed waiter.
+    untimed_waiters: usize,
 }
 
 impl GroupWait {
     /// Whether callers should wait here rather than individually.
     pub(crate) fn is_open(&self) -> bool {
-        self.open.load(Ordering::Relaxed)
+        self.is_open.load(Ordering::Relaxed)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inside> {
+    fn lock(&self) -> MutexGuard<'_, GroupState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for a wake-up, unless `done` returns true. May also return without one.
+    /// Waits for a wake-up, unless `done` returns true. May also return spuriously.
     ///
-    /// If `strict`, returns after `limit` at the latest. Otherwise it may take somewhat longer,
-    /// provided that all callers that are not strict use the same limit.
-    pub(crate) fn wait(&self, limit: Duration, strict: bool, done: impl Fn() -> bool) {
-        let mut inside = self.lock();
+    /// If `is_strict`, returns after `timeout` at the latest. Otherwise the wait may take somewhat
+    /// longer; all such callers must pass the same timeout.
+    pub(crate) fn wait(&self, timeout: Duration, is_strict: bool, done: impl Fn() -> bool) {
+        let mut state = self.lock();
         // Checked while holding the lock. `notify` takes the lock after the outcome was stored, so
         // either this check sees the outcome, or the wake-up arrives.
         if done() {
             return;
         }
-        if strict {
-            drop(self.notified.wait_timeout(inside, limit));
-        } else if inside.watched {
-            inside.trusting += 1;
-            let woken = self.notified.wait(inside);
-            woken.unwrap_or_else(PoisonError::into_inner).trusting -= 1;
+        if is_strict {
+            drop(self.notified.wait_timeout(state, timeout));
+        } else if state.has_timed_waiter {
+            state.untimed_waiters += 1;
+            let woken = self.notified.wait(state);
+            woken.unwrap_or_else(PoisonError::into_inner).untimed_waiters -= 1;
         } else {
-            inside.watched = true;
-            let notifications = inside.notifications;
-            let woken = self.notified.wait_timeout(inside, limit);
-            let (mut inside, _) = woken.unwrap_or_else(PoisonError::into_inner);
-            // A wake-up replaces the caller with the time limit. All others are awake too, and the
-            // first one to wait again takes over.
-            if inside.notifications == notifications {
-                inside.watched = false;
-                let left_alone = inside.trusting > 0;
-                drop(inside);
-                if left_alone {
+            state.has_timed_waiter = true;
+            let notifications = state.notifications;
+            let woken = self.notified.wait_timeout(state, timeout);
+            let (mut state, _) = woken.unwrap_or_else(PoisonError::into_inner);
+            // After `notify`, all callers are awake, and the first to wait again becomes the timed
+            // waiter. Without a `notify`, this caller must wake the others.
+            if state.notifications == notifications {
+                state.has_timed_waiter = false;
+                let has_untimed_waiters = state.untimed_waiters > 0;
+                drop(state);
+                if has_untimed_waiters {
                     self.notified.notify_all();
                 }
             }
@@ -90,26 +93,30 @@ impl GroupWait {
 
     /// Wakes all waiting callers.
     pub(crate) fn notify(&self) {
-        let mut inside = self.lock();
-        inside.notifications += 1;
-        inside.watched = false;
-        drop(inside);
+        let mut state = self.lock();
+        state.notifications += 1;
+        state.has_timed_waiter = false;
+        drop(state);
         self.notified.notify_all();
     }
 
     /// Records that one read answered `answered` waiting callers while `in_flight` requests were in
     /// flight.
-    pub(crate) fn answered(&self, answered: usize, in_flight: usize) {
-        let together = answered >= 2 && answered * 2 >= in_flight;
-        let sure = self.sure.load(Ordering::Relaxed);
-        let sure = if together { (sure + 1).min(SURE * 2) } else { sure.saturating_sub(1) };
-        self.sure.store(sure, Ordering::Relaxed);
-        self.open.store(sure >= SURE, Ordering::Relaxed);
+    pub(crate) fn record_read(&self, answered: usize, in_flight: usize) {
+        let is_batch = answered >= 2 && answered * 2 >= in_flight;
+        let confidence = self.confidence.load(Ordering::Relaxed);
+        let confidence = if is_batch {
+            (confidence + 1).min(OPEN_THRESHOLD * 2)
+        } else {
+            confidence.saturating_sub(1)
+        };
+        self.confidence.store(confidence, Ordering::Relaxed);
+        self.is_open.store(confidence >= OPEN_THRESHOLD, Ordering::Relaxed);
     }
 }
 
-/// The number of consecutive reads that must answer most of the waiting callers to open the group.
-const SURE: u8 = 2;
+/// The confidence at which the group opens: this many reads in a row have answered most callers.
+const OPEN_THRESHOLD: u8 = 2;
 
 #[cfg(test)]
 mod tests {
@@ -120,28 +127,28 @@ mod tests {
     use std::time::Instant;
 
     #[test]
-    fn it_opens_while_answers_come_together_and_closes_when_they_trickle() {
+    fn group_opens_while_replies_arrive_together_and_closes_when_they_trickle() {
         let group = GroupWait::default();
-        group.answered(60, 64);
+        group.record_read(60, 64);
         assert!(!group.is_open(), "once may be chance");
-        group.answered(50, 64);
+        group.record_read(50, 64);
         assert!(group.is_open());
         for _ in 0..10 {
-            group.answered(64, 64);
+            group.record_read(64, 64);
         }
         for _ in 0..3 {
             assert!(group.is_open());
-            group.answered(3, 64);
+            group.record_read(3, 64);
         }
         assert!(!group.is_open());
         for _ in 0..10 {
-            group.answered(1, 1);
+            group.record_read(1, 1);
         }
-        assert!(!group.is_open(), "one caller is no crowd");
+        assert!(!group.is_open(), "one caller is no group");
     }
 
     #[test]
-    fn nobody_in_the_crowd_misses_a_call() {
+    fn no_caller_in_the_group_misses_a_wake_up() {
         let group = Arc::new(GroupWait::default());
         let turn = Arc::new(AtomicUsize::new(0));
         let callers: Vec<_> = (0..8)
@@ -155,7 +162,7 @@ mod tests {
                             let done = || turn.load(Ordering::Acquire) >= wanted;
                             group.wait(Duration::from_secs(30), false, done);
                         }
-                        assert!(from.elapsed() < Duration::from_secs(20), "a call was missed");
+                        assert!(from.elapsed() < Duration::from_secs(20), "a wake-up was missed");
                     }
                 })
             })
@@ -171,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn who_keeps_watch_wakes_the_others_when_the_time_is_over() {
+    fn timed_waiter_wakes_the_others_at_its_timeout() {
         let group = Arc::new(GroupWait::default());
         let from = Instant::now();
         let callers: Vec<_> = (0..5)
@@ -188,16 +195,16 @@ mod tests {
             caller.join().unwrap();
         }
         assert!(from.elapsed() < Duration::from_secs(30));
-        assert_eq!(group.lock().trusting, 0);
-        assert!(!group.lock().watched);
+        assert_eq!(group.lock().untimed_waiters, 0);
+        assert!(!group.lock().has_timed_waiter);
     }
 
     #[test]
-    fn the_strict_wait_no_longer_than_they_said() {
+    fn strict_wait_ends_at_its_own_timeout() {
         let group = Arc::new(GroupWait::default());
         let watch = group.clone();
         thread::spawn(move || watch.wait(Duration::from_secs(60), false, || false));
-        while !group.lock().watched {
+        while !group.lock().has_timed_waiter {
             thread::yield_now();
         }
         let from = Instant::now();
@@ -212,15 +219,15 @@ mod tests {
     }
 
     #[test]
-    fn first_caller_after_a_wake_up_has_the_time_limit() {
+    fn first_caller_after_a_wake_up_is_the_timed_waiter() {
         let group = GroupWait::default();
         thread::scope(|scope| {
             scope.spawn(|| group.wait(Duration::from_secs(20), false, || false));
-            while !group.lock().watched {
+            while !group.lock().has_timed_waiter {
                 thread::yield_now();
             }
             group.notify();
         });
-        assert!(!group.lock().watched, "the next caller would rely on one that has left");
+        assert!(!group.lock().has_timed_waiter, "the next caller would rely on one that has left");
     }
 }

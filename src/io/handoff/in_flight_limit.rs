@@ -1,41 +1,42 @@
-//! The limits on requests in flight, and on the bytes of those that are not sent yet.
+//! A semaphore that limits the requests in flight, and the bytes of unsent requests. Each request
+//! holds one permit.
 //!
-//! One atomic word counts both, and shows whether anybody is waiting. A request that completes
-//! reads all of this in the same step that frees its place. So no free place goes
-//! unnoticed, and without waiting callers this takes a single step.
+//! One atomic word holds both counts and a flag for waiting callers. A completed request releases
+//! its permit and reads that flag in one atomic operation. So no waiter misses a free permit, and a
+//! release without waiters takes no lock.
 //!
 //! A request is admitted while the number of bytes is below the limit, whatever its own size. So a
 //! request that is larger than the limit is sent too.
 //!
-//! Waiting callers are served in order. A batch needs many places at once, and would wait for ever
-//! if other callers could take each place as it becomes free. Only the first in line is woken: each
-//! reply would otherwise cost a thread switch for every waiting caller.
+//! Waiting callers are served first come, first served. A batch needs many permits at once, and
+//! would starve if other callers could take each permit as it is released. Only the first waiter is
+//! woken: otherwise each reply would cost a thread switch for every waiter.
 
 use std::collections::VecDeque;
 
 use crate::io::handoff::primitives::atomic::{AtomicU64, Ordering};
 use crate::io::handoff::primitives::thread::{self, Thread};
 use crate::io::handoff::primitives::{Instant, Mutex};
-use crate::io::handoff::waiters::sleep;
+use crate::io::handoff::waiters::sleep_until;
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct InFlightLimit {
     limit: usize,
     byte_limit: u64,
-    /// The number of requests, their bytes in units of [`BYTE`], and [`LINE`].
+    /// The number of requests, their bytes in units of [`BYTE_UNIT`], and the flag [`HAS_WAITERS`].
     word: AtomicU64,
     /// The waiting callers, in order.
-    line: Mutex<VecDeque<Thread>>,
+    waiters: Mutex<VecDeque<Thread>>,
 }
 
 impl InFlightLimit {
     pub(crate) fn new(limit: usize, byte_limit: usize) -> Self {
         Self {
-            limit: limit.clamp(1, MOST_REQUESTS),
-            byte_limit: u64::try_from(byte_limit).unwrap_or(u64::MAX).clamp(1, MOST_BYTES),
+            limit: limit.clamp(1, MAX_REQUESTS),
+            byte_limit: u64::try_from(byte_limit).unwrap_or(u64::MAX).clamp(1, MAX_BYTES),
             word: AtomicU64::new(0),
-            line: Mutex::new(VecDeque::new()),
+            waiters: Mutex::new(VecDeque::new()),
         }
     }
 
@@ -43,14 +44,16 @@ impl InFlightLimit {
         self.limit
     }
 
-    /// Returns the limit that refused `n` requests, and whether it is the one on bytes. If there is
-    /// room by now, this is the limit on requests, which is usually the one that was reached.
+    /// Returns the limit that refused `n` requests, and whether it is the byte limit. If neither
+    /// limit is reached any more, returns the request limit, which is the usual cause.
     pub(crate) fn bound(&self, n: usize) -> (usize, bool) {
         let word = self.word.load(Ordering::Relaxed);
-        let has_place = requests(word).saturating_add(n) <= self.limit;
-        let bytes = has_place && (word & !LINE) / BYTE >= self.byte_limit;
-        let limit = usize::try_from(self.byte_limit).unwrap_or(usize::MAX);
-        if bytes { (limit, true) } else { (self.limit, false) }
+        let has_permits = requests(word).saturating_add(n) <= self.limit;
+        if has_permits && unsent_bytes(word) >= self.byte_limit {
+            (usize::try_from(self.byte_limit).unwrap_or(usize::MAX), true)
+        } else {
+            (self.limit, false)
+        }
     }
 
     /// Returns the current number of requests in flight.
@@ -58,20 +61,20 @@ impl InFlightLimit {
         requests(self.word.load(Ordering::Relaxed))
     }
 
-    /// Admits `n` requests at once, if there are enough places and nobody is waiting. `n` must not
-    /// exceed the limit.
+    /// Acquires `n` permits at once, if they are free and no caller is waiting. `n` must not exceed
+    /// the limit.
     pub(crate) fn try_enter(&self, n: usize, bytes: usize) -> bool {
-        self.step_in(n, bytes, |word| word & LINE == 0)
+        self.acquire_if(n, bytes, |word| word & HAS_WAITERS == 0)
     }
 
-    /// Admits a request regardless of the limits. For the few background requests that clean up and
-    /// must not wait.
+    /// Acquires a permit regardless of the limits. For the few background requests that clean up
+    /// and must not wait.
     pub(crate) fn force(&self, bytes: usize) {
-        self.word.fetch_add(load(1, bytes), Ordering::AcqRel);
+        self.word.fetch_add(pack(1, bytes), Ordering::AcqRel);
     }
 
-    /// Waits for enough places. Returns false if there were none by `deadline`, or if `give_up`
-    /// returns true. The code that makes it true must unpark the thread.
+    /// Waits for `n` permits and acquires them. Returns false at `deadline`, or if `give_up`
+    /// returns true. The code that makes `give_up` true must unpark the thread.
     pub(crate) fn enter(
         &self,
         n: usize,
@@ -82,87 +85,93 @@ impl InFlightLimit {
         if self.try_enter(n, bytes) {
             return true;
         }
-        let mut line = self.line.lock();
-        line.push_back(thread::current());
-        // Set before the next check of the free places. A request that completed before this step
-        // has freed a place that the check finds; one that completes after it sees the flag.
-        self.word.fetch_or(LINE, Ordering::AcqRel);
-        drop(line);
+        let mut waiters = self.waiters.lock();
+        waiters.push_back(thread::current());
+        // Set the flag before the next check of the permits. That check finds a permit that was
+        // released before this step, and a release after this step sees the flag.
+        self.word.fetch_or(HAS_WAITERS, Ordering::AcqRel);
+        drop(waiters);
         let id = thread::current().id();
-        let entered = sleep([], deadline, || {
-            let is_first = self.line.lock().front().is_some_and(|first| first.id() == id);
-            let entered = is_first && self.step_in(n, bytes, |_| true);
-            (entered || give_up()).then_some(entered)
+        let mut is_acquired = false;
+        sleep_until([], deadline, || {
+            let is_first = self.waiters.lock().front().is_some_and(|first| first.id() == id);
+            is_acquired = is_first && self.acquire_if(n, bytes, |_| true);
+            is_acquired || give_up()
         });
-        let mut line = self.line.lock();
-        line.retain(|other| other.id() != id);
-        if let Some(next) = line.front() {
-            // There may also be a place for the next one.
+        let mut waiters = self.waiters.lock();
+        waiters.retain(|other| other.id() != id);
+        if let Some(next) = waiters.front() {
+            // There may be enough permits for the next waiter too.
             next.unpark();
         } else {
-            self.word.fetch_and(!LINE, Ordering::AcqRel);
+            self.word.fetch_and(!HAS_WAITERS, Ordering::AcqRel);
         }
-        entered == Some(true)
+        is_acquired
     }
 
-    /// Records that `n` requests are complete, and that `bytes` bytes were sent or dropped.
+    /// Releases the permits of `n` completed requests, and `bytes` bytes that were sent or dropped.
     pub(crate) fn leave(&self, n: usize, bytes: usize) {
         if self.free(n, bytes) {
             self.notify_first();
         }
     }
 
-    /// The same, but wakes nobody. If it returns true, somebody is waiting, and `notify_first` must
-    /// follow.
+    /// Like [`leave`](Self::leave), but wakes nobody. Returns true if a caller is waiting; then
+    /// [`notify_first`](Self::notify_first) must follow.
     #[must_use]
     pub(crate) fn free(&self, n: usize, bytes: usize) -> bool {
-        let load = load(n, bytes);
-        load > 0 && self.word.fetch_sub(load, Ordering::AcqRel) & LINE != 0
+        let amount = pack(n, bytes);
+        amount > 0 && self.word.fetch_sub(amount, Ordering::AcqRel) & HAS_WAITERS != 0
     }
 
-    /// Wakes the first in line. The others could not enter before it.
+    /// Wakes the first waiter. No other waiter may acquire permits before it.
     pub(crate) fn notify_first(&self) {
-        if let Some(first) = self.line.lock().front() {
+        if let Some(first) = self.waiters.lock().front() {
             first.unpark();
         }
     }
 
-    /// Records that `bytes` bytes of a request that was already admitted wait to be sent again.
+    /// Counts `bytes` bytes as unsent again, for a request that still holds its permit.
     pub(crate) fn put_back(&self, bytes: usize) {
-        self.word.fetch_add(load(0, bytes), Ordering::AcqRel);
+        self.word.fetch_add(pack(0, bytes), Ordering::AcqRel);
     }
 
-    /// Adds the load if there is a place, and if `may` permits a change of the word.
-    fn step_in(&self, n: usize, bytes: usize, may: impl Fn(u64) -> bool) -> bool {
-        // The limit is never exceeded, not even for a moment, because another caller would be
-        // refused.
+    /// Acquires the permits if both limits allow it, and `is_allowed` accepts the current word.
+    fn acquire_if(&self, n: usize, bytes: usize, is_allowed: impl Fn(u64) -> bool) -> bool {
+        // Compare and swap, because adding first and undoing it would exceed the limit for a
+        // moment, and refuse another caller wrongly.
         let step = |word| {
             let has_room = requests(word).saturating_add(n) <= self.limit
-                && (word & !LINE) / BYTE < self.byte_limit;
-            (has_room && may(word)).then(|| word + load(n, bytes))
+                && unsent_bytes(word) < self.byte_limit;
+            if has_room && is_allowed(word) { Some(word + pack(n, bytes)) } else { None }
         };
         self.word.fetch_update(Ordering::AcqRel, Ordering::Acquire, step).is_ok()
     }
 }
 
-fn load(n: usize, bytes: usize) -> u64 {
-    n as u64 + bytes as u64 * BYTE
+/// Packs `n` requests and `bytes` bytes into the format of the word.
+fn pack(n: usize, bytes: usize) -> u64 {
+    n as u64 + bytes as u64 * BYTE_UNIT
 }
 
 fn requests(word: u64) -> usize {
-    (word % BYTE) as usize
+    (word % BYTE_UNIT) as usize
 }
 
-/// Set while somebody is waiting.
-const LINE: u64 = 1 << 63;
+fn unsent_bytes(word: u64) -> u64 {
+    (word & !HAS_WAITERS) / BYTE_UNIT
+}
 
-/// One byte. The 25 bits below it count requests, and the 38 bits up to [`LINE`] count bytes.
-const BYTE: u64 = 1 << 25;
+/// Set while a caller waits for permits.
+const HAS_WAITERS: u64 = 1 << 63;
 
-/// Half of what the bits can express. The rest is for [forced](InFlightLimit::force) requests, and
-/// for the one request beyond the limit of bytes.
-const MOST_REQUESTS: usize = 1 << 24;
-const MOST_BYTES: u64 = 1 << 37;
+/// One byte. The 25 bits below it count requests, and the 38 bits up to [`HAS_WAITERS`] count bytes.
+const BYTE_UNIT: u64 = 1 << 25;
+
+/// Half of what the bits can hold. The other half is for [forced](InFlightLimit::force) requests,
+/// and for the one request that may exceed the byte limit.
+const MAX_REQUESTS: usize = 1 << 24;
+const MAX_BYTES: u64 = 1 << 37;
 
 #[cfg(test)]
 mod tests {
@@ -173,20 +182,20 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn the_limit_never_lets_more_in() {
+    fn limit_is_never_exceeded() {
         let in_flight_limit = Arc::new(InFlightLimit::new(5, 1));
-        let most = Arc::new(AtomicUsize::new(0));
+        let peak = Arc::new(AtomicUsize::new(0));
         let inside = Arc::new(AtomicUsize::new(0));
         let threads: Vec<_> = (0..8)
             .map(|thread| {
                 let in_flight_limit = in_flight_limit.clone();
-                let most = most.clone();
+                let peak = peak.clone();
                 let inside = inside.clone();
                 let n = 1 + thread % 5;
                 thread::spawn(move || {
                     for _ in 0..300 {
                         assert!(in_flight_limit.enter(n, 0, None, || false));
-                        most.fetch_max(inside.fetch_add(n, Ordering::SeqCst) + n, Ordering::SeqCst);
+                        peak.fetch_max(inside.fetch_add(n, Ordering::SeqCst) + n, Ordering::SeqCst);
                         thread::yield_now();
                         inside.fetch_sub(n, Ordering::SeqCst);
                         in_flight_limit.leave(n, 0);
@@ -197,7 +206,7 @@ mod tests {
         for thread in threads {
             thread.join().unwrap();
         }
-        assert!(most.load(Ordering::SeqCst) <= 5);
+        assert!(peak.load(Ordering::SeqCst) <= 5);
         assert_eq!(in_flight_limit.word.load(Ordering::SeqCst), 0);
     }
 
@@ -218,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_have_room_below_their_limit_however_many_come() {
+    fn request_of_any_size_is_admitted_below_the_byte_limit() {
         let in_flight_limit = InFlightLimit::new(10, 1_000);
         assert!(in_flight_limit.try_enter(1, 999));
         assert!(in_flight_limit.try_enter(1, 5_000_000_000));
@@ -235,10 +244,10 @@ mod tests {
     }
 
     #[test]
-    fn who_needs_much_room_is_not_passed_by_for_ever() {
+    fn large_batch_does_not_starve() {
         let in_flight_limit = Arc::new(InFlightLimit::new(4, 1));
         let over = Arc::new(AtomicBool::new(false));
-        // Sometimes the one is in flight, sometimes the other, but always at least one.
+        // The two threads take turns, so that at least one request is always in flight.
         let busy: Vec<_> = (0..2)
             .map(|_| {
                 let in_flight_limit = in_flight_limit.clone();
@@ -273,11 +282,11 @@ mod tests {
     }
 
     #[test]
-    fn who_gives_up_lets_the_next_in() {
+    fn waiter_that_gives_up_wakes_the_next_waiter() {
         let in_flight_limit = Arc::new(InFlightLimit::new(4, 1));
         assert!(in_flight_limit.try_enter(3, 0));
-        // Waits until the next caller does. It has no time limit, or it might come and go
-        // unnoticed.
+        // The large caller waits until the next caller is waiting too. With a deadline, it might
+        // leave before the test has seen it.
         let enough = Arc::new(AtomicBool::new(false));
         let large = {
             let in_flight_limit = in_flight_limit.clone();
@@ -286,86 +295,86 @@ mod tests {
                 in_flight_limit.enter(2, 0, None, || enough.load(Ordering::SeqCst))
             })
         };
-        while in_flight_limit.word.load(Ordering::SeqCst) & LINE == 0 {
+        while in_flight_limit.word.load(Ordering::SeqCst) & HAS_WAITERS == 0 {
             thread::yield_now();
         }
-        assert!(!in_flight_limit.try_enter(1, 0), "nobody passes the line");
-        let next_in_line = || {
+        assert!(!in_flight_limit.try_enter(1, 0), "nobody overtakes a waiter");
+        let release_large_caller = || {
             enough.store(true, Ordering::SeqCst);
             large.thread().unpark();
             false
         };
-        assert!(in_flight_limit.enter(1, 0, None, next_in_line));
+        assert!(in_flight_limit.enter(1, 0, None, release_large_caller));
         assert!(!large.join().unwrap());
         assert!(!in_flight_limit.try_enter(1, 0), "full");
         in_flight_limit.leave(1, 0);
-        assert!(in_flight_limit.try_enter(1, 0), "there is no line any more");
+        assert!(in_flight_limit.try_enter(1, 0), "no caller waits any more");
     }
 
     #[test]
-    fn reply_wakes_only_the_first_in_line() {
+    fn reply_wakes_only_the_first_waiter() {
         let in_flight_limit = InFlightLimit::new(1, 1);
         in_flight_limit.force(0);
         let over = AtomicBool::new(false);
-        let stand_in_line = |looks: &AtomicUsize| {
-            let look = || {
-                looks.fetch_add(1, Ordering::SeqCst);
+        let wait_for_permit = |checks: &AtomicUsize| {
+            let check = || {
+                checks.fetch_add(1, Ordering::SeqCst);
                 over.load(Ordering::SeqCst)
             };
-            assert!(!in_flight_limit.enter(1, 0, None, look));
+            assert!(!in_flight_limit.enter(1, 0, None, check));
         };
         let [first, second] = [AtomicUsize::new(0), AtomicUsize::new(0)];
         thread::scope(|scope| {
             for caller in [&first, &second] {
-                scope.spawn(|| stand_in_line(caller));
+                scope.spawn(|| wait_for_permit(caller));
                 while caller.load(Ordering::SeqCst) == 0 {
                     thread::yield_now();
                 }
             }
             let before = second.load(Ordering::SeqCst);
             for _ in 0..100 {
-                // A request beyond the limit is answered, so there is still no place.
+                // A forced request is answered, so there is still no free permit.
                 in_flight_limit.force(0);
                 in_flight_limit.leave(1, 0);
                 thread::sleep(Duration::from_millis(1));
             }
-            let looks = second.load(Ordering::SeqCst) - before;
-            // One more may have begun before the start.
-            let on_its_own = 2;
+            let checks = second.load(Ordering::SeqCst) - before;
+            // One more check may have begun before the count started.
+            let spurious = 2;
             over.store(true, Ordering::SeqCst);
             in_flight_limit.notify_first();
-            assert!(looks <= on_its_own, "{looks} looks instead of {on_its_own}");
+            assert!(checks <= spurious, "{checks} checks instead of {spurious}");
         });
     }
 
     #[test]
-    fn the_bound_that_keeps_requests_out_is_named() {
+    fn limit_that_refuses_a_request_is_named() {
         let in_flight_limit = InFlightLimit::new(3, 1_000);
         assert!(in_flight_limit.try_enter(2, 1_000));
         assert_eq!(in_flight_limit.bound(1), (1_000, true), "there is room for one more");
         assert_eq!(in_flight_limit.bound(2), (3, false));
         in_flight_limit.leave(0, 1_000);
-        assert_eq!(in_flight_limit.bound(1), (3, false), "a place became free meanwhile");
+        assert_eq!(in_flight_limit.bound(1), (3, false), "a permit was released meanwhile");
         assert_eq!(in_flight_limit.limit(), 3);
     }
 
     #[test]
-    fn whoever_should_give_up_does_though_no_room_and_no_deadline_comes() {
+    fn waiter_can_give_up_without_a_permit_or_a_deadline() {
         let in_flight_limit = InFlightLimit::new(1, 1);
         in_flight_limit.force(0);
         assert!(!in_flight_limit.enter(1, 0, None, || true));
         in_flight_limit.leave(1, 0);
-        assert!(in_flight_limit.try_enter(1, 0), "nobody stands in line");
+        assert!(in_flight_limit.try_enter(1, 0), "no caller waits");
     }
 
     #[test]
-    fn free_place_wakes_the_first_in_line() {
+    fn released_permit_wakes_the_first_waiter() {
         let limit = InFlightLimit::new(1, 1);
         assert!(limit.try_enter(1, 0));
         let deadline = Instant::now() + Duration::from_secs(20);
         thread::scope(|scope| {
             scope.spawn(|| assert!(limit.enter(1, 0, Some(deadline), || false)));
-            while limit.word.load(Ordering::SeqCst) & LINE == 0 {
+            while limit.word.load(Ordering::SeqCst) & HAS_WAITERS == 0 {
                 thread::yield_now();
             }
             limit.leave(1, 0);

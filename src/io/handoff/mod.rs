@@ -1,6 +1,6 @@
 //! How replies and events get from the IO thread to the threads that wait for them.
 //!
-//! `tests/models` checks these files in every order of their steps.
+//! `tests/models` checks these files in every interleaving of their threads.
 //!
 //! | question | file |
 //! |---|---|

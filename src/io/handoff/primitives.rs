@@ -1,9 +1,9 @@
 //! The synchronisation primitives of the hand-off between threads.
 //!
 //! `tests/models` compiles the files of the hand-off with the primitives of a model checker, which
-//! tries every order of their steps. So [`slot`](super::slot), [`completion`](super::completion),
+//! tries every interleaving. So [`slot`](super::slot), [`completion`](super::completion),
 //! [`group_wait`](super::group_wait), [`in_flight_limit`](super::in_flight_limit) and
-//! [`wake_flag`](super::wake_flag) import theirs from here.
+//! [`wake_flag`](super::wake_flag) import their primitives from here.
 
 pub(crate) use std::sync::{Arc, atomic};
 pub(crate) use std::thread;
@@ -12,7 +12,8 @@ pub(crate) use std::time::Instant;
 
 pub(crate) use parking_lot::{Mutex, MutexGuard};
 
-/// Those of the standard library, where they work better.
+/// The primitives of the standard library, for the code in which they are faster than
+/// `parking_lot`.
 pub(crate) mod standard {
     pub(crate) use std::sync::{Condvar, Mutex, MutexGuard};
 }

@@ -1,8 +1,8 @@
-//! The entries where callers wait for replies. Each gets exactly one outcome.
+//! One-shot channels in which callers wait for replies. Each slot gets exactly one outcome.
 //!
 //! A [`Slot`] refers to one entry in a slab of entries. The caller has one end, and the
 //! [`Completion`](crate::io::handoff::completion::Completion) that is sent with the request has the
-//! other. Its state is one atomic word:
+//! other end. The entry's phase is one atomic byte:
 //!
 //! ```text
 //!             claim()
@@ -10,7 +10,8 @@
 //!   QUEUED ───────────▶ SENT ───────────────▶ DONE
 //!     │ abandon()         │ abandon()  complete()
 //!     ▼                   ▼
-//!   GONE (never sent)   GONE (outcome dropped)
+//!   ABANDONED           ABANDONED
+//!   (never sent)        (outcome dropped)
 //! ```
 //!
 //! These races are possible, and each has one winner:
@@ -19,12 +20,12 @@
 //! * *Reply against deadline.* `complete` and `abandon` take the entry's lock. If the reply is
 //!   first, the caller returns it although it is late. If the deadline is first, `complete` reports
 //!   that, and the IO thread undoes what the reply has set up.
-//! * *Reuse.* A thread starts its slab again only when nobody else refers to it (`Arc::get_mut`).
-//!   After a timeout, the entry remains with the IO thread, so a late reply can never reach another
-//!   call.
+//! * *Reuse.* A thread reuses its slab only when no other thread refers to the slab
+//!   (`Arc::get_mut`). After a timeout, the entry remains with the IO thread, so a late reply can
+//!   never reach another call.
 //!
-//! A slab is one allocation for many requests in flight. Calls that each wait for their reply
-//! before the next one need no further allocation.
+//! A slab is one allocation for many requests in flight. A thread that waits for each reply before
+//! its next call needs no further allocation.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -40,34 +41,34 @@ use crate::session::Outcome;
 const QUEUED: u8 = 0;
 const SENT: u8 = 1;
 const DONE: u8 = 2;
-const GONE: u8 = 3;
+const ABANDONED: u8 = 3;
 
 /// Several entries in one allocation.
 #[derive(Debug)]
 pub(crate) struct Slab {
-    first: Entry,
-    others: [Entry; OTHERS],
+    first: SlotEntry,
+    others: [SlotEntry; EXTRA_ENTRIES],
 }
 
 /// The entry for one outcome.
 #[derive(Debug, Default)]
-struct Entry {
+struct SlotEntry {
     phase: AtomicU8,
-    waiting: Mutex<Waiting>,
+    state: Mutex<SlotState>,
 }
 
-/// Who is waiting for the outcome.
+/// The receiver that waits for the outcome, or the outcome that waits for its receiver.
 #[derive(Debug, Default)]
-enum Waiting {
+enum SlotState {
     #[default]
     Nobody,
     /// A thread that is parked.
     Parked(Thread),
-    /// A thread that waits in the group.
+    /// A thread that waits in the [`GroupWait`].
     InGroup,
     /// A task that shares its thread with others.
     Task(TaskRef),
-    /// No thread: a callback, which the event thread will call.
+    /// A callback, which the event thread will call.
     Callback(Box<dyn Callback>),
     Outcome(Outcome),
 }
@@ -86,15 +87,16 @@ pub(crate) enum Wake {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Abandoned;
 
-/// What a call and its requests wait for: a connection, and a place among the requests in flight.
+/// Whether a call waits for a connection and for an in-flight permit, or fails at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Waits {
     /// As the client's options say.
     #[default]
     AsConfigured,
-    /// The same, but after its first request always for a place: its own requests may fill them.
+    /// Like `AsConfigured`, but after its first request the call always waits for a permit, because
+    /// its own requests may hold all permits.
     ForOwnRequests,
-    /// For both, whatever the client's options say.
+    /// The call waits for both, whatever the client's options say.
     Always,
 }
 
@@ -102,28 +104,29 @@ pub(crate) enum Waits {
 #[derive(Clone, Debug)]
 pub(crate) struct Slot {
     slab: Arc<Slab>,
-    at: u8,
-    /// Whether a callback was stored there, to know it without the lock.
-    callback: bool,
+    index: u8,
+    /// Whether the entry holds a callback. This copy can be read without the lock.
+    has_callback: bool,
     pub(crate) waits: Waits,
     /// Whether the request belongs to a pipeline, and so must not move to another connection.
     pub(crate) is_pipelined: bool,
     /// Whether the request has a lasting effect even if its reply is dropped: it sets a watch with
     /// a user's callback.
     pub(crate) stays: bool,
-    /// Whether the caller continued after the request was queued. So it may wait in a forked child.
+    /// Whether the caller continued after it queued the request. Such a caller may fork, and then
+    /// wait for the reply in the child.
     pub(crate) is_pending: bool,
 }
 
 impl Slab {
     fn new() -> Arc<Self> {
-        Arc::new(Self { first: Entry::default(), others: Default::default() })
+        Arc::new(Self { first: SlotEntry::default(), others: Default::default() })
     }
 
-    fn entry(&self, at: u8) -> &Entry {
-        match usize::from(at).checked_sub(1) {
+    fn entry(&self, index: u8) -> &SlotEntry {
+        match usize::from(index).checked_sub(1) {
             None => &self.first,
-            // This never happens, because `take` counts no further.
+            // The fallback is unreachable, because `take` hands out no larger index.
             Some(other) => self.others.get(other).unwrap_or(&self.first),
         }
     }
@@ -132,7 +135,7 @@ impl Slab {
     fn clear(&mut self, used: u8) {
         for entry in std::iter::once(&mut self.first).chain(&mut self.others).take(used.into()) {
             entry.phase.store(QUEUED, Ordering::Relaxed);
-            *entry.waiting.get_mut() = Waiting::Nobody;
+            *entry.state.get_mut() = SlotState::Nobody;
         }
     }
 }
@@ -140,24 +143,24 @@ impl Slab {
 impl Slot {
     /// Returns the next entry in the calling thread's slab.
     pub(crate) fn take() -> Self {
-        let kept = KEPT.try_with(Cell::take).ok().flatten();
-        let (slab, at) = match kept {
+        let current = THREAD_SLAB.try_with(Cell::take).ok().flatten();
+        let (slab, index) = match current {
             None => (Slab::new(), 0),
             Some((mut slab, used)) => match Arc::get_mut(&mut slab) {
                 Some(own) => {
                     own.clear(used);
                     (slab, 0)
                 }
-                None if usize::from(used) <= OTHERS => (slab, used),
+                None if usize::from(used) <= EXTRA_ENTRIES => (slab, used),
                 None => (Slab::new(), 0),
             },
         };
-        // While the thread is ending, its slab is no longer kept.
-        let _ = KEPT.try_with(|kept| kept.set(Some((slab.clone(), at + 1))));
+        // This fails while the thread is exiting. Then the slab is not reused.
+        let _ = THREAD_SLAB.try_with(|current| current.set(Some((slab.clone(), index + 1))));
         Self {
             slab,
-            at,
-            callback: false,
+            index,
+            has_callback: false,
             waits: Waits::AsConfigured,
             is_pipelined: false,
             stays: false,
@@ -167,21 +170,21 @@ impl Slot {
 
     /// Like [`take`](Self::take), for a callback.
     pub(crate) fn with_callback(callback: Box<dyn Callback>) -> Self {
-        let slot = Self { callback: true, ..Self::take() };
-        *slot.waiting() = Waiting::Callback(callback);
+        let slot = Self { has_callback: true, ..Self::take() };
+        *slot.state() = SlotState::Callback(callback);
         slot
     }
 
     pub(crate) fn has_callback(&self) -> bool {
-        self.callback
+        self.has_callback
     }
 
     fn phase(&self) -> &AtomicU8 {
-        &self.slab.entry(self.at).phase
+        &self.slab.entry(self.index).phase
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.slab.entry(self.at).waiting.lock()
+    fn state(&self) -> MutexGuard<'_, SlotState> {
+        self.slab.entry(self.index).state.lock()
     }
 
     /// Marks the request as sent. Returns false if the caller no longer waits; then it must not be
@@ -190,8 +193,8 @@ impl Slot {
         self.phase().compare_exchange(QUEUED, SENT, Ordering::AcqRel, Ordering::Acquire).is_ok()
     }
 
-    /// Takes [`claim`](Self::claim) back: the connection was lost before the request was sent.
-    /// Returns false if the caller no longer waits.
+    /// Undoes [`claim`](Self::claim): the connection was lost before the request was sent. Returns
+    /// false if the caller no longer waits.
     pub(crate) fn unclaim(&self) -> bool {
         self.phase().compare_exchange(SENT, QUEUED, Ordering::AcqRel, Ordering::Acquire).is_ok()
     }
@@ -204,56 +207,59 @@ impl Slot {
         self.phase().load(Ordering::Acquire) == DONE
     }
 
-    pub(crate) fn is_given_up(&self) -> bool {
-        self.phase().load(Ordering::Acquire) == GONE
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.phase().load(Ordering::Acquire) == ABANDONED
     }
 
     /// Stores the outcome, and returns whom to wake. Returns `Err` if the caller no longer waits.
     pub(crate) fn complete(&self, outcome: Outcome) -> Result<Wake, Abandoned> {
-        let mut waiting = self.waiting();
-        if self.phase().load(Ordering::Acquire) == GONE {
+        let mut state = self.state();
+        if self.phase().load(Ordering::Acquire) == ABANDONED {
             return Err(Abandoned);
         }
         self.phase().store(DONE, Ordering::Release);
-        Ok(match std::mem::replace(&mut *waiting, Waiting::Nobody) {
-            Waiting::Callback(callback) => Wake::Callback(callback, outcome),
-            who => {
-                *waiting = Waiting::Outcome(outcome);
-                match who {
-                    Waiting::Parked(thread) => Wake::Thread(thread),
-                    Waiting::InGroup => Wake::GroupWait,
-                    Waiting::Task(task) => task.schedule().map_or(Wake::Nobody, Wake::Thread),
+        Ok(match std::mem::replace(&mut *state, SlotState::Nobody) {
+            SlotState::Callback(callback) => Wake::Callback(callback, outcome),
+            receiver => {
+                *state = SlotState::Outcome(outcome);
+                match receiver {
+                    SlotState::Parked(thread) => Wake::Thread(thread),
+                    SlotState::InGroup => Wake::GroupWait,
+                    SlotState::Task(task) => task.schedule().map_or(Wake::Nobody, Wake::Thread),
                     _ => Wake::Nobody,
                 }
             }
         })
     }
 
-    /// Abandons a callback if `past` returns true for its deadline.
-    pub(crate) fn expire(&self, past: impl FnOnce(Instant) -> bool) -> Option<Box<dyn Callback>> {
-        let mut waiting = self.waiting();
-        match &*waiting {
-            Waiting::Callback(callback) if callback.deadline().is_some_and(past) => {}
+    /// Removes and returns the callback, if `has_passed` returns true for its deadline.
+    pub(crate) fn expire(
+        &self,
+        has_passed: impl FnOnce(Instant) -> bool,
+    ) -> Option<Box<dyn Callback>> {
+        let mut state = self.state();
+        match &*state {
+            SlotState::Callback(callback) if callback.deadline().is_some_and(has_passed) => {}
             _ => return None,
         }
-        match std::mem::take(&mut *waiting) {
-            Waiting::Callback(callback) => Some(callback),
+        match std::mem::take(&mut *state) {
+            SlotState::Callback(callback) => Some(callback),
             _ => None,
         }
     }
 
     /// Returns the deadline of a callback, which the IO thread has to check.
     pub(crate) fn callback_deadline(&self) -> Option<Instant> {
-        match &*self.waiting() {
-            Waiting::Callback(callback) => callback.deadline(),
+        match &*self.state() {
+            SlotState::Callback(callback) => callback.deadline(),
             _ => None,
         }
     }
 
     /// Drops the callback, if there is one: the request was refused before it was queued.
     pub(crate) fn defuse(&self) {
-        // Not under the lock: the drop may run code of the user's.
-        let _callback = std::mem::take(&mut *self.waiting());
+        // Not under the lock: the drop may run user code.
+        let _callback = std::mem::take(&mut *self.state());
     }
 
     /// Returns the outcome, if it has arrived. Does not wait for the lock: in a forked child, the
@@ -262,9 +268,9 @@ impl Slot {
         if !self.is_done() {
             return None;
         }
-        let mut waiting = self.slab.entry(self.at).waiting.try_lock()?;
-        match std::mem::take(&mut *waiting) {
-            Waiting::Outcome(outcome) => Some(outcome),
+        let mut state = self.slab.entry(self.index).state.try_lock()?;
+        match std::mem::take(&mut *state) {
+            SlotState::Outcome(outcome) => Some(outcome),
             _ => None,
         }
     }
@@ -273,31 +279,37 @@ impl Slot {
     /// continues. `now` may be slightly in the past: the caller has usually just read the clock,
     /// and reading it again would cost as much as the rest of this function.
     ///
-    /// Also returns `None` if `is_served` reports that this process was forked and has no IO
-    /// thread. A waiting thread cannot fork, so this is checked only once. In the group, that is
-    /// before the first sleep, because a lock or the caller with the time limit may have remained
-    /// in the parent. The lock of a [pending](Self::is_pending) request may have remained there
-    /// too. Otherwise it is after a short sleep, because most replies arrive sooner, and the check
-    /// is a system call.
+    /// Also returns `None` if `has_io_thread` returns false, as it does in a forked child. That
+    /// check is a system call, and a waiting thread cannot fork, so it runs at most once. Usually
+    /// it runs after a short sleep, because most replies arrive sooner. It runs before the first
+    /// sleep in two cases, in which a child could hang:
+    ///
+    /// * In the group, because the group's lock or its timed waiter may have remained in the
+    ///   parent.
+    /// * For a [pending](Self::is_pending) request, because its lock may have remained in the
+    ///   parent.
     pub(crate) fn wait_until(
         &self,
         deadline: Option<Instant>,
         mut now: Instant,
         group: &GroupWait,
-        is_served: impl FnOnce() -> bool,
+        has_io_thread: impl FnOnce() -> bool,
     ) -> Option<Outcome> {
         if let Some(outcome) = self.try_take() {
             return Some(outcome);
         }
-        let long = now + SHORT_SLEEP;
-        let mut is_served = Some(is_served);
+        let first_sleep_end = now + SHORT_SLEEP;
+        let mut has_io_thread = Some(has_io_thread);
         loop {
             let is_over = deadline.is_some_and(|deadline| now >= deadline);
-            let is_long = now >= long;
-            let in_group = !is_long && group.is_open();
-            let checks = is_over || is_long || in_group || self.is_pending;
-            if checks && is_served.take().is_some_and(|is_served| !is_served()) {
-                return None;
+            let is_past_first_sleep = now >= first_sleep_end;
+            let in_group = !is_past_first_sleep && group.is_open();
+            if is_over || is_past_first_sleep || in_group || self.is_pending {
+                if let Some(has_io_thread) = has_io_thread.take() {
+                    if !has_io_thread() {
+                        return None;
+                    }
+                }
             }
             if is_over {
                 return None;
@@ -307,13 +319,15 @@ impl Slot {
             }
             let left = deadline.map(|deadline| deadline.saturating_duration_since(now));
             if in_group {
-                let strict = left.filter(|left| *left < SHORT_SLEEP);
-                group.wait(strict.unwrap_or(SHORT_SLEEP), strict.is_some(), || self.is_done());
+                match left {
+                    Some(left) if left < SHORT_SLEEP => group.wait(left, true, || self.is_done()),
+                    _ => group.wait(SHORT_SLEEP, false, || self.is_done()),
+                }
             } else {
-                let most = if is_long { NO_DEADLINE } else { SHORT_SLEEP };
+                let max_sleep = if is_past_first_sleep { NO_DEADLINE } else { SHORT_SLEEP };
                 // A wake-up between `register` and this line is not lost, because `unpark` leaves a
                 // token.
-                thread::park_timeout(left.map_or(most, |left| left.min(most)));
+                thread::park_timeout(left.map_or(max_sleep, |left| left.min(max_sleep)));
             }
             if let Some(outcome) = self.try_take() {
                 return Some(outcome);
@@ -329,53 +343,55 @@ impl Slot {
 
     /// Whether the outcome has arrived. Otherwise its arrival will schedule `task`.
     pub(crate) fn is_done_for(&self, task: &TaskRef) -> bool {
-        let mut waiting = self.waiting();
-        let is_done = matches!(*waiting, Waiting::Outcome(_));
+        let mut state = self.state();
+        let is_done = matches!(*state, SlotState::Outcome(_));
         if !is_done {
-            *waiting = Waiting::Task(task.clone());
+            *state = SlotState::Task(task.clone());
         }
         is_done
     }
 
     /// Registers how the caller will wait, or returns the outcome if it has already arrived.
     fn register(&self, in_group: bool) -> Option<Outcome> {
-        let mut waiting = self.waiting();
-        match std::mem::take(&mut *waiting) {
-            Waiting::Outcome(outcome) => return Some(outcome),
-            _ if in_group => *waiting = Waiting::InGroup,
-            // The registered thread may be another one, if the call was handed over.
-            _ => *waiting = Waiting::Parked(thread::current()),
+        let mut state = self.state();
+        match std::mem::take(&mut *state) {
+            SlotState::Outcome(outcome) => return Some(outcome),
+            _ if in_group => *state = SlotState::InGroup,
+            // Replaces any earlier thread, because a pending call can move to another thread.
+            _ => *state = SlotState::Parked(thread::current()),
         }
         None
     }
 
-    /// Abandons the call. Returns `Ok` with whether the request was sent if no outcome will be
-    /// delivered, otherwise `Err` with the outcome, which arrived first.
+    /// Abandons the call, and returns whether the request was sent. If the outcome has already
+    /// arrived, returns it as `Err` instead.
     pub(crate) fn abandon(&self) -> Result<bool, Outcome> {
-        let mut waiting = self.waiting();
-        if let Waiting::Outcome(outcome) = std::mem::take(&mut *waiting) {
+        let mut state = self.state();
+        if let SlotState::Outcome(outcome) = std::mem::take(&mut *state) {
             return Err(outcome);
         }
-        Ok(self.phase().swap(GONE, Ordering::AcqRel) == SENT)
+        Ok(self.phase().swap(ABANDONED, Ordering::AcqRel) == SENT)
     }
 
     /// Abandons the call if it was not sent. A call that was sent continues, and its effect
     /// remains. Its outcome counts as delivered, although nobody reads it.
     pub(crate) fn abandon_unsent(&self) -> bool {
-        let _waiting = self.waiting();
-        self.phase().compare_exchange(QUEUED, GONE, Ordering::AcqRel, Ordering::Acquire).is_ok()
+        let _state = self.state();
+        self.phase()
+            .compare_exchange(QUEUED, ABANDONED, Ordering::AcqRel, Ordering::Acquire)
+            .is_ok()
     }
 }
 
-/// How long a caller sleeps at first, and the time limit of the group.
+/// The length of a caller's first sleep, and the timeout of the group.
 const SHORT_SLEEP: Duration = Duration::from_millis(50);
 
-/// The entries of a slab after the first one. A slab has 32 entries and takes 2 KiB.
-const OTHERS: usize = 31;
+/// The number of entries in a slab after the first entry. A slab has 32 entries and takes 2 KiB.
+const EXTRA_ENTRIES: usize = 31;
 
 thread_local! {
     /// The thread's slab, and the number of entries that were used.
-    static KEPT: Cell<Option<(Arc<Slab>, u8)>> = const { Cell::new(None) };
+    static THREAD_SLAB: Cell<Option<(Arc<Slab>, u8)>> = const { Cell::new(None) };
 }
 
 #[cfg(test)]
@@ -424,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_call_that_was_not_sent_is_taken_back() {
+    fn only_an_unsent_call_is_withdrawn() {
         let unsent = Slot::take();
         let sent = Slot::take();
         let queued = Completion::slot(&unsent);
@@ -473,12 +489,12 @@ mod tests {
             if round % 2 == 0 {
                 thread::yield_now();
             }
-            let came = match slot.wait_until(Some(Instant::now()), Instant::now(), &group, || true)
-            {
-                Some(_) => true,
-                None => slot.abandon().is_err(),
-            };
-            assert_eq!(came, replier.join().unwrap());
+            let has_outcome =
+                match slot.wait_until(Some(Instant::now()), Instant::now(), &group, || true) {
+                    Some(_) => true,
+                    None => slot.abandon().is_err(),
+                };
+            assert_eq!(has_outcome, replier.join().unwrap());
             drop(slot);
         }
     }
@@ -495,14 +511,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_flight_is_small() {
+    fn state_of_a_request_in_flight_is_small() {
         use crate::session::link::Sent;
         assert_eq!(size_of::<Option<Sent<Completion>>>(), 24);
-        assert_eq!(size_of::<Entry>(), 56);
+        assert_eq!(size_of::<SlotEntry>(), 56);
     }
 
     #[test]
-    fn who_waits_last_is_woken() {
+    fn thread_that_registered_last_is_woken() {
         let slot = Slot::take();
         assert!(slot.register(false).is_none());
         let second = slot.clone();

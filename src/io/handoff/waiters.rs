@@ -1,6 +1,6 @@
 //! Sleeping until one of several things happens, without polling.
 //!
-//! Whatever can change has a list of [`Waiters`], and wakes them after each change. A thread
+//! Each value that can change has a list of [`Waiters`], and wakes them after each change. A thread
 //! registers in the lists, checks its condition, and parks. A wake-up between the check and the
 //! park is not lost, because `unpark` leaves a token.
 
@@ -21,7 +21,8 @@ enum Waiter {
     Task(TaskRef),
 }
 
-/// Uses the `Arc` of the standard library in the models too, since theirs cannot hold a trait object.
+/// This is the `Arc` of the standard library in the models too, because loom's `Arc` cannot hold a
+/// trait object.
 pub(crate) type TaskRef = Arc<dyn Schedule>;
 
 /// A task that shares its thread with others.
@@ -92,6 +93,15 @@ pub(crate) fn sleep<'a, T>(
         }
         thread::park_timeout(left);
     }
+}
+
+/// Like [`sleep`], for a condition without a value. Returns false at `deadline`.
+pub(crate) fn sleep_until<'a>(
+    lists: impl IntoIterator<Item = &'a Waiters>,
+    deadline: Option<Instant>,
+    mut is_ready: impl FnMut() -> bool,
+) -> bool {
+    sleep(lists, deadline, || if is_ready() { Some(()) } else { None }).is_some()
 }
 
 /// The length of a sleep without a deadline.

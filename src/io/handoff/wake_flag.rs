@@ -42,8 +42,8 @@ impl WakeFlag {
     }
 
     pub(crate) fn awake(&self) {
-        // A swap costs the same as a store here. The model checker in tests/models knows that all
-        // swaps of one value are ordered.
+        // A swap costs the same as a store here, and the model checker in tests/models orders swaps
+        // of one value correctly.
         self.asleep.swap(false, Ordering::SeqCst);
     }
 }
@@ -56,10 +56,10 @@ mod tests {
     fn only_a_thread_that_sleeps_is_woken_and_only_once() {
         for is_idle in [false, true] {
             let flag = WakeFlag::new();
-            let mut rings = 0;
+            let mut wake_ups = 0;
             assert_eq!(flag.may_sleep(|| is_idle), is_idle);
-            (0..2).for_each(|_| flag.wake(|| rings += 1));
-            assert_eq!(rings, u8::from(is_idle));
+            (0..2).for_each(|_| flag.wake(|| wake_ups += 1));
+            assert_eq!(wake_ups, u8::from(is_idle));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The event queue of one watch handle.
 //!
-//! There may be 100,000 of them, nearly all empty. A channel would take half a kilobyte before its
-//! first event and two with it; this queue takes 100 bytes.
+//! A client may have 100,000 such queues, nearly all empty. A channel would take 0.5 KB before its
+//! first event and 2 KB after it; this queue takes 100 bytes.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -17,70 +17,69 @@ use crate::session::event::WatchedEvent;
 /// Creates a queue. It has ended when its last [`WatchEventSender`] is dropped and its last event
 /// is taken.
 pub(crate) fn watch_events() -> (WatchEventSender, WatchEvents) {
-    let common = Arc::new(Common {
-        inside: Mutex::new(Inside::default()),
-        came: Condvar::new(),
+    let channel = Arc::new(Channel {
+        state: Mutex::new(ChannelState::default()),
+        changed: Condvar::new(),
         waiters: Waiters::default(),
         senders: AtomicUsize::new(1),
     });
-    (WatchEventSender(common.clone()), WatchEvents(common))
+    (WatchEventSender(channel.clone()), WatchEvents(channel))
 }
 
 #[derive(Debug)]
-struct Common {
-    inside: Mutex<Inside>,
-    came: Condvar,
+struct Channel {
+    state: Mutex<ChannelState>,
+    changed: Condvar,
     /// The threads that also wait for other things.
     waiters: Waiters,
     senders: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
-struct Inside {
+struct ChannelState {
     events: VecDeque<WatchedEvent>,
     /// No more events will be added.
-    over: bool,
-    /// Whether a thread waits for `came` and has not been notified yet.
-    waited_for: bool,
-    limit: Option<Box<Limit>>,
+    is_closed: bool,
+    /// Whether a thread waits on `changed` and has not been notified yet.
+    has_waiting_reader: bool,
+    limit: Option<Box<LengthLimit>>,
 }
 
 /// See [`WatchEvents::limit`].
-struct Limit {
-    most: usize,
+struct LengthLimit {
+    max_len: usize,
     on_excess: Box<dyn FnOnce() + Send>,
 }
 
-impl fmt::Debug for Limit {
+impl fmt::Debug for LengthLimit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.most.fmt(f)
+        self.max_len.fmt(f)
     }
 }
 
 /// The sending end.
 #[derive(Debug)]
-pub(crate) struct WatchEventSender(Arc<Common>);
+pub(crate) struct WatchEventSender(Arc<Channel>);
 
 impl WatchEventSender {
-    /// Adds an event. Never waits for a reader, except for the moment in which it takes an event
-    /// out. Returns whether the readers must be [notified](Self::notify). That is done once for all
-    /// events of a read: each notification may switch to the reader, which would find only one
-    /// event at a time.
+    /// Adds an event. Blocks only for the moment in which a reader takes an event out. Returns
+    /// whether the readers must be [notified](Self::notify). The IO thread notifies once for all
+    /// events of a socket read, because each notification may cause a thread switch.
     #[must_use = "waiting readers must be notified"]
     pub(crate) fn put(&self, event: WatchedEvent) -> bool {
-        let mut inside = self.0.inside.lock();
-        inside.events.push_back(event);
-        let len = inside.events.len();
-        if let Some(limit) = inside.limit.take_if(|limit| len > limit.most) {
+        let mut state = self.0.state.lock();
+        state.events.push_back(event);
+        let len = state.events.len();
+        if let Some(limit) = state.limit.take_if(|limit| len > limit.max_len) {
             (limit.on_excess)();
         }
-        std::mem::take(&mut inside.waited_for) || !self.0.waiters.is_empty()
+        std::mem::take(&mut state.has_waiting_reader) || !self.0.waiters.is_empty()
     }
 
     /// Wakes the waiting readers.
     pub(crate) fn notify(&self) {
         self.0.waiters.wake_all();
-        self.0.came.notify_all();
+        self.0.changed.notify_all();
     }
 }
 
@@ -94,15 +93,16 @@ impl Clone for WatchEventSender {
 impl Drop for WatchEventSender {
     fn drop(&mut self) {
         if self.0.senders.fetch_sub(1, Ordering::AcqRel) == 1 {
-            self.0.inside.lock().over = true;
+            self.0.state.lock().is_closed = true;
             self.notify();
         }
     }
 }
 
-/// Why there is no event.
+/// Why the queue returned no event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Nothing {
+    /// The queue is empty, but more events may follow.
     Yet,
     /// There will be no more events.
     Ever,
@@ -110,47 +110,47 @@ pub(crate) enum Nothing {
 
 /// The receiving end, which any number of threads may use.
 #[derive(Clone, Debug)]
-pub(crate) struct WatchEvents(Arc<Common>);
+pub(crate) struct WatchEvents(Arc<Channel>);
 
 impl WatchEvents {
-    /// Calls `on_excess` once, when more than `most` events are in the queue. It runs on the IO
+    /// Calls `on_excess` once, when more than `max_len` events are in the queue. It runs on the IO
     /// thread, with the queue locked, and must not wait.
-    pub(crate) fn limit(&self, most: usize, on_excess: Box<dyn FnOnce() + Send>) {
-        self.0.inside.lock().limit = Some(Box::new(Limit { most, on_excess }));
+    pub(crate) fn limit(&self, max_len: usize, on_excess: Box<dyn FnOnce() + Send>) {
+        self.0.state.lock().limit = Some(Box::new(LengthLimit { max_len, on_excess }));
     }
 
     pub(crate) fn try_take(&self) -> Result<WatchedEvent, Nothing> {
-        self.0.inside.lock().take()
+        self.0.state.lock().take()
     }
 
     /// Waits until `deadline`, or without a time limit.
     pub(crate) fn take(&self, deadline: Option<Instant>) -> Result<WatchedEvent, Nothing> {
-        let mut inside = self.0.inside.lock();
+        let mut state = self.0.state.lock();
         loop {
-            let taken = inside.take();
+            let taken = state.take();
             if taken != Err(Nothing::Yet) {
                 return taken;
             }
-            inside.waited_for = true;
+            state.has_waiting_reader = true;
             match deadline {
-                None => self.0.came.wait(&mut inside),
+                None => self.0.changed.wait(&mut state),
                 Some(deadline) => {
-                    if self.0.came.wait_until(&mut inside, deadline).timed_out() {
-                        return inside.take();
+                    if self.0.changed.wait_until(&mut state, deadline).timed_out() {
+                        return state.take();
                     }
                 }
             }
         }
     }
 
-    /// Whether there is an event, or it is certain that there will be none.
+    /// Whether there is an event, or the queue has ended.
     pub(crate) fn has_news(&self) -> bool {
-        self.0.inside.lock().has_news()
+        self.0.state.lock().has_news()
     }
 
     /// Whether no more events will be added. The queue may still contain some.
     pub(crate) fn is_over(&self) -> bool {
-        self.0.inside.lock().over
+        self.0.state.lock().is_closed
     }
 
     /// Returns the list that is woken by each event, and by the end of the queue.
@@ -159,15 +159,15 @@ impl WatchEvents {
     }
 }
 
-impl Inside {
+impl ChannelState {
     fn has_news(&self) -> bool {
-        self.over || !self.events.is_empty()
+        self.is_closed || !self.events.is_empty()
     }
 
     fn take(&mut self) -> Result<WatchedEvent, Nothing> {
         match self.events.pop_front() {
             Some(event) => Ok(event),
-            None if self.over => Err(Nothing::Ever),
+            None if self.is_closed => Err(Nothing::Ever),
             None => Err(Nothing::Yet),
         }
     }
@@ -176,7 +176,7 @@ impl Inside {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::handoff::waiters::sleep;
+    use crate::io::handoff::waiters::sleep_until;
     use crate::proto::event::EventKind;
     use crate::session::state::SessionState;
     use std::thread;
@@ -202,12 +202,11 @@ mod tests {
     }
 
     fn wait(events: &WatchEvents, deadline: Instant) -> bool {
-        let has_news = || events.has_news().then_some(());
-        sleep([events.waiters()], Some(deadline), has_news).is_some()
+        sleep_until([events.waiters()], Some(deadline), || events.has_news())
     }
 
     #[test]
-    fn it_gives_events_in_order_then_nothing_ever() {
+    fn events_are_returned_in_order_and_then_the_end() {
         let (sender, watch_events) = watch_events();
         assert_eq!(watch_events.try_take(), Err(Nothing::Yet));
         assert_eq!(watch_events.take(soon()), Err(Nothing::Yet));
@@ -224,25 +223,25 @@ mod tests {
     }
 
     /// Returns once a thread is waiting.
-    fn until_waited_for(watch_events: &WatchEvents) {
+    fn wait_for_reader(watch_events: &WatchEvents) {
         let limit = in_time();
-        while !watch_events.0.inside.lock().waited_for {
+        while !watch_events.0.state.lock().has_waiting_reader {
             assert!(Some(Instant::now()) < limit, "nobody waits");
             thread::yield_now();
         }
     }
 
     #[test]
-    fn whoever_waits_is_woken_by_an_event_and_by_the_end() {
+    fn readers_are_woken_by_an_event_and_by_the_end() {
         let (sender, watch_events) = watch_events();
         let deadline = in_time();
         thread::scope(|scope| {
             let readers: Vec<_> =
                 (0..3).map(|_| scope.spawn(|| watch_events.take(deadline))).collect();
-            until_waited_for(&watch_events);
+            wait_for_reader(&watch_events);
             put(&sender, 1);
             // Wait until one of the remaining readers is waiting.
-            until_waited_for(&watch_events);
+            wait_for_reader(&watch_events);
             drop(sender);
             let mut took: Vec<_> = readers.into_iter().map(|r| r.join().unwrap().is_ok()).collect();
             took.sort_unstable();
@@ -253,7 +252,7 @@ mod tests {
 
     #[test]
     fn a_wait_ends_with_an_event_with_the_end_or_at_its_deadline_and_takes_nothing() {
-        let (_post, idle) = watch_events();
+        let (_sender, idle) = watch_events();
         assert!(!idle.has_news() && !wait(&idle, Instant::now()));
         let (sender, watch_events) = watch_events();
         let deadline = in_time().unwrap();
@@ -289,16 +288,16 @@ mod tests {
     }
 
     #[test]
-    fn one_call_is_asked_for_many_events() {
+    fn many_events_need_one_notification() {
         let (sender, watch_events) = watch_events();
         assert!(!sender.put(event(0)), "nobody waits");
         watch_events.try_take().unwrap();
         thread::scope(|scope| {
             let reader =
                 scope.spawn(|| [watch_events.take(in_time()), watch_events.take(in_time())]);
-            until_waited_for(&watch_events);
+            wait_for_reader(&watch_events);
             assert!(sender.put(event(1)));
-            assert!(!sender.put(event(2)), "it was asked for");
+            assert!(!sender.put(event(2)), "a notification is already due");
             sender.notify();
             assert_eq!(reader.join().unwrap(), [Ok(event(1)), Ok(event(2))]);
         });
@@ -311,8 +310,8 @@ mod tests {
         let is_woken_by = |news: &dyn Fn()| {
             let deadline = in_time();
             thread::scope(|scope| {
-                let has_news = || events.has_news().then_some(());
-                scope.spawn(move || sleep([events.waiters()], deadline, has_news));
+                scope
+                    .spawn(move || sleep_until([events.waiters()], deadline, || events.has_news()));
                 while events.waiters().is_empty() {
                     thread::yield_now();
                 }

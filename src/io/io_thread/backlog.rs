@@ -1,11 +1,11 @@
 //! The requests that are not sent yet: they wait for a connection, for space in the outgoing
-//! buffer, for the reply to merged reads, or for the end of a pause.
+//! buffer, for the reply to merged reads, or for the end of a backoff.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::{IoThread, MAX_OUT};
+use super::{IoThread, MAX_OUTPUT_BYTES};
 use crate::io::command::{Sink, Submit};
 use crate::io::handoff::completion::Completion;
 use crate::io::logging::client_log;
@@ -17,7 +17,7 @@ impl IoThread {
     pub(super) fn on_submit(&mut self, submit: Submit, now: Instant) {
         let Request { op, frame, .. } = &submit.request;
         client_log!(Trace, self.shared.label, "{op:?}, {} bytes", frame.len());
-        self.watch_deadline(&submit.request.token, now);
+        self.schedule_sweep(&submit.request.token, now);
         if self.closing.is_some() {
             return self.refuse(submit, Failure::Closed { sent: false });
         }
@@ -26,32 +26,42 @@ impl IoThread {
         }
         if self.can_send() && self.backlog.is_empty() {
             self.send(submit, now);
-        } else if self.machine.is_serving() || self.waits_disconnected(&submit) {
+        } else if self.machine.is_serving() || self.waits_for_connection(&submit) {
             self.backlog.push_back(submit);
         } else {
             self.refuse(submit, Failure::ConnectionLoss { sent: false });
         }
     }
 
-    /// Takes up postponed requests that are due, or all of them if there is no more reason to wait.
-    pub(super) fn resume_postponed(&mut self, all: bool, now: Instant) {
-        for submit in self.take_postponed(|at| all || at <= now) {
+    /// Submits the postponed requests whose backoff has ended.
+    pub(super) fn resume_due(&mut self, now: Instant) {
+        for submit in self.take_postponed(|at| at <= now) {
             self.on_submit(submit, now);
         }
     }
 
-    /// Removes the postponed requests that are due. They take their places among the requests in
-    /// flight.
+    /// Submits all postponed requests, whatever is left of their backoff.
+    pub(super) fn resume_all_postponed(&mut self, now: Instant) {
+        for submit in self.take_postponed(|_| true) {
+            self.on_submit(submit, now);
+        }
+    }
+
+    /// Removes the postponed requests that are due, and acquires an in-flight permit for each.
     pub(super) fn take_postponed(&mut self, is_due: impl Fn(Instant) -> bool) -> Vec<Submit> {
         let postponed = std::mem::take(&mut self.postponed).into_iter();
         let (due, left): (Vec<_>, _) = postponed.partition(|(at, _)| is_due(*at));
         self.postponed = left;
-        let enter = |submit: &Submit| self.shared.in_flight_limit.force(submit.request.frame.len());
-        due.into_iter().map(|(_, submit)| submit).inspect(enter).collect()
+        let due: Vec<Submit> = due.into_iter().map(|(_, submit)| submit).collect();
+        for submit in &due {
+            self.shared.in_flight_limit.force(submit.request.frame.len());
+        }
+        due
     }
 
     pub(super) fn can_send(&self) -> bool {
-        let has_room = self.machine.output().len() < MAX_OUT && !self.machine.is_saturated();
+        let has_room =
+            self.machine.output().len() < MAX_OUTPUT_BYTES && !self.machine.is_saturated();
         self.machine.is_serving() && !self.is_leaving() && has_room
     }
 
@@ -64,7 +74,8 @@ impl IoThread {
         }
     }
 
-    /// Sends the requests that wait only for room, because credentials must not overtake them.
+    /// Sends the backlog even if the outgoing buffer is full, because new credentials must not
+    /// overtake earlier requests.
     pub(super) fn flush_backlog(&mut self, now: Instant) {
         while self.machine.is_serving() && !self.is_leaving() {
             let Some(submit) = self.backlog.pop_front() else { break };
@@ -74,15 +85,15 @@ impl IoThread {
 
     /// Passes a request to the session, unless its caller has abandoned it.
     fn send(&mut self, submit: Submit, now: Instant) {
-        if self.is_cut_off(&submit) {
+        if self.is_pipeline_broken(&submit) {
             self.refuse(submit, Failure::ConnectionLoss { sent: false });
         } else if self.machine.missing.is_unanswered(submit.request.op, now) {
             self.refuse(submit, Failure::Unimplemented);
         } else if submit.request.token.claim() {
             if let Some(pipeline) = &submit.pipeline {
-                pipeline.uses(self.connections);
+                pipeline.bind(self.connection_number);
             }
-            let request = self.unqueue(submit);
+            let request = self.dequeue(submit);
             self.machine.send(request, now);
         } else {
             self.forget(submit);
@@ -100,33 +111,34 @@ impl IoThread {
         }
     }
 
-    /// Puts these requests before all later ones.
-    pub(super) fn put_unsent_first(&mut self) {
+    /// Moves the unsent requests of the lost connection to the front of the backlog.
+    pub(super) fn requeue_unsent(&mut self) {
         for submit in std::mem::take(&mut self.unsent).into_iter().rev() {
             self.backlog.push_front(submit);
         }
     }
 
     /// Whether the request waits for the next connection.
-    fn waits_disconnected(&self, submit: &Submit) -> bool {
+    fn waits_for_connection(&self, submit: &Submit) -> bool {
         submit.request.token.waits_always()
-            || self.when_disconnected != WhenDisconnected::Fail && !self.is_cut_off(submit)
+            || self.when_disconnected != WhenDisconnected::Fail && !self.is_pipeline_broken(submit)
     }
 
     /// Whether the connection that the previous requests of this pipeline used has been lost.
-    fn is_cut_off(&self, submit: &Submit) -> bool {
-        let connection = self.connection.as_ref().map(|_| self.connections);
+    fn is_pipeline_broken(&self, submit: &Submit) -> bool {
+        let connection = self.connection.as_ref().map(|_| self.connection_number);
         match &submit.pipeline {
             Some(pipeline) => !pipeline.may_use(connection),
-            // It came back unsent from the pipeline's connection.
+            // The lost connection returned the request unsent, and its pipeline was bound to that
+            // connection.
             None => submit.request.token.is_pipelined(),
         }
     }
 
-    /// Removes a request from the queue. This is the only place that does, because its bytes count
-    /// until then.
-    fn unqueue(&mut self, submit: Submit) -> Request<Completion, Sink> {
-        self.deliveries.unqueued(submit.request.frame.len());
+    /// Stops counting the request's bytes as unsent. Every request must leave the queue through
+    /// this function.
+    fn dequeue(&mut self, submit: Submit) -> Request<Completion, Sink> {
+        self.deliveries.record_dequeued(submit.request.frame.len());
         submit.request
     }
 
@@ -140,14 +152,14 @@ impl IoThread {
     /// Drops a request that was not sent and that nobody waits for.
     fn forget(&mut self, submit: Submit) {
         let (_, count) = self.discard(submit);
-        self.deliveries.dropped(count);
+        self.deliveries.record_dropped(count);
     }
 
-    /// Ends everything that depends on a request that was not sent. Returns who waits for its
-    /// reply, and the number of its operations.
+    /// Breaks the pipeline and drops the watch of a request that was not sent. Returns the
+    /// request's completion and its number of operations.
     fn discard(&mut self, submit: Submit) -> (Completion, u32) {
-        submit.breaks_pipeline();
-        let Request { change, token, count, op, .. } = self.unqueue(submit);
+        submit.break_pipeline();
+        let Request { change, token, count, op, .. } = self.dequeue(submit);
         self.shared.counters.unanswered(op, RequestOutcome::Unsent, count);
         if let Some(Change::Arm(arming)) = change.map(|change| *change) {
             self.effects.push(Effect::Forget { id: arming.id, sink: arming.sink });
@@ -156,11 +168,11 @@ impl IoThread {
     }
 
     /// Fails the requests that do not wait for the next connection.
-    pub(super) fn refuse_impatient(&mut self) {
-        self.refuse_unless(Self::waits_disconnected);
+    pub(super) fn refuse_non_waiting(&mut self) {
+        self.refuse_unless(Self::waits_for_connection);
     }
 
-    /// Fails the requests that do not wait any longer.
+    /// Fails each request of the backlog for which `waits` returns false.
     pub(super) fn refuse_unless(&mut self, waits: impl Fn(&Self, &Submit) -> bool) {
         let all = std::mem::take(&mut self.backlog).into_iter();
         let (kept, refused): (VecDeque<_>, VecDeque<_>) =
@@ -178,25 +190,28 @@ impl IoThread {
     }
 
     /// Removes abandoned requests from the backlog. Requests that wait for a connection keep their
-    /// memory and their places among the requests in flight. A program whose calls time out
-    /// continues to make calls, so abandoned requests must not accumulate. The backlog is cleaned
-    /// up when they may be half of it, so that each request is checked only once or twice.
-    pub(super) fn on_given_up(&mut self) {
-        self.given_up += 1;
-        if self.given_up * 2 >= self.backlog.len() {
-            self.given_up = 0;
-            self.forget_backlog_if(|submit| submit.request.token.is_given_up());
+    /// memory and their in-flight permits. Callers whose calls time out keep making calls, so
+    /// abandoned requests must not accumulate. The backlog is cleaned up when half of it may be
+    /// abandoned, so that each request is checked only once or twice.
+    pub(super) fn on_abandoned(&mut self) {
+        self.abandoned_requests += 1;
+        if self.abandoned_requests * 2 >= self.backlog.len() {
+            self.abandoned_requests = 0;
+            self.forget_backlog_if(|submit| submit.request.token.is_abandoned());
         }
     }
 
-    /// Removes the requests that are over. One that follows others of its
-    /// [pipeline](crate::io::pipeline) stays until its turn: those before it do not depend on it.
-    pub(super) fn forget_backlog_if(&mut self, mut is_over: impl FnMut(&mut Submit) -> bool) {
+    /// Removes the requests for which `should_remove` returns true. A request behind other requests
+    /// of its [pipeline](crate::io::pipeline) stays until its turn, because removing it would break
+    /// the pipeline for the earlier requests too.
+    pub(super) fn forget_backlog_if(&mut self, mut should_remove: impl FnMut(&mut Submit) -> bool) {
         let mut pipelines = HashSet::new();
         for _ in 0..self.backlog.len() {
             let Some(mut submit) = self.backlog.pop_front() else { break };
             let pipeline = submit.pipeline.as_ref().map(Arc::as_ptr);
-            if is_over(&mut submit) && pipeline.is_none_or(|of| !pipelines.contains(&of)) {
+            if should_remove(&mut submit)
+                && pipeline.is_none_or(|pipeline| !pipelines.contains(&pipeline))
+            {
                 self.forget(submit);
             } else {
                 pipelines.extend(pipeline);

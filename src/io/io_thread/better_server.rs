@@ -1,5 +1,5 @@
-//! Asks the other servers whether one of them would be a better choice, or does not belong to
-//! the ensemble.
+//! Probes the other servers: whether one of them is a better choice, or does not belong to the
+//! ensemble.
 
 use std::time::{Duration, Instant};
 
@@ -13,44 +13,47 @@ use crate::session::search::{Cause, Decision};
 use crate::session::state::SessionState;
 
 impl IoThread {
-    /// Plans the next question of a client that is connected to a server with a quorum.
-    pub(super) fn plan_question(&mut self, now: Instant) {
+    /// Schedules the next probe of a client that is connected to a server with a quorum.
+    pub(super) fn schedule_probe(&mut self, now: Instant) {
         if self.machine.state() != SessionState::Connected || self.is_leaving() {
             return;
         }
-        let doubts =
-            matches!(self.ensemble_check, EnsembleCheck::IfStandalone | EnsembleCheck::Due);
+        let needs_check =
+            matches!(self.ensemble_check, EnsembleCheck::IfStandalone | EnsembleCheck::Required);
         if self.earlier_hosts().is_empty() {
-            self.returns = 0;
+            self.return_attempts = 0;
         }
         // A move to a host of another ensemble would end the session.
         let may_return = !self.earlier_hosts().is_empty()
             && matches!(self.ensemble_check, EnsembleCheck::IfStandalone | EnsembleCheck::Done);
-        if let Some(interval) = self.prefer_first.filter(|_| may_return) {
+        let return_interval = if may_return { self.prefer_first } else { None };
+        if let Some(interval) = return_interval {
             // The clients of a server that has restarted must not all return at once.
-            let pause = (interval * (1 << self.returns)).mul_f64(1.0 + fastrand::f64() / 2.0);
-            self.dialer.search.ask(Question::Preferred, now + pause);
-        } else if doubts && self.dialer.search.hosts().len() > 1 {
-            self.dialer.search.ask(Question::Foreign, now + CHECK_AFTER);
+            let delay =
+                (interval * (1 << self.return_attempts)).mul_f64(1.0 + fastrand::f64() / 2.0);
+            self.dialer.search.ask(Question::Preferred, now + delay);
+        } else if needs_check && self.dialer.search.hosts().len() > 1 {
+            self.dialer.search.ask(Question::Foreign, now + ENSEMBLE_CHECK_DELAY);
         }
     }
 
-    /// Notes that a server has reported the session expired, before that is published.
+    /// Notes that a server has reported the session expired. Call this before the expiry is
+    /// published, which resets the lease.
     pub(super) fn note_expiry(&mut self, now: Instant) {
         let is_early = self.shared.lease_until().is_some_and(|until| now < until);
         if is_early && self.ensemble_check != EnsembleCheck::Never {
-            self.ensemble_check = EnsembleCheck::Due;
+            self.ensemble_check = EnsembleCheck::Required;
         }
     }
 
-    /// Returns the hosts that come before the current one.
+    /// Returns the hosts that precede the current host in the list.
     fn earlier_hosts(&self) -> &[Host] {
         let hosts = self.dialer.search.hosts();
         let is_current = |host: &Host| self.connection.as_ref().is_some_and(|it| it.host == *host);
         hosts.iter().position(is_current).and_then(|at| hosts.get(..at)).unwrap_or_default()
     }
 
-    /// Sends a question to the other servers. The answer arrives as a command.
+    /// Starts a probe of the other servers. Its result arrives as a command.
     pub(super) fn probe(&mut self, question: Question, now: Instant) {
         let zxid = self.machine.last_zxid();
         let hosts = match question {
@@ -58,17 +61,17 @@ impl IoThread {
             Question::Preferred => self.earlier_hosts(),
             Question::Foreign => {
                 let check = std::mem::replace(&mut self.ensemble_check, EnsembleCheck::Done);
-                let is_due = check == EnsembleCheck::Due || zxid > 0 && zxid >> 32 == 0;
+                let is_standalone = zxid > 0 && zxid >> 32 == 0;
+                let is_due = check == EnsembleCheck::Required || is_standalone;
                 if is_due { self.dialer.search.hosts() } else { &[] }
             }
         };
-        let is_needless = hosts.is_empty();
-        if is_needless || !probe::query(self.shared.clone(), hosts.to_vec(), question, zxid) {
-            self.on_verdict(Verdict::Nothing, now);
+        if hosts.is_empty() || !probe::query(self.shared.clone(), hosts.to_vec(), question, zxid) {
+            self.on_probe_result(Verdict::Nothing, now);
         }
     }
 
-    pub(super) fn on_verdict(&mut self, verdict: Verdict, now: Instant) {
+    pub(super) fn on_probe_result(&mut self, verdict: Verdict, now: Instant) {
         match self.dialer.search.verdict(verdict, now) {
             Some(Decision::MoveTo(host)) => {
                 client_log!(
@@ -80,7 +83,7 @@ impl IoThread {
             }
             Some(Decision::ReturnTo(host)) => {
                 client_log!(Info, self.shared.label, "{host} serves again; returning to it");
-                self.returns = MOST_DOUBLINGS.min(self.returns + 1);
+                self.return_attempts = MAX_RETURN_DOUBLINGS.min(self.return_attempts + 1);
                 self.leave("a preferred server was found", now);
             }
             Some(Decision::Warn(proof)) => {
@@ -103,17 +106,17 @@ impl IoThread {
                 );
                 // A handshake with the old session may be in progress. The machine forgets it, and
                 // the connection must not wait for its reply.
-                self.lost(Cause::Left, "the session is given up", now);
+                self.close_connection(Cause::Left, "the session is given up", now);
                 self.machine.give_up_session(&mut self.effects);
             }
             None => {}
         }
-        self.plan_question(now);
+        self.schedule_probe(now);
     }
 }
 
-/// How often the interval doubles while the client fails to return to the first host.
-const MOST_DOUBLINGS: u32 = 6;
+/// How many times the probe interval may double while the client fails to return to the first host.
+const MAX_RETURN_DOUBLINGS: u32 = 6;
 
-/// How long a connection lasts before the hosts are compared. Many clients are done sooner.
-const CHECK_AFTER: Duration = Duration::from_secs(10);
+/// How long a connection must last before the ensemble is checked. Short-lived clients never check.
+const ENSEMBLE_CHECK_DELAY: Duration = Duration::from_secs(10);

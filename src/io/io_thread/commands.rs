@@ -2,13 +2,14 @@
 
 use std::time::Instant;
 
-use super::{Closing, Connection, IoThread, MAX_COMMANDS, SWEEP_EVERY};
+use super::{Closing, IoThread, MAX_COMMANDS, MIN_SWEEP_INTERVAL, ServerConnection};
 use crate::error::Error;
 use crate::io::command::Command;
 use crate::io::handoff::completion::Completion;
 use crate::io::log_targets::{ADVICE, OUTAGE};
 use crate::io::logging::client_log;
 use crate::io::when_disconnected::WhenDisconnected;
+use crate::secret::Secret;
 use crate::session::hosts::Host;
 use crate::session::link::Owner;
 use crate::session::state::SessionState;
@@ -16,10 +17,10 @@ use crate::session::{Effect, Failure, Outcome};
 
 impl IoThread {
     pub(super) fn take_commands(&mut self, now: Instant) {
-        // Limited, so that callers that never pause cannot prevent replies from being read.
+        // Limited, so that busy callers cannot keep the thread from reading replies.
         for _ in 0..MAX_COMMANDS {
-            // After a detach, somebody else has the session. What is queued behind it must not be
-            // sent, least of all the end of the session.
+            // After a detach, another client owns the session. The commands behind the detach must
+            // not be sent, above all no `Close`.
             if self.ended {
                 break;
             }
@@ -38,25 +39,14 @@ impl IoThread {
                 self.refuse_auth(token, Failure::Closed { sent: false });
             }
             Command::AddAuth { scheme, credential, is_kept, token } => {
-                self.watch_deadline(&token, now);
-                self.flush_backlog(now);
-                let now = self.machine.takes_auth();
-                if is_kept && !now {
-                    // The next connection sends them, whatever becomes of the call.
-                    self.machine.add_auth(scheme.clone(), credential.clone(), None);
-                }
-                if !now && self.when_disconnected == WhenDisconnected::Fail {
-                    return self.refuse_auth(token, Failure::ConnectionLoss { sent: false });
-                }
-                self.early_auths.push((scheme, credential, token));
-                self.add_auths(now);
+                self.on_add_auth(scheme, credential, is_kept, token, now);
             }
             Command::Reply(token, outcome) => {
                 self.effects.push(Effect::Done { token, outcome, count: 1, armed: None });
             }
             Command::Unwatch { path, id } => {
                 self.machine.unwatch(&path, id, now, &mut self.effects);
-                self.progressed = true;
+                self.has_unpublished_progress = true;
             }
             Command::EndWatches { path, watcher_type, pin, ended } if self.is_in_session(pin) => {
                 ended.answer(|| {
@@ -67,12 +57,12 @@ impl IoThread {
                 });
             }
             Command::SetHosts(hosts) => self.set_hosts(hosts, now),
-            Command::Subscribe(id, subscriber, taken) => {
+            Command::Subscribe(id, subscriber, started) => {
                 self.subscribers.insert(id, subscriber);
-                let _ = taken.send(());
+                let _ = started.send(());
             }
             Command::Unsubscribe(id) => drop(self.subscribers.remove(&id)),
-            Command::GivenUp => self.on_given_up(),
+            Command::GivenUp => self.on_abandoned(),
             Command::Tried(answer) => {
                 let _ = answer.send(self.dialer.search.tried());
             }
@@ -80,7 +70,7 @@ impl IoThread {
             Command::Prepared { id, address, prepared } => {
                 self.dialer.prepared(id, address, *prepared, now, self.poll.registry());
             }
-            Command::Probed(verdict) => self.on_verdict(verdict, now),
+            Command::Probed(verdict) => self.on_probe_result(verdict, now),
             Command::Credentials { pin, answer } if self.is_in_session(pin) => {
                 if let Some(session) = self.machine.handover() {
                     answer.answer(|| session);
@@ -100,32 +90,64 @@ impl IoThread {
         }
     }
 
-    /// Whether a handle may act on the current session. A handle that is bound to another session
-    /// may not.
+    /// Whether a handle with this `pin` may act on the current session. A handle that is pinned to
+    /// another session may not.
     fn is_in_session(&self, pin: Option<u64>) -> bool {
         pin.is_none_or(|epoch| epoch == self.machine.epoch())
     }
 
-    /// Sends credentials whose callers are still waiting. The calls of the others have already
-    /// returned that nothing was sent. Credentials are passed to the machine only when they are
-    /// about to be sent; until then they wait here.
-    pub(super) fn add_auths(&mut self, now: bool) {
-        for (scheme, credential, token) in std::mem::take(&mut self.early_auths) {
-            let waits = if now { token.claim() } else { !token.is_given_up() };
-            if !waits {
-                self.deliveries.dropped(1);
-            } else if now {
+    fn on_add_auth(
+        &mut self,
+        scheme: String,
+        credential: Secret,
+        is_kept: bool,
+        token: Completion,
+        now: Instant,
+    ) {
+        self.schedule_sweep(&token, now);
+        self.flush_backlog(now);
+        if self.machine.takes_auth() {
+            self.pending_auths.push((scheme, credential, token));
+            return self.send_pending_auths();
+        }
+        if is_kept {
+            // The next connection sends the credentials, even if this call fails.
+            self.machine.add_auth(scheme.clone(), credential.clone(), None);
+        }
+        if self.when_disconnected == WhenDisconnected::Fail {
+            return self.refuse_auth(token, Failure::ConnectionLoss { sent: false });
+        }
+        self.pending_auths.push((scheme, credential, token));
+        self.drop_abandoned_auths();
+        self.warn_of_password();
+    }
+
+    /// Passes the pending credentials to the machine, which is about to send them. Credentials
+    /// whose call was abandoned are dropped, because that call has reported that nothing was sent.
+    pub(super) fn send_pending_auths(&mut self) {
+        for (scheme, credential, token) in std::mem::take(&mut self.pending_auths) {
+            if token.claim() {
                 self.machine.add_auth(scheme, credential, Some(token));
             } else {
-                self.early_auths.push((scheme, credential, token));
+                self.deliveries.record_dropped(1);
             }
         }
         self.warn_of_password();
     }
 
-    /// Warns, once, if a password goes over a connection on which others can read it.
+    fn drop_abandoned_auths(&mut self) {
+        for (scheme, credential, token) in std::mem::take(&mut self.pending_auths) {
+            if token.is_abandoned() {
+                self.deliveries.record_dropped(1);
+            } else {
+                self.pending_auths.push((scheme, credential, token));
+            }
+        }
+    }
+
+    /// Warns once if a password is sent over an unencrypted connection.
     fn warn_of_password(&mut self) {
-        let Some(Connection { host, transport, .. }) = &self.connection else { return };
+        let Some(ServerConnection { host, transport, .. }) = &self.connection else { return };
         if !self.warned_of_password && !transport.is_tls() && self.machine.sends_password() {
             self.warned_of_password = true;
             client_log!(Warn, self.shared.label,
@@ -135,40 +157,40 @@ impl IoThread {
         }
     }
 
-    /// Spares the calls of [`WhenDisconnected::TryNow`] the pause before the next round. If there
-    /// were too many early rounds, the result of the last one is theirs too.
-    pub(super) fn hurry_search(&mut self, now: Instant) {
+    /// Ends the reconnect backoff early if calls with [`WhenDisconnected::TryNow`] are waiting. If
+    /// too many rounds have started early, these calls fail with the result of the last round.
+    pub(super) fn skip_backoff_for_try_now(&mut self, now: Instant) {
         let search = &mut self.dialer.search;
         if self.when_disconnected != WhenDisconnected::TryNow || !search.is_pausing(now) {
             return;
         }
-        let has_calls = !self.early_auths.is_empty()
+        let has_calls = !self.pending_auths.is_empty()
             || self.backlog.iter().any(|submit| !submit.request.token.waits_always());
-        if has_calls && !search.hurry(now) && self.has_each_failed {
-            self.on_each_failed();
+        if has_calls && !search.hurry(now) && self.have_all_hosts_failed {
+            self.on_all_hosts_failed();
         }
     }
 
     /// Fails the calls that wait only until each server has been tried.
-    pub(super) fn on_each_failed(&mut self) {
+    pub(super) fn on_all_hosts_failed(&mut self) {
         use WhenDisconnected::{TryEachServer, TryNow};
         if !matches!(self.when_disconnected, TryEachServer | TryNow) {
             return;
         }
-        if !std::mem::replace(&mut self.has_each_failed, true) {
+        if !std::mem::replace(&mut self.have_all_hosts_failed, true) {
             // The errors of the calls do not contain the reason.
             let why = Error::Connect { tried: self.dialer.search.tried().into() };
             client_log!(Warn, self.shared.label, target: OUTAGE, "{why}");
         }
         self.refuse_unless(|_, submit| submit.request.token.waits_always());
-        for (.., token) in std::mem::take(&mut self.early_auths) {
+        for (.., token) in std::mem::take(&mut self.pending_auths) {
             self.refuse_auth(token, Failure::ConnectionLoss { sent: false });
         }
         self.refuse_sent_auths();
     }
 
-    /// Fails the calls whose credentials were sent on the lost connection. The next one sends them
-    /// again.
+    /// Fails the calls whose credentials were sent on the lost connection. The next connection
+    /// sends the credentials again.
     pub(super) fn refuse_sent_auths(&mut self) {
         for token in self.machine.take_auth_tokens() {
             self.refuse_auth(token, Failure::ConnectionLoss { sent: true });
@@ -187,7 +209,7 @@ impl IoThread {
             SessionState::AuthFailed => Failure::AuthFailed { sent: false },
             _ => Failure::Closed { sent: false },
         };
-        for (.., token) in std::mem::take(&mut self.early_auths) {
+        for (.., token) in std::mem::take(&mut self.pending_auths) {
             self.refuse_auth(token, failure);
         }
         while let Ok(command) = self.queue.try_recv() {
@@ -207,7 +229,7 @@ impl IoThread {
         if self.dialer.search.replace(hosts, now) {
             self.leave("the list of servers has changed", now);
         }
-        self.plan_question(now);
+        self.schedule_probe(now);
     }
 
     pub(super) fn on_close(&mut self, deadline: Instant, now: Instant) {
@@ -216,13 +238,13 @@ impl IoThread {
             return;
         }
         if self.machine.is_attached() {
-            // The client that left the session may continue it. This client may end it only once a
-            // server has accepted it.
+            // The client that detached the session may still continue it. This client may end the
+            // session only after a server has accepted the attach.
             self.ended = true;
             return;
         }
-        self.resume_postponed(true, now);
-        // There is no time left for another server, so requests no longer wait for it.
+        self.resume_all_postponed(now);
+        // There is no time left to move to another server, so cancel a planned move.
         if let Some(connection) = &mut self.connection {
             connection.leaving = None;
         }
@@ -231,38 +253,39 @@ impl IoThread {
         // a quorum has no id here.
         let has_session = self.machine.session_id() != 0 || self.machine.is_serving();
         let deadline = if has_session { deadline } else { now };
-        self.closing = Some(Closing { deadline, asked: false, detaches: Vec::new() });
+        self.closing = Some(Closing { deadline, is_requested: false, detaches: Vec::new() });
     }
 
-    /// Wakes this thread at the deadline of a request that only a callback waits for.
-    pub(super) fn watch_deadline(&mut self, token: &Completion, now: Instant) {
-        if let Some(at) = token.watched_deadline() {
-            let due = at.max(now + SWEEP_EVERY);
+    /// Schedules a [sweep](Self::sweep) for the deadline of a request with a callback.
+    pub(super) fn schedule_sweep(&mut self, token: &Completion, now: Instant) {
+        if let Some(at) = token.callback_deadline() {
+            let due = at.max(now + MIN_SWEEP_INTERVAL);
             self.next_sweep = Some(self.next_sweep.map_or(due, |next| next.min(due)));
         }
     }
 
-    /// Times out the requests that only a callback waits for.
+    /// Times out the requests with callbacks whose deadlines have passed, and schedules the next
+    /// sweep.
     pub(super) fn sweep(&mut self, now: Instant) {
         let mut next: Option<Instant> = None;
-        let mut look = |token: &mut Completion| {
+        let mut expire = |token: &mut Completion| {
             let timed_out = token.expire(now);
-            if let Some(at) = token.watched_deadline() {
-                next = Some(next.map_or(at, |known| known.min(at)));
+            if let Some(at) = token.callback_deadline() {
+                next = Some(next.map_or(at, |earliest| earliest.min(at)));
             }
             timed_out
         };
         for sent in self.machine.in_flight_mut() {
             if let Owner::User(token) = &mut sent.owner {
-                look(token);
+                expire(token);
             }
         }
-        self.machine.auth_tokens_mut().for_each(|token| _ = look(token));
-        let before = self.early_auths.len();
-        self.early_auths.retain_mut(|(.., token)| !look(token));
-        let over = before - self.early_auths.len();
-        self.deliveries.dropped(u32::try_from(over).unwrap_or(u32::MAX));
-        self.forget_backlog_if(|submit| look(&mut submit.request.token));
-        self.next_sweep = next.map(|at| at.max(now + SWEEP_EVERY));
+        self.machine.auth_tokens_mut().for_each(|token| _ = expire(token));
+        let before = self.pending_auths.len();
+        self.pending_auths.retain_mut(|(.., token)| !expire(token));
+        let expired = before - self.pending_auths.len();
+        self.deliveries.record_dropped(u32::try_from(expired).unwrap_or(u32::MAX));
+        self.forget_backlog_if(|submit| expire(&mut submit.request.token));
+        self.next_sweep = next.map(|at| at.max(now + MIN_SWEEP_INTERVAL));
     }
 }

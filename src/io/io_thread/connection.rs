@@ -1,13 +1,13 @@
-//! The current connection: its handshake, what is written and read, and how it ends.
+//! The current connection: its handshake, its writes and reads, and its end.
 
 use std::io::ErrorKind;
 use std::time::Instant;
 
-use super::{Arrived, Connection, IoThread};
+use super::{IoThread, ReadResult, ServerConnection};
 use crate::error::Reason;
 use crate::io::log_targets::OUTAGE;
 use crate::io::logging::client_log;
-use crate::io::net::dial::Dialed;
+use crate::io::net::dial::ConnectedSocket;
 use crate::io::net::transport;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::proto::frame::FrameBuffer;
@@ -16,31 +16,33 @@ use crate::session::state::SessionState;
 use crate::session::{Disconnect, sasl};
 
 impl IoThread {
-    pub(super) fn greet(&mut self, dialed: Dialed, now: Instant) {
-        let Dialed { token, host, transport, mechanism } = dialed;
+    pub(super) fn start_handshake(&mut self, dialed: ConnectedSocket, now: Instant) {
+        let ConnectedSocket { token, host, transport, mechanism } = dialed;
         let merge_reads = self.merge_reads && !self.machine.missing.multi_read.contains(&host, now);
-        let frames = FrameBuffer::new(self.max_reply.max(LEAST_FRAME));
-        self.connections += 1;
-        self.connection = Some(Connection {
+        let frames = FrameBuffer::new(self.max_reply.max(MIN_FRAME_LIMIT));
+        self.connection_number += 1;
+        self.connection = Some(ServerConnection {
             token,
             host,
             transport,
             frames,
             writable: true,
-            // The event for the connection may also have been the one for its first bytes or its
-            // end.
+            // The poll event that reported the connection may also have covered its first bytes or
+            // its end.
             readable: true,
-            at_end: false,
+            is_read_closed: false,
             leaving: None,
         });
-        let left = self.machine.lease_until().map(|until| until.saturating_duration_since(now));
-        let patience = self.dialer.search.handshake_timeout(left, self.machine.timeout());
-        self.add_auths(true);
+        let lease_left =
+            self.machine.lease_until().map(|until| until.saturating_duration_since(now));
+        let handshake_timeout =
+            self.dialer.search.handshake_timeout(lease_left, self.machine.timeout());
+        self.send_pending_auths();
         if let Some(mechanism) = mechanism {
             self.machine.authenticate_by(mechanism);
         }
         self.machine.merge_reads(merge_reads);
-        self.machine.connected(now, patience);
+        self.machine.connected(now, handshake_timeout);
         self.write(now);
     }
 
@@ -51,33 +53,40 @@ impl IoThread {
                 return;
             };
             let bytes = self.machine.output();
-            let is_behind = connection.transport.is_behind();
-            if bytes.is_empty() && !is_behind || !connection.writable {
+            let has_unflushed = connection.transport.has_unflushed();
+            if bytes.is_empty() && !has_unflushed || !connection.writable {
                 return;
             }
             let len = bytes.len();
             let mut taken = 0;
             let written = connection.transport.write(bytes, &mut taken);
             if written.is_ok() || taken > 0 {
-                // Also before an error: what the server may have received must not be sent again.
+                // Count the bytes even after an error: the server may have received them, so they
+                // must not be sent again.
                 self.machine.wrote(taken);
             }
             match written {
-                Ok(()) if taken == 0 && !is_behind => {
-                    return self.hang_up(Cause::Cut, "the socket accepts no more bytes", now);
+                Ok(()) if taken == 0 && !has_unflushed => {
+                    return self.drain_and_close(
+                        Cause::Cut,
+                        "the socket accepts no more bytes",
+                        now,
+                    );
                 }
-                // The poll reports when a full socket accepts bytes again. TLS is behind only after
-                // `WouldBlock`.
+                // The poll reports when a full socket accepts bytes again. TLS keeps unflushed
+                // bytes only after `WouldBlock`.
                 Ok(()) => {
                     let is_full = IS_EDGE_TRIGGERED && taken < len;
-                    connection.writable = !is_full && !connection.transport.is_behind();
+                    connection.writable = !is_full && !connection.transport.has_unflushed();
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     connection.writable = false;
                     return;
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return self.hang_up(Cause::Cut, transport::reason(&error), now),
+                Err(error) => {
+                    return self.drain_and_close(Cause::Cut, transport::reason(&error), now);
+                }
             }
             if !self.backlog.is_empty() {
                 self.send_backlog(now);
@@ -86,11 +95,12 @@ impl IoThread {
     }
 
     /// Reads what has arrived, and passes each frame to the machine. If the poll is
-    /// [edge-triggered](IS_EDGE_TRIGGERED), a read that does not fill the buffer is the last,
-    /// unless the stream has ended, which has no event of its own. The number of reads is limited,
-    /// so that a server that never pauses cannot prevent pings and requests from being sent.
-    pub(super) fn read_socket(&mut self, now: Instant) -> Arrived {
-        let mut arrived = Arrived::Nothing;
+    /// [edge-triggered](IS_EDGE_TRIGGERED), a short read means that the socket is empty. After the
+    /// peer has closed its side, reading continues, because no further event reports the end. The
+    /// number of reads is limited, so that a busy server cannot keep the thread from sending pings
+    /// and requests.
+    pub(super) fn read_socket(&mut self, now: Instant) -> ReadResult {
+        let mut result = ReadResult::Nothing;
         for _ in 0..MAX_READS {
             let Some(connection) = &mut self.connection else {
                 break;
@@ -103,17 +113,18 @@ impl IoThread {
             match connection.transport.read(space) {
                 Ok(0) => {
                     let (cause, why) = why_closed(connection, self.machine.awaits_handshake());
-                    self.lost(cause, why, now);
-                    return Arrived::End;
+                    self.close_connection(cause, why, now);
+                    return ReadResult::End;
                 }
                 Ok(n) => {
-                    arrived = Arrived::Bytes;
+                    result = ReadResult::Bytes;
                     connection.frames.filled(n);
-                    connection.readable = !IS_EDGE_TRIGGERED || n == room || connection.at_end;
+                    connection.readable =
+                        !IS_EDGE_TRIGGERED || n == room || connection.is_read_closed;
                     self.machine.received(n, now);
-                    if let Err(drop) = self.handle_frames(now) {
-                        self.on_drop(drop, now);
-                        return Arrived::End;
+                    if let Err(disconnect) = self.handle_frames(now) {
+                        self.on_disconnect(disconnect, now);
+                        return ReadResult::End;
                     }
                     self.store_deliveries(now);
                     self.apply_effects(now);
@@ -123,12 +134,12 @@ impl IoThread {
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => {
-                    self.lost(Cause::Cut, transport::reason(&error), now);
-                    return Arrived::End;
+                    self.close_connection(Cause::Cut, transport::reason(&error), now);
+                    return ReadResult::End;
                 }
             }
         }
-        arrived
+        result
     }
 
     fn handle_frames(&mut self, now: Instant) -> Result<(), Disconnect> {
@@ -137,25 +148,25 @@ impl IoThread {
             if awaits_handshake {
                 // Credentials that were added during the handshake. They must be sent before the
                 // requests that wait for its end.
-                self.add_auths(true);
+                self.send_pending_auths();
             }
             let Some(connection) = &mut self.connection else {
                 return Ok(());
             };
-            connection.frames.set_max_frame(self.machine.largest_reply().max(LEAST_FRAME));
+            connection.frames.set_max_frame(self.machine.largest_reply().max(MIN_FRAME_LIMIT));
             match connection.frames.next() {
                 Ok(Some(piece)) => {
-                    self.progressed = true;
+                    self.has_unpublished_progress = true;
                     if awaits_handshake {
                         let id = self.machine.session_id();
                         self.dialer.check_handshake(&piece, id).map_err(Disconnect::Unusable)?;
                     }
                     self.machine.on_piece(piece, now, &mut self.effects)?;
                     if awaits_handshake {
-                        // It contained the session's password.
+                        // The handshake's reply contained the session's password.
                         connection.frames.forget_returned();
                     }
-                    if self.effects.len() >= STORED_TOGETHER {
+                    if self.effects.len() >= DELIVERY_BATCH {
                         self.store_deliveries(now);
                     }
                 }
@@ -165,18 +176,18 @@ impl IoThread {
         }
     }
 
-    pub(super) fn on_drop(&mut self, drop: Disconnect, now: Instant) {
-        match drop {
+    pub(super) fn on_disconnect(&mut self, disconnect: Disconnect, now: Instant) {
+        match disconnect {
             Disconnect::Protocol(why) => {
-                // The reply with the expiry has not been stored yet. Its caller must not find the
-                // session still valid.
+                // The error may be a reply that reports an expiry. End the lease before that reply
+                // is delivered, so that its caller does not find the session still valid.
                 self.check_lease(now);
-                self.lost(Cause::Useless, why, now);
+                self.close_connection(Cause::Useless, why, now);
             }
-            Disconnect::Unusable(reason) => self.lost(Cause::Useless, reason, now),
+            Disconnect::Unusable(reason) => self.close_connection(Cause::Useless, reason, now),
             Disconnect::NoMultiRead => {
                 self.note_old_server(false, now);
-                self.lost(Cause::Again, "the server cannot answer multi_read", now);
+                self.close_connection(Cause::Again, "the server cannot answer multi_read", now);
             }
             Disconnect::AwaitsLogin => {
                 client_log!(
@@ -184,11 +195,15 @@ impl IoThread {
                     self.shared.label,
                     "the server requires authentication, and the client has none yet"
                 );
-                self.lost(Cause::Again, sasl::required(), now);
+                self.close_connection(Cause::Again, sasl::required(), now);
             }
             Disconnect::Expired => {
                 self.note_expiry(now);
-                self.lost(Cause::Useless, "the server reports that the session has expired", now);
+                self.close_connection(
+                    Cause::Useless,
+                    "the server reports that the session has expired",
+                    now,
+                );
             }
             Disconnect::AuthFailed => {
                 client_log!(Warn, self.shared.label,
@@ -197,10 +212,10 @@ impl IoThread {
                 );
             }
             Disconnect::Closed => {
-                // A server without a quorum can end only a session of its own, which has no id
-                // here.
-                let is_alone = self.machine.state() == SessionState::ReadOnly;
-                if !is_alone || self.machine.session_id() == 0 {
+                // A read-only server can end only its own local session, which has no id in this
+                // client.
+                let is_read_only = self.machine.state() == SessionState::ReadOnly;
+                if !is_read_only || self.machine.session_id() == 0 {
                     self.shared.publish_session_ended();
                 }
                 self.ended = true;
@@ -210,17 +225,17 @@ impl IoThread {
 
     /// Closes a connection on which nothing more can be sent, after reading what has arrived. The
     /// server may have answered before it closed the connection, or while this process was stopped.
-    pub(super) fn hang_up(&mut self, cause: Cause, why: impl Into<Reason>, now: Instant) {
+    pub(super) fn drain_and_close(&mut self, cause: Cause, why: impl Into<Reason>, now: Instant) {
         if let Some(connection) = &mut self.connection {
             connection.readable = true;
         }
-        // Limited, in case the server has just started to send without a pause.
+        // Limited, in case the server keeps sending.
         for _ in 0..MAX_READS {
-            if self.read_socket(now) != Arrived::Bytes {
+            if self.read_socket(now) != ReadResult::Bytes {
                 break;
             }
         }
-        self.lost(cause, why, now);
+        self.close_connection(cause, why, now);
     }
 
     /// Remembers that the server does not know multi_read. See
@@ -232,23 +247,25 @@ impl IoThread {
     }
 
     /// Closes a connection that can no longer be used.
-    pub(super) fn lost(&mut self, cause: Cause, why: impl Into<Reason>, now: Instant) {
+    pub(super) fn close_connection(&mut self, cause: Cause, why: impl Into<Reason>, now: Instant) {
         if self.machine.awaits_multi_read() {
             self.note_old_server(true, now);
         }
         let mut reason = why.into();
-        if let Some(op) = (cause == Cause::Cut).then(|| self.machine.hung_up(now)).flatten() {
-            reason.why += &format!("; ClickHouse Keeper does that if it does not know {op:?}");
+        if cause == Cause::Cut {
+            if let Some(op) = self.machine.hung_up(now) {
+                reason.why += &format!("; ClickHouse Keeper does that if it does not know {op:?}");
+            }
         }
         let why = &reason.why;
-        let Some(Connection { host, leaving, .. }) = self.connection.take() else {
+        let Some(ServerConnection { host, leaving, .. }) = self.connection.take() else {
             return;
         };
-        // The server that was about to be left may no longer be in the list. So it is not tried
-        // again, even if it was the one that closed the connection.
+        // A server that the client was about to leave may no longer be in the list. So the client
+        // does not retry that server, even if the server closed the connection first.
         let cause = if leaving.is_some() { Cause::Left } else { cause };
-        let served = self.machine.state().is_connected();
-        if served {
+        let was_connected = self.machine.state().is_connected();
+        if was_connected {
             let target = if cause == Cause::Left { module_path!() } else { OUTAGE };
             client_log!(Warn, self.shared.label, target: target, "{host}: connection lost: {why}");
             if cause != Cause::Left {
@@ -264,7 +281,7 @@ impl IoThread {
             self.refuse_sent_auths();
         }
         self.shared.publish_server(None);
-        if self.closing.as_ref().is_some_and(|closing| closing.asked) {
+        if self.closing.as_ref().is_some_and(|closing| closing.is_requested) {
             self.ended = true;
         }
         self.apply_effects(now);
@@ -272,18 +289,18 @@ impl IoThread {
 }
 
 /// Describes how the server closed the connection.
-fn why_closed(connection: &Connection, awaits_handshake: bool) -> (Cause, &'static str) {
-    let Connection { transport, frames, .. } = connection;
+fn why_closed(connection: &ServerConnection, awaits_handshake: bool) -> (Cause, &'static str) {
+    let ServerConnection { transport, frames, .. } = connection;
     if awaits_handshake && frames.is_tls_alert() {
         return (Cause::Useless, "the port requires TLS");
     }
-    let why = match frames.is_empty() {
-        false => "the server closed the connection in the middle of a frame",
-        true if awaits_handshake && !transport.is_tls() => {
-            "the server closed the connection without an answer: it may not be ready, or the port \
-             may require TLS or not be a ZooKeeper client port"
-        }
-        true => "the server closed the connection",
+    let why = if !frames.is_empty() {
+        "the server closed the connection in the middle of a frame"
+    } else if awaits_handshake && !transport.is_tls() {
+        "the server closed the connection without an answer: it may not be ready, or the port may \
+         require TLS or not be a ZooKeeper client port"
+    } else {
+        "the server closed the connection"
     };
     (Cause::Cut, why)
 }
@@ -299,11 +316,11 @@ const IS_EDGE_TRIGGERED: bool = cfg!(all(
 
 /// The number of replies that are decoded and delivered together, while they are in the CPU cache.
 /// Callers are woken only after all replies of a read have been delivered.
-const STORED_TOGETHER: usize = 32;
+const DELIVERY_BATCH: usize = 32;
 
 /// Frames up to this size are read even if the limit for replies is lower. An event contains a
 /// path, and the servers accept requests of up to 1 MiB.
-const LEAST_FRAME: usize = 1024 * 1024;
+const MIN_FRAME_LIMIT: usize = 1024 * 1024;
 
-/// The most reads in one turn.
+/// The maximum number of socket reads in one turn of the IO thread.
 const MAX_READS: usize = 16;

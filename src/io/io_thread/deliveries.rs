@@ -20,22 +20,23 @@ use crate::session::watches::WatchId;
 /// See the [module](self).
 pub(super) struct Deliveries {
     shared: Arc<Shared>,
-    /// The threads to wake: callers that wait individually, callers in the group, and readers of
-    /// watch handles.
+    /// The callers to wake that wait individually.
     threads: Vec<Thread>,
-    group: bool,
+    /// Whether to wake the callers that wait in the group.
+    wakes_group: bool,
+    /// The watch handles whose readers must be woken.
     readers: Vec<WatchEventSender>,
-    /// The number of these callers.
+    /// The number of callers to wake, individually or in the group.
     callers: usize,
-    /// The completed requests whose places are free already.
-    freed: usize,
-    /// Somebody is waiting for one of these places.
-    line: bool,
-    /// Requests that nobody waits for any more, and bytes of requests that were sent or dropped.
-    /// They have not been reported to the limit yet.
+    /// The number of completed requests whose permits are already released.
+    released: usize,
+    /// Whether a caller waits for one of these permits.
+    has_permit_waiter: bool,
+    /// Abandoned requests whose permits are not released yet.
     dropped: usize,
+    /// Bytes that were sent or dropped, and are not reported to the limit yet.
     bytes: usize,
-    woke_some: bool,
+    has_woken_threads: bool,
 }
 
 impl Deliveries {
@@ -43,25 +44,25 @@ impl Deliveries {
         Self {
             shared,
             threads: Vec::new(),
-            group: false,
+            wakes_group: false,
             readers: Vec::new(),
             callers: 0,
-            freed: 0,
-            line: false,
+            released: 0,
+            has_permit_waiter: false,
             dropped: 0,
             bytes: 0,
-            woke_some: false,
+            has_woken_threads: false,
         }
     }
 
-    /// Frees the places of `count` requests whose outcomes are about to be stored. A caller may
-    /// send its next request as soon as it has its reply, and must find its place free.
-    pub(super) fn free_places(&mut self, count: usize) {
-        self.freed += count;
-        self.line |= self.shared.in_flight_limit.free(count, 0);
+    /// Releases the permits of `count` requests whose outcomes are about to be stored. A caller may
+    /// send its next request as soon as it has its reply, and must find a free permit.
+    pub(super) fn release_permits(&mut self, count: usize) {
+        self.released += count;
+        self.has_permit_waiter |= self.shared.in_flight_limit.free(count, 0);
     }
 
-    /// Stores an outcome. The places of its requests are free already.
+    /// Stores an outcome. The permits of its requests must already be released.
     pub(super) fn store_outcome(
         &mut self,
         token: Completion,
@@ -70,7 +71,7 @@ impl Deliveries {
         match token.complete(outcome)? {
             Wake::Nobody | Wake::Callback(..) => return Ok(()),
             Wake::Thread(thread) => self.threads.push(thread),
-            Wake::GroupWait => self.group = true,
+            Wake::GroupWait => self.wakes_group = true,
         }
         self.callers += 1;
         Ok(())
@@ -97,12 +98,12 @@ impl Deliveries {
     }
 
     /// Records that `count` requests are complete without a reply to deliver.
-    pub(super) fn dropped(&mut self, count: u32) {
+    pub(super) fn record_dropped(&mut self, count: u32) {
         self.dropped += count as usize;
     }
 
     /// Records that `bytes` bytes of a request no longer wait to be sent.
-    pub(super) fn unqueued(&mut self, bytes: usize) {
+    pub(super) fn record_dequeued(&mut self, bytes: usize) {
         self.bytes += bytes;
     }
 
@@ -110,8 +111,8 @@ impl Deliveries {
     #[inline]
     pub(super) fn wake(&mut self) {
         // In most turns this is called two or three times, but has something to do only once.
-        let done = std::mem::take(&mut self.freed) + self.dropped;
-        if done > 0 || !self.readers.is_empty() || self.bytes >= FEW_BYTES {
+        let done = std::mem::take(&mut self.released) + self.dropped;
+        if done > 0 || !self.readers.is_empty() || self.bytes >= MIN_REPORTED_BYTES {
             self.wake_all(done);
         }
     }
@@ -120,15 +121,15 @@ impl Deliveries {
     fn wake_all(&mut self, done: usize) {
         let limit = &self.shared.in_flight_limit;
         limit.leave(std::mem::take(&mut self.dropped), std::mem::take(&mut self.bytes));
-        if std::mem::take(&mut self.line) {
+        if std::mem::take(&mut self.has_permit_waiter) {
             limit.notify_first();
         }
         let callers = std::mem::take(&mut self.callers);
         if callers > 0 {
-            self.shared.group.answered(callers, limit.inside() + done);
+            self.shared.group.record_read(callers, limit.inside() + done);
         }
-        self.woke_some |= callers > 0 || !self.readers.is_empty();
-        if std::mem::take(&mut self.group) {
+        self.has_woken_threads |= callers > 0 || !self.readers.is_empty();
+        if std::mem::take(&mut self.wakes_group) {
             self.shared.group.notify();
         }
         for thread in self.threads.drain(..) {
@@ -140,14 +141,15 @@ impl Deliveries {
     }
 
     /// Returns whether a thread was woken since the last call.
-    pub(super) fn woke_some(&mut self) -> bool {
-        std::mem::take(&mut self.woke_some)
+    pub(super) fn take_woken_flag(&mut self) -> bool {
+        std::mem::take(&mut self.has_woken_threads)
     }
 }
 
-/// Smaller numbers of bytes are reported with the next reply rather than in a step of their own.
-/// The limit must not be lower, because the unreported bytes still count.
-pub(crate) const FEW_BYTES: usize = 64 * 1024;
+/// The fewest sent bytes that are reported to the in-flight limit at once. Fewer bytes are reported
+/// with the next reply. The byte limit must not be lower than this, because unreported bytes still
+/// count.
+pub(crate) const MIN_REPORTED_BYTES: usize = 64 * 1024;
 
 #[cfg(test)]
 mod tests {
@@ -166,10 +168,10 @@ mod tests {
     use crate::session::state::SessionState;
 
     #[test]
-    fn callers_and_readers_that_sleep_are_woken_and_the_room_is_given_back() {
+    fn callers_and_readers_that_sleep_are_woken_and_permits_are_released() {
         let poll = mio::Poll::new().unwrap();
         let waker = mio::Waker::new(poll.registry(), mio::Token(0)).unwrap();
-        let limit = InFlightLimit::new(1, FEW_BYTES);
+        let limit = InFlightLimit::new(1, MIN_REPORTED_BYTES);
         let ends = (unbounded().0, unbounded().0);
         let shared = Arc::new(Shared::new(
             ends.0,
@@ -192,21 +194,22 @@ mod tests {
             let reader = scope.spawn(|| queue.take(Some(deadline)));
             let caller =
                 scope.spawn(|| slot.wait_until(Some(deadline), start, &shared.group, || true));
-            // Longer than a caller sleeps at first. Whoever is not asleep by then needs no call.
+            // Longer than a caller's first sleep. A thread that is not asleep by then needs no
+            // wake-up.
             thread::sleep(Duration::from_millis(150));
             let path = "/a".into();
             let state = SessionState::Connected;
             let event = WatchedEvent { kind: EventKind::Created, path, state, zxid: None, id: 1 };
             deliveries.store_event(WatchId(1), Sink::Handle(sender.clone()), event, true);
             let outcome = Outcome::Failed(Failure::Closed { sent: true });
-            deliveries.free_places(1);
+            deliveries.release_permits(1);
             deliveries.store_outcome(completion, outcome).unwrap();
-            deliveries.unqueued(10);
+            deliveries.record_dequeued(10);
             deliveries.wake();
             assert!(reader.join().unwrap().is_ok() && caller.join().unwrap().is_some());
         });
         assert!(Instant::now() < deadline, "they were not woken");
-        assert!(deliveries.woke_some() && !deliveries.woke_some());
+        assert!(deliveries.take_woken_flag() && !deliveries.take_woken_flag());
         assert_eq!(shared.in_flight_limit.inside(), 0);
     }
 }

@@ -16,36 +16,36 @@ use crate::session::state::SessionState;
 use crate::session::{Effect, Failure};
 
 impl IoThread {
-    /// Stores the replies and events so far, without waking anybody.
+    /// Stores the replies and events so far, without waking their receivers.
     pub(super) fn store_deliveries(&mut self, now: Instant) {
         // Checked before the replies are stored, because what they grant depends on the current
         // lease.
         self.check_lease(now);
-        self.carry_out(now);
+        self.run_effects(now);
     }
 
-    /// In most turns this is called five times, and has something to do only once.
+    /// Inlined, because most turns call this five times and have effects only once.
     #[inline]
-    fn carry_out(&mut self, now: Instant) {
+    fn run_effects(&mut self, now: Instant) {
         // Published before the replies are stored, so that no caller with a reply can read an older
         // transaction id.
         self.publish_if_progressed();
         if !self.effects.is_empty() {
-            self.carry_out_all(now);
+            self.run_all_effects(now);
         }
     }
 
     #[inline(never)]
-    fn carry_out_all(&mut self, now: Instant) {
+    fn run_all_effects(&mut self, now: Instant) {
         while !self.effects.is_empty() {
             let mut due = std::mem::take(&mut self.effects);
-            self.deliveries.free_places(due.iter().map(Effect::completed).sum());
+            self.deliveries.release_permits(due.iter().map(Effect::completed).sum());
             for effect in due.drain(..) {
                 self.on_effect(effect, now);
             }
             // Reuses the list, unless an effect has caused further effects, which is rare.
             if self.effects.is_empty() {
-                due.shrink_to(KEEP_EFFECTS);
+                due.shrink_to(MAX_IDLE_EFFECTS_CAPACITY);
                 self.effects = due;
             }
         }
@@ -54,14 +54,14 @@ impl IoThread {
     /// Carries out the effects of the machine in order, then wakes the threads that have received
     /// something.
     pub(super) fn apply_effects(&mut self, now: Instant) {
-        self.carry_out(now);
+        self.run_effects(now);
         self.publish_if_progressed();
         self.deliveries.wake();
     }
 
     fn publish_if_progressed(&mut self) {
-        if self.progressed {
-            self.progressed = false;
+        if self.has_unpublished_progress {
+            self.has_unpublished_progress = false;
             self.machine.recorder.flush();
             self.publish_progress();
         }
@@ -76,7 +76,7 @@ impl IoThread {
                 if let (Err(Abandoned), Some((path, id))) = (stored, armed) {
                     self.deliveries.store_end(id, &Sink::Callback { wants_states: false });
                     self.machine.unwatch(&path, id, now, &mut self.effects);
-                    self.progressed = true;
+                    self.has_unpublished_progress = true;
                 }
             }
             Effect::Unsent(request) => self.on_unsent(request),
@@ -102,30 +102,30 @@ impl IoThread {
             let granted = self.machine.timeout();
             self.shared.label.set_session_id(id);
             if id != self.shared.session_id() && granted != self.requested_timeout {
-                let asked = self.requested_timeout;
-                if granted < asked && !self.was_announced {
+                let requested = self.requested_timeout;
+                if granted < requested && !self.was_announced {
                     client_log!(Warn, self.shared.label,
                         target: ADVICE,
-                        "the session timeout is {granted:?} instead of {asked:?}: the servers \
+                        "the session timeout is {granted:?} instead of {requested:?}: the servers \
                          allow no more than their maxSessionTimeout"
                     );
                 }
                 client_log!(
                     Info,
                     self.shared.label,
-                    "requested timeout {asked:?}, granted {granted:?}"
+                    "requested timeout {requested:?}, granted {granted:?}"
                 );
             }
             self.shared.publish_session(id, granted);
-            self.has_each_failed = false;
-            self.shared.publish_connection(self.connections);
+            self.have_all_hosts_failed = false;
+            self.shared.publish_connection(self.connection_number);
             self.shared.publish_server(self.connection.as_ref().map(|connection| Server {
                 host: connection.host.to_string(),
                 address: connection.transport.peer(),
             }));
         }
         self.publish_progress();
-        self.record(state);
+        self.count_state(state);
         match state {
             SessionState::Expired => self.end_lease(Loss::Expired),
             SessionState::Closed | SessionState::AuthFailed => self.end_lease(Loss::Closed),
@@ -135,7 +135,7 @@ impl IoThread {
     }
 
     /// Counts the new state, and records it if it is a failure.
-    fn record(&self, state: SessionState) {
+    fn count_state(&self, state: SessionState) {
         let counters = &self.shared.counters;
         match state {
             SessionState::Connected | SessionState::ReadOnly => counters.connects.add(1),
@@ -162,14 +162,14 @@ impl IoThread {
     }
 
     pub(super) fn on_announce(&mut self, state: SessionState, now: Instant) {
-        // First, because whoever learns of the state from what follows may add a listener for later
-        // ones.
+        // Queue this first. A thread that learns of the state from the steps below may add a
+        // listener, which must get only later states.
         let _ = self.shared.events.send(Event::State(state));
-        self.put_unsent_first();
+        self.requeue_unsent();
         match state {
             SessionState::Connected | SessionState::ReadOnly => self.on_connected(state, now),
-            SessionState::Disconnected => self.refuse_impatient(),
-            // Requests for the old session must not be sent in the next one.
+            SessionState::Disconnected => self.refuse_non_waiting(),
+            // Requests for the old session must not be sent in the next session.
             SessionState::Expired => self.refuse_backlog(Failure::SessionExpired { sent: false }),
             SessionState::AuthFailed => self.refuse_backlog(Failure::AuthFailed { sent: false }),
             SessionState::Closed => self.refuse_backlog(Failure::Closed { sent: false }),
@@ -190,16 +190,18 @@ impl IoThread {
             self.notify_watches(state);
         }
         match state {
-            SessionState::Expired if self.first.is_some() && self.machine.is_attached() => {
-                self.report_first(Err(match self.machine.was_locked_out() {
-                    // The session is still valid.
-                    true => FirstFailure::Unrecoverable(self.dialer.search.tried()),
-                    false => FirstFailure::SessionExpired,
-                }));
+            SessionState::Expired if self.first_result.is_some() && self.machine.is_attached() => {
+                let failure = if self.machine.was_locked_out() {
+                    // The login failed, but the session is still valid.
+                    FirstFailure::Unrecoverable(self.dialer.search.tried())
+                } else {
+                    FirstFailure::SessionExpired
+                };
+                self.report_first_result(Err(failure));
                 self.ended = true;
             }
-            // If the session was never reported as connected, nobody depends on it, and the policy
-            // does not apply. A session that the user supplied is an exception.
+            // If the session was never reported as connected, nobody depends on it, so it is
+            // renewed even without `renew`. A session that the user supplied is an exception.
             SessionState::Expired
                 if self.closing.is_none()
                     && (self.renew || !(self.was_announced || self.machine.is_attached())) =>
@@ -209,19 +211,23 @@ impl IoThread {
             }
             SessionState::Expired => self.ended = true,
             SessionState::AuthFailed => {
-                self.report_first(Err(FirstFailure::AuthFailed(Vec::new())));
+                self.report_first_result(Err(FirstFailure::AuthFailed(Vec::new())));
                 self.ended = true;
             }
             _ => {}
         }
     }
 
-    /// Reports the state to the monitors and the log. An expired session is named for the last time.
+    /// Reports the state to the monitors and the log. After an expiry, later log lines no longer
+    /// name the session.
     fn report_state(&mut self, state: SessionState) {
-        let (ended, reason) = self.ended_connection.take().unzip();
+        let (ended_host, reason) = self.ended_connection.take().unzip();
         if let Some(monitor) = &self.shared.monitor {
-            let current = self.connection.as_ref().filter(|_| state.is_connected());
-            monitor.session(state, current.map(|it| it.host.to_string()).or(ended), reason);
+            let host = match &self.connection {
+                Some(connection) if state.is_connected() => Some(connection.host.to_string()),
+                _ => ended_host,
+            };
+            monitor.session(state, host, reason);
         }
         let label = &self.shared.label;
         match state {
@@ -237,8 +243,8 @@ impl IoThread {
     /// Reports the state to the watches that have asked for it. The end of the session is their
     /// last event, which the machine reports.
     ///
-    /// The table is that of the moment at which the state changed: on a new connection, no request
-    /// has been sent yet, and on a lost one, no more replies arrive.
+    /// The watch table has not changed since the state did: a new connection has sent no request
+    /// yet, and a lost connection gets no more replies.
     fn notify_watches(&self, state: SessionState) {
         self.machine.each_watch(|path, id, sink| {
             if let Sink::Callback { wants_states: true } = sink {
@@ -250,41 +256,48 @@ impl IoThread {
 
     pub(super) fn on_connected(&mut self, state: SessionState, now: Instant) {
         self.dialer.search.established(state == SessionState::ReadOnly, now);
-        self.plan_question(now);
+        self.schedule_probe(now);
         self.was_announced = true;
-        if let Some(connection) = self.connection.as_ref().filter(|_| self.machine.merges_reads()) {
-            self.machine.missing.multi_read.remove(&connection.host);
+        if let Some(connection) = &self.connection {
+            if self.machine.merges_reads() {
+                self.machine.missing.multi_read.remove(&connection.host);
+            }
         }
-        self.report_first(Ok(()));
-        // Requests that a server without a quorum refused need not wait any longer.
-        self.resume_postponed(state == SessionState::Connected, now);
+        self.report_first_result(Ok(()));
+        if state == SessionState::Connected {
+            // Requests that a server without a quorum refused need not wait any longer.
+            self.resume_all_postponed(now);
+        } else {
+            self.resume_due(now);
+        }
         self.send_backlog(now);
     }
 
-    /// Each host has failed for a reason that waiting does not cure. That ends a client whose
-    /// identity they refuse, and one that somebody waits for. Others continue, because certificates
-    /// can be replaced meanwhile.
+    /// Handles the case that each host has failed for a permanent reason. The client ends if the
+    /// hosts have `refused` its identity, or if a caller waits for the first connection. Otherwise
+    /// it keeps trying, because its certificates may be replaced.
     pub(super) fn on_unrecoverable(&mut self, refused: bool) {
         let tried = self.dialer.search.tried();
         if refused {
             for host in &tried {
                 client_log!(Warn, self.shared.label, target: OUTAGE, "authentication failed, the client is closed: {host}");
             }
-            self.report_first(Err(FirstFailure::AuthFailed(tried)));
+            self.report_first_result(Err(FirstFailure::AuthFailed(tried)));
             self.machine.terminate(SessionState::AuthFailed, &mut self.effects);
             self.ended = true;
-        } else if self.first.is_some() {
-            self.report_first(Err(FirstFailure::Unrecoverable(tried)));
+        } else if self.first_result.is_some() {
+            self.report_first_result(Err(FirstFailure::Unrecoverable(tried)));
             self.ended = true;
         }
     }
 
-    pub(super) fn report_first(&mut self, result: Result<(), FirstFailure>) {
-        if let Some(first) = self.first.take() {
+    pub(super) fn report_first_result(&mut self, result: Result<(), FirstFailure>) {
+        if let Some(first) = self.first_result.take() {
             let _ = first.send(result);
         }
     }
 }
 
-/// The size of the list that is kept. An expiry with 100,000 watches needs more, but only once.
-const KEEP_EFFECTS: usize = 4096;
+/// The capacity that the list of effects keeps between turns. An expiry with 100,000 watches needs
+/// more, but only once.
+const MAX_IDLE_EFFECTS_CAPACITY: usize = 4096;

@@ -1,6 +1,6 @@
-//! Decides when the session counts as lost: when a server has said so, or when its time has passed
-//! without a reply. Then its lease ends, and with it the locks and everything else that depends on
-//! the session; see [`session_lease`].
+//! Decides when the session counts as lost: when a server reports its expiry, or when its timeout
+//! has passed without a reply. Then the lease ends, and with it the locks and everything else that
+//! depends on the session; see [`session_lease`].
 
 use std::time::Instant;
 
@@ -10,14 +10,14 @@ use crate::io::session_lease::{self, LeaseEnd, Loss};
 use crate::session::state::SessionState;
 
 impl IoThread {
-    /// Ends the lease when its time has passed, and starts a new one if a server has replied after
-    /// all.
+    /// Ends the lease when its time has passed, and starts a new lease if a server has replied
+    /// after all.
     pub(super) fn check_lease(&mut self, now: Instant) {
-        let over = self.lease_until().is_none_or(|until| now >= until);
-        // A caller that checked the clock first may have marked the lease as lost. Then it remains
-        // lost, and locks acquired from now on must not depend on it.
-        let marked = self.lease.as_ref().is_some_and(|lease| lease.0.loss().is_some());
-        if over || marked {
+        let is_overdue = self.lease_until().is_none_or(|until| now >= until);
+        // A caller that checked the clock first may have marked the lease as lost. A lost lease
+        // stays lost, so locks acquired from now on need a new lease.
+        let is_marked_lost = self.lease.as_ref().is_some_and(|lease| lease.0.loss().is_some());
+        if is_overdue || is_marked_lost {
             self.end_lease(match (self.machine.may_have_ended(), &self.closing) {
                 (true, Some(_)) => Loss::Closed,
                 (true, None) => Loss::Expired,
@@ -25,7 +25,7 @@ impl IoThread {
             });
         }
         // A session on a read-only server cannot own locks, so it has no lease.
-        if !over && self.lease.is_none() && self.machine.state() == SessionState::Connected {
+        if !is_overdue && self.lease.is_none() && self.machine.state() == SessionState::Connected {
             self.begin_lease();
         }
     }

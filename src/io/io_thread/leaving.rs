@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Connection, IoThread, Leaving};
+use super::{IoThread, Leaving, ServerConnection};
 use crate::session::search::Cause;
 
 impl IoThread {
@@ -18,23 +18,25 @@ impl IoThread {
         }
         if let Some(connection) = &mut self.connection {
             connection.leaving = Some(Leaving { why, by: now + DRAIN_TIMEOUT });
-            self.leave_if_answered(now);
+            self.leave_if_drained(now);
         }
     }
 
-    /// Leaves a connection that would soon fail, and take the requests in flight with it.
+    /// Leaves a TLS connection whose keys are nearly used up, before it fails with requests in
+    /// flight.
     pub(super) fn leave_if_at_key_limit(&mut self, now: Instant) {
-        let is_at_key_limit = |c: &Connection| c.leaving.is_none() && c.transport.is_at_key_limit();
+        let is_at_key_limit =
+            |c: &ServerConnection| c.leaving.is_none() && c.transport.is_at_key_limit();
         if self.connection.as_ref().is_some_and(is_at_key_limit) {
             self.leave("the keys of the TLS connection are used up", now);
         }
     }
 
-    pub(super) fn leave_if_answered(&mut self, now: Instant) {
+    pub(super) fn leave_if_drained(&mut self, now: Instant) {
         let leaving = self.connection.as_ref().and_then(|connection| connection.leaving.as_ref());
         let Some(Leaving { why, by }) = leaving else { return };
         if now >= *by || !self.machine.has_in_flight() {
-            self.hang_up(Cause::Left, *why, now);
+            self.drain_and_close(Cause::Left, *why, now);
         }
     }
 
@@ -44,5 +46,5 @@ impl IoThread {
     }
 }
 
-/// A server that works replies sooner.
+/// How long to wait for the replies in flight. A healthy server replies sooner.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);

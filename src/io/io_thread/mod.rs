@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender};
 use deliveries::Deliveries;
-pub(crate) use deliveries::FEW_BYTES;
+pub(crate) use deliveries::MIN_REPORTED_BYTES;
 use mio::{Events, Poll, Token};
 use yielding::Yielding;
 
@@ -33,7 +33,7 @@ use crate::io::handoff::completion::Completion;
 use crate::io::handoff::event::StateCallback;
 use crate::io::logging::{Label, client_log};
 use crate::io::monitor::dispatch::Monitors;
-use crate::io::net::dial::{Dialer, Due};
+use crate::io::net::dial::{Dialer, DialerEvent};
 use crate::io::net::transport::Transport;
 use crate::io::session_lease::LeaseEnd;
 use crate::io::shared::Shared;
@@ -46,10 +46,11 @@ use crate::session::search::Cause;
 use crate::session::state::SessionState;
 use crate::session::{Effect, Handover, Machine, Options};
 
-/// Why the first connection failed for good.
+/// Why the first connection failed permanently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FirstFailure {
-    /// The hosts are listed if each of them has refused who the client is.
+    /// The credentials were rejected. The list has the hosts if each of them has refused the
+    /// client's identity, and is empty otherwise.
     AuthFailed(Vec<FailedHost>),
     /// No host can be used, and waiting does not help.
     Unrecoverable(Vec<FailedHost>),
@@ -71,24 +72,24 @@ pub(crate) struct Setup {
     pub(crate) auths: Vec<(String, Secret)>,
     pub(crate) security: Security,
     pub(crate) attach: Option<Handover>,
-    /// Gets the result of the first connection. `None` if nobody waits for it.
+    /// Gets the result of the first connection. `None` if no caller waits for that result.
     pub(crate) first: Option<Sender<Result<(), FirstFailure>>>,
     pub(crate) listeners: Vec<StateCallback>,
     pub(crate) monitors: Monitors,
-    /// How often to ask whether an earlier host serves again.
+    /// How often to probe whether a host earlier in the list serves again.
     pub(crate) prefer_first: Option<Duration>,
 }
 
-struct Connection {
+struct ServerConnection {
     token: Token,
     host: Host,
     transport: Transport,
     frames: FrameBuffer,
-    /// Whether the socket may accept bytes, may have bytes, or has ended. The poll reports only
-    /// changes, so this must be remembered until it is used up.
+    /// Whether the socket may accept bytes, may have bytes, or was closed by the peer. The poll
+    /// reports only changes, so the readiness is stored until a write or read uses it up.
     writable: bool,
     readable: bool,
-    at_end: bool,
+    is_read_closed: bool,
     /// Set when the client is about to move to another server.
     leaving: Option<Leaving>,
 }
@@ -101,32 +102,34 @@ struct Leaving {
     by: Instant,
 }
 
-/// When to ask whether the hosts are one ensemble. That costs connections to all of them, so a
-/// client asks only if it has a reason to doubt it.
+/// When to check that the hosts are one ensemble. The check connects to all hosts, so the client
+/// runs it only if it has a reason for doubt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum EnsembleCheck {
-    /// If the zxids have no epoch, as those of a standalone server.
+    /// Check if the zxids have no epoch, which indicates a standalone server.
     IfStandalone,
-    /// A server did not know a session that should still have been valid.
-    Due,
-    /// Not before the next such expiry.
+    /// Check, because a server did not know a session that should still have been valid.
+    Required,
+    /// The check has run. It runs again only after another early expiry.
     Done,
-    /// The warning is in the log.
+    /// The check has failed and logged its warning. It never runs again.
     Never,
 }
 
 /// The result of reading from the socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Arrived {
+enum ReadResult {
     Bytes,
     Nothing,
     /// The connection has ended.
     End,
 }
 
+/// A clean shutdown that is in progress.
 struct Closing {
     deadline: Instant,
-    asked: bool,
+    /// Whether the request to close the session has been queued.
+    is_requested: bool,
     /// Callers that would detach the session. They are refused once the client is closed.
     detaches: Vec<Question<Handover>>,
 }
@@ -138,9 +141,9 @@ pub(crate) struct IoThread {
     poll: Poll,
     machine: Machine<Completion, Sink>,
     dialer: Dialer,
-    connection: Option<Connection>,
-    /// The number of the current connection.
-    connections: u64,
+    connection: Option<ServerConnection>,
+    /// The sequence number of the current connection, counted from 1.
+    connection_number: u64,
     /// Requests that wait for a connection, or for space in the outgoing buffer; oldest first.
     backlog: VecDeque<Submit>,
     /// Requests that the lost connection has not sent. They go to the front of the backlog.
@@ -148,18 +151,20 @@ pub(crate) struct IoThread {
     /// Background requests that were refused temporarily, with the time at which to repeat them.
     postponed: Vec<(Instant, Submit)>,
     /// Credentials that wait for a connection.
-    early_auths: Vec<(String, Secret, Completion)>,
+    pending_auths: Vec<(String, Secret, Completion)>,
     /// The number of callers that abandoned an unsent request since the backlog was last cleaned
     /// up.
-    given_up: usize,
+    abandoned_requests: usize,
     /// The effects of the machine that have not been carried out yet.
     effects: Vec<Effect<Completion, Sink>>,
     deliveries: Deliveries,
     yielding: Yielding,
-    /// Whether bytes have arrived since the progress was last published.
-    progressed: bool,
+    /// Whether the last zxid, the lease or the watch count may have changed since they were
+    /// published.
+    has_unpublished_progress: bool,
     subscribers: BTreeMap<SubscriberId, Sender<SessionState>>,
-    first: Option<Sender<Result<(), FirstFailure>>>,
+    /// Gets the result of the first connection, if a caller waits for that result.
+    first_result: Option<Sender<Result<(), FirstFailure>>>,
     /// Whether any connection has been reported.
     was_announced: bool,
     closing: Option<Closing>,
@@ -169,16 +174,17 @@ pub(crate) struct IoThread {
     when_disconnected: WhenDisconnected,
     merge_reads: bool,
     sync_heartbeats: bool,
-    /// Whether each server has failed since the last connection. The log then says why.
-    has_each_failed: bool,
-    /// Whether the log says that a password was sent in clear text.
+    /// Whether each host has failed since the last connection. The reasons are logged once.
+    have_all_hosts_failed: bool,
+    /// Whether the warning about a password in clear text has been logged.
     warned_of_password: bool,
-    /// The host of the connection that has just ended, and why it did.
+    /// The host of the connection that has just ended, and the reason.
     ended_connection: Option<(String, String)>,
     prefer_first: Option<Duration>,
     ensemble_check: EnsembleCheck,
-    /// The moves to an earlier host since the client was last at the first one.
-    returns: u32,
+    /// The number of moves to an earlier host since the client was last connected to the first
+    /// host.
+    return_attempts: u32,
     requested_timeout: Duration,
     max_reply: usize,
     /// When to check for callbacks whose deadline has passed; `None` if there are none.
@@ -212,19 +218,19 @@ impl IoThread {
             machine,
             dialer: Dialer::new(setup.hosts, 1, shared.label.clone()),
             connection: None,
-            connections: 0,
+            connection_number: 0,
             backlog: VecDeque::new(),
             unsent: Vec::new(),
             postponed: Vec::new(),
-            early_auths: Vec::new(),
-            given_up: 0,
+            pending_auths: Vec::new(),
+            abandoned_requests: 0,
             effects: Vec::new(),
             deliveries: Deliveries::new(shared.clone()),
             shared,
             yielding: Yielding::new(),
-            progressed: false,
+            has_unpublished_progress: false,
             subscribers: BTreeMap::new(),
-            first: setup.first,
+            first_result: setup.first,
             was_announced: false,
             closing: None,
             ended: false,
@@ -233,12 +239,12 @@ impl IoThread {
             when_disconnected: setup.when_disconnected,
             merge_reads: setup.merge_reads,
             sync_heartbeats: setup.sync_heartbeats,
-            has_each_failed: false,
+            have_all_hosts_failed: false,
             warned_of_password: false,
             ended_connection: None,
             prefer_first: setup.prefer_first,
             ensemble_check: EnsembleCheck::IfStandalone,
-            returns: 0,
+            return_attempts: 0,
             requested_timeout,
             max_reply,
             next_sweep: None,
@@ -260,11 +266,11 @@ impl IoThread {
                 break;
             }
             match self.read_before_sleep() {
-                Arrived::Bytes | Arrived::End => continue,
-                Arrived::Nothing => {}
+                ReadResult::Bytes | ReadResult::End => continue,
+                ReadResult::Nothing => {}
             }
-            let more = self.connection.as_ref().is_some_and(|c| c.readable);
-            let wait = if !more && self.shared.may_sleep(&self.queue) {
+            let has_more_input = self.connection.as_ref().is_some_and(|c| c.readable);
+            let wait = if !has_more_input && self.shared.may_sleep(&self.queue) {
                 self.next_deadline().map(|at| at.saturating_duration_since(now))
             } else {
                 Some(Duration::ZERO)
@@ -283,15 +289,15 @@ impl IoThread {
                     Self::WAKER => {}
                     token if self.connection.as_ref().is_some_and(|c| c.token == token) => {
                         if let Some(connection) = &mut self.connection {
-                            let at_end = event.is_read_closed() || event.is_error();
+                            let is_read_closed = event.is_read_closed() || event.is_error();
                             connection.writable |= event.is_writable();
-                            connection.readable |= event.is_readable() || at_end;
-                            connection.at_end |= at_end;
+                            connection.readable |= event.is_readable() || is_read_closed;
+                            connection.is_read_closed |= is_read_closed;
                         }
                     }
                     _ => {
                         if let Some(dialed) = self.dialer.ready(event, now) {
-                            self.greet(dialed, now);
+                            self.start_handshake(dialed, now);
                         }
                     }
                 }
@@ -302,13 +308,13 @@ impl IoThread {
     }
 
     /// Reads from the socket, and carries out the effects.
-    fn receive(&mut self, now: Instant) -> Arrived {
+    fn receive(&mut self, now: Instant) -> ReadResult {
         self.machine.needs_leader = self.sync_heartbeats && self.shared.is_lease_in_use();
         let arrived = self.read_socket(now);
         // The replies may have made room for more merged reads.
         self.send_backlog(now);
         self.apply_effects(now);
-        if self.deliveries.woke_some() {
+        if self.deliveries.take_woken_flag() {
             // A caller that got a reply will probably send its next request at once. Let it do so
             // before this thread sleeps and has to be woken.
             self.yielding.after_wakes(|| self.shared.in_flight_limit.inside());
@@ -317,17 +323,17 @@ impl IoThread {
     }
 
     /// Yields the CPU before sleeping, and checks whether replies have arrived in the meantime.
-    fn read_before_sleep(&mut self) -> Arrived {
-        let Some(connection) = &mut self.connection else { return Arrived::Nothing };
-        let expects = self.machine.has_in_flight() && self.queue.is_empty();
-        if connection.readable || !expects || !self.yielding.is_read_due() {
-            return Arrived::Nothing;
+    fn read_before_sleep(&mut self) -> ReadResult {
+        let Some(connection) = &mut self.connection else { return ReadResult::Nothing };
+        let expects_reply = self.machine.has_in_flight() && self.queue.is_empty();
+        if connection.readable || !expects_reply || !self.yielding.is_read_due() {
+            return ReadResult::Nothing;
         }
         self.yielding.before_read(|| self.shared.in_flight_limit.inside());
         // Assume that there is something to read.
         connection.readable = true;
         let arrived = self.receive(Instant::now());
-        self.yielding.after_read(arrived == Arrived::Bytes);
+        self.yielding.after_read(arrived == ReadResult::Bytes);
         arrived
     }
 
@@ -354,33 +360,34 @@ impl IoThread {
 
     fn tick(&mut self, now: Instant) {
         if let Err(why) = self.machine.tick(now) {
-            self.hang_up(Cause::Useless, why, now);
+            self.drain_and_close(Cause::Useless, why, now);
         }
         self.leave_if_at_key_limit(now);
-        self.leave_if_answered(now);
-        self.hurry_search(now);
+        self.leave_if_drained(now);
+        self.skip_backoff_for_try_now(now);
         for due in self.dialer.tick(now, self.poll.registry(), &self.shared) {
             match due {
-                Due::Probe(question) => self.probe(question, now),
-                Due::Unrecoverable { refused } => self.on_unrecoverable(refused),
-                Due::EachFailed => self.on_each_failed(),
+                DialerEvent::Probe(question) => self.probe(question, now),
+                DialerEvent::Unrecoverable { refused } => self.on_unrecoverable(refused),
+                DialerEvent::EachFailed => self.on_all_hosts_failed(),
             }
         }
         if !self.postponed.is_empty() {
-            self.resume_postponed(false, now);
+            self.resume_due(now);
         }
         if self.next_sweep.is_some_and(|at| now >= at) {
             self.sweep(now);
         }
         if let Some(closing) = &mut self.closing {
-            if !closing.asked && self.backlog.is_empty() {
-                closing.asked = self.machine.close_session(now);
+            if !closing.is_requested && self.backlog.is_empty() {
+                closing.is_requested = self.machine.close_session(now);
             }
             if now >= closing.deadline {
                 self.ended = true;
             }
         }
-        // Checked after everything that may end the session, and before that is written.
+        // Check the lease after all steps that may end the session, and before their requests are
+        // written.
         self.check_lease(now);
     }
 
@@ -398,14 +405,15 @@ impl IoThread {
     }
 }
 
-/// The most commands taken in one turn.
+/// The maximum number of commands that one turn takes from the queue.
 const MAX_COMMANDS: usize = 4096;
 
-/// The size of the outgoing buffer above which requests remain queued. They are copied once, when
-/// there is space. The buffer is just large enough to make a write worth its system call.
-const MAX_OUT: usize = 256 * 1024;
+/// While the outgoing buffer has this many bytes, further requests stay in the backlog. The buffer
+/// is just large enough to make a write worth its system call.
+const MAX_OUTPUT_BYTES: usize = 256 * 1024;
 
-const SWEEP_EVERY: Duration = Duration::from_millis(50);
+/// The shortest time between two checks of the callbacks' deadlines.
+const MIN_SWEEP_INTERVAL: Duration = Duration::from_millis(50);
 
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,5 @@
-//! Takes the turns of an IO thread by hand: without a socket, without waiting, and with the time
-//! that a test chooses. What callers and callbacks get is what they get from a running client.
+//! Drives an IO thread turn by turn: without a socket, without waiting, and with a clock that the
+//! test controls. Callers and callbacks get the same results as from a running client.
 
 use crossbeam_channel::{never, unbounded};
 
@@ -27,14 +27,14 @@ mod ending;
 mod publishing;
 mod socket;
 
-struct Bench {
+struct Fixture {
     io: IoThread,
     shared: Arc<Shared>,
     events: Receiver<Event>,
     now: Instant,
 }
 
-const T: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 const CALLBACK: Sink = Sink::Callback { wants_states: false };
 const UNSENT: Failure = Failure::ConnectionLoss { sent: false };
 
@@ -42,14 +42,14 @@ fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         Self::with(|_| ())
     }
 
     fn with(change: impl FnOnce(&mut Setup)) -> Self {
         let options = Options {
-            timeout: T,
+            timeout: TIMEOUT,
             read_only: true,
             first_xid: 1,
             may_need_sasl: false,
@@ -79,11 +79,11 @@ impl Bench {
         let poll = Poll::new().unwrap();
         let waker = mio::Waker::new(poll.registry(), IoThread::WAKER).unwrap();
         let (requests, queue) = unbounded();
-        let (heard, events) = unbounded();
+        let (received, events) = unbounded();
         let limit = InFlightLimit::new(setup.in_flight, setup.unsent_bytes);
         let shared = Arc::new(Shared::new(
             requests,
-            heard,
+            received,
             waker,
             limit,
             setup.security.clone(),
@@ -96,9 +96,9 @@ impl Bench {
 
     /// A client whose session 7 is established.
     fn connected() -> Self {
-        let mut bench = Self::new();
-        bench.connect(7, false);
-        bench
+        let mut fixture = Self::new();
+        fixture.connect(7, false);
+        fixture
     }
 
     fn turn(&mut self) {
@@ -114,9 +114,9 @@ impl Bench {
 
     /// A server grants session `id`, or refuses it if that is 0.
     fn connect(&mut self, id: i64, read_only: bool) {
-        self.io.add_auths(true);
-        self.io.machine.connected(self.now, T);
-        let timeout_ms = if id == 0 { 0 } else { T.as_millis() as i32 };
+        self.io.send_pending_auths();
+        self.io.machine.connected(self.now, TIMEOUT);
+        let timeout_ms = if id == 0 { 0 } else { TIMEOUT.as_millis() as i32 };
         let password = vec![9; 16];
         let read_only = Some(read_only);
         let answer = ConnectResponse { timeout_ms, session_id: id, password, read_only };
@@ -127,11 +127,11 @@ impl Bench {
 
     /// A frame of the server arrives, as `IoThread::receive` handles it.
     fn piece(&mut self, bytes: &[u8]) {
-        self.io.progressed = true;
+        self.io.has_unpublished_progress = true;
         match self.io.machine.on_piece(Piece::Frame(bytes), self.now, &mut self.io.effects) {
             Ok(()) => self.io.store_deliveries(self.now),
             Err(drop) => {
-                self.io.on_drop(drop, self.now);
+                self.io.on_disconnect(drop, self.now);
                 self.io.machine.disconnected(&mut self.io.effects);
             }
         }
@@ -172,7 +172,7 @@ impl Bench {
     fn submit_of(&self, token: Completion, len: usize, change: Option<Change<Sink>>) -> Submit {
         let mut frame = Buffer::default();
         frame::request(&mut frame, OpCode::GetData, |out| out.extend_from_slice(&vec![0; len]));
-        assert!(self.shared.in_flight_limit.try_enter(1, frame.len()), "there is a place");
+        assert!(self.shared.in_flight_limit.try_enter(1, frame.len()), "there is a permit");
         let op = OpCode::GetData;
         let change = change.map(Box::new);
         let request = Request { frame, count: 1, op, change, token };
@@ -188,7 +188,7 @@ impl Bench {
     }
 
     /// Queues a request as a recipe does.
-    fn patient(&self) -> Slot {
+    fn always_waiting(&self) -> Slot {
         let slot = Slot::take();
         let submit = self.submit_of(Completion::slot(&slot), 5, None);
         self.shared.command(Command::Submit(waiting_always(submit))).unwrap();
@@ -215,7 +215,7 @@ impl Bench {
     }
 
     fn auth(&self, is_kept: bool) -> Slot {
-        assert!(self.shared.in_flight_limit.try_enter(1, 0), "there is a place");
+        assert!(self.shared.in_flight_limit.try_enter(1, 0), "there is a permit");
         let slot = Slot::take();
         let scheme = "digest".into();
         let credential = b"a:b".to_vec().into();
@@ -245,102 +245,103 @@ fn failure(slot: &Slot) -> Option<Failure> {
 
 #[test]
 fn missing_feature_is_known_for_one_session() {
-    let bench = Bench::new();
-    bench.shared.publish_missing(3, ServerFeature::CreateWithStat as u8);
-    assert!(bench.shared.is_without(ServerFeature::CreateWithStat, 3));
-    assert!(!bench.shared.is_without(ServerFeature::CreateWithStat, 4));
-    assert!(!bench.shared.is_without(ServerFeature::PersistentWatches, 3));
+    let fixture = Fixture::new();
+    fixture.shared.publish_missing(3, ServerFeature::CreateWithStat as u8);
+    assert!(fixture.shared.is_without(ServerFeature::CreateWithStat, 3));
+    assert!(!fixture.shared.is_without(ServerFeature::CreateWithStat, 4));
+    assert!(!fixture.shared.is_without(ServerFeature::PersistentWatches, 3));
 }
 
 #[test]
-fn place_of_a_call_that_gave_up_before_it_was_sent_is_free_again() {
-    // Alone in the queue, and among others; while there is no connection, and when there is one.
+fn permit_of_a_call_that_was_abandoned_before_it_was_sent_is_released() {
+    // The request is alone in the backlog, or among others. It is abandoned before the client
+    // connects.
     for others in [0, 5] {
-        let mut bench = Bench::new();
-        let waiting: Vec<_> = (0..others).map(|_| bench.submit(5)).collect();
-        let late = bench.submit(5);
-        bench.turn();
-        bench.give_up(&late);
-        let late = bench.add_auth();
-        bench.turn();
-        bench.give_up(&late);
-        bench.turn();
-        bench.connect(7, false);
-        assert_eq!(bench.shared.in_flight_limit.inside(), others, "only those that wait");
-        assert_eq!(bench.wrote().len(), 1 + others, "the handshake and their requests");
+        let mut fixture = Fixture::new();
+        let waiting: Vec<_> = (0..others).map(|_| fixture.submit(5)).collect();
+        let late = fixture.submit(5);
+        fixture.turn();
+        fixture.give_up(&late);
+        let late = fixture.add_auth();
+        fixture.turn();
+        fixture.give_up(&late);
+        fixture.turn();
+        fixture.connect(7, false);
+        assert_eq!(fixture.shared.in_flight_limit.inside(), others, "only those that wait");
+        assert_eq!(fixture.wrote().len(), 1 + others, "the handshake and their requests");
         for (slot, xid) in waiting.iter().zip(1..) {
-            bench.reply(xid, 0, &[]);
+            fixture.reply(xid, 0, &[]);
             assert!(matches!(slot.try_take(), Some(Outcome::Reply(_))));
         }
-        assert_eq!(bench.shared.in_flight_limit.inside(), 0);
+        assert_eq!(fixture.shared.in_flight_limit.inside(), 0);
     }
 }
 
 #[test]
-fn place_of_a_request_is_free_when_its_reply_is_there() {
-    let mut bench = Bench::new();
+fn permit_of_a_request_is_free_when_its_reply_is_there() {
+    let mut fixture = Fixture::new();
     let (sender, inside) = unbounded();
-    let shared = bench.shared.clone();
+    let shared = fixture.shared.clone();
     let token = Completion::on_io_thread(move |_| {
         let _ = sender.send(shared.in_flight_limit.inside());
     });
-    let submit = bench.submit_of(token, 5, None);
-    bench.shared.command(Command::Submit(submit)).unwrap();
-    bench.turn();
-    bench.connect(7, false);
-    bench.reply(1, 0, &[]);
+    let submit = fixture.submit_of(token, 5, None);
+    fixture.shared.command(Command::Submit(submit)).unwrap();
+    fixture.turn();
+    fixture.connect(7, false);
+    fixture.reply(1, 0, &[]);
     assert_eq!(inside.try_recv(), Ok(0));
 }
 
 #[test]
 fn credentials_that_nobody_waits_for_make_room_for_the_next() {
-    let mut bench = Bench::with(|setup| setup.in_flight = 2);
+    let mut fixture = Fixture::with(|setup| setup.in_flight = 2);
     for _ in 0..10 {
-        let slot = bench.add_auth();
-        bench.turn();
-        bench.give_up(&slot);
+        let slot = fixture.add_auth();
+        fixture.turn();
+        fixture.give_up(&slot);
     }
 }
 
 #[test]
 fn callback_of_a_watch_is_dropped_if_its_request_is_never_sent() {
-    let mut bench = Bench::new();
-    let slot = bench.watch(1);
-    bench.turn();
-    bench.give_up(&slot);
-    bench.turn();
-    assert_eq!(bench.forgotten(), [1]);
+    let mut fixture = Fixture::new();
+    let slot = fixture.watch(1);
+    fixture.turn();
+    fixture.give_up(&slot);
+    fixture.turn();
+    assert_eq!(fixture.forgotten(), [1]);
 
-    let mut bench = Bench::with(|setup| setup.when_disconnected = WhenDisconnected::Fail);
-    let slot = bench.watch(2);
-    bench.turn();
-    assert_eq!((bench.forgotten(), failure(&slot)), (vec![2], Some(UNSENT)));
+    let mut fixture = Fixture::with(|setup| setup.when_disconnected = WhenDisconnected::Fail);
+    let slot = fixture.watch(2);
+    fixture.turn();
+    assert_eq!((fixture.forgotten(), failure(&slot)), (vec![2], Some(UNSENT)));
 }
 
 #[test]
 fn watch_whose_caller_gave_up_is_removed_when_its_answer_comes() {
-    let mut bench = Bench::connected();
-    let slot = bench.watch(1);
-    bench.turn();
-    bench.wrote();
+    let mut fixture = Fixture::connected();
+    let slot = fixture.watch(1);
+    fixture.turn();
+    fixture.wrote();
     assert!(slot.abandon().unwrap(), "it was sent");
-    bench.reply(1, 0, &[]);
-    assert_eq!(bench.wrote(), [OpCode::RemoveWatches.raw()]);
-    assert!(!bench.forgotten().is_empty());
-    assert_eq!(bench.shared.watch_count(), 0);
+    fixture.reply(1, 0, &[]);
+    assert_eq!(fixture.wrote(), [OpCode::RemoveWatches.raw()]);
+    assert!(!fixture.forgotten().is_empty());
+    assert_eq!(fixture.shared.watch_count(), 0);
 }
 
 #[test]
-fn watch_hears_of_the_connection_and_then_of_its_end_alone() {
-    let mut bench = Bench::connected();
-    let _slot = bench.watch_by(1, Sink::Callback { wants_states: true });
-    bench.turn();
-    bench.reply(1, 0, &[]);
-    bench.lose();
-    bench.connect(7, false);
-    bench.lose();
-    bench.connect(0, false);
-    let heard = bench.events.try_iter().filter_map(|event| match event {
+fn watch_gets_the_connection_states_and_then_only_its_end() {
+    let mut fixture = Fixture::connected();
+    let _slot = fixture.watch_by(1, Sink::Callback { wants_states: true });
+    fixture.turn();
+    fixture.reply(1, 0, &[]);
+    fixture.lose();
+    fixture.connect(7, false);
+    fixture.lose();
+    fixture.connect(0, false);
+    let received = fixture.events.try_iter().filter_map(|event| match event {
         Event::Fire { event, last, .. } => Some((event.kind, event.state, last)),
         _ => None,
     });
@@ -348,79 +349,80 @@ fn watch_hears_of_the_connection_and_then_of_its_end_alone() {
     let lost = changed(SessionState::Disconnected);
     let back = changed(SessionState::Connected);
     let end = (EventKind::Ended, SessionState::Expired, true);
-    assert_eq!(heard.collect::<Vec<_>>(), [lost, back, lost, end]);
+    assert_eq!(received.collect::<Vec<_>>(), [lost, back, lost, end]);
 }
 
 #[test]
 fn watch_count_falls_with_the_handle() {
-    let mut bench = Bench::connected();
-    let slot = bench.watch(1);
-    bench.turn();
-    bench.reply(1, 0, &[]);
+    let mut fixture = Fixture::connected();
+    let slot = fixture.watch(1);
+    fixture.turn();
+    fixture.reply(1, 0, &[]);
     assert!(slot.is_done());
-    assert_eq!(bench.shared.watch_count(), 1);
-    bench.shared.command(Command::Unwatch { path: "/a".into(), id: WatchId(1) }).unwrap();
-    bench.turn();
-    assert_eq!(bench.shared.watch_count(), 0);
+    assert_eq!(fixture.shared.watch_count(), 1);
+    fixture.shared.command(Command::Unwatch { path: "/a".into(), id: WatchId(1) }).unwrap();
+    fixture.turn();
+    assert_eq!(fixture.shared.watch_count(), 0);
 }
 
 #[test]
 fn calls_that_do_not_wait_for_a_connection_wait_for_a_full_socket() {
-    let mut bench = Bench::with(|setup| setup.when_disconnected = WhenDisconnected::Fail);
-    bench.connect(7, false);
-    let sent = bench.submit(MAX_OUT);
-    let queued = bench.submit(5);
-    let patient = bench.patient();
-    bench.turn();
+    let mut fixture = Fixture::with(|setup| setup.when_disconnected = WhenDisconnected::Fail);
+    fixture.connect(7, false);
+    let sent = fixture.submit(MAX_OUTPUT_BYTES);
+    let queued = fixture.submit(5);
+    let always_waiting = fixture.always_waiting();
+    fixture.turn();
     assert!(!sent.is_done() && !queued.is_done(), "there is a connection");
-    bench.wrote();
-    // Until it is lost. A recipe's own requests wait for the next one.
-    bench.lose();
+    fixture.wrote();
+    // The requests fail when the connection is lost. A recipe's request waits for the next
+    // connection.
+    fixture.lose();
     assert_eq!(failure(&sent), Some(Failure::ConnectionLoss { sent: true }));
     assert_eq!(failure(&queued), Some(UNSENT));
-    assert!(!patient.is_done());
-    bench.connect(7, false);
-    bench.wrote();
-    bench.reply(1, 0, &[]);
-    assert!(patient.is_done());
+    assert!(!always_waiting.is_done());
+    fixture.connect(7, false);
+    fixture.wrote();
+    fixture.reply(1, 0, &[]);
+    assert!(always_waiting.is_done());
 }
 
 #[test]
 fn only_calls_that_wait_for_it_fail_once_each_server_has_failed() {
     for (when, ends) in [(WhenDisconnected::Wait, false), (WhenDisconnected::TryEachServer, true)] {
         for was_connected in [false, true] {
-            let mut bench = Bench::with(|setup| setup.when_disconnected = when);
+            let mut fixture = Fixture::with(|setup| setup.when_disconnected = when);
             if was_connected {
-                bench.connect(7, false);
+                fixture.connect(7, false);
             }
-            let patient = bench.patient();
-            let waiting = [bench.submit(5), bench.add_auth()];
-            bench.turn();
+            let always_waiting = fixture.always_waiting();
+            let waiting = [fixture.submit(5), fixture.add_auth()];
+            fixture.turn();
             if was_connected {
-                // None of them has left the buffer.
-                bench.lose();
+                // No request has left the outgoing buffer.
+                fixture.lose();
             }
-            bench.io.on_each_failed();
-            bench.turn();
+            fixture.io.on_all_hosts_failed();
+            fixture.turn();
             assert_eq!(waiting.each_ref().map(Slot::is_done), [ends; 2], "{when:?}");
-            assert!(!patient.is_done(), "{when:?}");
+            assert!(!always_waiting.is_done(), "{when:?}");
         }
     }
 }
 
 #[test]
 fn no_call_overtakes_those_that_wait_for_a_full_socket() {
-    let mut bench = Bench::connected();
-    let _large = bench.submit(MAX_OUT);
-    let first = bench.submit(5);
-    bench.turn();
-    bench.wrote();
-    let second = bench.submit(5);
-    bench.turn();
-    bench.io.send_backlog(bench.now);
-    bench.reply(1, 0, &[]);
+    let mut fixture = Fixture::connected();
+    let _large = fixture.submit(MAX_OUTPUT_BYTES);
+    let first = fixture.submit(5);
+    fixture.turn();
+    fixture.wrote();
+    let second = fixture.submit(5);
+    fixture.turn();
+    fixture.io.send_backlog(fixture.now);
+    fixture.reply(1, 0, &[]);
     assert!(!first.is_done());
-    bench.reply(2, 0, &[]);
+    fixture.reply(2, 0, &[]);
     assert!(first.is_done() && !second.is_done());
 }
 
@@ -429,139 +431,139 @@ fn waiting_always(mut submit: Submit) -> Submit {
     submit
 }
 
-/// Queues a background request that is to be sent after `pause`.
-fn postpone(bench: &Bench, pause: Duration) -> Slot {
+/// Queues a background request that is to be sent after `delay`.
+fn postpone(fixture: &Fixture, delay: Duration) -> Slot {
     let slot = Slot::take();
-    let submit = bench.submit_of(Completion::slot(&slot), 5, None);
+    let submit = fixture.submit_of(Completion::slot(&slot), 5, None);
     let submit = waiting_always(submit);
-    bench.shared.in_flight_limit.leave(1, submit.request.frame.len());
-    bench.shared.command(Command::Postpone(bench.now + pause, submit)).unwrap();
+    fixture.shared.in_flight_limit.leave(1, submit.request.frame.len());
+    fixture.shared.command(Command::Postpone(fixture.now + delay, submit)).unwrap();
     slot
 }
 
 #[test]
 fn postponed_request_is_sent_at_its_time() {
-    let mut bench = Bench::connected();
-    bench.wrote();
-    let _later = postpone(&bench, ms(500));
-    let _sooner = postpone(&bench, ms(200));
-    bench.turn();
-    assert_eq!(bench.io.next_deadline(), Some(bench.now + ms(200)), "the thread wakes for it");
-    assert_eq!(bench.shared.in_flight_limit.inside(), 0);
-    assert!(bench.wrote().is_empty());
-    bench.pass(ms(199));
-    assert!(bench.wrote().is_empty());
-    for pause in [1, 300] {
-        bench.pass(ms(pause));
-        assert_eq!(bench.wrote(), [OpCode::GetData.raw()]);
+    let mut fixture = Fixture::connected();
+    fixture.wrote();
+    let _later = postpone(&fixture, ms(500));
+    let _sooner = postpone(&fixture, ms(200));
+    fixture.turn();
+    assert_eq!(fixture.io.next_deadline(), Some(fixture.now + ms(200)), "the thread wakes for it");
+    assert_eq!(fixture.shared.in_flight_limit.inside(), 0);
+    assert!(fixture.wrote().is_empty());
+    fixture.pass(ms(199));
+    assert!(fixture.wrote().is_empty());
+    for delay in [1, 300] {
+        fixture.pass(ms(delay));
+        assert_eq!(fixture.wrote(), [OpCode::GetData.raw()]);
     }
-    assert_eq!(bench.shared.in_flight_limit.inside(), 2);
+    assert_eq!(fixture.shared.in_flight_limit.inside(), 2);
 }
 
 #[test]
 fn postponed_request_is_sent_at_once_to_a_server_that_accepts_writes_and_before_the_end() {
-    let mut bench = Bench::connected();
-    let _postponed = postpone(&bench, ms(500));
-    bench.turn();
-    bench.lose();
-    bench.connect(7, true);
-    assert_eq!(bench.wrote().len(), 1, "a read-only server would refuse it again");
-    bench.lose();
-    bench.connect(7, false);
-    assert_eq!(bench.wrote()[1..], [OpCode::GetData.raw()]);
+    let mut fixture = Fixture::connected();
+    let _postponed = postpone(&fixture, ms(500));
+    fixture.turn();
+    fixture.lose();
+    fixture.connect(7, true);
+    assert_eq!(fixture.wrote().len(), 1, "a read-only server would refuse it again");
+    fixture.lose();
+    fixture.connect(7, false);
+    assert_eq!(fixture.wrote()[1..], [OpCode::GetData.raw()]);
 
-    let _postponed = postpone(&bench, ms(500));
-    bench.turn();
-    bench.shared.command(Command::Close { deadline: bench.now + T }).unwrap();
-    bench.turn();
-    assert_eq!(bench.wrote(), [OpCode::GetData.raw(), OpCode::CloseSession.raw()]);
+    let _postponed = postpone(&fixture, ms(500));
+    fixture.turn();
+    fixture.shared.command(Command::Close { deadline: fixture.now + TIMEOUT }).unwrap();
+    fixture.turn();
+    assert_eq!(fixture.wrote(), [OpCode::GetData.raw(), OpCode::CloseSession.raw()]);
 }
 
 #[test]
 fn callback_is_called_at_its_deadline_and_then_the_thread_sleeps() {
-    let mut bench = Bench::connected();
-    let ended = |bench: &Bench| {
-        let events = bench.events.try_iter();
+    let mut fixture = Fixture::connected();
+    let ended = |fixture: &Fixture| {
+        let events = fixture.events.try_iter();
         events.filter(|event| matches!(event, Event::Complete { .. })).count()
     };
-    let callback = |bench: &Bench, after: u64| {
-        let deadline = bench.now + ms(after);
-        let events = bench.shared.events.clone();
+    let callback = |fixture: &Fixture, after: u64| {
+        let deadline = fixture.now + ms(after);
+        let events = fixture.shared.events.clone();
         let token = Completion::callback(|_| (), Some(deadline), events);
-        let submit = bench.submit_of(token, 5, None);
-        bench.shared.command(Command::Submit(submit)).unwrap();
+        let submit = fixture.submit_of(token, 5, None);
+        fixture.shared.command(Command::Submit(submit)).unwrap();
     };
-    callback(&bench, 1_000);
-    callback(&bench, 300);
-    bench.turn();
-    assert_eq!(bench.io.next_deadline(), Some(bench.now + ms(300)));
-    bench.pass(ms(299));
-    assert_eq!(ended(&bench), 0);
-    bench.pass(ms(1));
-    assert_eq!(ended(&bench), 1);
-    assert_eq!(bench.io.next_deadline(), Some(bench.now + ms(700)), "not before");
-    bench.pass(ms(700));
-    assert_eq!(ended(&bench), 1);
-    assert!(bench.io.next_deadline() > Some(bench.now), "nothing more is due");
+    callback(&fixture, 1_000);
+    callback(&fixture, 300);
+    fixture.turn();
+    assert_eq!(fixture.io.next_deadline(), Some(fixture.now + ms(300)));
+    fixture.pass(ms(299));
+    assert_eq!(ended(&fixture), 0);
+    fixture.pass(ms(1));
+    assert_eq!(ended(&fixture), 1);
+    assert_eq!(fixture.io.next_deadline(), Some(fixture.now + ms(700)), "not before");
+    fixture.pass(ms(700));
+    assert_eq!(ended(&fixture), 1);
+    assert!(fixture.io.next_deadline() > Some(fixture.now), "nothing more is due");
 }
 
 #[test]
 fn session_is_certain_when_connected_is_reported_and_only_on_a_server_that_writes() {
     for read_only in [false, true] {
-        let (first, told) = crossbeam_channel::bounded(1);
-        let mut bench = Bench::with(|setup| setup.first = Some(first));
-        bench.connect(7, read_only);
-        assert_eq!(told.try_recv(), Ok(Ok(())));
-        assert_eq!(bench.shared.lease().loss().is_some(), read_only);
-        bench.turn();
-        assert_eq!(bench.shared.lease().loss().is_some(), read_only);
+        let (first, result) = crossbeam_channel::bounded(1);
+        let mut fixture = Fixture::with(|setup| setup.first = Some(first));
+        fixture.connect(7, read_only);
+        assert_eq!(result.try_recv(), Ok(Ok(())));
+        assert_eq!(fixture.shared.lease().loss().is_some(), read_only);
+        fixture.turn();
+        assert_eq!(fixture.shared.lease().loss().is_some(), read_only);
     }
 }
 
 #[test]
 fn lease_says_why_it_ended() {
-    type End = fn(&mut Bench);
-    let silence: End = |bench| bench.pass(T - session_margin());
-    let expired: End = |bench| {
-        bench.lose();
-        bench.connect(0, false);
+    type End = fn(&mut Fixture);
+    let silence: End = |fixture| fixture.pass(TIMEOUT - session_margin());
+    let expired: End = |fixture| {
+        fixture.lose();
+        fixture.connect(0, false);
     };
-    let closed: End = |bench| bench.io.shut_down(SessionState::Closed);
+    let closed: End = |fixture| fixture.io.shut_down(SessionState::Closed);
     for (end, loss) in [(silence, Loss::Silence), (expired, Loss::Expired), (closed, Loss::Closed)]
     {
-        let mut bench = Bench::connected();
-        let lease = bench.shared.lease();
+        let mut fixture = Fixture::connected();
+        let lease = fixture.shared.lease();
         assert_eq!(lease.loss(), None);
-        end(&mut bench);
+        end(&mut fixture);
         assert_eq!(lease.loss(), Some(loss));
         if loss == Loss::Expired {
-            assert_eq!(bench.shared.lease_until(), None, "there is no session");
+            assert_eq!(fixture.shared.lease_until(), None, "there is no session");
         }
     }
 }
 
 fn session_margin() -> Duration {
-    crate::io::session_lease::margin(T)
+    crate::io::session_lease::margin(TIMEOUT)
 }
 
 #[test]
 fn events_reach_a_handle_and_nothing_else_does() {
-    let mut bench = Bench::connected();
-    let (sender, heard) = watch_events();
+    let mut fixture = Fixture::connected();
+    let (sender, received) = watch_events();
     let path = "/a".into();
     let kind = WatchKind::Data;
     let arming = Arming { path, kind, id: WatchId(1), sink: Sink::Handle(sender) };
     let slot = Slot::take();
-    let submit = bench.submit_of(Completion::slot(&slot), 5, Some(Change::Arm(arming)));
-    bench.shared.command(Command::Submit(submit)).unwrap();
-    bench.turn();
-    bench.reply(1, 0, &[]);
+    let submit = fixture.submit_of(Completion::slot(&slot), 5, Some(Change::Arm(arming)));
+    fixture.shared.command(Command::Submit(submit)).unwrap();
+    fixture.turn();
+    fixture.reply(1, 0, &[]);
     let mut body = Vec::new();
     let mut writer = Writer::new(&mut body);
     writer.i32(3);
     writer.i32(3);
     writer.string("/a");
-    bench.reply(XID_NOTIFICATION, 0, &body);
-    assert_eq!(heard.try_take().unwrap().kind, EventKind::DataChanged);
-    assert!(heard.is_over());
+    fixture.reply(XID_NOTIFICATION, 0, &body);
+    assert_eq!(received.try_take().unwrap().kind, EventKind::DataChanged);
+    assert!(received.is_over());
 }

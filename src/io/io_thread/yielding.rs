@@ -1,88 +1,95 @@
 //! When the IO thread yields the CPU before it sleeps.
 //!
-//! This has two advantages. A caller that has just received a reply can queue its next request
+//! Yielding has two advantages. A caller that has just received a reply can queue its next request
 //! before the IO thread sleeps and has to be woken. And if client and server share a CPU, the reply
-//! arrives as soon as the server has had the CPU for a moment. Yielding once and checking again
-//! then costs less than sleeping in the poll and being woken. If the server runs elsewhere, the
-//! check finds nothing, and would add two system calls to each request: the yield and the read. So
-//! the checks continue only while they succeed, with an occasional attempt to see whether they
-//! would.
+//! arrives as soon as the server has run for a moment. A yield and a *speculative read* then cost
+//! less than sleeping in the poll and being woken. If the server runs elsewhere, the read finds
+//! nothing, and adds two system calls to each request. So speculative reads continue only while
+//! they find bytes, with an occasional trial to see whether they would again.
 //!
-//! If other threads keep all CPUs busy, yielding means waiting for a time slice of each of them,
-//! which takes milliseconds. So each yield is timed, and after a long one the thread does not yield
-//! for many turns.
+//! If other threads keep all CPUs busy, a yield waits for a time slice of each such thread, which
+//! takes milliseconds. So each yield is timed, and after a slow yield the thread skips many yields.
 
 use std::time::{Duration, Instant};
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Yielding {
-    /// Increases with successful checks and decreases with the others. At 0 there are no checks.
+    /// Rises when a speculative read finds bytes, and falls otherwise. At 0, only trial reads are
+    /// made.
     credit: u8,
-    /// The number of sleeps since the last check.
-    slept: u8,
-    /// The number of checks since the last poll, which also reports events other than those of the
-    /// socket.
-    since_poll: u8,
-    /// The number of further occasions on which the thread does not yield.
-    kept_for: u16,
-    /// That number after the next long yield.
-    keep_next: u16,
+    /// The number of sleeps since the last speculative read.
+    sleeps_since_read: u8,
+    /// The number of speculative reads since the last poll. Only the poll sees the other sockets.
+    reads_since_poll: u8,
+    /// Yields left to skip.
+    yields_to_skip: u16,
+    /// The number of yields to skip after the next slow yield.
+    next_skip: u16,
 }
 
 impl Yielding {
     pub(super) fn new() -> Self {
-        Self { credit: MAX_CREDIT, slept: 0, since_poll: 0, kept_for: 0, keep_next: KEEP_FIRST }
-    }
-
-    /// Called after callers were woken. Lets them continue, unless that takes long. `in_flight`
-    /// returns the number of requests, and is called after the yield.
-    pub(super) fn after_wakes(&mut self, in_flight: impl FnOnce() -> usize) {
-        if self.is_allowed() {
-            self.give_way(timed_yield, in_flight);
+        Self {
+            credit: MAX_CREDIT,
+            sleeps_since_read: 0,
+            reads_since_poll: 0,
+            yields_to_skip: 0,
+            next_skip: MIN_SKIPPED_YIELDS,
         }
     }
 
-    /// Yields before a check of the socket that [is due](Self::is_read_due).
-    pub(super) fn before_read(&mut self, in_flight: impl FnOnce() -> usize) {
-        self.give_way(timed_yield, in_flight);
+    /// Yields to the callers that were just woken, unless yields have been slow. `in_flight`
+    /// returns the number of requests, and is called after the yield.
+    pub(super) fn after_wakes(&mut self, in_flight: impl FnOnce() -> usize) {
+        if self.may_yield() {
+            self.yield_and_adapt(timed_yield, in_flight);
+        }
     }
 
-    /// Whether to yield and check the socket once more before the poll.
+    /// Yields before a speculative read that [is due](Self::is_read_due).
+    pub(super) fn before_read(&mut self, in_flight: impl FnOnce() -> usize) {
+        self.yield_and_adapt(timed_yield, in_flight);
+    }
+
+    /// Whether to yield and make a speculative read before the poll.
     pub(super) fn is_read_due(&mut self) -> bool {
-        if self.since_poll >= READS_A_POLL {
+        if self.reads_since_poll >= MAX_READS_PER_POLL {
             return false;
         }
         if self.credit == 0 {
-            self.slept += 1;
-            if self.slept < SLEEPS_A_TRY {
+            self.sleeps_since_read += 1;
+            if self.sleeps_since_read < SLEEPS_PER_TRIAL {
                 return false;
             }
         }
-        self.slept = 0;
-        self.is_allowed()
+        self.sleeps_since_read = 0;
+        self.may_yield()
     }
 
-    /// Records whether there were bytes to read.
-    pub(super) fn after_read(&mut self, paid: bool) {
-        self.since_poll += 1;
-        // A successful attempt permits several more.
-        self.credit =
-            if paid { (self.credit + 2).min(MAX_CREDIT) } else { self.credit.saturating_sub(1) };
+    /// Records whether a speculative read found bytes.
+    pub(super) fn after_read(&mut self, found_bytes: bool) {
+        self.reads_since_poll += 1;
+        // One successful read pays for two that find nothing.
+        self.credit = if found_bytes {
+            (self.credit + 2).min(MAX_CREDIT)
+        } else {
+            self.credit.saturating_sub(1)
+        };
     }
 
     pub(super) fn polled(&mut self) {
-        self.since_poll = 0;
+        self.reads_since_poll = 0;
     }
 
-    fn is_allowed(&mut self) -> bool {
-        let allowed = self.kept_for == 0;
-        self.kept_for = self.kept_for.saturating_sub(1);
+    fn may_yield(&mut self) -> bool {
+        let allowed = self.yields_to_skip == 0;
+        self.yields_to_skip = self.yields_to_skip.saturating_sub(1);
         allowed
     }
 
-    /// Yields, and learns from the time that it took.
-    fn give_way(
+    /// Yields, and backs off if the yield was slow.
+    fn yield_and_adapt(
         &mut self,
         yield_now: impl FnOnce() -> Duration,
         in_flight: impl FnOnce() -> usize,
@@ -90,13 +97,14 @@ impl Yielding {
         let took = yield_now();
         // If many requests were queued or answered in the meantime, the yield was useful even if it
         // was long.
-        let is_long = took > SHORT
-            && took > SHORT + A_REQUEST * u32::try_from(in_flight()).unwrap_or(u32::MAX);
-        if is_long {
-            self.kept_for = self.keep_next;
-            self.keep_next = self.keep_next.saturating_mul(4).min(KEEP_LAST);
+        let is_slow = took > SLOW_YIELD
+            && took
+                > SLOW_YIELD + TIME_PER_REQUEST * u32::try_from(in_flight()).unwrap_or(u32::MAX);
+        if is_slow {
+            self.yields_to_skip = self.next_skip;
+            self.next_skip = self.next_skip.saturating_mul(4).min(MAX_SKIPPED_YIELDS);
         } else {
-            self.keep_next = (self.keep_next / 2).max(KEEP_FIRST);
+            self.next_skip = (self.next_skip / 2).max(MIN_SKIPPED_YIELDS);
         }
     }
 }
@@ -110,37 +118,37 @@ fn timed_yield() -> Duration {
 
 const MAX_CREDIT: u8 = 8;
 
-/// The number of sleeps between two attempts while checks do not succeed.
-const SLEEPS_A_TRY: u8 = 64;
+/// The number of sleeps between two trial reads, while speculative reads find nothing.
+const SLEEPS_PER_TRIAL: u8 = 64;
 
-/// The number of checks after which a poll must follow, for timers and other sockets.
-const READS_A_POLL: u8 = 16;
+/// The number of speculative reads after which a poll must follow, for timers and other sockets.
+const MAX_READS_PER_POLL: u8 = 16;
 
-/// A server or a caller on the same CPU usually needs less. A busy thread uses its whole time
-/// slice, which is several milliseconds.
-const SHORT: Duration = Duration::from_micros(200);
+/// A longer yield counts as slow. A server or a caller on the same CPU usually needs less. A busy
+/// thread uses its whole time slice, which is several milliseconds.
+const SLOW_YIELD: Duration = Duration::from_micros(200);
 
-/// More time than a caller or a server needs for a request.
-const A_REQUEST: Duration = Duration::from_micros(10);
+/// What each request in flight adds to [`SLOW_YIELD`]. A caller or a server needs less for a request.
+const TIME_PER_REQUEST: Duration = Duration::from_micros(10);
 
-/// A single long yield may be a coincidence. If they follow each other, the thread yields only on
-/// one of 16,000 occasions.
-const KEEP_FIRST: u16 = 64;
-const KEEP_LAST: u16 = 16 * 1024;
+/// The range of the number of yields to skip. A single slow yield may be a coincidence. If slow
+/// yields repeat, the thread skips about 16,000 yields after each.
+const MIN_SKIPPED_YIELDS: u16 = 64;
+const MAX_SKIPPED_YIELDS: u16 = 16 * 1024;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Returns how many of `turns` included a check. Each turn ends in a sleep unless a check
-    /// succeeds.
-    fn reads(yielding: &mut Yielding, turns: usize, pays: bool) -> usize {
+    /// Returns how many of `turns` included a speculative read. Each turn ends in a sleep unless
+    /// the read finds bytes.
+    fn reads(yielding: &mut Yielding, turns: usize, finds_bytes: bool) -> usize {
         let mut taken = 0;
         for _ in 0..turns {
             if yielding.is_read_due() {
                 taken += 1;
-                yielding.after_read(pays);
-                if pays {
+                yielding.after_read(finds_bytes);
+                if finds_bytes {
                     continue;
                 }
             }
@@ -153,9 +161,9 @@ mod tests {
     fn yields(yielding: &mut Yielding, turns: usize, long: Duration) -> usize {
         let mut taken = 0;
         for _ in 0..turns {
-            if yielding.is_allowed() {
+            if yielding.may_yield() {
                 taken += 1;
-                yielding.give_way(|| long, || 1);
+                yielding.yield_and_adapt(|| long, || 1);
             }
         }
         taken
@@ -173,22 +181,22 @@ mod tests {
     fn reads_are_taken_while_they_pay_and_the_poll_has_its_turns() {
         let mut yielding = Yielding::new();
         reads(&mut yielding, 1_000, false);
-        // After the next attempt, every turn except those of the poll includes a check.
+        // After the next trial, every turn includes a read, except for the turns that poll.
         assert!(reads(&mut yielding, 1_700, true) >= 1_500);
         let mut in_a_row = 0;
         while yielding.is_read_due() {
             yielding.after_read(true);
             in_a_row += 1;
         }
-        assert!(in_a_row <= usize::from(READS_A_POLL));
+        assert!(in_a_row <= usize::from(MAX_READS_PER_POLL));
     }
 
     #[test]
     fn a_yield_in_which_many_requests_were_queued_is_not_long() {
         let mut yielding = Yielding::new();
         for _ in 0..100 {
-            assert!(yielding.is_allowed());
-            yielding.give_way(|| Duration::from_millis(2), || 1_000);
+            assert!(yielding.may_yield());
+            yielding.yield_and_adapt(|| Duration::from_millis(2), || 1_000);
         }
     }
 
@@ -199,14 +207,22 @@ mod tests {
         let moment = Duration::from_micros(3);
         assert!(yields(&mut yielding, 1_000, slice) <= 3);
         assert!(yields(&mut yielding, 100_000, slice) <= 10);
-        assert_eq!(reads(&mut yielding, 100, true), 0, "a look needs a yield before it");
-        let kept_for = yielding.kept_for;
+        assert_eq!(
+            reads(&mut yielding, 100, true),
+            0,
+            "a speculative read needs a yield before it"
+        );
+        let yields_to_skip = yielding.yields_to_skip;
         yielding.after_wakes(|| 1);
-        assert_eq!(yielding.kept_for, kept_for - 1, "nor does it yield after it has woken callers");
-        // The other threads have ended. After the current pause, each turn yields again.
+        assert_eq!(
+            yielding.yields_to_skip,
+            yields_to_skip - 1,
+            "nor does it yield after it has woken callers"
+        );
+        // The other threads have ended. After the current backoff, each turn yields again.
         yields(&mut yielding, 20_000, moment);
         assert_eq!(yields(&mut yielding, 1_000, moment), 1_000);
-        assert_eq!(yields(&mut yielding, 1 + usize::from(KEEP_FIRST), slice), 1);
+        assert_eq!(yields(&mut yielding, 1 + usize::from(MIN_SKIPPED_YIELDS), slice), 1);
         assert_eq!(yields(&mut yielding, 1_000, moment), 1_000, "once may be chance");
     }
 

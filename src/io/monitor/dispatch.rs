@@ -1,4 +1,4 @@
-//! Calls the monitors of a client, on a thread that may run the program's code.
+//! Calls the monitors of a client, on a thread that may run user code.
 
 use std::cell::Cell;
 use std::fmt;
@@ -14,11 +14,11 @@ use crate::io::logging::Label;
 use crate::io::monitor::{Monitor, RequestEvent, SessionEvent, outcome_of};
 use crate::session::state::SessionState;
 
-/// The event thread owns this. So the monitors are dropped when the client ends, even if they hold
-/// a handle of it, and never on the IO thread.
+/// The event thread owns the monitors. So they are dropped when the client ends, even if they hold
+/// a client handle, and never on the IO thread.
 pub(crate) type Monitors = Vec<Box<dyn Monitor>>;
 
-/// The way to the monitors of a client that has some.
+/// Reports events to the monitors of a client. Only a client with monitors has a dispatcher.
 #[derive(Clone)]
 pub(crate) struct Dispatcher {
     monitors: Weak<Monitors>,
@@ -28,22 +28,23 @@ pub(crate) struct Dispatcher {
 
 /// What the current thread does with an event.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
+enum DispatchMode {
+    /// Call the monitors.
     Call,
-    /// It runs none of the program's code.
+    /// Pass the event to the event thread, because this thread must not run user code.
     Forward,
-    /// It is inside a monitor, which would be called again and again.
+    /// Drop the event, because this thread is inside a monitor and would recurse.
     Skip,
 }
 
 thread_local! {
-    static MODE: Cell<Mode> = const { Cell::new(Mode::Call) };
+    static MODE: Cell<DispatchMode> = const { Cell::new(DispatchMode::Call) };
 }
 
-/// Marks the current thread as one that runs none of the program's code. The event thread reports
-/// its events.
+/// Marks the current thread as one that must not run user code. The event thread reports its
+/// events.
 pub(crate) fn forward_from_this_thread() {
-    MODE.set(Mode::Forward);
+    MODE.set(DispatchMode::Forward);
 }
 
 impl Dispatcher {
@@ -63,13 +64,13 @@ impl Dispatcher {
         let took = started.elapsed();
         let session_id = self.label.session_id();
         let report = move |monitor: &dyn Monitor,
-                           client: Name<'_>,
+                           client: ClientName<'_>,
                            path: &str,
-                           error: Failed<'_>| {
+                           error: Option<&Error>| {
             let outcome = outcome_of(error);
             monitor.request(&RequestEvent { client, session_id, op, path, outcome, error, took });
         };
-        if MODE.get() == Mode::Forward {
+        if MODE.get() == DispatchMode::Forward {
             let path = path.to_owned();
             let error = error.cloned();
             self.forward(move |monitor, client| report(monitor, client, &path, error.as_ref()));
@@ -93,29 +94,32 @@ impl Dispatcher {
     }
 
     /// Calls `report` with each monitor, on this thread if that is allowed.
-    pub(super) fn report(&self, report: impl Fn(&dyn Monitor, Name<'_>) + Send + 'static) {
-        if MODE.get() == Mode::Forward { self.forward(report) } else { self.call(&report) }
+    pub(super) fn report(&self, report: impl Fn(&dyn Monitor, ClientName<'_>) + Send + 'static) {
+        if MODE.get() == DispatchMode::Forward { self.forward(report) } else { self.call(&report) }
     }
 
     /// Calls `report` with each monitor, on the event thread.
-    pub(super) fn forward(&self, report: impl Fn(&dyn Monitor, Name<'_>) + Send + 'static) {
+    pub(super) fn forward(&self, report: impl Fn(&dyn Monitor, ClientName<'_>) + Send + 'static) {
         let dispatcher = self.clone();
         let _ = self.events.send(Event::Run(Box::new(move || dispatcher.call(&report))));
     }
 
-    fn call(&self, report: &dyn Fn(&dyn Monitor, Name<'_>)) {
+    fn call(&self, report: &dyn Fn(&dyn Monitor, ClientName<'_>)) {
         let Some(monitors) = self.monitors.upgrade() else { return };
-        let before = MODE.replace(Mode::Skip);
-        for monitor in monitors.iter().filter(|_| before == Mode::Call) {
-            guarded(&self.label, "monitor", || report(&**monitor, self.label.name.as_deref()));
+        let before = MODE.replace(DispatchMode::Skip);
+        if before == DispatchMode::Call {
+            for monitor in monitors.iter() {
+                guarded(&self.label, "monitor", || report(&**monitor, self.label.name.as_deref()));
+            }
         }
-        // The event thread may have ended meanwhile.
+        // If the event thread has ended meanwhile, this is the last reference, and its drop runs
+        // user code.
         guarded(&self.label, "drop of a monitor", move || drop(monitors));
         MODE.set(before);
     }
 }
 
-/// A request whose result is taken later.
+/// The data for reporting a request whose result the caller takes later.
 pub(crate) struct RequestReport {
     dispatcher: Dispatcher,
     op: &'static str,
@@ -144,5 +148,4 @@ impl fmt::Debug for Dispatcher {
     }
 }
 
-type Name<'a> = Option<&'a str>;
-type Failed<'a> = Option<&'a Error>;
+type ClientName<'a> = Option<&'a str>;

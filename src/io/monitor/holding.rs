@@ -1,4 +1,5 @@
-//! A lock that was reported as acquired. Its end is reported once, by the first thread to notice it.
+//! A lock that was reported as acquired. The first thread that notices its release or loss reports
+//! that, exactly once.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -30,11 +31,8 @@ impl Subject {
         change: RecipeChange,
         duration: Duration,
     ) -> impl Fn(&dyn Monitor, Option<&str>) + Send + 'static {
-        let Self { recipe, session_id, fence, .. } = self;
+        let Self { recipe, session_id, fence, .. } = *self;
         let path = self.path.clone();
-        let recipe = *recipe;
-        let session_id = *session_id;
-        let fence = *fence;
         move |monitor, client| {
             let path = &*path;
             let event = RecipeEvent { client, session_id, recipe, path, fence, change, duration };
@@ -53,15 +51,20 @@ pub(crate) struct Holding {
 }
 
 impl Holding {
-    /// Returns how long it was held, if the caller is the one that has to report its end.
+    /// Marks the holding as ended, and returns its duration. Returns `None` if it had already
+    /// ended, so that only one caller reports the end.
     pub(crate) fn end(&self) -> Option<Duration> {
-        (!self.has_ended.swap(true, Ordering::AcqRel)).then(|| self.since.elapsed())
+        if self.has_ended.swap(true, Ordering::AcqRel) {
+            return None;
+        }
+        Some(self.since.elapsed())
     }
 
     /// Reports the loss on the event thread, because the caller may hold a mutex.
     pub(crate) fn lose(&self, loss: Loss) {
         if let Some(held) = self.end() {
-            // The end of the session deletes the node too, and is the better explanation.
+            // Prefer the loss of the session: it deletes the node too, and is the better
+            // explanation.
             let change = RecipeChange::Lost(self.lease.loss().unwrap_or(loss));
             self.subject.dispatcher.forward(self.subject.event(change, held));
         }
@@ -90,7 +93,7 @@ impl Holdings {
         holding
     }
 
-    /// Called by the IO thread after it has ended the lease, and before it begins the next one.
+    /// Called by the IO thread after it has ended the lease, and before it begins the next lease.
     pub(crate) fn lose_all(&self, loss: Loss) {
         let list = std::mem::take(&mut *self.0.lock());
         list.iter().filter_map(Weak::upgrade).for_each(|holding| holding.lose(loss));

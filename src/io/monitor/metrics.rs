@@ -17,12 +17,13 @@ use crate::session::state::SessionState;
 /// | `zookeeper_disconnects_total` | counter | | connections that ended |
 /// | `zookeeper_expiries_total` | counter | | sessions that expired |
 /// | `zookeeper_recipe_changes_total` | counter | `recipe`, `change` | [changes of locks](RecipeEvent) |
-/// | `zookeeper_recipe_wait_seconds` | histogram | `recipe` | how long a lock was awaited, also in vain |
-/// | `zookeeper_recipe_hold_seconds` | histogram | `recipe` | how long it was held |
+/// | `zookeeper_recipe_wait_seconds` | histogram | `recipe` | how long a lock was awaited, acquired or not |
+/// | `zookeeper_recipe_hold_seconds` | histogram | `recipe` | how long a lock was held |
 ///
 /// If the client has a [name](crate::ClientBuilder::name), each metric also has the label `client`.
 /// [`Stats::prometheus`](crate::Stats::prometheus) uses some of the same names, so export only one
-/// of the two. It measures requests at the connection, and this monitor at their callers.
+/// of the two. `Stats` measures requests at the connection, and this monitor measures them at their
+/// callers.
 ///
 /// ```no_run
 /// use zookeeper_blocking::{Client, MetricsMonitor};

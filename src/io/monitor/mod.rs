@@ -46,18 +46,19 @@ use crate::session::state::SessionState;
 /// ```
 ///
 /// # Threads
-/// A monitor is never called on the IO thread, so it cannot cost the session. It is called on the
-/// thread that takes a result or acquires a lock, and delays that thread. The event thread reports
-/// the states of the session, the losses that no caller has met, and the work that the client does
-/// in the background. These events wait in memory while that thread is busy. Several threads can
-/// call a monitor at once, and the events of different threads have no order.
+/// A monitor is never called on the IO thread, so a slow monitor cannot make the session expire. It
+/// is called on the thread that takes a result or acquires a lock, and delays that thread. The
+/// event thread reports the states of the session, the losses that no caller has noticed, and the
+/// work that the client does in the background. These events wait in memory while the event thread
+/// is busy. Several threads can call a monitor at once, and the events of different threads have no
+/// order.
 ///
 /// A panic is caught and logged. A monitor should not call the client or its recipes; what such
 /// calls do on its thread is not reported. The client drops the monitor after its last state, and
 /// reports nothing from then on.
 pub trait Monitor: Send + Sync + 'static {
-    /// Called with the result of each request, including those of recipes and each retry. A bulk
-    /// call has an event for each of its operations.
+    /// Called with the result of each request, including the requests of recipes and each retry. A
+    /// bulk call has an event for each of its operations.
     ///
     /// There is no event for an operation with invalid arguments, a [`Pending`](crate::Pending)
     /// that is dropped, credentials, or the client's own requests, such as heartbeats.
@@ -78,7 +79,7 @@ pub trait Monitor: Send + Sync + 'static {
     }
 }
 
-/// Lets the program keep a reference to its monitor, or use one for several clients.
+/// Lets you keep a reference to a monitor, or use one monitor for several clients.
 impl<M: Monitor + ?Sized> Monitor for Arc<M> {
     fn request(&self, event: &RequestEvent<'_>) {
         (**self).request(event);
@@ -105,13 +106,13 @@ pub struct RequestEvent<'a> {
     pub op: &'static str,
     /// The path as in errors, relative to the handle's chroot.
     pub path: &'a str,
-    /// How it ended for its caller. A request that timed out is
+    /// How the request ended for its caller. A request that timed out is
     /// [`Unknown`](RequestOutcome::Unknown) even if its reply arrives later.
     pub outcome: RequestOutcome,
     /// The error, unless the outcome is [`Ok`](RequestOutcome::Ok).
     pub error: Option<&'a Error>,
     /// The time until the result was taken. It includes the wait for a connection, and the time
-    /// for which a [`Pending`](crate::Pending) reply or a callback waited for the program.
+    /// until the caller took a [`Pending`](crate::Pending) reply or the callback ran.
     pub took: Duration,
 }
 
@@ -137,17 +138,17 @@ pub struct SessionEvent<'a> {
 pub struct RecipeEvent<'a> {
     /// The [name](crate::ClientBuilder::name) of the client.
     pub client: Option<&'a str>,
-    /// The session of the holder. After a wait in vain, it is the client's current one, or 0.
+    /// The session of the holder. For `NotAcquired`, it is the client's current session, or 0.
     pub session_id: i64,
     /// `lock`, `read_lock`, `write_lock`, `semaphore` or `election`.
     pub recipe: &'static str,
     /// The recipe's path, relative to the chroot of its handle.
     pub path: &'a str,
-    /// The holder's [fence](crate::recipes::lock::Hold::fence). `None` after a wait in vain.
+    /// The holder's [fence](crate::recipes::lock::Hold::fence). `None` for `NotAcquired`.
     pub fence: Option<i64>,
     /// What has happened.
     pub change: RecipeChange,
-    /// How long it was awaited (`Acquired`, `NotAcquired`) or held (`Released`, `Lost`).
+    /// How long the lock was awaited (`Acquired`, `NotAcquired`) or held (`Released`, `Lost`).
     pub duration: Duration,
 }
 
@@ -156,15 +157,15 @@ pub struct RecipeEvent<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RecipeChange {
-    /// The client holds it now.
+    /// The client has acquired the lock.
     Acquired,
-    /// The client has left the line without it: after a timeout, a cancel or an error, or to line
-    /// up again because its node is gone.
+    /// The client has stopped waiting without the lock: after a timeout, a cancel or an error, or
+    /// to queue again because its node is gone.
     NotAcquired,
     /// The guard was released or dropped.
     Released,
-    /// It was lost before that. The end of the session is reported at once, a deleted node when the
-    /// [guard finds out](crate::recipes::lock::Hold#if-the-node-is-deleted).
+    /// The lock was lost before its release. The end of the session is reported at once, and a
+    /// deleted node when the [guard finds out](crate::recipes::lock::Hold#if-the-node-is-deleted).
     Lost(Loss),
 }
 

@@ -15,7 +15,7 @@ use crate::io::detached;
 use crate::io::log_targets::OUTAGE;
 use crate::io::logging::{Label, client_log};
 use crate::io::net::probe;
-use crate::io::net::transport::{self, Progress, Transport};
+use crate::io::net::transport::{self, DialProgress, Transport};
 use crate::io::random;
 use crate::io::shared::Shared;
 use crate::proto::connect::ConnectResponse;
@@ -29,7 +29,7 @@ use crate::session::search::{DIAL_MAX, STILL_CONNECTING, Search, Step};
 
 /// A server that has accepted the connection.
 #[derive(Debug)]
-pub(crate) struct Dialed {
+pub(crate) struct ConnectedSocket {
     pub(crate) token: Token,
     pub(crate) host: Host,
     pub(crate) transport: Transport,
@@ -38,9 +38,9 @@ pub(crate) struct Dialed {
 
 /// What the IO thread has to do for the search.
 #[derive(Debug)]
-pub(crate) enum Due {
+pub(crate) enum DialerEvent {
     Probe(Question),
-    /// No host can be used, and waiting is in vain; see [`Step::Unrecoverable`].
+    /// No host can be used, and waiting does not help; see [`Step::Unrecoverable`].
     Unrecoverable {
         refused: bool,
     },
@@ -52,8 +52,9 @@ pub(crate) enum Due {
 pub(crate) struct Dialer {
     pub(crate) search: Search,
     label: Arc<Label>,
-    dials: Vec<Dial>,
-    /// The preparations that are still running. They cannot be stopped.
+    sockets: Vec<PendingSocket>,
+    /// The preparations (certificates and tickets) that are still running. They cannot be
+    /// cancelled.
     preparing: Vec<Preparation>,
 }
 
@@ -65,7 +66,7 @@ struct Preparation {
 }
 
 #[derive(Debug)]
-struct Dial {
+struct PendingSocket {
     token: Token,
     transport: Transport,
     mechanism: Option<Box<dyn Mechanism>>,
@@ -77,7 +78,7 @@ impl Dialer {
     /// The tokens of the sockets start at `first_token`.
     pub(crate) fn new(hosts: HostList, first_token: usize, label: Arc<Label>) -> Self {
         let search = Search::new(hosts, first_token, random::generator(), Instant::now());
-        Self { search, label, dials: Vec::new(), preparing: Vec::new() }
+        Self { search, label, sockets: Vec::new(), preparing: Vec::new() }
     }
 
     /// Carries out the steps of the search that are due. Returns what is left for the IO thread to
@@ -87,7 +88,7 @@ impl Dialer {
         now: Instant,
         registry: &Registry,
         shared: &Arc<Shared>,
-    ) -> Vec<Due> {
+    ) -> Vec<DialerEvent> {
         let mut due = Vec::new();
         while let Some(step) = self.search.next(now) {
             match step {
@@ -96,12 +97,12 @@ impl Dialer {
                         let prepared = shared.security.prepare(&host);
                         self.dial(id, address, prepared, now, registry);
                     } else if is_being_prepared(&self.preparing, address, now) {
-                        self.search.refused(id, STILL_PREPARED, now);
+                        self.search.refused(id, STILL_PREPARING, now);
                     } else {
                         match prepare(shared.clone(), id, host, address) {
                             Ok(()) => {
-                                self.search.extend(id, now + PREPARE_MAX);
-                                self.search.describe(id, STILL_PREPARED);
+                                self.search.extend(id, now + PREPARE_TIMEOUT);
+                                self.search.describe(id, STILL_PREPARING);
                                 self.preparing.push(Preparation { id, address, since: now });
                             }
                             Err(error) => self.search.refused(id, error.to_string(), now),
@@ -116,14 +117,14 @@ impl Dialer {
                         self.search.resolved(&host, Err(why), now);
                     }
                 }
-                Step::Probe(what) => due.push(Due::Probe(what)),
+                Step::Probe(what) => due.push(DialerEvent::Probe(what)),
                 Step::Diagnose(hosts) => {
                     if !probe::diagnose(shared.clone(), hosts) {
                         self.search.verdict(Verdict::Causes(Vec::new()), now);
                     }
                 }
-                Step::Unrecoverable { refused } => due.push(Due::Unrecoverable { refused }),
-                Step::EachFailed => due.push(Due::EachFailed),
+                Step::Unrecoverable { refused } => due.push(DialerEvent::Unrecoverable { refused }),
+                Step::EachFailed => due.push(DialerEvent::EachFailed),
                 Step::Report(searching) => {
                     let why = Error::Connect { tried: self.search.tried().into() };
                     let secs = searching.as_secs();
@@ -132,11 +133,15 @@ impl Dialer {
             }
         }
         if let Some(tried) = self.search.tried_if_changed() {
-            let why = || format!("not connected: {}", tried_words(&tried)).into();
-            shared.publish_outage((!tried.is_empty()).then(why));
+            let outage = if tried.is_empty() {
+                None
+            } else {
+                Some(format!("not connected: {}", tried_words(&tried)).into())
+            };
+            shared.publish_outage(outage);
         }
         // Closes the sockets of attempts that have ended.
-        self.dials.retain(|dial| self.search.is_dialing(dial.token.0));
+        self.sockets.retain(|dial| self.search.is_dialing(dial.token.0));
         due
     }
 
@@ -170,38 +175,44 @@ impl Dialer {
         let dialed = prepared.and_then(|mut prepared| {
             let transport = Transport::dial(address, &mut prepared, registry, token)
                 .map_err(|error| Reason::from(error.to_string()))?;
-            Ok(Dial { token, transport, mechanism: prepared.mechanism, is_accepted: false })
+            Ok(PendingSocket {
+                token,
+                transport,
+                mechanism: prepared.mechanism,
+                is_accepted: false,
+            })
         });
         match dialed {
-            Ok(dial) => self.dials.push(dial),
+            Ok(dial) => self.sockets.push(dial),
             Err(why) => self.search.refused(id, why, now),
         }
     }
 
     /// Handles an event on a socket. Returns the server if the connection has succeeded.
     /// The sockets of attempts that end here are closed by the next [`tick`](Self::tick).
-    pub(crate) fn ready(&mut self, event: &Event, now: Instant) -> Option<Dialed> {
+    pub(crate) fn ready(&mut self, event: &Event, now: Instant) -> Option<ConnectedSocket> {
         let token = event.token();
-        let at = self.dials.iter().position(|dial| dial.token == token)?;
-        let dial = self.dials.get_mut(at)?;
+        let at = self.sockets.iter().position(|dial| dial.token == token)?;
+        let dial = self.sockets.get_mut(at)?;
         // On Windows and with poll(2), each read that finds nothing causes an event for writing.
         // Another read for that event would make a busy loop of the TLS handshake.
         let has_input = event.is_readable() || event.is_read_closed() || event.is_error();
-        if dial.is_accepted && !has_input && !dial.transport.is_behind() {
+        if dial.is_accepted && !has_input && !dial.transport.has_unflushed() {
             return None;
         }
         match dial.transport.advance() {
-            Ok(Progress::Dialing) => None,
-            Ok(Progress::Handshaking) => {
+            Ok(DialProgress::Dialing) => None,
+            Ok(DialProgress::Handshaking) => {
                 if !std::mem::replace(&mut dial.is_accepted, true) {
-                    self.search.extend(token.0, now + HANDSHAKE_MAX);
+                    self.search.extend(token.0, now + TLS_HANDSHAKE_TIMEOUT);
                 }
                 None
             }
-            Ok(Progress::Ready) => {
-                let Dial { token, transport, mechanism, .. } = self.dials.swap_remove(at);
+            Ok(DialProgress::Ready) => {
+                let PendingSocket { token, transport, mechanism, .. } =
+                    self.sockets.swap_remove(at);
                 let host = self.search.connected(token.0, now)?;
-                Some(Dialed { token, host, transport, mechanism })
+                Some(ConnectedSocket { token, host, transport, mechanism })
             }
             Err(error) => {
                 client_log!(Debug, self.label, "connection attempt failed: {error}");
@@ -218,11 +229,12 @@ impl Dialer {
         reply: &Piece<'_>,
         session_id: i64,
     ) -> Result<(), Reason> {
-        let (Piece::Frame(bytes), true) = (reply, self.search.is_at_remembered_address()) else {
+        let Piece::Frame(bytes) = reply else { return Ok(()) };
+        if !self.search.is_at_remembered_address() {
             return Ok(());
-        };
+        }
         let Ok(reply) = ConnectResponse::decode(bytes) else { return Ok(()) };
-        // Overwrites this copy.
+        // Zeroizes this copy of the password.
         drop(Secret::from(reply.password));
         if reply.timeout_ms > 0 && reply.session_id == session_id {
             return Ok(());
@@ -235,19 +247,20 @@ impl Dialer {
     }
 }
 
-/// Whether the address has to wait for its last preparation. That one may never end, so another one
-/// follows after a pause, which doubles with each that is still running.
+/// Whether a new preparation for the address has to wait for a running preparation. A preparation
+/// may hang for ever, so another starts after a backoff, which doubles with each running
+/// preparation.
 fn is_being_prepared(running: &[Preparation], address: SocketAddr, now: Instant) -> bool {
-    let own = || running.iter().filter(|other| other.address == address);
-    let pause = own()
-        .fold(Duration::ZERO, |pause, _| Backoff::new(PREPARE_AGAIN, Duration::MAX).after(pause));
-    own().any(|other| now.saturating_duration_since(other.since) < pause)
+    let for_address = || running.iter().filter(|other| other.address == address);
+    let backoff = Backoff::new(PREPARE_BACKOFF, Duration::MAX);
+    let delay = for_address().fold(Duration::ZERO, |delay, _| backoff.after(delay));
+    for_address().any(|other| now.saturating_duration_since(other.since) < delay)
 }
 
 /// Resolves a host name on a detached thread. The system's resolver may block for any time, and
 /// must not delay the pings of an existing connection.
 ///
-/// `is_ahead` says that the client is connected, and only prepares for a failover.
+/// `is_ahead` means that the client is connected, and resolves the name only for a later failover.
 fn resolve(shared: Arc<Shared>, host: Host, is_ahead: bool) -> io::Result<()> {
     detached::spawn("zk-resolve", shared, move |shared| {
         let answer = (host.name.as_str(), host.port)
@@ -270,19 +283,20 @@ fn prepare(shared: Arc<Shared>, id: usize, host: Host, address: SocketAddr) -> i
     })
 }
 
-const STILL_PREPARED: &str =
+const STILL_PREPARING: &str =
     "the certificates or the Kerberos ticket for it are still being fetched";
 
-const PREPARE_AGAIN: Duration = Duration::from_secs(3);
+/// The first backoff before a preparation is repeated while it is still running.
+const PREPARE_BACKOFF: Duration = Duration::from_secs(3);
 
 /// How long a preparation may take. Meanwhile, the other hosts are tried.
-const PREPARE_MAX: Duration = Duration::from_secs(120);
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How long a TLS handshake may take once the server has accepted the connection. A server that has
-/// just started needs seconds for its first ones. If its clients gave up and began again, it would
-/// spend its time on handshakes that nobody waits for, and none of them would come back. Meanwhile,
-/// the other hosts are tried.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(20);
+/// just started needs seconds for its first handshakes. If its clients gave up and retried, the
+/// server would spend its time on abandoned handshakes, and no client would connect. Meanwhile, the
+/// other hosts are tried.
+const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[cfg(test)]
 mod tests {

@@ -18,7 +18,7 @@ pub(crate) fn query(
     deadline: Instant,
     security: &Security,
 ) -> io::Result<String> {
-    query_any(&addresses_of(host)?, word, deadline, &Server { host, security })
+    query_any(&addresses_of(host)?, word, deadline, &Endpoint { host, security })
 }
 
 /// Like [`query`], for one of the servers that the host name stands for.
@@ -29,7 +29,7 @@ pub(crate) fn query_at(
     deadline: Instant,
     security: &Security,
 ) -> io::Result<String> {
-    query_any(&[address], word, deadline, &Server { host, security })
+    query_any(&[address], word, deadline, &Endpoint { host, security })
 }
 
 /// Resolves a host name, which may block for any time.
@@ -37,43 +37,43 @@ pub(crate) fn addresses_of(host: &Host) -> io::Result<Vec<SocketAddr>> {
     Ok((host.name.as_str(), host.port).to_socket_addrs()?.collect())
 }
 
-/// The server as named by the caller, and how to reach it.
+/// A host, and the security settings for connecting to it.
 #[derive(Clone, Copy)]
-struct Server<'a> {
+struct Endpoint<'a> {
     host: &'a Host,
     security: &'a Security,
 }
 
-/// Asks one address after the other. Each one has a share of the time to accept the connection and
-/// to start its reply, so that an address that drops all packets does not use up the time of the
-/// others.
+/// Queries the addresses in turn. Each address gets a share of the time to accept the connection
+/// and to start its reply. So an address that drops all packets does not use up the time of the
+/// other addresses.
 fn query_any(
     addresses: &[SocketAddr],
     word: &str,
     deadline: Instant,
-    server: &Server<'_>,
+    server: &Endpoint<'_>,
 ) -> io::Result<String> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
-    for (address, to_try) in addresses.iter().zip((1..=addresses.len() as u32).rev()) {
-        let begin_by = Instant::now() + left(deadline)? / to_try;
-        match query_address(address, word, begin_by, deadline, server) {
+    let mut last_error = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
+    for (address, remaining) in addresses.iter().zip((1..=addresses.len() as u32).rev()) {
+        let first_byte_deadline = Instant::now() + time_left(deadline)? / remaining;
+        match query_address(address, word, first_byte_deadline, deadline, server) {
             Ok(answer) => return Ok(answer),
-            Err(error) => last = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 fn query_address(
     address: &SocketAddr,
     word: &str,
-    begin_by: Instant,
+    first_byte_deadline: Instant,
     deadline: Instant,
-    server: &Server<'_>,
+    server: &Endpoint<'_>,
 ) -> io::Result<String> {
-    let socket = TcpStream::connect_timeout(address, left(begin_by)?)?;
+    let socket = TcpStream::connect_timeout(address, time_left(first_byte_deadline)?)?;
     // The TLS handshake, if there is one, is part of the first write.
-    let until = Cell::new(begin_by);
+    let until = Cell::new(first_byte_deadline);
     let timed = Timed { socket: &socket, until: &until };
     let mut stream = server.security.stream(server.host, timed)?;
     stream.write_all(word.as_bytes())?;
@@ -89,11 +89,11 @@ fn query_address(
             }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             // Some servers reset the connection after the last byte instead of closing it, and some
-            // end TLS without saying so.
+            // end TLS without a `close_notify`.
             Err(error) if is_end(&error) && !answer.is_empty() => break,
             Err(error) => return Err(error),
         }
-        if answer.len() > MAX_ANSWER {
+        if answer.len() > MAX_REPLY_LEN {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the reply does not end"));
         }
     }
@@ -104,14 +104,14 @@ fn is_end(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof)
 }
 
-fn left(deadline: Instant) -> io::Result<Duration> {
+fn time_left(deadline: Instant) -> io::Result<Duration> {
     let left = deadline.saturating_duration_since(Instant::now());
     if left.is_zero() { Err(io::ErrorKind::TimedOut.into()) } else { Ok(left) }
 }
 
-/// The replies to `dump` and `wchp` from a large ensemble have megabytes. This value only protects
-/// against endless ones.
-const MAX_ANSWER: usize = 256 * 1024 * 1024;
+/// The replies to `dump` and `wchp` from a large ensemble have megabytes. This limit only protects
+/// against endless replies.
+const MAX_REPLY_LEN: usize = 256 * 1024 * 1024;
 
 #[cfg(test)]
 mod tests {
@@ -129,11 +129,11 @@ mod tests {
         address
     }
 
-    fn plain() -> &'static Server<'static> {
+    fn plain() -> &'static Endpoint<'static> {
         static HOST: LazyLock<Host> = LazyLock::new(Host::default);
         static SECURITY: LazyLock<Security> = LazyLock::new(Security::default);
-        static SERVER: LazyLock<Server<'static>> =
-            LazyLock::new(|| Server { host: &HOST, security: &SECURITY });
+        static SERVER: LazyLock<Endpoint<'static>> =
+            LazyLock::new(|| Endpoint { host: &HOST, security: &SECURITY });
         &SERVER
     }
 
@@ -155,9 +155,9 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::ConnectionReset, "no answer at all");
     }
 
-    /// Returns `first`, and then the address of a server that treats each connection so. It stands
-    /// so often that each address has a share of 200 ms in [`in_time`]. If the machine stalls for
-    /// longer, the next one has its turn.
+    /// Returns the addresses `first`, followed by the address of a server that calls `serve` for
+    /// each connection. That address is repeated until each entry has a share of 200 ms of
+    /// [`in_time`]. If the machine stalls for longer, the next entry is tried.
     fn with_short_shares(
         first: &[SocketAddr],
         serve: fn(TcpStream) -> io::Result<()>,
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn answer_without_an_end_is_none_at_the_deadline() {
+    fn endless_reply_times_out_at_the_deadline() {
         let holds = server(|stream| {
             stream.write_all(b"r").unwrap();
             let _ = stream.read_to_end(&mut Vec::new());

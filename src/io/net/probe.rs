@@ -1,8 +1,9 @@
-//! Questions to other servers, asked on a separate thread while the client continues.
+//! Probes of other servers, which run on a separate thread while the client continues.
 //!
 //! A client on a read-only server looks for a server with a quorum. A client whose connections are
-//! closed finds out why, and whether the servers have lost what it has seen. A connected client
-//! may ask whether a host that it prefers serves again, and whether the hosts are one ensemble.
+//! closed finds out why, and whether the servers have lost transactions that the client has seen. A
+//! connected client may check whether a preferred host serves again, and whether the hosts are one
+//! ensemble.
 
 mod foreign;
 mod srvr;
@@ -15,14 +16,14 @@ use std::time::Instant;
 use crate::io::command::Command;
 use crate::io::detached;
 use crate::io::net::four_letter;
-use crate::io::net::probe::srvr::{ANSWER_TIMEOUT, Role, State};
+use crate::io::net::probe::srvr::{REPLY_TIMEOUT, ServerRole, ServerStatus};
 use crate::io::shared::Shared;
 use crate::security::Security;
 use crate::session::hosts::Host;
 use crate::session::probing::{Question, Verdict};
 
-/// Asks the question on a detached thread. The answer arrives as [`Command::Probed`]. Returns false
-/// if no thread could be started.
+/// Runs the probe on a detached thread. The result arrives as [`Command::Probed`]. Returns false if
+/// no thread could be started.
 pub(crate) fn query(
     shared: Arc<Shared>,
     hosts: Vec<Host>,
@@ -30,10 +31,10 @@ pub(crate) fn query(
     last_zxid: i64,
 ) -> bool {
     detached(shared, move |security| match question {
-        Question::Writable => who_takes_writes(&hosts, security),
-        Question::Behind => who_is_behind(&hosts, last_zxid, security),
-        Question::Preferred => who_has_caught_up(&hosts, last_zxid, security),
-        Question::Foreign => foreign::who_is_foreign(&hosts, security),
+        Question::Writable => find_writable(&hosts, security),
+        Question::Behind => check_behind(&hosts, last_zxid, security),
+        Question::Preferred => find_caught_up(&hosts, last_zxid, security),
+        Question::Foreign => foreign::check_ensemble(&hosts, security),
     })
 }
 
@@ -42,7 +43,7 @@ pub(crate) fn diagnose(shared: Arc<Shared>, hosts: Vec<Host>) -> bool {
     let last_zxid = shared.last_zxid();
     detached(shared, move |security| {
         let explained = |host: Host| {
-            let states = states_of(&host, security);
+            let states = statuses_of(&host, security);
             Some((host, states.iter().find_map(|state| state.cause(last_zxid, security))?))
         };
         Verdict::Causes(hosts.into_iter().filter_map(explained).collect())
@@ -55,28 +56,27 @@ fn detached(shared: Arc<Shared>, ask: impl FnOnce(&Security) -> Verdict + Send +
     detached::spawn("zk-probe", shared, run).is_ok()
 }
 
-fn who_takes_writes(hosts: &[Host], security: &Security) -> Verdict {
-    first_that(hosts, "isro", security, |text| text.trim() == "rw")
+fn find_writable(hosts: &[Host], security: &Security) -> Verdict {
+    find_server(hosts, "isro", security, |text| text.trim() == "rw")
 }
 
-/// A server that is behind would close the connection.
-fn who_has_caught_up(hosts: &[Host], last_zxid: i64, security: &Security) -> Verdict {
-    let serves =
-        |text: &str| matches!(State::parse(text), State::Serving(_, at) if at >= last_zxid);
-    first_that(hosts, "srvr", security, serves)
+/// Finds a server that has reached `last_zxid`. A server that is behind would close the connection.
+fn find_caught_up(hosts: &[Host], last_zxid: i64, security: &Security) -> Verdict {
+    let serves = |text: &str| matches!(ServerStatus::parse(text), ServerStatus::Serving(_, at) if at >= last_zxid);
+    find_server(hosts, "srvr", security, serves)
 }
 
-/// Finds the first server whose answer to `word` shows that it accepts writes.
-fn first_that(
+/// Finds the first server whose reply to `word` satisfies `serves`.
+fn find_server(
     hosts: &[Host],
     word: &str,
     security: &Security,
     serves: impl Fn(&str) -> bool,
 ) -> Verdict {
     for host in hosts {
-        // Each server of this name: the client may be leaving one of them.
+        // Try each address of the name, because the client may be leaving one of them.
         for address in four_letter::addresses_of(host).unwrap_or_default() {
-            let deadline = Instant::now() + ANSWER_TIMEOUT;
+            let deadline = Instant::now() + REPLY_TIMEOUT;
             let answer = four_letter::query_at(address, host, word, deadline, security);
             if answer.is_ok_and(|text| serves(&text)) {
                 return Verdict::ReadWrite(host.clone(), address);
@@ -86,20 +86,21 @@ fn first_that(
     Verdict::Nothing
 }
 
-fn who_is_behind(hosts: &[Host], last_zxid: i64, security: &Security) -> Verdict {
-    let states: Vec<_> = hosts.iter().map(|host| states_of(host, security)).collect();
+fn check_behind(hosts: &[Host], last_zxid: i64, security: &Security) -> Verdict {
+    let states: Vec<_> = hosts.iter().map(|host| statuses_of(host, security)).collect();
     if !states.is_empty() && states.iter().all(|of_host| are_behind(of_host, last_zxid)) {
         return Verdict::AllBehind;
     }
     let states = states.concat();
     // A standalone server says nothing about an ensemble that is electing its leader.
-    let is_election = states.contains(&State::NoQuorum) || states.contains(&State::ReadOnly);
+    let is_election =
+        states.contains(&ServerStatus::NoQuorum) || states.contains(&ServerStatus::ReadOnly);
     let mut is_leader_behind = false;
     for state in states {
         match state {
-            State::Serving(_, zxid) if zxid >= last_zxid => return Verdict::Nothing,
-            State::Serving(Role::Leader, _) => is_leader_behind = true,
-            State::Serving(Role::Standalone, _) => is_leader_behind |= !is_election,
+            ServerStatus::Serving(_, zxid) if zxid >= last_zxid => return Verdict::Nothing,
+            ServerStatus::Serving(ServerRole::Leader, _) => is_leader_behind = true,
+            ServerStatus::Serving(ServerRole::Standalone, _) => is_leader_behind |= !is_election,
             // A follower may lag, or may not have noticed yet that its leader is gone.
             _ => {}
         }
@@ -107,26 +108,29 @@ fn who_is_behind(hosts: &[Host], last_zxid: i64, security: &Security) -> Verdict
     if is_leader_behind { Verdict::LeaderBehind } else { Verdict::Nothing }
 }
 
-/// Whether there are servers, and each has a quorum and is behind.
-fn are_behind(states: &[State], last_zxid: i64) -> bool {
-    let is_behind = |state: &State| matches!(state, State::Serving(_, zxid) if *zxid < last_zxid);
+/// Whether there is at least one server, and each server has a quorum but lacks `last_zxid`.
+fn are_behind(states: &[ServerStatus], last_zxid: i64) -> bool {
+    let is_behind =
+        |state: &ServerStatus| matches!(state, ServerStatus::Serving(_, zxid) if *zxid < last_zxid);
     !states.is_empty() && states.iter().all(is_behind)
 }
 
-/// Asks each server that has this name.
-fn states_of(host: &Host, security: &Security) -> Vec<State> {
-    states_at(host, &four_letter::addresses_of(host).unwrap_or_default(), security)
+/// Returns the status of each server that has this host name.
+fn statuses_of(host: &Host, security: &Security) -> Vec<ServerStatus> {
+    statuses_at(host, &four_letter::addresses_of(host).unwrap_or_default(), security)
 }
 
-/// Leaves out the addresses at which no server listens, such as one of the two of `localhost`.
-fn states_at(host: &Host, addresses: &[SocketAddr], security: &Security) -> Vec<State> {
+/// Skips the addresses at which no server listens, such as the IPv4 or IPv6 address of `localhost`.
+fn statuses_at(host: &Host, addresses: &[SocketAddr], security: &Security) -> Vec<ServerStatus> {
     let state = |address: &SocketAddr| {
-        let deadline = Instant::now() + ANSWER_TIMEOUT;
+        let deadline = Instant::now() + REPLY_TIMEOUT;
         match four_letter::query_at(*address, host, "srvr", deadline, security) {
-            Ok(text) => Some(State::parse(&text)),
+            Ok(text) => Some(ServerStatus::parse(&text)),
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => None,
-            Err(error) if error.kind() == ErrorKind::ConnectionReset => Some(State::Closes),
-            Err(_) => Some(State::Unknown),
+            Err(error) if error.kind() == ErrorKind::ConnectionReset => {
+                Some(ServerStatus::ClosesConnection)
+            }
+            Err(_) => Some(ServerStatus::Unknown),
         }
     };
     addresses.iter().filter_map(state).collect()
@@ -156,11 +160,11 @@ mod tests {
     fn servers_are_behind_only_if_all_serve_and_none_has_seen_the_transaction() {
         const BEHIND: &str = "Zxid: 0x9\nMode: follower\n";
         const LEVEL: &str = "Zxid: 0xa\nMode: leader\n";
-        // As a server that has no quorum.
+        // The reply of a server that has no quorum.
         const NOT_SERVING: &str = "Zxid: 0x9\nThis server is not serving requests\n";
         let all_behind = |answers: &[&'static str]| {
             let hosts: Vec<Host> = answers.iter().map(|answer| server(answer)).collect();
-            matches!(who_is_behind(&hosts, 10, &Security::default()), Verdict::AllBehind)
+            matches!(check_behind(&hosts, 10, &Security::default()), Verdict::AllBehind)
         };
         assert!(all_behind(&[BEHIND, BEHIND]));
         assert!(!all_behind(&[BEHIND, LEVEL]));
@@ -178,7 +182,7 @@ mod tests {
             let servers = answers.iter().map(|answer| address(server(answer)));
             let addresses: Vec<_> = [free].into_iter().chain(servers).collect();
             let name = Host { name: "zk".into(), port: 2181 };
-            are_behind(&states_at(&name, &addresses, &Security::default()), 10)
+            are_behind(&statuses_at(&name, &addresses, &Security::default()), 10)
         };
         assert!(all_behind(&["Zxid: 0x9\nMode: follower\n"; 2]));
         assert!(!all_behind(&["Zxid: 0x9\nMode: follower\n", "Zxid: 0xa\nMode: leader\n"]));
@@ -193,28 +197,25 @@ mod tests {
         thread::spawn(move || listener.accept().unwrap().0.peek(&mut [0]).unwrap());
         let behind = server("Zxid: 0x9\nMode: follower\n");
         let addresses = [four_letter::addresses_of(&behind).unwrap()[0], fails];
-        assert!(!are_behind(&states_at(&behind, &addresses, &Security::default()), 10));
+        assert!(!are_behind(&statuses_at(&behind, &addresses, &Security::default()), 10));
     }
 
     #[test]
     fn leader_is_behind_although_a_name_does_not_resolve() {
         // The standard library refuses this name without asking a name server.
         let hosts = [Host { name: "\0".into(), port: 1 }, server("Zxid: 0x9\nMode: leader\n")];
-        assert!(matches!(who_is_behind(&hosts, 10, &Security::default()), Verdict::LeaderBehind));
+        assert!(matches!(check_behind(&hosts, 10, &Security::default()), Verdict::LeaderBehind));
     }
 
     #[test]
     fn first_server_that_takes_writes_is_found() {
         let hosts = [server("ro"), server("rw"), server("rw")];
-        match who_takes_writes(&hosts, &Security::default()) {
+        match find_writable(&hosts, &Security::default()) {
             Verdict::ReadWrite(host, address) => {
                 assert_eq!((host.to_string(), &host), (address.to_string(), &hosts[1]));
             }
             other => panic!("{other:?}"),
         }
-        assert!(matches!(
-            who_takes_writes(&[server("ro")], &Security::default()),
-            Verdict::Nothing
-        ));
+        assert!(matches!(find_writable(&[server("ro")], &Security::default()), Verdict::Nothing));
     }
 }

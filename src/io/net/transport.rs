@@ -23,10 +23,10 @@ pub(crate) enum Transport {
 
 /// How far a connection attempt has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Progress {
+pub(crate) enum DialProgress {
     /// The server's machine has not accepted the connection yet.
     Dialing,
-    /// It has, and the TLS handshake is under way.
+    /// The connection is accepted, and the TLS handshake is under way.
     #[cfg_attr(not(feature = "tls"), expect(dead_code, reason = "only TLS has a handshake"))]
     Handshaking,
     /// The stream can be read and written.
@@ -52,12 +52,12 @@ impl Transport {
     }
 
     /// Continues to connect.
-    pub(crate) fn advance(&mut self) -> io::Result<Progress> {
+    pub(crate) fn advance(&mut self) -> io::Result<DialProgress> {
         match self {
-            Self::Plain(socket) if is_connected(socket)? => Ok(Progress::Ready),
+            Self::Plain(socket) if is_connected(socket)? => Ok(DialProgress::Ready),
             #[cfg(feature = "tls")]
             Self::Tls(stream) => advance_tls(stream).map_err(tls::failure::in_handshake),
-            Self::Plain(_) => Ok(Progress::Dialing),
+            Self::Plain(_) => Ok(DialProgress::Dialing),
         }
     }
 
@@ -70,8 +70,9 @@ impl Transport {
         }
     }
 
-    /// Takes bytes to send, and adds their number to `taken`. After an error too, the server may
-    /// have received those. Takes fewer than all only if the socket is full.
+    /// Sends bytes, and adds the number of accepted bytes to `taken`. The server may have received
+    /// these bytes even if this returns an error. Accepts fewer than all bytes only if the socket
+    /// is full.
     pub(crate) fn write(&mut self, bytes: &[u8], taken: &mut usize) -> io::Result<()> {
         match self {
             Self::Plain(socket) => *taken += socket.write(bytes)?,
@@ -81,13 +82,13 @@ impl Transport {
         Ok(())
     }
 
-    /// Whether some of the bytes that [`write`](Self::write) has taken have not reached the socket.
-    /// They go out with the next write, which may be empty.
-    pub(crate) fn is_behind(&self) -> bool {
+    /// Whether some of the bytes that [`write`](Self::write) has accepted have not reached the
+    /// socket. They go out with the next write, which may be empty.
+    pub(crate) fn has_unflushed(&self) -> bool {
         match self {
             Self::Plain(_) => false,
             #[cfg(feature = "tls")]
-            Self::Tls(stream) => stream.is_behind(),
+            Self::Tls(stream) => stream.has_unflushed(),
         }
     }
 
@@ -115,11 +116,11 @@ impl Transport {
 }
 
 #[cfg(feature = "tls")]
-fn advance_tls(stream: &mut tls::stream::Stream) -> io::Result<Progress> {
+fn advance_tls(stream: &mut tls::stream::Stream) -> io::Result<DialProgress> {
     if !is_connected(stream.socket())? {
-        return Ok(Progress::Dialing);
+        return Ok(DialProgress::Dialing);
     }
-    Ok(if stream.handshake()? { Progress::Ready } else { Progress::Handshaking })
+    Ok(if stream.handshake()? { DialProgress::Ready } else { DialProgress::Handshaking })
 }
 
 /// Returns whether the TCP connection is established.
@@ -134,7 +135,8 @@ fn is_connected(socket: &TcpStream) -> io::Result<bool> {
             Err(io::ErrorKind::ConnectionRefused.into())
         }
         Ok(_) => {
-            // Small requests must not wait for the replies to earlier ones.
+            // Disable Nagle's algorithm: small requests must not wait for the replies to earlier
+            // requests.
             socket.set_nodelay(true)?;
             Ok(true)
         }
@@ -167,11 +169,11 @@ mod tests {
             let no_peer = OwnedFd::from(TcpListener::bind("127.0.0.1:0").unwrap());
             TcpStream::from_std(no_peer.into())
         };
-        assert_eq!(Transport::Plain(socket()).advance().unwrap(), Progress::Dialing);
+        assert_eq!(Transport::Plain(socket()).advance().unwrap(), DialProgress::Dialing);
         #[cfg(feature = "tls")]
         {
             let stream = tls::stream::tests::client(socket());
-            assert_eq!(Transport::Tls(Box::new(stream)).advance().unwrap(), Progress::Dialing);
+            assert_eq!(Transport::Tls(Box::new(stream)).advance().unwrap(), DialProgress::Dialing);
         }
     }
 }

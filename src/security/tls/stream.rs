@@ -58,7 +58,7 @@ impl Stream {
             self.process(&mut [])?;
             self.flush()?;
             if !self.session.is_handshaking() {
-                return Ok(!self.is_behind());
+                return Ok(!self.has_unflushed());
             }
             match self.receive() {
                 Ok(true) => {}
@@ -115,12 +115,12 @@ impl Stream {
 
     /// Takes bytes to send, and adds their number to `taken`, also before an error: the server may
     /// have received them. Some of them may remain in the session; see
-    /// [`is_behind`](Self::is_behind). Like a socket, it takes all of them unless the socket is
+    /// [`has_unflushed`](Self::has_unflushed). Like a socket, it takes all of them unless the socket is
     /// full.
     pub(crate) fn write(&mut self, bytes: &[u8], taken: &mut usize) -> io::Result<()> {
         self.flush()?;
         for piece in bytes.chunks(PIECE) {
-            if self.is_behind() {
+            if self.has_unflushed() {
                 break;
             }
             self.encrypt(piece)?;
@@ -131,7 +131,7 @@ impl Stream {
     }
 
     /// Whether there are bytes that the socket has not accepted.
-    pub(crate) fn is_behind(&self) -> bool {
+    pub(crate) fn has_unflushed(&self) -> bool {
         !self.outgoing.is_empty()
     }
 
@@ -150,7 +150,7 @@ impl Stream {
 
     /// Writes what there is to send, as far as the socket accepts it.
     fn flush(&mut self) -> io::Result<()> {
-        while self.is_behind() {
+        while self.has_unflushed() {
             match self.socket.write(self.outgoing.held()) {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(n) => self.outgoing.remove(n),

@@ -14,79 +14,80 @@ use crate::io::handoff::slot::Slot;
 use crate::slots::{answer_in_group, wait_for};
 
 pub(crate) const MODELS: &[Model] = &[
-    ("nobody in the crowd misses his call", 3, nobody_misses_his_call),
-    ("callers are woken while the crowd opens and closes", 3, || opens_and_closes(false)),
-    ("callers are woken while the crowd closes and opens", 3, || opens_and_closes(true)),
-    ("who comes back at once keeps nobody from watching", 2, comes_back),
-    ("while anybody trusts, somebody keeps watch", 3, somebody_keeps_watch),
+    ("no caller in the group misses its wake-up", 3, no_wake_up_is_missed),
+    ("callers are woken while the group opens", 3, || opens_or_closes(false)),
+    ("callers are woken while the group closes", 3, || opens_or_closes(true)),
+    ("a caller that waits again at once does not strand the others", 2, caller_waits_again),
+    ("while any caller waits without a timeout, another has a timeout", 3, timed_waiter_exists),
 ];
 
 fn open(group: &GroupWait) {
-    group.answered(2, 2);
-    group.answered(2, 2);
+    group.record_read(2, 2);
+    group.record_read(2, 2);
     assert!(group.is_open());
 }
 
-/// Two callers and the IO thread, which answers both and calls once.
-fn nobody_misses_his_call() {
+/// The IO thread answers two callers, and notifies the group once.
+fn no_wake_up_is_missed() {
     let group = Arc::new(GroupWait::default());
     open(&group);
     let (callers, completions): (Vec<_>, Vec<_>) = [1, 2]
-        .map(|with| {
+        .map(|reply| {
             let slot = Slot::take();
             let completion = Completion::slot(&slot);
             let group = group.clone();
-            (thread::spawn(move || wait_for(&slot, &group, with)), (completion, with))
+            (thread::spawn(move || wait_for(&slot, &group, reply)), (completion, reply))
         })
         .into_iter()
         .unzip();
-    let answered = completions.into_iter().map(|(c, with)| answer_in_group(c, with));
+    let answered = completions.into_iter().map(|(c, reply)| answer_in_group(c, reply));
     if answered.collect::<Vec<_>>().contains(&true) {
         group.notify();
     }
     callers.into_iter().for_each(|caller| caller.join().unwrap());
 }
 
-/// The IO thread changes its mind while callers choose where to wait.
-fn opens_and_closes(open_first: bool) {
+/// The IO thread opens or closes the group while the callers choose where to wait.
+fn opens_or_closes(starts_open: bool) {
     let group = Arc::new(GroupWait::default());
-    if open_first {
+    if starts_open {
         open(&group);
     }
     let (callers, completions): (Vec<_>, Vec<_>) = [1, 2]
-        .map(|with| {
+        .map(|reply| {
             let slot = Slot::take();
             let completion = Completion::slot(&slot);
             let group = group.clone();
-            (thread::spawn(move || wait_for(&slot, &group, with)), (completion, with))
+            (thread::spawn(move || wait_for(&slot, &group, reply)), (completion, reply))
         })
         .into_iter()
         .unzip();
-    for (completion, with) in completions {
-        if answer_in_group(completion, with) {
+    for (completion, reply) in completions {
+        if answer_in_group(completion, reply) {
             group.notify();
         }
-        if open_first {
-            group.answered(0, 2);
+        if starts_open {
+            group.record_read(0, 2);
         } else {
-            group.answered(2, 2);
+            group.record_read(2, 2);
         }
     }
     callers.into_iter().for_each(|caller| caller.join().unwrap());
 }
 
-/// One caller calls twice in a row, the other waits all the while; the IO thread calls after each.
-fn comes_back() {
+/// One caller waits for two replies in a row, and the other caller for the first reply only. The IO
+/// thread notifies the group after each reply.
+fn caller_waits_again() {
     let group = Arc::new(GroupWait::default());
     open(&group);
-    let given = Arc::new(AtomicUsize::new(0));
+    let replies = Arc::new(AtomicUsize::new(0));
     let waits = |until: usize| {
         let group = group.clone();
-        let given = given.clone();
+        let replies = replies.clone();
         move || {
             for wanted in 1..=until {
-                while given.load(Ordering::Acquire) < wanted {
-                    let done = || given.load(Ordering::Acquire) >= wanted;
+                while replies.load(Ordering::Acquire) < wanted {
+                    let done = || replies.load(Ordering::Acquire) >= wanted;
                     group.wait(Duration::from_millis(50), false, done);
                 }
             }
@@ -94,29 +95,29 @@ fn comes_back() {
     };
     let callers = [thread::spawn(waits(2)), thread::spawn(waits(1))];
     for _ in 0..2 {
-        given.fetch_add(1, Ordering::AcqRel);
+        replies.fetch_add(1, Ordering::AcqRel);
         group.notify();
     }
     callers.into_iter().for_each(|caller| caller.join().unwrap());
 }
 
-/// The IO thread ends, and swallows a call: everybody notices after some time, which only passes
-/// for those who have a limit.
-fn somebody_keeps_watch() {
+/// The IO thread ends without a last notification. All callers must notice, although time passes
+/// only for a caller that waits with a timeout.
+fn timed_waiter_exists() {
     let group = Arc::new(GroupWait::default());
-    let over = Arc::new(AtomicBool::new(false));
+    let has_ended = Arc::new(AtomicBool::new(false));
     let waits = || {
         let group = group.clone();
-        let over = over.clone();
+        let has_ended = has_ended.clone();
         move || {
-            while !over.load(Ordering::Acquire) {
-                group.wait(Duration::from_millis(50), false, || over.load(Ordering::Acquire));
+            while !has_ended.load(Ordering::Acquire) {
+                group.wait(Duration::from_millis(50), false, || has_ended.load(Ordering::Acquire));
             }
         }
     };
     let callers = [thread::spawn(waits()), thread::spawn(waits())];
     group.notify();
-    over.store(true, Ordering::Release);
+    has_ended.store(true, Ordering::Release);
     clock::run();
     callers.into_iter().for_each(|caller| caller.join().unwrap());
 }

@@ -11,15 +11,15 @@ use crate::io::handoff::in_flight_limit::InFlightLimit;
 use crate::io::handoff::primitives::clock::{self, Instant};
 
 pub(crate) const MODELS: &[Model] = &[
-    ("the gate lets no more in than its limit, and everybody in the end", 3, everybody_enters),
-    ("the room of who waits in vain goes to the next in line", 3, the_next_has_his_turn),
-    ("who asks for too much keeps nobody out", 4, too_much_keeps_nobody_out),
+    ("the limit is never exceeded, and every caller gets its permits", 3, every_caller_acquires),
+    ("a waiter that times out wakes the next waiter", 3, timeout_wakes_next_waiter),
+    ("a refused batch does not block a request that fits", 4, refused_batch_blocks_nobody),
 ];
 
-fn everybody_enters() {
+fn every_caller_acquires() {
     let in_flight_limit = Arc::new(InFlightLimit::new(2, 1));
     let inside = Arc::new(AtomicUsize::new(0));
-    let pass = |n: usize| {
+    let acquire_and_release = |n: usize| {
         let in_flight_limit = in_flight_limit.clone();
         let inside = inside.clone();
         move || {
@@ -29,19 +29,19 @@ fn everybody_enters() {
             in_flight_limit.leave(n, 0);
         }
     };
-    let others = [thread::spawn(pass(2)), thread::spawn(pass(1))];
-    pass(1)();
+    let others = [thread::spawn(acquire_and_release(2)), thread::spawn(acquire_and_release(1))];
+    acquire_and_release(1)();
     others.into_iter().for_each(|other| other.join().unwrap());
     assert_eq!(in_flight_limit.inside(), 0);
-    assert!(in_flight_limit.try_enter(2, 0), "nobody stands in line");
+    assert!(in_flight_limit.try_enter(2, 0), "no caller waits");
 }
 
-fn the_next_has_his_turn() {
+fn timeout_wakes_next_waiter() {
     let in_flight_limit = Arc::new(InFlightLimit::new(2, 1));
     assert!(in_flight_limit.try_enter(1, 0));
     let large = {
         let in_flight_limit = in_flight_limit.clone();
-        // In vain, or not at all: what is inside never leaves.
+        // This caller must time out, because the first permit is never released.
         let deadline = Instant::now() + Duration::from_millis(10);
         thread::spawn(move || assert!(!in_flight_limit.enter(2, 0, Some(deadline), || false)))
     };
@@ -54,17 +54,17 @@ fn the_next_has_his_turn() {
     small.join().unwrap();
     assert_eq!(in_flight_limit.inside(), 2);
     in_flight_limit.leave(1, 0);
-    assert!(in_flight_limit.try_enter(1, 0), "nobody stands in line");
+    assert!(in_flight_limit.try_enter(1, 0), "no caller waits");
 }
 
-fn too_much_keeps_nobody_out() {
+fn refused_batch_blocks_nobody() {
     let in_flight_limit = Arc::new(InFlightLimit::new(3, 1));
     assert!(in_flight_limit.try_enter(1, 0));
-    let greedy = {
+    let batch = {
         let in_flight_limit = in_flight_limit.clone();
         thread::spawn(move || assert!(!in_flight_limit.try_enter(3, 0)))
     };
     assert!(in_flight_limit.try_enter(1, 0), "there is room");
-    greedy.join().unwrap();
+    batch.join().unwrap();
     assert_eq!(in_flight_limit.inside(), 2);
 }

@@ -1,13 +1,13 @@
-//! The hand-off between threads, tried in every order of its steps.
+//! Model checking of the hand-off between threads, with loom.
 //!
-//! The files of `src/io` that callers and the IO thread meet in are compiled here a second time,
-//! as they are, against the checker's primitives ([`io::handoff::primitives`]). Each model is a few threads that
-//! use them as the client does; the checker runs it again and again, with every order of the steps
-//! and every value that a read may see. A model fails by a panic, or by a deadlock: that is how a
-//! lost wake-up shows, since here no time passes but by [`io::handoff::primitives::clock`].
+//! The files of `src/io/handoff` are compiled here a second time, unchanged, against loom's
+//! primitives ([`io::handoff::primitives`]). Each model has a few threads that use these files as
+//! the client does. Loom runs the model with every interleaving, and with every value that a read
+//! may see. A model fails by a panic or by a deadlock. A lost wake-up shows as a deadlock, because
+//! only [`io::handoff::primitives::clock`] lets time pass.
 //!
-//! The checker is exhaustive up to a number of preemptions, given beside each model: more find
-//! more, and take longer.
+//! The check is exhaustive up to a number of preemptions, given beside each model. More preemptions
+//! find more bugs, and take longer.
 
 mod group_wait;
 mod in_flight_limit;
@@ -19,7 +19,7 @@ mod io {
 }
 
 mod session {
-    //! Outcomes, in so far as the hand-off looks into them.
+    //! Stand-ins for the session's types, with only what the hand-off uses.
 
     #[derive(Debug)]
     pub(crate) enum Outcome {
@@ -48,21 +48,23 @@ mod session {
 
 use std::time::Instant;
 
-/// A name that says what holds, the preemptions to try, and the threads.
+/// The invariant that the model checks, its maximum number of preemptions, and its function.
 type Model = (&'static str, usize, fn());
 
 fn main() {
     let mut arguments = std::env::args().skip(1);
-    let wanted = arguments.next().unwrap_or_default();
+    let filter = arguments.next().unwrap_or_default();
     // A second argument bounds the preemptions, for a quick look.
-    let most = arguments.next().map_or(usize::MAX, |most| most.parse().expect("a number"));
+    let max_preemptions = arguments
+        .next()
+        .map_or(usize::MAX, |max_preemptions| max_preemptions.parse().expect("a number"));
     let models =
         [slots::MODELS, group_wait::MODELS, in_flight_limit::MODELS, wake_flag::MODELS].concat();
     for (name, preemptions, model) in models {
-        if !name.contains(&wanted) {
+        if !name.contains(&filter) {
             continue;
         }
-        let preemptions = preemptions.min(most);
+        let preemptions = preemptions.min(max_preemptions);
         println!("{name} ...");
         let start = Instant::now();
         let mut checker = loom::model::Builder::new();

@@ -13,22 +13,23 @@ use crate::io::handoff::slot::{Slot, Wake};
 use crate::session::{Failure, Outcome};
 
 pub(crate) const MODELS: &[Model] = &[
-    ("a caller that waits alone is woken by its answer", 4, || waits(|c| answer(c, 1))),
-    ("a caller is answered by a completion that is dropped", 4, || waits(drop)),
-    ("an answer and a caller that gives up agree on who was first", 5, gives_up),
-    ("an answer and a deadline agree on who was first", 3, misses_its_deadline),
-    ("a request that comes back is not sent again once its caller gave up", 4, comes_back),
-    ("a late answer never reaches the next call of its caller", 4, calls_again),
-    ("answers to calls one after the other stay apart", 3, calls_twice),
-    ("a call that was handed to another thread wakes that thread", 3, is_handed_on),
+    ("a caller that waits alone is woken by its reply", 4, || waits(|c| answer(c, 1))),
+    ("a dropped completion wakes its caller", 4, || waits(drop)),
+    ("a reply and an abandon agree on which was first", 5, reply_races_abandon),
+    ("a reply and a deadline agree on which was first", 3, reply_races_deadline),
+    ("an unsent request is not sent again after it was abandoned", 4, resend_races_abandon),
+    ("a late reply never reaches the caller's next call", 4, late_reply_races_next_call),
+    ("consecutive calls get their own replies", 3, calls_twice),
+    ("a call that moved to another thread wakes that thread", 3, call_moves_to_other_thread),
 ];
 
-/// As the IO thread does it: claims, answers, wakes. Whether the answer came first.
-fn answer(completion: Completion, with: u32) -> bool {
+/// Claims the request, stores the reply and wakes the caller, as the IO thread does. Returns
+/// whether the reply arrived before the caller abandoned the call.
+fn answer(completion: Completion, reply: u32) -> bool {
     if !completion.claim() {
         return false;
     }
-    match completion.complete(Outcome::Reply(with)) {
+    match completion.complete(Outcome::Reply(reply)) {
         Ok(Wake::Thread(waiter)) => waiter.unpark(),
         Ok(Wake::Nobody) => {}
         Ok(other) => panic!("{other:?}"),
@@ -49,16 +50,17 @@ fn waits<T: 'static>(end: fn(Completion) -> T) {
     io.join().unwrap();
 }
 
-/// What the caller has in the end; `Ok(sent)` if nothing.
-fn give_up(slot: &Slot) -> Result<bool, u32> {
+/// Abandons the call. Returns `Ok` with whether it was sent, or `Err` with a reply that arrived
+/// first.
+fn abandon(slot: &Slot) -> Result<bool, u32> {
     match slot.abandon() {
         Ok(sent) => Ok(sent),
-        Err(Outcome::Reply(with)) => Err(with),
+        Err(Outcome::Reply(reply)) => Err(reply),
         Err(other) => panic!("{other:?}"),
     }
 }
 
-fn gives_up() {
+fn reply_races_abandon() {
     let slot = Slot::take();
     let completion = Completion::slot(&slot);
     let io = thread::spawn(move || {
@@ -66,9 +68,9 @@ fn gives_up() {
         (claimed, claimed && completion.complete(Outcome::Reply(1)).is_ok())
     });
     let ended = match slot.try_take() {
-        Some(Outcome::Reply(with)) => Err(with),
+        Some(Outcome::Reply(reply)) => Err(reply),
         Some(other) => panic!("{other:?}"),
-        None => give_up(&slot),
+        None => abandon(&slot),
     };
     match (ended, io.join().unwrap()) {
         (Err(1), (true, true)) | (Ok(true), (true, false)) | (Ok(false), (false, false)) => {}
@@ -76,93 +78,94 @@ fn gives_up() {
     }
 }
 
-/// The connection was lost before the request was sent, and it is sent on the next one.
-fn comes_back() {
+/// The connection was lost before the request was sent, and the request is sent on the next
+/// connection.
+fn resend_races_abandon() {
     let slot = Slot::take();
     let completion = Completion::slot(&slot);
     let io = thread::spawn(move || {
         let was_claimed = completion.claim() && completion.unclaim() && completion.claim();
         (was_claimed, was_claimed && completion.complete(Outcome::Reply(1)).is_ok())
     });
-    match (give_up(&slot), io.join().unwrap()) {
+    match (abandon(&slot), io.join().unwrap()) {
         (Err(1), (true, true)) | (Ok(true), (_, false)) | (Ok(false), (false, false)) => {}
         other => panic!("{other:?}"),
     }
 }
 
-fn misses_its_deadline() {
+fn reply_races_deadline() {
     let group = GroupWait::default();
     let deadline = Instant::now() + Duration::from_millis(10);
     let slot = Slot::take();
     let completion = Completion::slot(&slot);
     let io = thread::spawn(move || answer(completion, 1));
     clock::tick();
-    let came = match slot.wait_until(Some(deadline), Instant::now(), &group, || true) {
+    let received = match slot.wait_until(Some(deadline), Instant::now(), &group, || true) {
         Some(Outcome::Reply(1)) => true,
         Some(other) => panic!("{other:?}"),
-        None => give_up(&slot).is_err(),
+        None => abandon(&slot).is_err(),
     };
-    assert_eq!(came, io.join().unwrap());
+    assert_eq!(received, io.join().unwrap());
 }
 
-fn calls_again() {
+fn late_reply_races_next_call() {
     let group = GroupWait::default();
     let first = Slot::take();
     let late = Completion::slot(&first);
     let one = thread::spawn(move || answer(late, 1));
-    let first_came = give_up(&first).is_err();
+    let first_received = abandon(&first).is_err();
     drop(first);
     let second = Slot::take();
     let completion = Completion::slot(&second);
-    // Behind the first, on the same thread or another: the place is what matters.
+    // The second reply races with the first reply. The two calls must not share a slot entry.
     let two = thread::spawn(move || answer(completion, 2));
     match second.wait_until(None, Instant::now(), &group, || true) {
         Some(Outcome::Reply(2)) => {}
         other => panic!("{other:?}"),
     }
-    assert_eq!(one.join().unwrap(), first_came);
+    assert_eq!(one.join().unwrap(), first_received);
     assert!(two.join().unwrap());
 }
 
 fn calls_twice() {
     let group = GroupWait::default();
-    for with in 1..=2 {
+    for reply in 1..=2 {
         let slot = Slot::take();
         let completion = Completion::slot(&slot);
-        let io = thread::spawn(move || answer(completion, with));
+        let io = thread::spawn(move || answer(completion, reply));
         match slot.wait_until(None, Instant::now(), &group, || true) {
-            Some(Outcome::Reply(came)) => assert_eq!(came, with),
+            Some(Outcome::Reply(received)) => assert_eq!(received, reply),
             other => panic!("{other:?}"),
         }
         drop(slot);
-        if with == 2 {
+        if reply == 2 {
             assert!(io.join().unwrap());
         }
     }
 }
 
-fn is_handed_on() {
+fn call_moves_to_other_thread() {
     let slot = Slot::take();
     let completion = Completion::slot(&slot);
     let limit = Instant::now() + Duration::from_millis(10);
     let first = thread::spawn(move || {
-        let came = slot.wait_until(Some(limit), Instant::now(), &GroupWait::default(), || true);
-        came.ok_or(slot)
+        let received = slot.wait_until(Some(limit), Instant::now(), &GroupWait::default(), || true);
+        received.ok_or(slot)
     });
     let io = thread::spawn(move || answer(completion, 1));
     clock::tick();
-    let came = match first.join().unwrap() {
+    let received = match first.join().unwrap() {
         Ok(outcome) => Some(outcome),
         Err(slot) => slot.wait_until(None, Instant::now(), &GroupWait::default(), || true),
     };
-    assert!(matches!(came, Some(Outcome::Reply(1))), "{came:?}");
+    assert!(matches!(received, Some(Outcome::Reply(1))), "{received:?}");
     assert!(io.join().unwrap());
 }
 
-/// Answers a call of a group; tells whether the group is to be called.
-pub(crate) fn answer_in_group(completion: Completion, with: u32) -> bool {
+/// Answers a caller that may wait in the group. Returns whether the group must be notified.
+pub(crate) fn answer_in_group(completion: Completion, reply: u32) -> bool {
     assert!(completion.claim());
-    match completion.complete(Outcome::Reply(with)) {
+    match completion.complete(Outcome::Reply(reply)) {
         Ok(Wake::Thread(waiter)) => {
             waiter.unpark();
             false
@@ -173,10 +176,10 @@ pub(crate) fn answer_in_group(completion: Completion, with: u32) -> bool {
     }
 }
 
-/// Waits for that answer.
-pub(crate) fn wait_for(slot: &Slot, group: &Arc<GroupWait>, with: u32) {
+/// Waits for the reply that [`answer_in_group`] stores.
+pub(crate) fn wait_for(slot: &Slot, group: &Arc<GroupWait>, reply: u32) {
     match slot.wait_until(None, Instant::now(), group, || true) {
-        Some(Outcome::Reply(came)) => assert_eq!(came, with),
+        Some(Outcome::Reply(received)) => assert_eq!(received, reply),
         other => panic!("{other:?}"),
     }
 }

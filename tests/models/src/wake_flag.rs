@@ -14,8 +14,8 @@ pub(crate) const MODELS: &[Model] = &[
     }),
 ];
 
-/// Each caller queues twice. The queue is a count, with no order of its own: the flag's fences
-/// must do.
+/// Each caller queues two commands. The queue is a relaxed counter, so only the flag's fences order
+/// its accesses.
 fn all_are_taken(callers: usize) {
     let wake_flag = Arc::new(WakeFlag::new());
     let queue = Arc::new(AtomicUsize::new(0));
@@ -28,7 +28,7 @@ fn all_are_taken(callers: usize) {
             thread::spawn(move || {
                 for _ in 0..2 {
                     queue.fetch_add(1, Ordering::Relaxed);
-                    // As with the poll's waker: rung before the sleep, it ends the sleep at once.
+                    // Like the poll's waker, an unpark before the sleep ends the sleep at once.
                     wake_flag.wake(|| io.unpark());
                 }
             })

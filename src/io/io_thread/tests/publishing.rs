@@ -5,47 +5,47 @@ use crate::io::command::{Question, Unanswered};
 
 #[test]
 fn thread_sleeps_unless_a_command_is_queued() {
-    let bench = Bench::new();
-    assert!(bench.shared.may_sleep(&bench.io.queue));
-    let _slot = bench.submit(5);
-    assert!(!bench.shared.may_sleep(&bench.io.queue));
+    let fixture = Fixture::new();
+    assert!(fixture.shared.may_sleep(&fixture.io.queue));
+    let _slot = fixture.submit(5);
+    assert!(!fixture.shared.may_sleep(&fixture.io.queue));
 }
 
 #[test]
 fn number_of_the_connection_is_published_with_its_state() {
-    let mut bench = Bench::new();
-    bench.io.connections = 3;
-    bench.connect(7, false);
-    assert_eq!(bench.shared.connection(), 3);
+    let mut fixture = Fixture::new();
+    fixture.io.connection_number = 3;
+    fixture.connect(7, false);
+    assert_eq!(fixture.shared.connection(), 3);
 }
 
 #[test]
 fn lease_that_a_caller_found_lost_is_replaced() {
-    let mut bench = Bench::connected();
-    let lease = bench.shared.lease();
+    let mut fixture = Fixture::connected();
+    let lease = fixture.shared.lease();
     assert_eq!(lease.wait(Instant::now()), None);
     lease.lose(Loss::Silence);
-    bench.turn();
+    fixture.turn();
     assert_eq!(Arc::strong_count(&lease), 1, "the IO thread has ended it");
-    assert_eq!(bench.shared.lease().loss(), None);
+    assert_eq!(fixture.shared.lease().loss(), None);
 }
 
 #[test]
 fn bytes_of_a_large_request_stop_counting_before_its_reply() {
-    let mut bench = Bench::with(|setup| setup.unsent_bytes = FEW_BYTES);
-    bench.connect(7, false);
-    let _large = bench.submit(2 * FEW_BYTES);
-    assert!(!bench.shared.in_flight_limit.try_enter(1, 5));
-    bench.turn();
-    assert!(bench.shared.in_flight_limit.try_enter(1, 5));
+    let mut fixture = Fixture::with(|setup| setup.unsent_bytes = MIN_REPORTED_BYTES);
+    fixture.connect(7, false);
+    let _large = fixture.submit(2 * MIN_REPORTED_BYTES);
+    assert!(!fixture.shared.in_flight_limit.try_enter(1, 5));
+    fixture.turn();
+    assert!(fixture.shared.in_flight_limit.try_enter(1, 5));
 }
 
 #[test]
 fn question_is_either_withdrawn_or_answered_even_after_its_deadline() {
-    let bench = Bench::new();
+    let fixture = Fixture::new();
     let (sender, questions) = unbounded::<Question<i32>>();
     let ask = || {
-        bench.shared.query(Some(Instant::now() + ms(10)), |question| {
+        fixture.shared.query(Some(Instant::now() + ms(10)), |question| {
             sender.send(question).unwrap();
             Command::GivenUp
         })
@@ -68,10 +68,10 @@ fn question_is_either_withdrawn_or_answered_even_after_its_deadline() {
 
 #[test]
 fn background_work_is_waited_for_until_the_deadline() {
-    let bench = Bench::new();
+    let fixture = Fixture::new();
     let deadline = Instant::now() + ms(20);
-    let _work = bench.shared.clean_ups.begin();
-    bench.shared.clean_ups.wait(deadline);
+    let _work = fixture.shared.clean_ups.begin();
+    fixture.shared.clean_ups.wait(deadline);
     assert!(Instant::now() >= deadline);
 }
 
@@ -82,7 +82,7 @@ fn event_thread_is_waited_for_only_on_request() {
     let requests = unbounded().0;
     let events = unbounded().0;
     let ended = unbounded().1;
-    let limit = InFlightLimit::new(1, FEW_BYTES);
+    let limit = InFlightLimit::new(1, MIN_REPORTED_BYTES);
     let shared = Shared::new(requests, events, waker, limit, Security::default(), ended, never());
     assert!(shared.wait_ended(Instant::now(), false));
     assert!(!shared.wait_ended(Instant::now(), true));

@@ -2,46 +2,48 @@
 //!
 //! Two addresses may lead to the same server, a server may restart with other data or in another
 //! mode, and a leader that was replaced does not notice that at once. None of that may cause a
-//! warning. So all servers are asked in turn, several times, and a server counts only if its role
-//! stays and its numbers never fall. Two such servers are not one ensemble if:
+//! warning. So all servers are sampled in turn, several times. A server counts only if its role
+//! stays the same and its counters (zxid and received packets) never fall. Two such servers are not
+//! one ensemble if:
 //!
 //! * one is standalone, and the other is a member of a quorum; or
 //! * both are standalone, or both lead the same epoch, and they are not the same server. The
-//!   numbers of one server only grow, so they differ if the numbers fall between them in each round.
+//!   counters of one server only grow. So two addresses are different servers if the counters fall
+//!   from one address to the other in each round.
 //!
 //! Two ensembles in different epochs look like a change of the leader, and are not reported.
 
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use super::srvr::{ANSWER_TIMEOUT, Role, State};
+use super::srvr::{REPLY_TIMEOUT, ServerRole, ServerStatus};
 use crate::io::net::four_letter;
 use crate::security::Security;
 use crate::session::hosts::Host;
 use crate::session::probing::Verdict;
 
-/// One answer to `srvr`.
+/// One reply to `srvr`.
 #[derive(Clone, Copy, Debug)]
-struct Reading {
-    role: Role,
+struct Sample {
+    role: ServerRole,
     zxid: i64,
-    /// The packets that the server has received.
+    /// The number of packets that the server has received.
     received: u64,
 }
 
-pub(super) fn who_is_foreign(hosts: &[Host], security: &Security) -> Verdict {
-    let mut servers: Vec<(&Host, SocketAddr, Vec<Reading>)> = Vec::new();
+pub(super) fn check_ensemble(hosts: &[Host], security: &Security) -> Verdict {
+    let mut servers: Vec<(&Host, SocketAddr, Vec<Sample>)> = Vec::new();
     for host in hosts {
         let addresses = four_letter::addresses_of(host).unwrap_or_default();
         servers.extend(addresses.into_iter().map(|address| (host, address, Vec::new())));
     }
-    for _ in 0..ROUNDS {
-        servers.retain_mut(|(host, address, readings)| {
-            let deadline = Instant::now() + ANSWER_TIMEOUT;
+    for _ in 0..SAMPLE_ROUNDS {
+        servers.retain_mut(|(host, address, samples)| {
+            let deadline = Instant::now() + REPLY_TIMEOUT;
             let answer = four_letter::query_at(*address, host, "srvr", deadline, security);
-            let reading = answer.ok().as_deref().and_then(Reading::parse);
-            readings.extend(reading);
-            reading.is_some()
+            let sample = answer.ok().as_deref().and_then(Sample::parse);
+            samples.extend(sample);
+            sample.is_some()
         });
     }
     for (at, (first, _, of_first)) in servers.iter().enumerate() {
@@ -55,39 +57,45 @@ pub(super) fn who_is_foreign(hosts: &[Host], security: &Security) -> Verdict {
 }
 
 /// Compares two servers, of which `first` was asked before `second` in each round.
-fn proof(first: &[Reading], second: &[Reading]) -> Option<&'static str> {
-    let one = steady(first)?;
-    let other = steady(second)?;
-    let falls = |from: &[Reading], to: &[Reading]| from.iter().zip(to).all(|(a, b)| a.exceeds(b));
-    let differ = falls(first, second) || falls(second, first.get(1..)?);
+fn proof(first: &[Sample], second: &[Sample]) -> Option<&'static str> {
+    let one = first_if_stable(first)?;
+    let other = first_if_stable(second)?;
+    let falls = |from: &[Sample], to: &[Sample]| from.iter().zip(to).all(|(a, b)| a.exceeds(b));
+    let are_different = falls(first, second) || falls(second, first.get(1..)?);
     match (one.role, other.role) {
-        (Role::Standalone, Role::Standalone) => differ.then_some("each is a standalone server"),
-        (Role::Standalone, _) | (_, Role::Standalone) => {
+        (ServerRole::Standalone, ServerRole::Standalone) if are_different => {
+            Some("each is a standalone server")
+        }
+        (ServerRole::Standalone, ServerRole::Standalone) => None,
+        (ServerRole::Standalone, _) | (_, ServerRole::Standalone) => {
             Some("one is a standalone server, and the other belongs to a quorum")
         }
         // The zxids of ClickHouse Keeper have no epoch.
-        (Role::Leader, Role::Leader) if one.epoch() == other.epoch() && one.epoch() > 0 => {
-            differ.then_some("each is a leader")
+        (ServerRole::Leader, ServerRole::Leader)
+            if are_different && one.epoch() == other.epoch() && one.epoch() > 0 =>
+        {
+            Some("each is a leader")
         }
         _ => None,
     }
 }
 
-/// Returns the first reading, unless the server has restarted or changed its role since.
-fn steady(readings: &[Reading]) -> Option<&Reading> {
+/// Returns the first sample, unless the server has restarted or changed its role since.
+fn first_if_stable(samples: &[Sample]) -> Option<&Sample> {
     let continues =
-        |a: &Reading, b: &Reading| a.role == b.role && a.epoch() == b.epoch() && !a.exceeds(b);
-    readings.first().filter(|_| readings.is_sorted_by(continues))
+        |a: &Sample, b: &Sample| a.role == b.role && a.epoch() == b.epoch() && !a.exceeds(b);
+    if samples.is_sorted_by(continues) { samples.first() } else { None }
 }
 
-impl Reading {
+impl Sample {
     fn parse(srvr: &str) -> Option<Self> {
-        let State::Serving(role, zxid) = State::parse(srvr) else { return None };
+        let ServerStatus::Serving(role, zxid) = ServerStatus::parse(srvr) else { return None };
         let received = srvr.lines().find_map(|line| line.strip_prefix("Received: "))?;
         Some(Self { role, zxid, received: received.trim().parse().ok()? })
     }
 
-    /// Whether one server cannot have answered this before `later`.
+    /// Whether a counter is higher than in `later`, so that the two samples cannot come from one
+    /// server.
     fn exceeds(&self, later: &Self) -> bool {
         self.zxid > later.zxid || self.received > later.received
     }
@@ -97,24 +105,24 @@ impl Reading {
     }
 }
 
-const ROUNDS: usize = 3;
+/// How many times each server is sampled.
+const SAMPLE_ROUNDS: usize = 3;
 
 #[cfg(test)]
 mod tests {
-    use super::Role::{Leader, Learner, Standalone};
+    use super::ServerRole::{Leader, Learner, Standalone};
     use super::*;
 
     const EPOCH: i64 = 1 << 32;
 
-    fn server(role: Role, zxids: [i64; ROUNDS]) -> [Reading; ROUNDS] {
-        zxids.map(|zxid| Reading { role, zxid, received: 0 })
+    fn server(role: ServerRole, zxids: [i64; SAMPLE_ROUNDS]) -> [Sample; SAMPLE_ROUNDS] {
+        zxids.map(|zxid| Sample { role, zxid, received: 0 })
     }
 
     #[test]
     fn standalone_server_beside_another_and_two_leaders_of_one_epoch_are_proof() {
-        let counting = |from: u64| {
-            [0, 1, 2].map(|n| Reading { role: Standalone, zxid: 5, received: from + n })
-        };
+        let counting =
+            |from: u64| [0, 1, 2].map(|n| Sample { role: Standalone, zxid: 5, received: from + n });
         for (one, other) in [
             (server(Standalone, [1, 2, 3]), server(Standalone, [7, 8, 9])),
             (counting(10), counting(20)),
@@ -131,7 +139,7 @@ mod tests {
     #[test]
     fn what_one_ensemble_can_answer_is_no_proof() {
         let mut joins = server(Learner, [EPOCH; 3]);
-        joins[0] = Reading { role: Standalone, zxid: 4, received: 0 };
+        joins[0] = Sample { role: Standalone, zxid: 4, received: 0 };
         for (what, one, other) in [
             ("two addresses", server(Standalone, [1, 3, 5]), server(Standalone, [2, 4, 6])),
             ("an idle server", server(Leader, [EPOCH; 3]), server(Leader, [EPOCH; 3])),
@@ -139,7 +147,7 @@ mod tests {
             ("a late restore", server(Standalone, [9, 9, 9]), server(Standalone, [9, 9, 1])),
             ("a server that joins a quorum", joins, server(Learner, [EPOCH; 3])),
             ("a replaced leader", server(Leader, [EPOCH + 9; 3]), server(Leader, [2 * EPOCH; 3])),
-            ("that of Keeper", server(Leader, [5; 3]), server(Leader, [9; 3])),
+            ("ClickHouse Keeper", server(Leader, [5; 3]), server(Leader, [9; 3])),
             ("a follower that lags", server(Leader, [EPOCH + 9; 3]), server(Learner, [EPOCH; 3])),
         ] {
             assert_eq!(proof(&one, &other), None, "{what}");

@@ -4,36 +4,36 @@ use std::time::Duration;
 
 use crate::security::Security;
 
-/// What a server answers to `srvr`, which servers allow by default.
+/// A server's status, from its reply to `srvr`. Servers allow that word by default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum State {
-    /// It has a quorum, and this zxid.
-    Serving(Role, i64),
+pub(super) enum ServerStatus {
+    /// The server has a quorum, and this zxid.
+    Serving(ServerRole, i64),
     ReadOnly,
     NoQuorum,
-    /// It closes the connection without an answer.
-    Closes,
+    /// The server closes the connection without a reply.
+    ClosesConnection,
     Unknown,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
+pub(super) enum ServerRole {
     Leader,
     Standalone,
     /// A follower or an observer.
     Learner,
 }
 
-impl State {
+impl ServerStatus {
     pub(super) fn parse(srvr: &str) -> Self {
         let mode = srvr.lines().find_map(|line| line.strip_prefix("Mode: "));
         match (mode, served_zxid(srvr)) {
             (Some("read-only"), _) => Self::ReadOnly,
-            (Some("leader"), Some(zxid)) => Self::Serving(Role::Leader, zxid),
-            (Some("standalone"), Some(zxid)) => Self::Serving(Role::Standalone, zxid),
-            (Some(_), Some(zxid)) => Self::Serving(Role::Learner, zxid),
+            (Some("leader"), Some(zxid)) => Self::Serving(ServerRole::Leader, zxid),
+            (Some("standalone"), Some(zxid)) => Self::Serving(ServerRole::Standalone, zxid),
+            (Some(_), Some(zxid)) => Self::Serving(ServerRole::Learner, zxid),
             _ if srvr.contains("not currently serving requests") => Self::NoQuorum,
-            _ if srvr.is_empty() => Self::Closes,
+            _ if srvr.is_empty() => Self::ClosesConnection,
             _ => Self::Unknown,
         }
     }
@@ -47,12 +47,12 @@ impl State {
             ),
             Self::ReadOnly => "the server has no quorum, and is read-only".into(),
             Self::NoQuorum => "the server has no quorum, or is still starting".into(),
-            Self::Closes if !security.is_tls() => {
+            Self::ClosesConnection if !security.is_tls() => {
                 "the server closes each connection without an answer: the port may require TLS or \
                  not be a ZooKeeper client port, or this host may have too many connections to it"
                     .into()
             }
-            Self::Serving(..) | Self::Closes | Self::Unknown => return None,
+            Self::Serving(..) | Self::ClosesConnection | Self::Unknown => return None,
         })
     }
 }
@@ -62,7 +62,7 @@ fn served_zxid(srvr: &str) -> Option<i64> {
     u64::from_str_radix(line.trim(), 16).ok().map(|zxid| zxid as i64)
 }
 
-pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {

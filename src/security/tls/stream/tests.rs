@@ -164,12 +164,12 @@ fn full_socket_takes_only_a_part_and_a_closed_one_fails() {
     let bytes = vec![0; 32 << 20];
     let mut taken = 0;
     client.write(&bytes, &mut taken).unwrap();
-    assert!(client.is_behind() && taken < bytes.len());
+    assert!(client.has_unflushed() && taken < bytes.len());
     assert!(client.records >= (taken / RECORD) as u64);
     client.socket.shutdown(std::net::Shutdown::Write).unwrap();
     assert_eq!(client.write(&[], &mut 0).unwrap_err().kind(), ErrorKind::BrokenPipe);
     let transport = Transport::Tls(Box::new(client));
-    assert!(transport.is_behind() && transport.is_tls());
+    assert!(transport.has_unflushed() && transport.is_tls());
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! The library's files, with stand-ins for what they import.
-#![allow(dead_code, reason = "the models use a part of them")]
+#![allow(dead_code, reason = "the models use only a part of these files")]
 
 #[path = "../../../../../src/io/handoff/completion.rs"]
 pub(crate) mod completion;

@@ -1,4 +1,4 @@
-//! The checker's primitives, under the names of those in the library's `io::handoff::primitives`.
+//! Loom's primitives, under the names that the library's `io::handoff::primitives` exports.
 
 use std::ops::{Deref, DerefMut};
 
@@ -6,9 +6,8 @@ pub(crate) use loom::sync::{Arc, atomic};
 
 pub(crate) use self::clock::Instant;
 
-/// As the standard library's, of one whose first value is a constant: the checker makes it when it
-/// is first asked for.
-macro_rules! of_threads {
+/// Accepts the `const` syntax of std's `thread_local!`. Loom creates the value on first use.
+macro_rules! const_thread_local {
     ($(#[$doc:meta])* static $name:ident: $of:ty = const $first:block;) => {
         loom::thread_local! {
             $(#[$doc])*
@@ -16,14 +15,15 @@ macro_rules! of_threads {
         }
     };
 }
-pub(crate) use of_threads as thread_local;
+pub(crate) use const_thread_local as thread_local;
 
 pub(crate) mod thread {
     use std::sync::{Arc, Mutex};
     use std::time::Duration;
 
-    /// The checker's `unpark` also ends a wait for a lock, wrongly. So it is called only for a thread
-    /// that is parked; any other gets a token. The checker does not switch threads inside the lock.
+    /// Loom's `unpark` wrongly ends a wait for a lock too. So it is called only for a parked
+    /// thread; any other thread just gets a token. Loom does not switch threads while this std
+    /// mutex is held.
     #[derive(Clone, Debug)]
     pub(crate) struct Thread(loom::thread::Thread, Arc<Mutex<Parking>>);
 
@@ -54,8 +54,8 @@ pub(crate) mod thread {
         }
     }
 
-    /// Ends by an unpark or by the clock. The limit counts from the time that the thread has read
-    /// last, because no more time passes after a tick.
+    /// Returns after an unpark, or when the clock has passed `limit`. The limit counts from the
+    /// time that this thread last read, because the clock stands still after a tick.
     pub(crate) fn park_timeout(limit: Duration) {
         let until = super::clock::Instant::last_read() + limit;
         let Thread(thread, parking) = current();
@@ -86,7 +86,8 @@ pub(crate) mod clock {
 
     impl Instant {
         pub(crate) fn now() -> Self {
-            // Each look sees the present: the clocks of a machine do not run apart.
+            // A read-modify-write always sees the latest value, as all threads of a machine see one
+            // clock.
             let now = Self(NOW.fetch_add(0, Ordering::AcqRel));
             LAST_READ.with(|last| last.set(now));
             now
@@ -119,28 +120,28 @@ pub(crate) mod clock {
         static ref RUNNING: AtomicBool = AtomicBool::new(false);
     }
 
-    /// Who waits for time to pass. The checker runs one thread at a time and does not switch
-    /// inside: an ordinary lock is never waited for.
+    /// The threads that wait for time to pass. A std mutex is enough: loom runs one thread at a
+    /// time and never switches while this mutex is held.
     static SLEEPERS: Mutex<Vec<Thread>> = Mutex::new(Vec::new());
 
     pub(crate) fn unpark_at_ticks(thread: &Thread) {
         SLEEPERS.lock().unwrap().push(thread.clone());
     }
 
-    /// Waits for it no more. The checker's `unpark` also ends a wait for a lock, wrongly: nobody may
-    /// be noted here any longer than he parks.
+    /// Removes a thread from the sleepers. A thread must be listed only while it is parked, because
+    /// loom's `unpark` wrongly ends a wait for a lock too.
     pub(crate) fn forget(thread: &Thread) {
         SLEEPERS.lock().unwrap().retain(|other| other.id() != thread.id());
     }
 
-    /// Lets more time pass than anybody's limit.
+    /// Advances the clock beyond every timeout that the models use.
     pub(crate) fn tick() {
         NOW.fetch_add(1_000, Ordering::AcqRel);
         let sleepers = std::mem::take(&mut *SLEEPERS.lock().unwrap());
         sleepers.iter().for_each(Thread::unpark);
     }
 
-    /// Lets time run from now on: whoever waits with a limit does not wait any more.
+    /// Lets the clock run from now on: every wait with a timeout returns at once.
     pub(crate) fn run() {
         RUNNING.fetch_or(true, Ordering::AcqRel);
         tick();
@@ -150,19 +151,19 @@ pub(crate) mod clock {
         RUNNING.fetch_or(false, Ordering::AcqRel)
     }
 
-    /// Before each run.
+    /// Call this before each run of a model.
     pub(crate) fn reset() {
         SLEEPERS.lock().unwrap().clear();
     }
 }
 
-/// As `parking_lot`'s.
+/// A mutex with the interface of `parking_lot`.
 #[derive(Debug, Default)]
 pub(crate) struct Mutex<T>(loom::sync::Mutex<T>);
 
 pub(crate) struct MutexGuard<'a, T> {
     mutex: &'a Mutex<T>,
-    /// Gone while its holder waits on a condition.
+    /// `None` while the holder waits on a condition variable.
     held: Option<loom::sync::MutexGuard<'a, T>>,
 }
 
@@ -189,27 +190,27 @@ impl<T> Deref for MutexGuard<'_, T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        self.held.as_ref().expect("held but while waiting")
+        self.held.as_ref().expect("the lock is held, except during a wait")
     }
 }
 
 impl<T> DerefMut for MutexGuard<'_, T> {
     fn deref_mut(&mut self) -> &mut T {
-        self.held.as_mut().expect("held but while waiting")
+        self.held.as_mut().expect("the lock is held, except during a wait")
     }
 }
 
-/// As `parking_lot`'s, and what the standard one is made of.
+/// A condition variable with the interface of `parking_lot`. [`standard::Condvar`] wraps it.
 #[derive(Debug, Default)]
 pub(crate) struct Condvar {
-    /// See [`clock::SLEEPERS`] for why an ordinary lock will do.
+    /// See [`clock::SLEEPERS`] for why a std mutex is enough.
     waiting: std::sync::Mutex<Vec<std::sync::Arc<Waiter>>>,
 }
 
 #[derive(Debug)]
 struct Waiter {
     thread: loom::thread::Thread,
-    called: std::sync::atomic::AtomicBool,
+    is_notified: std::sync::atomic::AtomicBool,
 }
 
 impl Condvar {
@@ -226,9 +227,9 @@ impl Condvar {
     }
 
     pub(crate) fn notify_all(&self) {
-        let called = std::mem::take(&mut *self.waiting.lock().unwrap());
-        for waiter in called {
-            waiter.called.store(true, std::sync::atomic::Ordering::Relaxed);
+        let waiters = std::mem::take(&mut *self.waiting.lock().unwrap());
+        for waiter in waiters {
+            waiter.is_notified.store(true, std::sync::atomic::Ordering::Relaxed);
             waiter.thread.unpark();
         }
     }
@@ -238,10 +239,10 @@ impl Condvar {
         if until.is_some() {
             clock::unpark_at_ticks(&thread);
         }
-        let waiter = std::sync::Arc::new(Waiter { thread, called: false.into() });
+        let waiter = std::sync::Arc::new(Waiter { thread, is_notified: false.into() });
         self.waiting.lock().unwrap().push(waiter.clone());
         guard.held = None;
-        while !waiter.called.load(std::sync::atomic::Ordering::Relaxed) {
+        while !waiter.is_notified.load(std::sync::atomic::Ordering::Relaxed) {
             if until.is_some_and(|until| Instant::now() >= until || clock::is_running()) {
                 break;
             }
@@ -253,7 +254,7 @@ impl Condvar {
     }
 }
 
-/// As the standard library's.
+/// The same primitives with the interface of the standard library.
 pub(crate) mod standard {
     use std::sync::LockResult;
     use std::time::Duration;
@@ -282,7 +283,7 @@ pub(crate) mod standard {
             Ok(guard)
         }
 
-        /// Gives the guard, and whether the time was over.
+        /// Returns the guard, and whether the wait timed out.
         pub(crate) fn wait_timeout<'a, T>(
             &self,
             mut guard: MutexGuard<'a, T>,
