@@ -16,7 +16,7 @@ use crate::proto::watcher_type::WatcherType;
 use crate::secret::Secret;
 use crate::security::Prepared;
 use crate::session::hosts::Host;
-use crate::session::probing::Verdict;
+use crate::session::probing::ProbeResult;
 use crate::session::state::SessionState;
 use crate::session::watches::WatchId;
 use crate::session::{Handover, Outcome, Request};
@@ -65,7 +65,7 @@ pub(crate) enum Command {
         address: SocketAddr,
         prepared: Box<Result<Prepared, Reason>>,
     },
-    Probed(Verdict),
+    Probed(ProbeResult),
     /// Return the session's id and password. Without a session there is no reply.
     Credentials {
         pin: Option<u64>,

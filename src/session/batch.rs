@@ -1,7 +1,7 @@
 //! Requests that were queued together, whose replies are reported together.
 //!
 //! The server knows nothing of batches: each request has its own xid and gets its own reply. The
-//! replies are collected here in one buffer until the last one has arrived. So a batch costs one
+//! replies are collected here in one buffer until the last reply has arrived. So a batch costs one
 //! hand-off to the IO thread and one back, however many requests it contains.
 
 use crate::proto::body::Body;
@@ -11,17 +11,17 @@ use crate::session::failure::Failure;
 /// The outcomes of the requests of one batch.
 #[derive(Debug, Default)]
 pub(crate) struct Answers {
-    answers: Vec<Answered>,
+    answers: Vec<StoredReply>,
     bodies: Buffer,
     /// The failure of the requests that have no reply.
     failure: Option<Failure>,
 }
 
 #[derive(Debug)]
-struct Answered {
+struct StoredReply {
     zxid: i64,
     result: Result<i32, Box<Failure>>,
-    /// The end of this reply in `bodies`. It starts where the previous one ends.
+    /// The end of this reply in `bodies`. It starts where the previous reply ends.
     end: usize,
 }
 
@@ -33,20 +33,20 @@ pub(crate) enum Ended<'a> {
 }
 
 impl Answers {
-    pub(crate) fn with_room(requests: usize) -> Self {
+    pub(crate) fn with_capacity(requests: usize) -> Self {
         Self { answers: Vec::with_capacity(requests), ..Self::default() }
     }
 
     /// Adds the reply to the next request.
     pub(crate) fn push(&mut self, code: i32, zxid: i64, body: &[u8]) {
         self.bodies.extend_from_slice(body);
-        self.answers.push(Answered { zxid, result: Ok(code), end: self.bodies.len() });
+        self.answers.push(StoredReply { zxid, result: Ok(code), end: self.bodies.len() });
     }
 
-    /// Records that the next request was answered, but that its reply cannot be returned.
+    /// Records that the next request was answered, but that its reply is unusable.
     pub(crate) fn push_failed(&mut self, failure: Failure) {
         let result = Err(Box::new(failure));
-        self.answers.push(Answered { zxid: 0, result, end: self.bodies.len() });
+        self.answers.push(StoredReply { zxid: 0, result, end: self.bodies.len() });
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn each_gets_its_own_answer_and_the_rest_the_failure() {
-        let mut answers = Answers::with_room(2);
+        let mut answers = Answers::with_capacity(2);
         answers.push(0, 5, b"one");
         answers.push(-101, 6, b"");
         let large = Failure::TooLarge { len: 9, limit: 8 };

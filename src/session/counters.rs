@@ -1,7 +1,8 @@
 //! The counters behind [`Client::stats`](crate::Client::stats).
 //!
 //! Only the IO thread writes a [`Counter`], with a plain load and store. Any thread reads it at any
-//! time. A request is counted before its outcome is delivered, so its caller finds it here.
+//! time. A request is counted before its outcome is delivered, so its caller always sees the new
+//! count.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -89,7 +90,8 @@ impl Counter {
     }
 }
 
-/// A number that any thread changes. It counts only what is rare.
+/// A number that any thread changes. It counts only rare events, because an atomic addition is
+/// slower.
 #[derive(Debug, Default)]
 pub(crate) struct CallerCounter(AtomicU64);
 
@@ -151,7 +153,7 @@ impl Counters {
 
     #[inline]
     fn of(&self, op: OpCode) -> Option<&OperationCounters> {
-        self.operations.get(usize::from(*PLACES.get(usize::from(op as u8))?))
+        self.operations.get(usize::from(*OPERATION_INDICES.get(usize::from(op as u8))?))
     }
 }
 
@@ -161,16 +163,16 @@ impl std::fmt::Debug for Counters {
     }
 }
 
-/// Counts replies and their latencies. Pipelined requests mostly share their operation, outcome and
-/// times, so it counts such a series in one step.
+/// Counts replies and their latencies. Consecutive replies mostly share their operation, outcome
+/// and send time, so such a series is counted in one step.
 #[derive(Debug, Default)]
 pub(crate) struct Recorder {
     pub(crate) counters: Arc<Counters>,
-    series: Option<Series>,
+    series: Option<ReplySeries>,
 }
 
 #[derive(Debug)]
-struct Series {
+struct ReplySeries {
     op: OpCode,
     outcome: RequestOutcome,
     sent: Instant,
@@ -179,7 +181,7 @@ struct Series {
 }
 
 impl Recorder {
-    /// `now` stays the same until the next [`flush`](Self::flush).
+    /// Counts a reply. `now` must stay the same until the next [`flush`](Self::flush).
     #[inline(always)]
     pub(crate) fn replied(
         &mut self,
@@ -195,13 +197,15 @@ impl Recorder {
             }
             self.flush();
         }
-        self.series = Some(Series { op, outcome, sent, replied: now, count: 1 });
+        self.series = Some(ReplySeries { op, outcome, sent, replied: now, count: 1 });
     }
 
-    /// Adds the replies so far to the counters. Call this before they are delivered.
+    /// Adds the pending series to the counters. Call this before its replies are delivered.
     #[inline(never)]
     pub(crate) fn flush(&mut self) {
-        let Some(Series { op, outcome, sent, replied, count }) = self.series.take() else { return };
+        let Some(ReplySeries { op, outcome, sent, replied, count }) = self.series.take() else {
+            return;
+        };
         let latency_us = replied.saturating_duration_since(sent).as_micros() as u64;
         let Some(counters) = self.counters.of(op) else { return };
         counters.add(outcome, count);
@@ -217,17 +221,17 @@ macro_rules! operations {
     ($($name:literal = $first:ident $(| $other:ident)*;)+) => {
         pub(crate) const OPERATIONS: &[&str] = &[$($name),+];
 
-        /// The index in [`OPERATIONS`] for the low byte of each opcode. It is beyond the end for
-        /// those that only the client itself sends.
+        /// The index in [`OPERATIONS`] for the low byte of each opcode. The index is out of range
+        /// for the opcodes that only the client itself sends.
         #[allow(clippy::indexing_slicing, reason = "the compiler evaluates it")]
-        static PLACES: [u8; 256] = {
-            enum Place { $($first),+ }
-            let mut places = [u8::MAX; 256];
+        static OPERATION_INDICES: [u8; 256] = {
+            enum OperationIndex { $($first),+ }
+            let mut indices = [u8::MAX; 256];
             $(
-                places[OpCode::$first as usize] = Place::$first as u8;
-                $(places[OpCode::$other as usize] = Place::$first as u8;)*
+                indices[OpCode::$first as usize] = OperationIndex::$first as u8;
+                $(indices[OpCode::$other as usize] = OperationIndex::$first as u8;)*
             )+
-            places
+            indices
         };
     };
 }
@@ -254,20 +258,21 @@ operations! {
     "who_am_i" = WhoAmI;
 }
 
-/// Returns the latency that all replies in a bucket are below. The last bucket has no end.
+/// Returns the exclusive upper bound of a bucket's latencies. The last bucket has no bound.
 pub(crate) fn bucket_end_us(bucket: usize) -> Option<u64> {
-    (bucket + 1 < BUCKETS).then(|| FIRST_END_US << bucket)
+    if bucket + 1 < BUCKETS { Some(FIRST_BUCKET_END_US << bucket) } else { None }
 }
 
 #[inline]
 fn bucket_of(latency_us: u64) -> usize {
-    let doublings = u64::BITS - (latency_us / FIRST_END_US).leading_zeros();
+    let doublings = u64::BITS - (latency_us / FIRST_BUCKET_END_US).leading_zeros();
     (doublings as usize).min(BUCKETS - 1)
 }
 
-/// The last end is 16.8 s, which is longer than a connection with the default timeout stays silent.
+/// The highest bound is 16.8 s. A connection with the default timeout never stays silent for that
+/// long.
 pub(crate) const BUCKETS: usize = 20;
-const FIRST_END_US: u64 = 64;
+const FIRST_BUCKET_END_US: u64 = 64;
 
 #[cfg(test)]
 mod tests {

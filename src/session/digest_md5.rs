@@ -24,44 +24,44 @@ pub(crate) struct DigestMd5 {
     password: Secret,
     /// The client's nonce, which must be new for each exchange.
     nonce: String,
-    stage: Stage,
+    stage: DigestStage,
 }
 
-enum Stage {
+enum DigestStage {
     /// The empty token has been sent.
     Started,
-    /// The hash has been sent. The server must answer with this one.
+    /// The client's hash has been sent. The server must reply with the hash `rspauth`.
     Proving { rspauth: String },
 }
 
 impl DigestMd5 {
     /// `nonce` consists of letters and digits.
     pub(crate) fn new(user: String, password: Secret, nonce: String) -> Self {
-        Self { user, password, nonce, stage: Stage::Started }
+        Self { user, password, nonce, stage: DigestStage::Started }
     }
 
     /// Answers the challenge with the hash of the password.
     fn prove(&mut self, challenge: &[u8]) -> Result<Secret, String> {
         let Challenge { realm, nonce } = Challenge::parse(challenge)?;
-        let Self { user, password, nonce: own, .. } = self;
-        let mut named = Secret::default();
-        push_hashed(&mut named, user.as_bytes());
-        named.push(b":");
-        push_hashed(&mut named, realm.as_bytes());
-        named.push(b":");
-        push_hashed(&mut named, password.expose());
-        let mut first = Secret::from(&md5::compute(named.expose()).0);
-        first.push(format!(":{nonce}:{own}").as_bytes());
-        let first = hex(first.expose());
+        let Self { user, password, nonce: client_nonce, .. } = self;
+        let mut identity = Secret::default();
+        push_hashed(&mut identity, user.as_bytes());
+        identity.push(b":");
+        push_hashed(&mut identity, realm.as_bytes());
+        identity.push(b":");
+        push_hashed(&mut identity, password.expose());
+        let mut first = Secret::from(&md5::compute(identity.expose()).0);
+        first.push(format!(":{nonce}:{client_nonce}").as_bytes());
+        let first = md5_hex(first.expose());
         let response = |method: &str| {
-            let second = hex(format!("{method}:{SERVICE}").as_bytes());
-            hex(format!("{first}:{nonce}:00000001:{own}:auth:{second}").as_bytes())
+            let second = md5_hex(format!("{method}:{SERVICE}").as_bytes());
+            md5_hex(format!("{first}:{nonce}:00000001:{client_nonce}:auth:{second}").as_bytes())
         };
-        self.stage = Stage::Proving { rspauth: response("") };
+        self.stage = DigestStage::Proving { rspauth: response("") };
         let response = response("AUTHENTICATE");
         let answer = format!(
             "charset=utf-8,username=\"{user}\",realm=\"{realm}\",nonce=\"{nonce}\",nc=00000001,\
-             cnonce=\"{own}\",digest-uri=\"{SERVICE}\",response={response},qop=auth"
+             cnonce=\"{client_nonce}\",digest-uri=\"{SERVICE}\",response={response},qop=auth"
         );
         Ok(answer.into())
     }
@@ -69,18 +69,18 @@ impl DigestMd5 {
     fn refused(&self, code: Code) -> Reason {
         let user = &self.user;
         match self.stage {
-            Stage::Started if code == Code::AuthFailed => {
+            DigestStage::Started if code == Code::AuthFailed => {
                 Reason::new(ConnectFailure::SaslUnavailable, NOT_ACCEPTED)
             }
             // A server that requires SASL answers every failure with this code.
-            Stage::Started if code == Code::SessionClosedRequireSaslAuth => {
+            DigestStage::Started if code == Code::SessionClosedRequireSaslAuth => {
                 Reason::new(ConnectFailure::Credentials, NOT_ACCEPTED)
             }
-            Stage::Started => Reason::new(
+            DigestStage::Started => Reason::new(
                 ConnectFailure::Credentials,
                 format!("the server rejected the start of the authentication: {code}"),
             ),
-            Stage::Proving { .. } => Reason::new(
+            DigestStage::Proving { .. } => Reason::new(
                 ConnectFailure::Credentials,
                 format!("the server rejected the user `{user}` or the password"),
             ),
@@ -100,14 +100,14 @@ impl Mechanism for DigestMd5 {
     fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, Reason> {
         let token = reply.map_err(|code| self.refused(code))?;
         match (&self.stage, token) {
-            (Stage::Started, None) => Err(unavailable()),
-            (Stage::Started, Some(challenge)) => {
+            (DigestStage::Started, None) => Err(unavailable()),
+            (DigestStage::Started, Some(challenge)) => {
                 self.prove(challenge).map(Step::Send).map_err(|why| {
                     let why = format!("the server's DIGEST-MD5 challenge is not valid: {why}");
                     Reason::new(ConnectFailure::SaslUnavailable, why)
                 })
             }
-            (Stage::Proving { rspauth }, Some(proof)) => {
+            (DigestStage::Proving { rspauth }, Some(proof)) => {
                 if proof.strip_prefix(b"rspauth=") == Some(rspauth.as_bytes()) {
                     return Ok(Step::Done);
                 }
@@ -116,7 +116,7 @@ impl Mechanism for DigestMd5 {
             }
             // With `zookeeper.allowSaslFailedClients`, the server answers a wrong password this
             // way, and serves the client without knowing who it is.
-            (Stage::Proving { .. }, None) => Err(self.refused(Code::Ok)),
+            (DigestStage::Proving { .. }, None) => Err(self.refused(Code::Ok)),
         }
     }
 }
@@ -127,7 +127,7 @@ impl fmt::Debug for DigestMd5 {
     }
 }
 
-/// What the client needs of the server's first token.
+/// The fields of the server's first token that the client needs.
 #[derive(Debug, PartialEq, Eq)]
 struct Challenge {
     realm: String,
@@ -151,7 +151,7 @@ impl Challenge {
             let (value, left) = split_value(value)?;
             rest = left;
             match name.trim() {
-                // A server may offer several realms. The first one is as good as any other.
+                // A server may offer several realms, and any of them will do.
                 "realm" => realm = realm.or(Some(value)),
                 "nonce" if nonce.is_some() => return Err("two nonces".into()),
                 "nonce" => nonce = Some(value),
@@ -170,7 +170,7 @@ impl Challenge {
         }
         let nonce = nonce.filter(|nonce| !nonce.is_empty()).ok_or("no nonce")?;
         let realm = realm.unwrap_or_default();
-        // They are sent back between quotes.
+        // The nonce and the realm are sent back between quotes.
         if [&nonce, &realm].iter().any(|value| value.contains(UNQUOTABLE)) {
             return Err(
                 "a quote, a backslash or a control character in the nonce or the realm".into()
@@ -192,8 +192,12 @@ fn split_value(text: &str) -> Result<(String, &str), String> {
         match c {
             '"' => {
                 let rest = quoted.get(at + 1..).unwrap_or_default().trim_start();
-                let rest = rest.strip_prefix(',').or_else(|| rest.is_empty().then_some(rest));
-                return Ok((value, rest.ok_or("text behind a closing quote")?));
+                let rest = match rest.strip_prefix(',') {
+                    Some(rest) => rest,
+                    None if rest.is_empty() => rest,
+                    None => return Err("text behind a closing quote".into()),
+                };
+                return Ok((value, rest));
             }
             '\\' => value.extend(chars.next().map(|(_, c)| c)),
             c => value.push(c),
@@ -202,7 +206,7 @@ fn split_value(text: &str) -> Result<(String, &str), String> {
     Err("a quote is not closed".into())
 }
 
-/// Returns why the user name cannot be sent.
+/// Checks that the user name can be sent.
 pub(crate) fn check_user(user: &str) -> Result<(), &'static str> {
     if user.is_empty() {
         return Err("the user name is empty");
@@ -215,8 +219,8 @@ pub(crate) fn check_user(user: &str) -> Result<(), &'static str> {
 
 const UNQUOTABLE: fn(char) -> bool = |c| c == '"' || c == '\\' || c.is_control();
 
-/// Appends a part of what is hashed: text in ISO 8859-1 if all characters fit, anything else as it
-/// is.
+/// Appends a part of the hash input. Text is converted to ISO 8859-1 if all its characters fit;
+/// other input is appended unchanged.
 fn push_hashed(out: &mut Secret, part: &[u8]) {
     let latin = |c: char| u8::try_from(u32::from(c));
     match std::str::from_utf8(part) {
@@ -227,12 +231,11 @@ fn push_hashed(out: &mut Secret, part: &[u8]) {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
+fn md5_hex(bytes: &[u8]) -> String {
     format!("{:x}", md5::compute(bytes))
 }
 
-/// The name of every ZooKeeper server in this mechanism: `ZooKeeperSaslServer` and its clients use
-/// no other.
+/// The `digest-uri`. `ZooKeeperSaslServer` and its clients use this value for every server.
 const SERVICE: &str = "zookeeper/zk-sasl-md5";
 
 /// The limit of RFC 2831.
@@ -249,7 +252,7 @@ mod tests {
         DigestMd5::new("bob".into(), password.into(), "3q2+78r+ur4=".into())
     }
 
-    fn said(step: Result<Step, Reason>) -> String {
+    fn sent_token(step: Result<Step, Reason>) -> String {
         match step {
             Ok(Step::Send(token)) => String::from_utf8(token.expose().to_vec()).unwrap(),
             other => panic!("{other:?}"),
@@ -261,7 +264,7 @@ mod tests {
     fn exchange_is_that_of_a_real_server() {
         let mut bob = bob("bobsecret");
         assert_eq!(bob.first().expose(), b"");
-        let answer = said(bob.answer(Ok(Some(CHALLENGE.as_bytes()))));
+        let answer = sent_token(bob.answer(Ok(Some(CHALLENGE.as_bytes()))));
         assert_eq!(
             answer,
             "charset=utf-8,username=\"bob\",realm=\"zk-sasl-md5\",\
@@ -278,7 +281,7 @@ mod tests {
         assert_eq!(unknown.answer(Ok(None)).unwrap_err(), unavailable());
 
         let mut wrong = bob("wrong");
-        said(wrong.answer(Ok(Some(CHALLENGE.as_bytes()))));
+        sent_token(wrong.answer(Ok(Some(CHALLENGE.as_bytes()))));
         let refused = wrong.answer(Ok(None)).unwrap_err();
         assert_eq!(refused.failure, ConnectFailure::Credentials);
         assert!(refused.why.contains("`bob`") && !refused.why.contains("wrong"), "{refused:?}");
@@ -288,7 +291,7 @@ mod tests {
     fn server_that_does_not_know_the_password_is_refused() {
         for proof in ["rspauth=f6838b2167ca17891f7d1d22f2fbd1a8", "rspauth=", "", "x"] {
             let mut bob = bob("bobsecret");
-            said(bob.answer(Ok(Some(CHALLENGE.as_bytes()))));
+            sent_token(bob.answer(Ok(Some(CHALLENGE.as_bytes()))));
             let refused = bob.answer(Ok(Some(proof.as_bytes()))).unwrap_err();
             assert_eq!(refused.failure, ConnectFailure::Credentials, "{proof}");
         }
@@ -342,7 +345,7 @@ mod tests {
         let first = bob("x").answer(Err(Code::AuthFailed)).unwrap_err();
         assert_eq!(first.failure, ConnectFailure::SaslUnavailable);
         let mut bob = bob("x");
-        said(bob.answer(Ok(Some(CHALLENGE.as_bytes()))));
+        sent_token(bob.answer(Ok(Some(CHALLENGE.as_bytes()))));
         let later = bob.answer(Err(Code::SessionClosedRequireSaslAuth)).unwrap_err();
         assert_eq!(later.failure, ConnectFailure::Credentials);
     }

@@ -17,7 +17,7 @@ pub(crate) enum Effect<T, W> {
     /// The connection was lost before the server can have received this request. It can be sent
     /// again.
     Unsent(Request<T, W>),
-    /// A watch has an event. `last` is true if it is the last one.
+    /// A watch has an event. `last` is true if this is the watch's last event.
     Fire { id: WatchId, sink: W, event: WatchedEvent, last: bool },
     /// A watch was never set, or its handle was dropped.
     Forget { id: WatchId, sink: W },
@@ -30,7 +30,7 @@ pub(crate) enum Effect<T, W> {
 }
 
 impl<T, W> Effect<T, W> {
-    /// The number of requests that end with it.
+    /// The number of requests that this effect completes.
     pub(crate) fn completed(&self) -> usize {
         if let Self::Done { count, .. } = self { *count as usize } else { 0 }
     }
@@ -39,7 +39,8 @@ impl<T, W> Effect<T, W> {
 /// Why a connection has to be closed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Disconnect {
-    /// The server reported that the session has expired. The machine has handled it.
+    /// The server reported that the session has expired. The machine has already handled the
+    /// expiry.
     Expired,
     /// The server rejected the credentials. The machine is in its terminal state.
     AuthFailed,
@@ -50,8 +51,8 @@ pub(crate) enum Disconnect {
     /// The server does not know multi_read, or cannot answer it. The next connection does not merge
     /// reads.
     NoMultiRead,
-    /// The server requires a login, which the program may still add. The next connection waits for
-    /// that.
+    /// The server requires a login, and the caller may still add credentials. The next connection
+    /// waits for them.
     AwaitsLogin,
     /// The server has confirmed the end of the session.
     Closed,

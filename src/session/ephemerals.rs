@@ -4,7 +4,7 @@
 //! server with a record above its `jute.maxbuffer` does not start again (ZOOKEEPER-4306).
 //!
 //! The client does not know which of its nodes still exist. So it only adds up the paths that it
-//! creates, and asks the server for the real size whenever that may have grown by an eighth of the
+//! creates, and asks the server for the real size whenever the sum has grown by an eighth of the
 //! limit.
 
 use crate::proto::frame::HEADER;
@@ -15,13 +15,14 @@ use crate::session::merge::outgoing::split_frame;
 /// The ephemeral paths of one session.
 #[derive(Debug, Default)]
 pub(crate) struct Ephemerals {
-    /// The bytes that were added since the last question.
+    /// The bytes that were added since the server was last asked.
     added: usize,
     has_warned: bool,
 }
 
 impl Ephemerals {
-    /// Counts requests of the kind `op`. Returns whether to ask the server after them.
+    /// Adds the ephemeral paths that these requests create. Returns whether to ask the server for
+    /// the real size after them.
     #[inline]
     pub(crate) fn count(&mut self, op: OpCode, mut frames: &[u8], limit: usize) -> bool {
         if !matches!(op, OpCode::Create | OpCode::Create2 | OpCode::Multi) || self.has_warned {
@@ -31,7 +32,8 @@ impl Ephemerals {
             let (frame, rest) = split_frame(frames);
             frames = rest;
             let mut body = Reader::new(frame.get(HEADER..).unwrap_or_default());
-            let added = if op == OpCode::Multi { in_multi(body) } else { in_create(&mut body) };
+            let added =
+                if op == OpCode::Multi { bytes_of_multi(body) } else { bytes_of_create(&mut body) };
             self.added += added.unwrap_or(0);
         }
         let is_due = self.added > limit / 8;
@@ -41,14 +43,15 @@ impl Ephemerals {
         is_due
     }
 
-    /// Handles the server's list of the paths, which has `len` bytes. Returns whether to warn.
-    pub(crate) fn listed(&mut self, len: usize, limit: usize) -> bool {
+    /// Returns whether to warn, given that the server's list of the paths has `len` bytes. Returns
+    /// true only once.
+    pub(crate) fn should_warn(&mut self, len: usize, limit: usize) -> bool {
         len > limit / 2 && !std::mem::replace(&mut self.has_warned, true)
     }
 }
 
 /// Reads a create, and returns how many bytes it adds.
-fn in_create(r: &mut Reader<'_>) -> Result<usize, DecodeError> {
+fn bytes_of_create(r: &mut Reader<'_>) -> Result<usize, DecodeError> {
     let path = r.buffer()?.unwrap_or_default();
     r.buffer()?;
     for _ in 0..r.length()?.unwrap_or(0) {
@@ -61,7 +64,7 @@ fn in_create(r: &mut Reader<'_>) -> Result<usize, DecodeError> {
     })
 }
 
-fn in_multi(mut r: Reader<'_>) -> Result<usize, DecodeError> {
+fn bytes_of_multi(mut r: Reader<'_>) -> Result<usize, DecodeError> {
     let mut added = 0;
     loop {
         let op = r.i32()?;
@@ -69,9 +72,9 @@ fn in_multi(mut r: Reader<'_>) -> Result<usize, DecodeError> {
         let _err = r.i32()?;
         match OpCode::from_raw(op) {
             Some(OpCode::Create | OpCode::Create2 | OpCode::CreateContainer) => {
-                added += in_create(&mut r)?;
+                added += bytes_of_create(&mut r)?;
             }
-            Some(OpCode::CreateTtl) => _ = (in_create(&mut r)?, r.i64()?),
+            Some(OpCode::CreateTtl) => _ = (bytes_of_create(&mut r)?, r.i64()?),
             Some(OpCode::SetData) => _ = (r.buffer()?, r.buffer()?, r.i32()?),
             Some(OpCode::Check | OpCode::Delete) => _ = (r.buffer()?, r.i32()?),
             _ => return Ok(added),

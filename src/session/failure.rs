@@ -22,6 +22,6 @@ pub(crate) enum Failure {
         len: usize,
         limit: usize,
     },
-    /// It was not sent, because the server does not seem to know it.
+    /// The request was not sent, because the server does not seem to know its opcode.
     Unimplemented,
 }

@@ -1,9 +1,9 @@
-//! What the servers lack. An old server refuses a request that it does not know, and closes the
-//! connection. So the client remembers the refusal.
+//! The features that the servers lack. An old server refuses a request that it does not know, and
+//! closes the connection. So the client remembers the refusal.
 //!
 //! ClickHouse Keeper closes the connection without a reply instead, and cannot continue a session.
-//! So there the client does not try any [`ServerFeature`] by itself. It recognises Keeper by the
-//! reply to the handshake, which lacks the read-only byte that ZooKeeper has sent since 3.4.
+//! So on Keeper the client does not try any [`ServerFeature`] by itself. It recognises Keeper by
+//! the reply to the handshake, which lacks the read-only byte that ZooKeeper has sent since 3.4.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +30,8 @@ pub(crate) struct MissingFeatures {
     pub(crate) in_session: u8,
     /// multi_read is tried in each handshake, so it is remembered for each host.
     pub(crate) multi_read: OldServers,
-    /// The requests at which Keeper has closed the connection, and until when they are not sent.
+    /// The opcodes at which Keeper has closed the connection, each with the time until which it is
+    /// not sent.
     unanswered: Vec<(OpCode, Instant)>,
 }
 
@@ -51,14 +52,15 @@ impl MissingFeatures {
         self.in_session = u8::MAX;
     }
 
-    /// Records that Keeper has closed the connection when it was the turn of `op`. That may have
-    /// had another cause, so it is soon forgotten.
+    /// Records that Keeper has closed the connection while `op` was the oldest request. The close
+    /// may have had another cause, so the record expires soon.
     pub(crate) fn note_unanswered(&mut self, op: OpCode, now: Instant) {
         self.unanswered.retain(|(of, _)| *of != op);
-        self.unanswered.push((op, now + UNANSWERED_FOR));
+        self.unanswered.push((op, now + UNANSWERED_TTL));
     }
 
-    /// Whether `op` would probably cost the session.
+    /// Whether Keeper has recently closed the connection at `op`, so that sending it again would
+    /// probably lose the session.
     #[inline]
     pub(crate) fn is_unanswered(&self, op: OpCode, now: Instant) -> bool {
         self.unanswered.iter().any(|(of, until)| *of == op && now < *until)
@@ -77,25 +79,36 @@ pub(crate) struct OldServers(Vec<OldServer>);
 #[derive(Debug)]
 struct OldServer {
     host: Host,
-    /// Whether the only evidence is that it closed one connection instead of answering, which may
-    /// have another cause.
-    is_unsure: bool,
-    /// When to probe it again, because it may have been replaced.
+    evidence: Evidence,
+    /// When to probe the server again, because it may have been upgraded.
     until: Instant,
+}
+
+/// Why a server seems not to support multi_read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Evidence {
+    /// The server has refused it, or has closed two connections instead of answering.
+    Strong,
+    /// The server has closed one connection instead of answering, which may have another cause.
+    Weak,
 }
 
 impl OldServers {
     pub(crate) fn contains(&self, host: &Host, now: Instant) -> bool {
-        self.0.iter().any(|old| old.host == *host && !old.is_unsure && now < old.until)
+        let is_old = |old: &OldServer| old.evidence == Evidence::Strong && now < old.until;
+        self.0.iter().any(|old| old.host == *host && is_old(old))
     }
 
-    /// Notes that a server does not know multi_read, or, if `is_unsure`, that the connection ended
-    /// before it answered the probe.
-    pub(crate) fn add(&mut self, host: &Host, is_unsure: bool, now: Instant) {
-        let known = self.0.iter().position(|old| old.host == *host);
-        let before = known.map(|at| self.0.swap_remove(at));
-        let is_unsure = is_unsure && before.is_none_or(|old| now >= old.until);
-        self.0.push(OldServer { host: host.clone(), is_unsure, until: now + RECHECK_AFTER });
+    /// Notes that a server seems not to support multi_read. Weak evidence becomes strong if the
+    /// server has a recent entry already.
+    pub(crate) fn add(&mut self, host: &Host, mut evidence: Evidence, now: Instant) {
+        if let Some(at) = self.0.iter().position(|old| old.host == *host) {
+            let previous = self.0.swap_remove(at);
+            if now < previous.until {
+                evidence = Evidence::Strong;
+            }
+        }
+        self.0.push(OldServer { host: host.clone(), evidence, until: now + OLD_SERVER_TTL });
     }
 
     /// Notes that a server knows multi_read.
@@ -104,8 +117,11 @@ impl OldServers {
     }
 }
 
-const UNANSWERED_FOR: Duration = Duration::from_secs(60);
-const RECHECK_AFTER: Duration = Duration::from_secs(3600);
+/// How long an opcode is not sent after Keeper has closed the connection at it.
+const UNANSWERED_TTL: Duration = Duration::from_secs(60);
+
+/// How long a server counts as lacking multi_read.
+const OLD_SERVER_TTL: Duration = Duration::from_secs(3600);
 
 #[cfg(test)]
 mod tests {
@@ -116,14 +132,14 @@ mod tests {
         let host = |port| Host { name: "h".into(), port };
         let mut old = OldServers::default();
         let now = Instant::now();
-        old.add(&host(1), true, now);
-        old.add(&host(2), false, now);
+        old.add(&host(1), Evidence::Weak, now);
+        old.add(&host(2), Evidence::Strong, now);
         assert!(!old.contains(&host(1), now) && old.contains(&host(2), now));
-        old.add(&host(1), true, now);
-        assert!(old.contains(&host(1), now) && !old.contains(&host(1), now + RECHECK_AFTER));
-        old.add(&host(3), true, now);
+        old.add(&host(1), Evidence::Weak, now);
+        assert!(old.contains(&host(1), now) && !old.contains(&host(1), now + OLD_SERVER_TTL));
+        old.add(&host(3), Evidence::Weak, now);
         old.remove(&host(3));
-        old.add(&host(3), true, now);
+        old.add(&host(3), Evidence::Weak, now);
         assert!(!old.contains(&host(3), now));
     }
 }

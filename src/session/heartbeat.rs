@@ -2,15 +2,15 @@
 //! valid.
 //!
 //! T is the negotiated session timeout. A heartbeat is sent every T/8: the
-//! [margin](crate::io::session_lease::margin) of the lease depends on that. Other requests do not
-//! replace it, because ClickHouse Keeper does not count reads as signs of life. The connection
-//! counts as dead after 2T/3 without a received byte, busy or idle. The last third is left to reach
-//! another server before the session expires.
+//! [margin](crate::io::session_lease::margin) of the lease depends on that interval. Other requests
+//! do not replace the heartbeat, because ClickHouse Keeper does not renew a session for reads. The
+//! connection counts as dead after 2T/3 without a received byte, busy or idle. The last third is
+//! left to reach another server before the session expires.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// The timers of one connection. They only calculate with the `now` of the caller.
+/// The timers of one connection. They read no clock, and use only the `now` that is passed in.
 #[derive(Clone, Debug)]
 pub(crate) struct Heartbeat {
     /// T/8, 2T/3 and 2T. They are needed in every turn, so they are calculated once.
@@ -19,19 +19,19 @@ pub(crate) struct Heartbeat {
     broken_after: Duration,
     last_read: Instant,
     next_ping: Instant,
-    /// The time at which a whole frame, or a large part of one, last arrived, and the number of
+    /// The time at which a whole frame, or a large part of a frame, last arrived, and the number of
     /// bytes since then.
     last_progress: Instant,
-    unfinished: usize,
+    partial_frame_bytes: usize,
     /// The times at which the unanswered pings were written, oldest first. Their replies may be
-    /// queued behind megabytes of others, while the server counts the time since it last received
-    /// something. So pings continue.
+    /// queued behind megabytes of other replies, while the server still expects heartbeats. So
+    /// pings continue while earlier pings are unanswered.
     pings: VecDeque<Instant>,
 }
 
 impl Heartbeat {
     pub(crate) fn new(timeout: Duration, now: Instant) -> Self {
-        let ping_after = MAX_PAUSE.min(timeout / 8);
+        let ping_after = MAX_PING_INTERVAL.min(timeout / 8);
         Self {
             ping_after,
             dead_after: timeout * 2 / 3,
@@ -39,7 +39,7 @@ impl Heartbeat {
             last_read: now,
             next_ping: now + ping_after,
             last_progress: now,
-            unfinished: 0,
+            partial_frame_bytes: 0,
             pings: VecDeque::new(),
         }
     }
@@ -48,41 +48,41 @@ impl Heartbeat {
     /// own connection.
     pub(crate) fn read(&mut self, n: usize, now: Instant) {
         self.last_read = now;
-        self.unfinished = self.unfinished.saturating_add(n);
-        if self.unfinished >= PROGRESS {
-            self.framed(now);
+        self.partial_frame_bytes = self.partial_frame_bytes.saturating_add(n);
+        if self.partial_frame_bytes >= MIN_PROGRESS_BYTES {
+            self.on_frame(now);
         }
     }
 
-    /// Notes that a whole frame has arrived. If none arrives for a long time, the received bytes no
-    /// longer count: after a corrupted length, everything would be part of one endless frame,
-    /// including the replies to pings.
-    pub(crate) fn framed(&mut self, now: Instant) {
+    /// Notes that a whole frame has arrived. If no frame completes for a long time, the received
+    /// bytes no longer count as a sign of life: after a corrupted length, everything would be part
+    /// of one endless frame, including the replies to pings.
+    pub(crate) fn on_frame(&mut self, now: Instant) {
         self.last_progress = now;
-        self.unfinished = 0;
+        self.partial_frame_bytes = 0;
     }
 
-    /// Lets the pause before the next heartbeat begin at `from`.
-    pub(crate) fn count_from(&mut self, from: Instant) {
+    /// Restarts the heartbeat interval at `from`.
+    pub(crate) fn restart_interval(&mut self, from: Instant) {
         self.next_ping = from + self.ping_after;
     }
 
-    pub(crate) fn ping_due(&self, now: Instant) -> bool {
+    pub(crate) fn is_ping_due(&self, now: Instant) -> bool {
         now >= self.next_ping
     }
 
-    pub(crate) fn pinged(&mut self, now: Instant) {
+    pub(crate) fn on_ping_sent(&mut self, now: Instant) {
         self.pings.push_back(now);
-        self.count_from(now);
+        self.restart_interval(now);
     }
 
-    /// Returns the time at which the answered ping, the oldest one, was written, or `None` if no
-    /// ping was outstanding.
-    pub(crate) fn ponged(&mut self) -> Option<Instant> {
+    /// Notes the reply to the oldest ping, and returns the time at which that ping was written.
+    /// Returns `None` if no ping was outstanding.
+    pub(crate) fn on_pong(&mut self) -> Option<Instant> {
         self.pings.pop_front()
     }
 
-    pub(crate) fn dead(&self, now: Instant) -> bool {
+    pub(crate) fn is_dead(&self, now: Instant) -> bool {
         now >= self.dead_at()
     }
 
@@ -96,12 +96,12 @@ impl Heartbeat {
     }
 }
 
-/// The longest pause between heartbeats. Firewalls silently drop connections that stay idle.
-const MAX_PAUSE: Duration = Duration::from_secs(10);
+/// The longest heartbeat interval. Firewalls silently drop connections that stay idle.
+const MAX_PING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A connection that receives this many bytes of a frame within two session timeouts is slow; with
 /// fewer bytes it is broken.
-const PROGRESS: usize = 64 * 1024;
+const MIN_PROGRESS_BYTES: usize = 64 * 1024;
 
 #[cfg(test)]
 mod tests {
@@ -114,66 +114,66 @@ mod tests {
     }
 
     #[test]
-    fn silence_of_two_thirds_is_death_for_the_idle() {
+    fn idle_connection_is_dead_after_two_thirds_of_the_timeout() {
         let start = Instant::now();
-        let mut beat = Heartbeat::new(T, start);
-        assert!(!beat.ping_due(start + ms(374)));
-        assert!(beat.ping_due(start + ms(375)));
-        beat.pinged(start + ms(375));
-        assert!(!beat.ping_due(start + ms(749)), "one ping at a time");
-        beat.pinged(start + ms(1_875));
-        assert!(!beat.dead(start + ms(1_999)));
-        assert!(beat.dead(start + ms(2_000)));
-        assert_eq!(beat.deadline(), start + ms(2_000));
+        let mut heartbeat = Heartbeat::new(T, start);
+        assert!(!heartbeat.is_ping_due(start + ms(374)));
+        assert!(heartbeat.is_ping_due(start + ms(375)));
+        heartbeat.on_ping_sent(start + ms(375));
+        assert!(!heartbeat.is_ping_due(start + ms(749)), "one ping at a time");
+        heartbeat.on_ping_sent(start + ms(1_875));
+        assert!(!heartbeat.is_dead(start + ms(1_999)));
+        assert!(heartbeat.is_dead(start + ms(2_000)));
+        assert_eq!(heartbeat.deadline(), start + ms(2_000));
     }
 
     #[test]
-    fn silence_of_two_thirds_is_death_for_the_busy_too() {
+    fn busy_connection_is_dead_after_two_thirds_of_the_timeout() {
         let start = Instant::now();
-        let mut beat = Heartbeat::new(T, start);
+        let mut heartbeat = Heartbeat::new(T, start);
         for at in (0..2_000).step_by(10) {
-            beat.pinged(start + ms(at));
+            heartbeat.on_ping_sent(start + ms(at));
         }
-        assert!(beat.dead(start + ms(2_000)), "writes are no sign of life of the server");
+        assert!(heartbeat.is_dead(start + ms(2_000)), "writes are no sign of life of the server");
     }
 
     #[test]
-    fn any_byte_is_life() {
+    fn any_received_byte_keeps_the_connection_alive() {
         let start = Instant::now();
-        let mut beat = Heartbeat::new(T, start);
-        beat.pinged(start + ms(1_000));
-        beat.read(1, start + ms(1_900));
-        assert!(!beat.dead(start + ms(3_800)));
-        assert!(beat.dead(start + ms(3_900)));
+        let mut heartbeat = Heartbeat::new(T, start);
+        heartbeat.on_ping_sent(start + ms(1_000));
+        heartbeat.read(1, start + ms(1_900));
+        assert!(!heartbeat.is_dead(start + ms(3_800)));
+        assert!(heartbeat.is_dead(start + ms(3_900)));
     }
 
     #[test]
-    fn bytes_that_never_make_a_frame_are_no_life_for_ever() {
+    fn endless_frame_does_not_keep_the_connection_alive() {
         let start = Instant::now();
         for (step, dies_at) in [(20, Some(6_000)), (16 * 1024, None)] {
-            let mut beat = Heartbeat::new(T, start);
+            let mut heartbeat = Heartbeat::new(T, start);
             let mut died = None;
             for at in (0..20_000).step_by(1_000) {
-                if died.is_none() && beat.dead(start + ms(at)) {
+                if died.is_none() && heartbeat.is_dead(start + ms(at)) {
                     died = Some(at);
                 }
-                beat.read(step, start + ms(at));
+                heartbeat.read(step, start + ms(at));
             }
             assert_eq!(died, dies_at, "{step} bytes a second");
         }
     }
 
     #[test]
-    fn whole_frames_of_before_do_not_count_for_one_that_never_ends() {
+    fn earlier_frames_do_not_count_as_progress_of_an_endless_frame() {
         let start = Instant::now();
-        let mut beat = Heartbeat::new(T, start);
-        beat.read(PROGRESS - 1, start);
-        beat.framed(start);
+        let mut heartbeat = Heartbeat::new(T, start);
+        heartbeat.read(MIN_PROGRESS_BYTES - 1, start);
+        heartbeat.on_frame(start);
         for at in (0..6_000).step_by(500) {
-            assert!(!beat.dead(start + ms(at)));
-            beat.read(1, start + ms(at));
+            assert!(!heartbeat.is_dead(start + ms(at)));
+            heartbeat.read(1, start + ms(at));
         }
-        assert!(beat.dead(start + ms(6_000)), "12 bytes in two timeouts");
+        assert!(heartbeat.is_dead(start + ms(6_000)), "12 bytes in two timeouts");
     }
 
     /// The worst case: the server reports a request to the leader at once, and dies just before its
@@ -191,35 +191,35 @@ mod tests {
     #[test]
     fn long_session_is_not_idle_for_long() {
         let start = Instant::now();
-        let beat = Heartbeat::new(Duration::from_secs(86_400), start);
-        assert_eq!(beat.deadline(), start + ms(10_000));
+        let heartbeat = Heartbeat::new(Duration::from_secs(86_400), start);
+        assert_eq!(heartbeat.deadline(), start + ms(10_000));
     }
 
     #[test]
     fn pings_go_on_while_their_answers_are_stuck() {
         let start = Instant::now();
-        let mut beat = Heartbeat::new(T, start);
+        let mut heartbeat = Heartbeat::new(T, start);
         for n in 1..10 {
             let now = start + ms(375 * n);
-            beat.read(1, now);
-            beat.framed(now);
-            assert_eq!(beat.deadline(), now);
-            assert!(beat.ping_due(now), "{n}");
-            beat.pinged(now);
+            heartbeat.read(1, now);
+            heartbeat.on_frame(now);
+            assert_eq!(heartbeat.deadline(), now);
+            assert!(heartbeat.is_ping_due(now), "{n}");
+            heartbeat.on_ping_sent(now);
         }
         for n in 1..10 {
-            assert_eq!(beat.ponged(), Some(start + ms(375 * n)));
+            assert_eq!(heartbeat.on_pong(), Some(start + ms(375 * n)));
         }
-        assert_eq!(beat.ponged(), None);
+        assert_eq!(heartbeat.on_pong(), None);
     }
 
     #[test]
     fn a_pong_returns_the_time_at_which_its_ping_was_written() {
         let start = Instant::now();
-        let mut beat = Heartbeat::new(T, start);
-        assert_eq!(beat.ponged(), None);
-        beat.pinged(start + ms(1_000));
-        assert_eq!(beat.ponged(), Some(start + ms(1_000)));
-        assert_eq!(beat.ponged(), None);
+        let mut heartbeat = Heartbeat::new(T, start);
+        assert_eq!(heartbeat.on_pong(), None);
+        heartbeat.on_ping_sent(start + ms(1_000));
+        assert_eq!(heartbeat.on_pong(), Some(start + ms(1_000)));
+        assert_eq!(heartbeat.on_pong(), None);
     }
 }

@@ -1,5 +1,5 @@
-//! The servers of a client, their order, and the pauses between attempts. The
-//! [search](crate::session::search) decides when the next one is tried.
+//! The servers of a client, their order, and the backoff between attempts. The
+//! [search](crate::session::search) decides when the next server is tried.
 //!
 //! [`ConnectString`] is the parsed connect string, [`HostList`] goes through the hosts in random
 //! order, and [`ReconnectDelay`] spaces the attempts. None of them resolves a name or opens a socket.
@@ -44,12 +44,12 @@ pub(crate) struct HostList {
     /// The position of the server that the client was last connected to.
     last: Option<usize>,
     /// Set from a change of the list until the next connection.
-    moving: Option<Moving>,
+    moving: Option<Rebalance>,
 }
 
-/// Where to go after a change of the list.
+/// Which servers to try after a change of the list.
 #[derive(Clone, Debug)]
-struct Moving {
+struct Rebalance {
     /// The servers that were already in the old list and have not been tried yet.
     old: std::vec::IntoIter<Host>,
     /// The servers that are new in the list and have not been tried yet.
@@ -85,7 +85,7 @@ impl HostList {
     /// Returns the server to try now.
     pub(crate) fn next(&mut self) -> Host {
         if let Some(host) = self.moving.as_mut().and_then(|moving| moving.next(&mut self.rng)) {
-            self.current = self.place(&host);
+            self.current = self.position(&host);
             return host;
         }
         let next = match self.current {
@@ -98,7 +98,7 @@ impl HostList {
 
     /// Notes that a session was established with `host`. The next round starts after it.
     pub(crate) fn connected(&mut self, host: &Host) {
-        self.current = self.place(host).or(self.current);
+        self.current = self.position(host).or(self.current);
         self.last = self.current;
         self.moving = None;
     }
@@ -115,27 +115,28 @@ impl HostList {
         if self.shuffle {
             self.rng.shuffle(&mut new);
         }
-        let mine = match current {
+        let own_host = match current {
             // The client is already moving, so treat it as connected to the server that it would
             // try next.
             _ if self.moving.is_some() => self.next(),
             Some(host) => host.clone(),
             None => self.servers.get(self.last.unwrap_or(0)).cloned().unwrap_or_default(),
         };
-        let mine_stays = new.contains(&mine);
+        let is_own_host_kept = new.contains(&own_host);
         let before = self.servers.len();
         let after = new.len();
         let (old, fresh): (Vec<_>, Vec<_>) =
             new.iter().cloned().partition(|host| self.servers.contains(host));
 
-        let fresh_probability = match (after > before, mine_stays) {
-            (true, true) => {
-                let moves = self.rng.f64() <= 1.0 - before as f64 / after as f64;
-                moves.then_some(1.0)
-            }
-            (true, false) => Some(1.0),
-            (false, true) => None,
-            (false, false) => Some(1.0 - old_probability(old.len(), before, after)),
+        // `None` if the client stays with its server.
+        let fresh_probability = if !is_own_host_kept {
+            let to_old =
+                if after > before { 0.0 } else { old_probability(old.len(), before, after) };
+            Some(1.0 - to_old)
+        } else if after > before && self.rng.f64() <= 1.0 - before as f64 / after as f64 {
+            Some(1.0)
+        } else {
+            None
         };
         self.current = match fresh_probability {
             Some(_) => None,
@@ -144,7 +145,7 @@ impl HostList {
                 host.and_then(|host| new.iter().position(|other| other == host))
             }
         };
-        self.moving = fresh_probability.map(|fresh_probability| Moving {
+        self.moving = fresh_probability.map(|fresh_probability| Rebalance {
             old: old.into_iter(),
             fresh: fresh.into_iter(),
             fresh_probability,
@@ -154,12 +155,12 @@ impl HostList {
         self.moving.is_some()
     }
 
-    fn place(&self, host: &Host) -> Option<usize> {
+    fn position(&self, host: &Host) -> Option<usize> {
         self.servers.iter().position(|other| other == host)
     }
 }
 
-impl Moving {
+impl Rebalance {
     /// Returns an old or a new server at random, or the remaining kind once the other is exhausted.
     fn next(&mut self, rng: &mut Rng) -> Option<Host> {
         if rng.f64() <= self.fresh_probability {
@@ -196,9 +197,9 @@ impl ReconnectDelay {
         let Some(doublings) = attempts.checked_sub(1) else {
             return Duration::ZERO;
         };
-        let most = DELAY_PER_HOST.saturating_mul(u32::try_from(hosts).unwrap_or(u32::MAX));
-        let most = most.clamp(MAX_DELAY, 2 * MAX_DELAY);
-        jittered(Backoff::new(BASE_DELAY, most).nth(doublings), rng.f64())
+        let max_delay = DELAY_PER_HOST.saturating_mul(u32::try_from(hosts).unwrap_or(u32::MAX));
+        let max_delay = max_delay.clamp(MAX_DELAY, 2 * MAX_DELAY);
+        jittered(Backoff::new(BASE_DELAY, max_delay).nth(doublings), rng.f64())
     }
 
     /// Resets the delay. Call this only for an established session: a server that accepts
@@ -208,22 +209,22 @@ impl ReconnectDelay {
     }
 }
 
-/// Returns the share of the clients without a server that moves to an old server.
+/// Returns the probability that a client whose server was removed moves to an old server.
 ///
-/// The old servers had less than their share of the clients before the list shrank. This fills them
-/// up; the other clients go to the new servers.
+/// The old servers had less than their new share of the clients before the list shrank. This
+/// probability brings them up to that share; the other clients go to the new servers.
 fn old_probability(old: usize, before: usize, after: usize) -> f64 {
     let gone = before.saturating_sub(old);
     if gone == 0 || after == 0 {
-        // No server has left the list, but the current one is not in it: `current` is outdated, or
-        // the list contains a server twice.
+        // No server has left the list, but the current server is not in it: `current` is outdated,
+        // or the list contains a server twice.
         return 0.0;
     }
     let shrunk_by = before.saturating_sub(after);
     (old as f64 * shrunk_by as f64) / (after as f64 * gone as f64)
 }
 
-/// The first delay that is not zero.
+/// The backoff before the second round.
 const BASE_DELAY: Duration = Duration::from_millis(50);
 
 /// The longest delay with one or two hosts. A server that is available again is found within this

@@ -26,20 +26,20 @@ use crate::session::sasl::Mechanism;
 #[derive(Debug)]
 pub(crate) enum Owner<T> {
     User(T),
-    /// SetWatches. If it is refused, watches are missing on the server.
+    /// SetWatches. If the server refuses it, the server lacks watches.
     SetWatches,
     /// removeWatches and heartbeats, whose replies change nothing but the lease.
     Housekeeping,
     /// The `sync` that precedes the requests of a renewed session.
     CatchUp,
-    /// The question how large the paths of the session's ephemeral nodes are.
+    /// The getEphemerals that measures the paths of the session's ephemeral nodes.
     Ephemerals,
     CloseSession,
     /// A token of the SASL exchange.
     Sasl,
-    /// The [probe](Probe), unless it is a ping.
+    /// The [probe](ProbeState), unless it is a ping.
     Probe,
-    /// A request of a batch other than its last one, which holds the token of the batch.
+    /// A request of a batch other than the last request. The last request holds the batch's token.
     InBatch,
 }
 
@@ -51,34 +51,34 @@ pub(crate) struct Sent<T> {
     pub(crate) op: OpCode,
     /// Whether this is the last request of a batch.
     pub(crate) ends_batch: bool,
-    kind: Kind,
+    kind: SentKind,
     /// Identifies a plain read while reads are merged.
     read: ReadId,
 }
 
 /// A request that was answered.
 #[derive(Debug)]
-pub(crate) struct Answered<T, W> {
+pub(crate) struct AnsweredRequest<T, W> {
     pub(crate) sent: Sent<T>,
     pub(crate) change: Option<Box<Change<W>>>,
-    /// The earliest time at which it can have been sent.
+    /// The earliest time at which the request can have been sent.
     pub(crate) at: Instant,
 }
 
 /// What the link does for a request besides passing its reply on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum SentKind {
     Plain,
-    /// It has an entry in `changes`.
-    Changes,
-    /// It is the same merged read as the one before it. So it is not sent, and gets the result of
-    /// that one.
-    Repeats,
+    /// The request changes watches, and has an entry in `changes`.
+    ChangesWatches,
+    /// The request is a duplicate of the merged read before it. It is not sent, and gets that
+    /// read's result.
+    Duplicate,
 }
 
 /// A request whose connection was lost.
 #[derive(Debug)]
-pub(crate) struct Lost<'a, T, W> {
+pub(crate) struct LostRequest<'a, T, W> {
     pub(crate) sent: Sent<T>,
     pub(crate) change: Option<Box<Change<W>>>,
     /// The request's frame, if the server cannot have received it.
@@ -87,14 +87,14 @@ pub(crate) struct Lost<'a, T, W> {
 
 /// Requests that were sent at the same time.
 #[derive(Debug)]
-struct Sending {
+struct SendGroup {
     at: Instant,
     /// The number of these requests that are in flight.
     count: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum LinkPhase {
     /// The ConnectRequest has been sent.
     Handshake,
     /// Connected, but not all credentials are acknowledged. Nothing else may be sent.
@@ -104,11 +104,11 @@ pub(crate) enum Phase {
     Closing,
 }
 
-/// The first request of a connection, which finds out what the server requires and supports. Its
-/// reply completes the authentication.
+/// The state of the probe: the first request of a connection, which finds out what the server
+/// requires and supports. Its reply completes the authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Probe {
-    /// It follows the credentials.
+pub(crate) enum ProbeState {
+    /// The probe will be sent after the credentials.
     Due(OpCode),
     Sent(OpCode),
     Answered,
@@ -116,16 +116,16 @@ pub(crate) enum Probe {
 
 #[derive(Debug)]
 pub(crate) struct Link<T, W> {
-    pub(crate) phase: Phase,
-    pub(crate) beat: Heartbeat,
+    pub(crate) phase: LinkPhase,
+    pub(crate) heartbeat: Heartbeat,
     /// The time at which the ConnectRequest was written.
     pub(crate) handshake_at: Instant,
     /// The deadline of the current step: the reply to the handshake, then the last reply of the
     /// SASL exchange, then the replies to the credentials and the probe.
-    pub(crate) answer_by: Instant,
+    pub(crate) reply_deadline: Instant,
     /// The SASL exchange, until it is complete.
     pub(crate) sasl: Option<Box<dyn Mechanism>>,
-    pub(crate) probe: Probe,
+    pub(crate) probe: ProbeState,
     /// Whether the server has lost its quorum.
     pub(crate) read_only: bool,
     /// The indices of the machine's credentials that were sent and are not acknowledged yet.
@@ -139,36 +139,36 @@ pub(crate) struct Link<T, W> {
     /// The changes to watches by the requests in flight, oldest first. Most requests have none.
     changes: VecDeque<(i32, Box<Change<W>>)>,
     /// The times at which the requests in flight were sent, oldest first, with one entry per turn.
-    sendings: VecDeque<Sending>,
+    send_groups: VecDeque<SendGroup>,
     /// The replies received so far for the first batch in the queue.
     answers: Answers,
-    /// Refusals that arrived early, for requests in batches and for merged reads. They wait for
-    /// their turn.
-    early: BTreeMap<i32, ReplyHeader>,
+    /// Refusals that arrived out of order, for requests in batches and for merged reads. Each waits
+    /// here until its request is the oldest.
+    early_refusals: BTreeMap<i32, ReplyHeader>,
     /// Whether and how reads are merged, and the merged frames in flight, oldest first.
     pub(crate) merge_policy: MergePolicy,
-    merged: VecDeque<Merged>,
+    merged: VecDeque<MergedFrame>,
     /// The number of merged reads in flight that have no frame of their own.
-    joined: usize,
+    joined_reads: usize,
     pub(crate) replays: Replays,
     out: Outgoing,
 }
 
-/// Reads in one frame. They have consecutive xids, and the frame has the first one.
+/// Reads in one frame. They have consecutive xids, and the frame has the xid of the first read.
 #[derive(Clone, Copy, Debug)]
-struct Merged {
+struct MergedFrame {
     xid: i32,
     reads: usize,
-    /// The number of reads without those that [repeat](Kind::Repeats) the one before.
+    /// The number of reads without [duplicates](SentKind::Duplicate).
     records: usize,
 }
 
 impl<T> Sent<T> {
     pub(crate) fn new(owner: Owner<T>, op: OpCode) -> Self {
-        Self { owner, op, ends_batch: false, kind: Kind::Plain, read: ReadId::default() }
+        Self { owner, op, ends_batch: false, kind: SentKind::Plain, read: ReadId::default() }
     }
 
-    /// Whether it was queued together with others.
+    /// Whether the request belongs to a batch.
     pub(crate) fn is_in_batch(&self) -> bool {
         self.ends_batch || matches!(self.owner, Owner::InBatch)
     }
@@ -176,31 +176,31 @@ impl<T> Sent<T> {
 
 /// The request that a reply belongs to.
 #[derive(Debug)]
-pub(crate) enum Match<T, W> {
-    Found(Answered<T, W>),
+pub(crate) enum ReplyMatch<T, W> {
+    Found(AnsweredRequest<T, W>),
     /// A successful reply that arrived out of order: the server is faulty.
     OutOfOrder,
-    /// A refusal that arrived early, for a request in a batch or for merged reads. It is kept until
-    /// its turn.
-    Kept,
+    /// A refusal that arrived out of order, for a request in a batch or for merged reads. It is
+    /// handled when its request is the oldest.
+    Deferred,
     /// There is no such request.
     Unknown,
 }
 
 impl<T, W> Link<T, W> {
     pub(crate) fn new(
-        beat: Heartbeat,
+        heartbeat: Heartbeat,
         now: Instant,
         handshake_timeout: Duration,
         first_xid: i32,
     ) -> Self {
         Self {
-            phase: Phase::Handshake,
-            beat,
+            phase: LinkPhase::Handshake,
+            heartbeat,
             handshake_at: now,
-            answer_by: now + handshake_timeout,
+            reply_deadline: now + handshake_timeout,
             sasl: None,
-            probe: Probe::Answered,
+            probe: ProbeState::Answered,
             read_only: false,
             auth_in_flight: VecDeque::new(),
             is_logged_in: false,
@@ -208,27 +208,30 @@ impl<T, W> Link<T, W> {
             next_xid: first_xid,
             in_flight: VecDeque::new(),
             changes: VecDeque::new(),
-            sendings: VecDeque::new(),
+            send_groups: VecDeque::new(),
             answers: Answers::default(),
-            early: BTreeMap::new(),
+            early_refusals: BTreeMap::new(),
             merge_policy: MergePolicy::new(),
             merged: VecDeque::new(),
-            joined: 0,
+            joined_reads: 0,
             replays: Replays::default(),
             out: Outgoing::default(),
         }
     }
 
-    /// Returns the bytes to write now. The last reads may wait for others to join them.
+    /// Returns the bytes to write now. The last reads may be held back, so that more reads can be
+    /// merged with them.
     ///
-    /// The oldest request counts only if it is a read. A recipe sends its reads right behind a
-    /// write or a `sync`, and they are meant to share its round trip.
+    /// The oldest request counts towards the frames in flight only if it is a read. A recipe sends
+    /// its reads right behind a write or a `sync`, and they are meant to share that round trip.
     pub(crate) fn output(&self) -> &[u8] {
-        let frames = self.in_flight.len().saturating_sub(self.joined);
+        let frames = self.in_flight.len().saturating_sub(self.joined_reads);
         let policy = &self.merge_policy;
         let counts_oldest =
             || matches!(self.front_op(), Some(OpCode::GetData | OpCode::GetChildren));
-        self.out.pending(policy.holds(frames) && (policy.holds(frames - 1) || counts_oldest()))
+        self.out.pending(
+            policy.should_hold(frames) && (policy.should_hold(frames - 1) || counts_oldest()),
+        )
     }
 
     pub(crate) fn wrote(&mut self, n: usize) {
@@ -256,26 +259,26 @@ impl<T, W> Link<T, W> {
         let xid = self.next_xid;
         self.next_xid = after(xid);
         if let Some(change) = change {
-            sent.kind = Kind::Changes;
+            sent.kind = SentKind::ChangesWatches;
             self.changes.push_back((xid, change));
             self.out.push(frame, xid);
         } else if self.merge_policy.is_on() && merged::is_plain_read(sent.op, frame) {
             sent.read = ReadId::of(frame);
             if self.send_read(frame, xid, sent.read, now) {
-                sent.kind = Kind::Repeats;
+                sent.kind = SentKind::Duplicate;
             }
         } else {
             self.out.push(frame, xid);
         }
         self.in_flight.push_back(Some(sent));
-        match self.sendings.back_mut() {
+        match self.send_groups.back_mut() {
             Some(last) if last.at == now => last.count += 1,
-            _ => self.sendings.push_back(Sending { at: now, count: 1 }),
+            _ => self.send_groups.push_back(SendGroup { at: now, count: 1 }),
         }
     }
 
-    /// Queues a request of the client's own.
-    pub(crate) fn send_own(
+    /// Queues a request that the client sends without a caller.
+    pub(crate) fn send_internal(
         &mut self,
         owner: Owner<T>,
         op: OpCode,
@@ -287,31 +290,34 @@ impl<T, W> Link<T, W> {
         self.send(&bytes, Sent::new(owner, op), None, now);
     }
 
-    /// Queues a read that others can join, or lets it join those before it. Returns whether it
-    /// [repeats](Kind::Repeats) the last one.
+    /// Queues a read, and merges it with the reads before it if possible. Returns whether it is a
+    /// [duplicate](SentKind::Duplicate) of the last read.
     fn send_read(&mut self, frame: &[u8], xid: i32, read: ReadId, now: Instant) -> bool {
-        // Only a faulty server answers what it has not received.
+        // Fewer requests are in flight than the open frame has reads. So a faulty server has
+        // answered reads that it has not received.
         if self.out.open_reads() > self.in_flight.len() {
             self.out.close();
         }
         if self.out.open_reads() == 1 {
             self.merge_policy.forget_old_replies(now);
         }
-        let (reads, repeats) = self.out.push_read(frame, xid, read, &mut self.merge_policy);
+        let (reads, is_duplicate) = self.out.push_read(frame, xid, read, &mut self.merge_policy);
         match self.merged.back_mut() {
             _ if reads == 1 => return false,
             Some(merged) if reads > 2 => {
                 merged.reads = reads;
-                merged.records += usize::from(!repeats);
+                merged.records += usize::from(!is_duplicate);
             }
-            _ => self.merged.push_back(Merged { xid: before(xid), reads, records: reads }),
+            _ => {
+                self.merged.push_back(MergedFrame { xid: previous_xid(xid), reads, records: reads })
+            }
         }
-        self.joined += 1;
-        repeats
+        self.joined_reads += 1;
+        is_duplicate
     }
 
-    /// Assigns the next xids to the frames in `batch` and queues them. `token` belongs to all of
-    /// them.
+    /// Assigns the next xids to the frames in `batch` and queues them. `token` belongs to the whole
+    /// batch.
     pub(crate) fn send_batch(
         &mut self,
         batch: &[u8],
@@ -324,7 +330,8 @@ impl<T, W> Link<T, W> {
         let mut token = Some(token);
         for left in (0..count).rev() {
             let ends_batch = left == 0;
-            let owner = token.take_if(|_| ends_batch).map_or(Owner::InBatch, Owner::User);
+            let last_token = if ends_batch { token.take() } else { None };
+            let owner = last_token.map_or(Owner::InBatch, Owner::User);
             let (frame, rest) = split_frame(frames);
             frames = rest;
             self.send(frame, Sent { ends_batch, ..Sent::new(owner, op) }, None, now);
@@ -336,31 +343,31 @@ impl<T, W> Link<T, W> {
         &mut self.answers
     }
 
-    /// Returns the replies of a batch whose last one has arrived.
+    /// Returns the replies of a batch whose last reply has arrived.
     pub(crate) fn take_answers(&mut self) -> Box<Answers> {
         // The next batch probably has the same size.
-        let next = Answers::with_room(self.answers.len());
+        let next = Answers::with_capacity(self.answers.len());
         Box::new(std::mem::replace(&mut self.answers, next))
     }
 
-    /// Returns a refusal that arrived early and whose turn has come.
-    pub(crate) fn overdue(&mut self) -> Option<ReplyHeader> {
-        if self.early.is_empty() {
+    /// Returns a refusal that arrived out of order, if its request is now the oldest.
+    pub(crate) fn take_due_refusal(&mut self) -> Option<ReplyHeader> {
+        if self.early_refusals.is_empty() {
             return None;
         }
         let front = self.front_xid();
-        self.early.remove(&front)
+        self.early_refusals.remove(&front)
     }
 
-    /// Returns how many reads the reply with this xid answers, if it is the next one and they were
-    /// merged.
+    /// Returns the number of reads that the reply with this xid answers, if they are merged and are
+    /// the oldest requests.
     #[inline]
     pub(crate) fn merged_reads(&self, xid: i32) -> Option<usize> {
         let next = self.merged.front()?;
-        (next.xid == xid && self.front_xid() == xid).then_some(next.reads)
+        if next.xid == xid && self.front_xid() == xid { Some(next.reads) } else { None }
     }
 
-    /// Whether the reply with this xid answers merged reads, perhaps before its turn.
+    /// Whether the reply with this xid answers merged reads, in order or not.
     pub(crate) fn is_merged(&self, xid: i32) -> bool {
         self.merged.iter().any(|merged| merged.xid == xid)
     }
@@ -374,72 +381,81 @@ impl<T, W> Link<T, W> {
     /// of results that their reply has.
     pub(crate) fn split_merged(&mut self, now: Instant) -> usize {
         let Some(merged) = self.merged.pop_front() else { return 0 };
-        self.joined -= merged.reads - 1;
-        self.merge_policy.merged_at(self.sent_at(0).unwrap_or(now), now);
+        self.joined_reads -= merged.reads - 1;
+        self.merge_policy.on_merged_reply(self.sent_at(0).unwrap_or(now), now);
         for sent in self.in_flight.iter().take(merged.reads).flatten() {
-            if sent.kind != Kind::Repeats {
+            if sent.kind != SentKind::Duplicate {
                 self.merge_policy.remove_record(sent.read);
             }
         }
         merged.records
     }
 
-    /// Whether the oldest request [repeats](Kind::Repeats) the one before it.
+    /// Whether the oldest request is a [duplicate](SentKind::Duplicate) of the read before it.
     #[inline]
-    pub(crate) fn repeats_next(&self) -> bool {
-        matches!(self.in_flight.front(), Some(Some(Sent { kind: Kind::Repeats, .. })))
+    pub(crate) fn is_front_duplicate(&self) -> bool {
+        matches!(self.in_flight.front(), Some(Some(Sent { kind: SentKind::Duplicate, .. })))
     }
 
-    /// Returns the kind of the oldest request.
+    /// Returns the opcode of the oldest request.
     pub(crate) fn front_op(&self) -> Option<OpCode> {
         self.in_flight.front()?.as_ref().map(|sent| sent.op)
     }
 
     /// Removes the request that `header` answers from the queue.
-    pub(crate) fn answer(&mut self, header: &ReplyHeader) -> Match<T, W> {
-        match self.place(header.xid) {
+    pub(crate) fn answer(&mut self, header: &ReplyHeader) -> ReplyMatch<T, W> {
+        match self.position(header.xid) {
             Some(0) => {}
-            Some(place) => return self.answer_early(place, header),
-            None => return Match::Unknown,
+            Some(position) => return self.answer_early(position, header),
+            None => return ReplyMatch::Unknown,
         }
         let found = self.in_flight.pop_front().flatten();
-        let at = self.forget_oldest();
+        let at = self.pop_send_time();
         // Remove the entries of requests that were answered early.
         while let Some(None) = self.in_flight.front() {
             self.in_flight.pop_front();
-            self.forget_oldest();
+            self.pop_send_time();
         }
         self.answered(found, at, header.xid)
     }
 
     /// Like [`answer`](Self::answer), for a request that is not the oldest.
     #[cold]
-    fn answer_early(&mut self, place: usize, header: &ReplyHeader) -> Match<T, W> {
+    fn answer_early(&mut self, position: usize, header: &ReplyHeader) -> ReplyMatch<T, W> {
         let is_merged = self.is_merged(header.xid);
-        match self.in_flight.get_mut(place) {
-            Some(Some(_)) if header.err == 0 => Match::OutOfOrder,
+        match self.in_flight.get_mut(position) {
+            Some(Some(_)) if header.err == 0 => ReplyMatch::OutOfOrder,
             Some(Some(sent)) if sent.is_in_batch() || is_merged => {
-                match self.early.insert(header.xid, *header) {
-                    None => Match::Kept,
-                    Some(_) => Match::Unknown,
+                match self.early_refusals.insert(header.xid, *header) {
+                    None => ReplyMatch::Deferred,
+                    Some(_) => ReplyMatch::Unknown,
                 }
             }
             Some(sent) => {
                 let found = sent.take();
-                self.answered(found, self.sent_at(place), header.xid)
+                self.answered(found, self.sent_at(position), header.xid)
             }
-            None => Match::Unknown,
+            None => ReplyMatch::Unknown,
         }
     }
 
     #[inline]
-    fn answered(&mut self, sent: Option<Sent<T>>, at: Option<Instant>, xid: i32) -> Match<T, W> {
+    fn answered(
+        &mut self,
+        sent: Option<Sent<T>>,
+        at: Option<Instant>,
+        xid: i32,
+    ) -> ReplyMatch<T, W> {
         match (sent, at) {
             (Some(sent), Some(at)) => {
-                let change = if sent.kind == Kind::Changes { self.take_change(xid) } else { None };
-                Match::Found(Answered { sent, change, at })
+                let change = if sent.kind == SentKind::ChangesWatches {
+                    self.take_change(xid)
+                } else {
+                    None
+                };
+                ReplyMatch::Found(AnsweredRequest { sent, change, at })
             }
-            _ => Match::Unknown,
+            _ => ReplyMatch::Unknown,
         }
     }
 
@@ -449,63 +465,65 @@ impl<T, W> Link<T, W> {
         self.changes.remove(at).map(|(_, change)| change)
     }
 
-    /// Returns the time at which the request at `place` was sent.
-    fn sent_at(&self, mut place: usize) -> Option<Instant> {
-        for sending in &self.sendings {
-            match place.checked_sub(sending.count) {
-                Some(later) => place = later,
-                None => return Some(sending.at),
+    /// Returns the time at which the request at `position` was sent.
+    fn sent_at(&self, mut position: usize) -> Option<Instant> {
+        for group in &self.send_groups {
+            match position.checked_sub(group.count) {
+                Some(later) => position = later,
+                None => return Some(group.at),
             }
         }
         None
     }
 
-    /// Removes the oldest request, and returns the time at which it was sent.
-    fn forget_oldest(&mut self) -> Option<Instant> {
-        let oldest = self.sendings.front_mut()?;
+    /// Removes the send time of the oldest request, and returns that time.
+    fn pop_send_time(&mut self) -> Option<Instant> {
+        let oldest = self.send_groups.front_mut()?;
         let at = oldest.at;
         oldest.count -= 1;
         if oldest.count == 0 {
-            self.sendings.pop_front();
+            self.send_groups.pop_front();
         }
         Some(at)
     }
 
-    /// Whether a caller waits for the reply with this xid, and not the client itself.
+    /// Whether the request with this xid comes from a caller, and not from the client itself.
     pub(crate) fn is_from_caller(&self, xid: i32) -> bool {
-        let sent = self.place(xid).and_then(|place| self.in_flight.get(place)?.as_ref());
+        let sent = self.position(xid).and_then(|position| self.in_flight.get(position)?.as_ref());
         sent.is_some_and(|sent| matches!(sent.owner, Owner::User(_) | Owner::InBatch))
     }
 
     /// Whether `xid` is in flight, for a frame whose body will not be read.
     pub(crate) fn expects(&self, xid: i32) -> bool {
-        self.place(xid).is_some_and(|place| matches!(self.in_flight.get(place), Some(Some(_))))
+        self.position(xid)
+            .is_some_and(|position| matches!(self.in_flight.get(position), Some(Some(_))))
     }
 
-    /// See [`Outgoing::begun`].
-    pub(crate) fn begun(&self) -> Option<usize> {
-        self.out.begun()
+    /// See [`Outgoing::partial_write_len`].
+    pub(crate) fn partial_write_len(&self) -> Option<usize> {
+        self.out.partial_write_len()
     }
 
     /// Removes and returns everything in flight, oldest first.
-    pub(crate) fn drain(&mut self) -> impl Iterator<Item = Lost<'_, T, W>> + '_ {
-        let Self { out, in_flight, changes, sendings, merged, .. } = self;
-        sendings.clear();
+    pub(crate) fn drain(&mut self) -> impl Iterator<Item = LostRequest<'_, T, W>> + '_ {
+        let Self { out, in_flight, changes, send_groups, merged, .. } = self;
+        send_groups.clear();
         let merged: HashSet<i32> = merged.drain(..).map(|merged| merged.xid).collect();
         let mut unsent: Vec<_> = out.unsent(|xid| merged.contains(&xid)).collect();
-        // The last requests are those that the socket has not accepted completely. So their frames
-        // are assigned from the last to the first.
+        // The unsent frames belong to the newest requests. So match frames and requests from the
+        // back.
         let frame_of = |sent: &Option<Sent<T>>| match sent {
-            Some(Sent { kind: Kind::Repeats, .. }) => unsent.last().cloned(),
+            Some(Sent { kind: SentKind::Duplicate, .. }) => unsent.last().cloned(),
             _ => unsent.pop(),
         };
         let mut unsent: Vec<_> = in_flight.iter().rev().map(frame_of).collect();
         in_flight.drain(..).filter_map(move |sent| {
             let unsent = unsent.pop().flatten();
             let sent = sent?;
-            let change = if sent.kind == Kind::Changes { changes.pop_front() } else { None };
+            let change =
+                if sent.kind == SentKind::ChangesWatches { changes.pop_front() } else { None };
             let change = change.map(|(_, change)| change);
-            Some(Lost { sent, change, unsent })
+            Some(LostRequest { sent, change, unsent })
         })
     }
 
@@ -526,7 +544,7 @@ impl<T, W> Link<T, W> {
         i32::try_from(front).unwrap_or(i32::MAX)
     }
 
-    fn place(&self, xid: i32) -> Option<usize> {
+    fn position(&self, xid: i32) -> Option<usize> {
         if xid < 1 {
             return None;
         }
@@ -541,13 +559,14 @@ impl<T, W> Link<T, W> {
 }
 
 /// The failure of a request whose connection was lost.
-pub(crate) const LOST: Failure = Failure::ConnectionLoss { sent: true };
+pub(crate) const CONNECTION_LOST: Failure = Failure::ConnectionLoss { sent: true };
 
+/// Returns the xid that follows `xid`. Xids wrap from `i32::MAX` to 1.
 pub(crate) fn after(xid: i32) -> i32 {
     if xid == i32::MAX { 1 } else { xid + 1 }
 }
 
-fn before(xid: i32) -> i32 {
+fn previous_xid(xid: i32) -> i32 {
     if xid == 1 { i32::MAX } else { xid - 1 }
 }
 

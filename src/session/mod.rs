@@ -14,7 +14,7 @@
 //! | question | file |
 //! |---|---|
 //! | when is a heartbeat sent, and when does a server count as dead? | [`heartbeat`]; `tick` in [`machine`] sends it |
-//! | which server is tried next, and when? | [`search`]; its order is that of [`hosts`] |
+//! | which server is tried next, and when? | [`search`]; [`hosts`] decides the order |
 //! | which request does a reply answer? | `answer` in [`link`] |
 //! | where are reads merged into one request? | [`merge`] |
 //! | what happens to watches when the connection is lost? | [`watches`] |
@@ -27,7 +27,7 @@
 //!
 //! The effects of one cause always come in the same order: first the new state is published, then
 //! the requests in flight fail, oldest first, then the state is announced. So a caller that was
-//! woken with `ConnectionLoss` cannot read `Connected` afterwards.
+//! woken with `ConnectionLoss` cannot read the old state `Connected` afterwards.
 
 pub(crate) mod batch;
 pub(crate) mod counters;

@@ -1,7 +1,7 @@
-//! When to send a question to the other servers, independently of the search for a server.
+//! When to probe the other servers, independently of the search for a server.
 //!
-//! The delay between two attempts grows with the question's age and belongs to the question. It
-//! does not restart when the connection changes in the meantime.
+//! The backoff between two attempts belongs to the probe. It does not restart when the connection
+//! changes in the meantime.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -9,176 +9,178 @@ use std::time::{Duration, Instant};
 use crate::backoff::Backoff;
 use crate::session::hosts::Host;
 
-/// A question to the other servers.
+/// What a probe asks the other servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Question {
+pub(crate) enum ProbeKind {
     /// While connected to a read-only server: which server has a quorum?
     Writable,
-    /// After the session timeout, if a server rejects the client: are the servers behind what it
-    /// has already seen?
+    /// After the session timeout, if a server rejects the client: are the servers behind the
+    /// client's last zxid?
     Behind,
-    /// While connected: which of the hosts before the current one would accept the session?
+    /// While connected: which of the hosts before the current host would accept the session?
     Preferred,
     /// While connected: is there proof that two of the hosts belong to different ensembles?
     Foreign,
 }
 
-/// The result of a question.
+/// The result of a probe.
 #[derive(Debug)]
-pub(crate) enum Verdict {
-    /// This server has a quorum and accepts writes. Others may have the same name.
+pub(crate) enum ProbeResult {
+    /// This server has a quorum and accepts writes. Other servers may have the same host name.
     ReadWrite(Host, SocketAddr),
     /// All servers are running, and none has the latest transaction that this client has seen.
     AllBehind,
-    /// The leader, or a standalone server, lacks that transaction, and no server that answers has
-    /// it. Other servers do not answer or have no quorum.
+    /// The leader, or a standalone server, lacks the client's latest transaction, and so does every
+    /// server that answers. The other servers do not answer or have no quorum.
     LeaderBehind,
     /// The proof that the hosts are not one ensemble.
     NotOneEnsemble(String),
     /// Why these hosts close the client's connections. It answers a
-    /// [`Step::Diagnose`](crate::session::search::Step::Diagnose).
+    /// [`SearchStep::Diagnose`](crate::session::search::SearchStep::Diagnose).
     Causes(Vec<(Host, String)>),
     /// No useful result.
-    Nothing,
+    Inconclusive,
 }
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Probing {
-    question: Option<Question>,
+    kind: Option<ProbeKind>,
     next: Instant,
-    pause: Duration,
-    asked: Asked,
+    backoff: Duration,
+    activity: Activity,
 }
 
+/// Whether a probe is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Asked {
-    No,
-    Yes,
-    /// A reply is pending, but the question has changed, so the reply will be ignored.
+enum Activity {
+    Idle,
+    Running,
+    /// A probe is running, but its result will be ignored.
     Outdated,
 }
 
 impl Probing {
     pub(crate) fn new(now: Instant) -> Self {
-        Self { question: None, next: now, pause: FIRST_PAUSE, asked: Asked::No }
+        Self { kind: None, next: now, backoff: MIN_BACKOFF, activity: Activity::Idle }
     }
 
-    /// Schedules `question`, no earlier than `from`. A question that is already being asked
-    /// continues unchanged.
-    pub(crate) fn schedule(&mut self, question: Question, from: Instant) {
-        if self.question != Some(question) {
+    /// Schedules a probe, no earlier than `from`. If a probe of this kind is already scheduled,
+    /// nothing changes.
+    pub(crate) fn schedule(&mut self, kind: ProbeKind, from: Instant) {
+        if self.kind != Some(kind) {
             self.stop();
-            self.question = Some(question);
+            self.kind = Some(kind);
             self.next = from;
         }
     }
 
-    /// Cancels the question. A reply that is still to come is ignored.
+    /// Cancels the probe. A result that is still to come is ignored.
     pub(crate) fn stop(&mut self) {
-        self.question = None;
-        self.pause = FIRST_PAUSE;
-        if self.asked == Asked::Yes {
-            self.asked = Asked::Outdated;
+        self.kind = None;
+        self.backoff = MIN_BACKOFF;
+        if self.activity == Activity::Running {
+            self.activity = Activity::Outdated;
         }
     }
 
-    /// Notes that the list of servers has changed, so that a pending reply no longer counts.
+    /// Notes that the list of servers has changed, so that a pending result no longer counts.
     pub(crate) fn invalidate(&mut self) {
-        if self.asked == Asked::Yes {
-            self.asked = Asked::Outdated;
+        if self.activity == Activity::Running {
+            self.activity = Activity::Outdated;
         }
     }
 
-    /// Returns the question, if it is due now.
-    pub(crate) fn due(&mut self, now: Instant) -> Option<Question> {
+    /// Returns the probe to start, if one is due now.
+    pub(crate) fn due(&mut self, now: Instant) -> Option<ProbeKind> {
         if self.deadline().is_none_or(|at| now < at) {
             return None;
         }
-        self.asked = Asked::Yes;
-        self.question
+        self.activity = Activity::Running;
+        self.kind
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        (self.question.is_some() && self.asked == Asked::No).then_some(self.next)
+        if self.kind.is_some() && self.activity == Activity::Idle { Some(self.next) } else { None }
     }
 
-    /// Notes a reply, and returns the question if it is still open.
-    pub(crate) fn answered(&mut self, now: Instant) -> Option<Question> {
-        let asked = std::mem::replace(&mut self.asked, Asked::No);
-        if asked != Asked::Yes {
+    /// Notes that a result has arrived, and returns the kind of its probe unless the result is
+    /// outdated.
+    pub(crate) fn answered(&mut self, now: Instant) -> Option<ProbeKind> {
+        let activity = std::mem::replace(&mut self.activity, Activity::Idle);
+        if activity != Activity::Running {
             return None;
         }
-        self.next = now + self.pause;
-        self.pause = Backoff::new(FIRST_PAUSE, LAST_PAUSE).after(self.pause);
-        self.question
+        self.next = now + self.backoff;
+        self.backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF).after(self.backoff);
+        self.kind
     }
 }
 
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LAST_PAUSE: Duration = Duration::from_secs(1);
+const MIN_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn answer_to_a_former_question_is_none_to_the_next() {
+    fn result_of_an_earlier_probe_is_ignored() {
         let now = Instant::now();
         let mut probing = Probing::new(now);
-        probing.schedule(Question::Writable, now);
-        assert_eq!(probing.due(now), Some(Question::Writable));
-        probing.schedule(Question::Behind, now);
+        probing.schedule(ProbeKind::Writable, now);
+        assert_eq!(probing.due(now), Some(ProbeKind::Writable));
+        probing.schedule(ProbeKind::Behind, now);
         assert_eq!(probing.due(now), None, "one at a time");
         assert_eq!(probing.answered(now), None);
-        assert_eq!(probing.due(now), Some(Question::Behind));
-        assert_eq!(probing.answered(now), Some(Question::Behind));
+        assert_eq!(probing.due(now), Some(ProbeKind::Behind));
+        assert_eq!(probing.answered(now), Some(ProbeKind::Behind));
     }
 
     #[test]
-    fn question_that_was_stopped_is_neither_due_nor_answered() {
+    fn probe_that_was_stopped_is_neither_due_nor_answered() {
         let now = Instant::now();
         let mut probing = Probing::new(now);
-        probing.schedule(Question::Behind, now);
+        probing.schedule(ProbeKind::Behind, now);
         assert!(probing.due(now).is_some());
         probing.stop();
-        probing.schedule(Question::Behind, now);
+        probing.schedule(ProbeKind::Behind, now);
         assert_eq!(probing.answered(now), None, "asked of another session");
         probing.stop();
         assert_eq!((probing.deadline(), probing.due(now)), (None, None));
     }
 
     #[test]
-    fn other_servers_are_asked_the_same_at_once_whatever_the_former_ones_say() {
+    fn new_list_of_servers_is_probed_at_once() {
         let now = Instant::now();
         let mut probing = Probing::new(now);
-        probing.schedule(Question::Behind, now);
+        probing.schedule(ProbeKind::Behind, now);
         probing.invalidate();
-        assert_eq!(probing.due(now), Some(Question::Behind), "nobody had been asked");
+        assert_eq!(probing.due(now), Some(ProbeKind::Behind), "nobody had been asked");
         probing.invalidate();
         assert_eq!(probing.due(now), None, "one at a time");
         assert_eq!(probing.answered(now), None);
-        assert_eq!(probing.due(now), Some(Question::Behind));
-        assert_eq!(probing.answered(now), Some(Question::Behind));
+        assert_eq!(probing.due(now), Some(ProbeKind::Behind));
+        assert_eq!(probing.answered(now), Some(ProbeKind::Behind));
     }
 
     #[test]
-    fn pauses_grow_to_a_second_and_begin_anew_with_each_question() {
+    fn backoff_grows_to_a_second_and_restarts_with_each_probe() {
         let mut now = Instant::now();
         let mut probing = Probing::new(now);
-        let mut pauses = |probing: &mut Probing| {
-            probing.schedule(Question::Behind, now);
-            let mut pauses = Vec::new();
+        let mut delays = |probing: &mut Probing| {
+            probing.schedule(ProbeKind::Behind, now);
+            let mut delays = Vec::new();
             for _ in 0..6 {
                 assert!(probing.due(now).is_some() && probing.answered(now).is_some());
                 let next = probing.deadline().expect("asked again");
-                pauses.push((next - now).as_millis());
+                delays.push((next - now).as_millis());
                 now = next;
             }
-            pauses
+            delays
         };
-        assert_eq!(pauses(&mut probing), [100, 200, 400, 800, 1_000, 1_000]);
+        assert_eq!(delays(&mut probing), [100, 200, 400, 800, 1_000, 1_000]);
         probing.stop();
-        assert_eq!(pauses(&mut probing), [100, 200, 400, 800, 1_000, 1_000]);
+        assert_eq!(delays(&mut probing), [100, 200, 400, 800, 1_000, 1_000]);
     }
 }

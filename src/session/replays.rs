@@ -1,8 +1,8 @@
 //! The events that a server replays when the watches are restored.
 //!
-//! It replays one for each kind of one-shot watch on a node. So if a node had watches on its data
-//! and on its children and was deleted in the meantime, its deletion is reported twice, also to
-//! persistent watches.
+//! The server replays one event for each kind of one-shot watch on a node. So if a node had watches
+//! on its data and on its children and was deleted in the meantime, its deletion is reported twice,
+//! also to persistent watches.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,9 +14,9 @@ use crate::proto::event::EventKind;
 pub(crate) struct Replays {
     /// The number of requests to restore watches that have no reply yet.
     requests: usize,
-    /// The nodes with watches of both kinds, and whether their deletion has been reported. No
-    /// others are remembered: a server could send deletions endlessly.
-    twice: HashMap<Arc<str>, bool>,
+    /// The nodes with watches of both kinds, and whether their deletion has been reported. No other
+    /// nodes are remembered, because a server could send deletions endlessly.
+    deletions: HashMap<Arc<str>, bool>,
 }
 
 impl Replays {
@@ -27,14 +27,14 @@ impl Replays {
 
     /// Records a node whose deletion may be replayed twice.
     pub(crate) fn expect_twice(&mut self, path: &Arc<str>) {
-        self.twice.insert(path.clone(), false);
+        self.deletions.insert(path.clone(), false);
     }
 
     /// Records the reply to a request, which follows the replayed events.
     pub(crate) fn answered(&mut self) {
         self.requests = self.requests.saturating_sub(1);
         if self.requests == 0 {
-            self.twice = HashMap::new();
+            self.deletions = HashMap::new();
         }
     }
 
@@ -44,7 +44,8 @@ impl Replays {
         if !is_deleted && event != EventKind::Created {
             return false;
         }
-        let reported = self.twice.get_mut(path).map(|known| std::mem::replace(known, is_deleted));
+        let reported =
+            self.deletions.get_mut(path).map(|known| std::mem::replace(known, is_deleted));
         is_deleted && reported == Some(true)
     }
 }
@@ -66,6 +67,6 @@ mod tests {
         }
         assert!(!replays.is_repeated(EventKind::Deleted, &both));
         assert!(replays.is_repeated(EventKind::Deleted, &both));
-        assert_eq!(replays.twice.len(), 1);
+        assert_eq!(replays.deletions.len(), 1);
     }
 }

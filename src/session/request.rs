@@ -8,7 +8,8 @@ use crate::proto::watcher_type::WatcherType;
 use crate::session::watches::id::WatchId;
 use crate::session::watches::kind::WatchKind;
 
-/// A request to be sent, or a batch of them. `T` is returned with the outcome, `W` with the events.
+/// A request to be sent, or a batch of requests. `T` is returned with the outcome, and `W` with the
+/// events of its watch.
 #[derive(Debug)]
 pub(crate) struct Request<T, W> {
     /// The encoded frames: length, xid, opcode and body of each. The xids are filled in when they

@@ -1,26 +1,26 @@
 //! The search for a server, without socket, clock or thread.
 //!
 //! ```text
-//! begin, lost ─▶ ┌─────────┐ ─▶ Resolve(host)   ─▶ resolved
-//!  established ─▶ │ Search  │ ─▶ Dial(address)   ─▶ refused, connected
-//!      replace ─▶ └─────────┘ ─▶ Probe(question) ─▶ verdict
+//!  begin, lost ─▶ ┌─────────┐ ─▶ Resolve(host) ─▶ resolved
+//!  established ─▶ │ Search  │ ─▶ Dial(address) ─▶ on_dial_failed, connected
+//!      replace ─▶ └─────────┘ ─▶ Probe(kind)   ─▶ on_probe_result
 //! ```
 //!
-//! Each round gives every host one turn. The turns follow each other after a short head start, or
-//! at once if a host fails, and all connection attempts continue until one succeeds. A host that
-//! drops all packets therefore costs only its head start, not its timeout. Between two rounds there
-//! is a pause, which grows. Only a caller can [shorten](Search::hurry) it. The steps of a round are
-//! in `search/round.rs`.
+//! Each round gives every host one turn. The next turn starts after a short head start, or at once
+//! if a host fails, and all connection attempts continue until one succeeds. A host that drops all
+//! packets therefore costs only its head start, not its timeout. Between two rounds there is a
+//! growing backoff. Only a caller can [shorten](Search::skip_backoff) it. The steps of a round are in
+//! `search/round.rs`.
 //!
 //! **Names** are resolved anew for each turn, since addresses change. If the name server does not
-//! respond or fails, the last known addresses are used, so that its outage costs no session;
-//! `search/remembered.rs` has the limits of that. The names that were not needed so far are
-//! resolved while there is a connection.
+//! respond or fails, the last known addresses are used, so that its outage does not expire the
+//! session; `search/remembered.rs` has the limits of that fallback. The names that were not needed
+//! so far are resolved while there is a connection.
 //!
 //! **After a lost connection**, the client tries the same address again at once. If only the
-//! connection was lost, it is back within milliseconds. If that server is down, all its clients
-//! look for another one, so each waits for a random part of [`SPREAD`] before it tries the other
-//! servers.
+//! connection was lost, the client is back within milliseconds. If that server is down, all its
+//! clients look for another server. So each client waits for a random part of [`FAILOVER_JITTER`] before it
+//! tries the other servers.
 
 mod diagnosis;
 mod failures;
@@ -37,29 +37,29 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 
-pub(crate) use self::step::Step;
+pub(crate) use self::step::SearchStep;
 use crate::error::{FailedHost, Reason};
 use crate::session::hosts::{Host, HostList, ReconnectDelay};
-use crate::session::probing::{Probing, Question};
+use crate::session::probing::{ProbeKind, Probing};
 use crate::session::search::diagnosis::Diagnosis;
-use crate::session::search::failures::{Failures, STILL_RESOLVING};
+use crate::session::search::failures::{HostFailures, STILL_RESOLVING};
 
 /// Why a connection ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
-    /// The server or the network closed it.
-    Cut,
-    /// The server did not reply in time, or its reply could not be decoded.
-    Useless,
-    /// The client closed it to move to another server.
+pub(crate) enum DisconnectCause {
+    /// The server or the network closed the connection.
+    Closed,
+    /// The server did not reply in time, or its reply was unusable.
+    Unusable,
+    /// The client closed the connection to move to another server.
     Left,
-    /// The client tries the same server again, and does something differently.
-    Again,
+    /// The client reconnects to the same server with other options, such as without merged reads.
+    Retry,
 }
 
-/// What the client has to do after the other servers have answered a question.
+/// What the client has to do after a probe of the other servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Decision {
+pub(crate) enum ProbeAction {
     /// Leave the read-only server. This host accepts writes, and is tried next.
     MoveTo(Host),
     /// Leave a server that works. This host comes earlier in the list, and is tried next.
@@ -76,36 +76,38 @@ pub(crate) struct Search {
     hosts: HostList,
     rng: Rng,
     backoff: ReconnectDelay,
-    /// The time at which the [early](Self::hurry) rounds so far no longer count.
-    hurried_until: Instant,
-    stage: Stage,
-    round: Round,
-    dials: Vec<Dial>,
+    /// The state of the rate limit for [early](Self::skip_backoff) rounds: the time at which its full
+    /// burst is available again.
+    rate_limit_until: Instant,
+    stage: SearchStage,
+    round: DialRound,
+    dials: Vec<DialAttempt>,
     lookups: Vec<Lookup>,
     /// The addresses of each name when it was last resolved.
-    known: Vec<(Host, Vec<SocketAddr>)>,
+    known_addresses: Vec<(Host, Vec<SocketAddr>)>,
     /// The addresses that the latest lookups of this search have returned.
     confirmed: Vec<(Host, SocketAddr)>,
     /// When to resolve a name that has no known address, while there is a connection.
     resolve_at: Option<Instant>,
-    /// The time between two of them.
-    resolve_pause: Duration,
+    /// The time between two such lookups.
+    resolve_interval: Duration,
     /// The server to try first after the current connection.
     preferred: Option<(Host, SocketAddr)>,
-    /// Whether the current server is left although it works, so that it is tried second.
+    /// Whether the client leaves a server that still works. That server is then tried second, after
+    /// `preferred`.
     is_fallback: bool,
-    /// The server of the last connection, if it stopped responding properly, or else the first
-    /// server that was too slow. Among the addresses of its name it is tried last: waiting for it
-    /// again may outlast the lease.
-    useless: Option<SocketAddr>,
-    /// The time at which the session of the last connection expires, unless a server accepts it
-    /// before. `None` without a session.
-    session_over: Option<Instant>,
+    /// The server of the last connection if it became unusable, or else the first server that was
+    /// too slow. It is tried last among the addresses of its name, because waiting for it again may
+    /// outlast the lease.
+    slow_address: Option<SocketAddr>,
+    /// The time at which the session of the last connection expires, unless a server accepts the
+    /// session first. `None` without a session.
+    session_expiry: Option<Instant>,
     /// Whether a server with a quorum has accepted the current session.
     has_session: bool,
     /// The timeout of that session.
     session_timeout: Duration,
-    /// The time since which each verdict was [`Verdict::LeaderBehind`].
+    /// The time since which each probe has found the leader behind.
     leader_behind_since: Option<Instant>,
     probing: Probing,
     diagnosis: Diagnosis,
@@ -113,53 +115,53 @@ pub(crate) struct Search {
     /// The time at which the search started, and the time of the next report.
     searching_since: Instant,
     report_at: Instant,
-    failures: Failures,
-    /// Whether [`tried`](Self::tried) may return something new.
-    has_news: bool,
-    /// The number of rounds up to now in which a server was too slow for the handshake.
+    failures: HostFailures,
+    /// Whether [`failed_hosts`](Self::failed_hosts) may return something new.
+    has_changed_failures: bool,
+    /// The number of rounds in a row in which a server was too slow for the handshake.
     slow_rounds: u32,
     /// The number of connections in a row that lasted only a moment.
     short_connections: u32,
-    /// The addresses that have failed without a timeout, since a server was last too slow.
-    quick: Vec<(Host, SocketAddr)>,
+    /// The addresses that have failed quickly, without a timeout, since a server was last too slow.
+    quick_failures: Vec<(Host, SocketAddr)>,
 }
 
 #[derive(Debug)]
-enum Stage {
+enum SearchStage {
     /// Before [`Search::begin`].
     Idle,
     Dialing,
     /// A server has accepted the connection, but not yet the session.
-    Handshake(Server),
-    Connected(Server),
+    Handshake(CurrentServer),
+    Connected(CurrentServer),
 }
 
 /// The server of the current connection.
 #[derive(Debug)]
-struct Server {
+struct CurrentServer {
     host: Host,
     address: SocketAddr,
     since: Instant,
     /// Whether the address was confirmed when it was dialed.
     was_confirmed: bool,
-    /// The time by which it has to reply to the handshake.
-    answer_by: Instant,
+    /// The deadline for the server's reply to the handshake.
+    reply_deadline: Instant,
 }
 
 #[derive(Debug)]
-struct Round {
-    /// The end of the pause before this round. No attempt starts earlier.
+struct DialRound {
+    /// The end of the backoff before this round. No attempt starts earlier.
     begins: Instant,
     /// Addresses to try before the next host has its turn.
     addresses: VecDeque<(Host, SocketAddr)>,
-    /// The time from which the others may have their turns.
-    others: Instant,
+    /// The time from which the hosts may have their turns. Only `addresses` are tried earlier.
+    turns_begin: Instant,
     /// The number of hosts that have not had their turn.
-    left: usize,
+    turns_left: usize,
     /// Addresses that were being tried when another server accepted the connection. They are tried
-    /// again after all others.
+    /// again after all hosts have had their turns.
     overtaken: VecDeque<(Host, SocketAddr)>,
-    /// The time at which the next attempt may start even if the last one is still running.
+    /// The time at which the next attempt may start even if the previous attempt is still running.
     next_dial: Instant,
     /// Whether this is the first round since the client started or lost its connection.
     is_first: bool,
@@ -168,16 +170,16 @@ struct Round {
 }
 
 #[derive(Debug)]
-struct Dial {
+struct DialAttempt {
     id: usize,
     host: Host,
     address: SocketAddr,
     since: Instant,
     /// Whether the address was confirmed when the attempt started.
     was_confirmed: bool,
-    /// The round waits for this attempt until then; `None` once it no longer waits.
-    awaited: Option<Instant>,
-    give_up: Instant,
+    /// The round waits for this attempt until then; `None` once the round no longer waits.
+    wait_until: Option<Instant>,
+    deadline: Instant,
     /// What the attempt is waiting for, as text for an error message.
     state: &'static str,
 }
@@ -186,7 +188,7 @@ struct Dial {
 struct Lookup {
     host: Host,
     /// The round waits for this lookup until then; `None` once the name server counts as silent.
-    awaited: Option<Instant>,
+    wait_until: Option<Instant>,
 }
 
 impl Search {
@@ -194,24 +196,24 @@ impl Search {
     /// larger ids.
     pub(crate) fn new(hosts: HostList, first_id: usize, rng: Rng, now: Instant) -> Self {
         Self {
-            failures: Failures::new(hosts.hosts()),
-            has_news: false,
+            failures: HostFailures::new(hosts.hosts()),
+            has_changed_failures: false,
             hosts,
             rng,
             backoff: ReconnectDelay::new(),
-            hurried_until: now,
-            stage: Stage::Idle,
-            round: Round::new(0, now),
+            rate_limit_until: now,
+            stage: SearchStage::Idle,
+            round: DialRound::new(0, now),
             dials: Vec::new(),
             lookups: Vec::new(),
-            known: Vec::new(),
+            known_addresses: Vec::new(),
             confirmed: Vec::new(),
             resolve_at: None,
-            resolve_pause: RESOLVE_AHEAD,
+            resolve_interval: MIN_RESOLVE_INTERVAL,
             preferred: None,
             is_fallback: false,
-            useless: None,
-            session_over: None,
+            slow_address: None,
+            session_expiry: None,
             has_session: false,
             session_timeout: Duration::ZERO,
             leader_behind_since: None,
@@ -219,59 +221,60 @@ impl Search {
             diagnosis: Diagnosis::default(),
             next_id: first_id,
             searching_since: now,
-            report_at: now + REPORT_AFTER,
+            report_at: now + FIRST_REPORT_DELAY,
             slow_rounds: 0,
             short_connections: 0,
-            quick: Vec::new(),
+            quick_failures: Vec::new(),
         }
     }
 
     /// Starts the client's first search.
     pub(crate) fn begin(&mut self, now: Instant) {
-        self.stage = Stage::Dialing;
+        self.stage = SearchStage::Dialing;
         self.begin_round(now, now);
         self.round.is_first = true;
     }
 
     /// Returns the next thing to do, if anything is due. Call this until it returns `None`, after
     /// each event and at the [`deadline`](Self::deadline).
-    pub(crate) fn next(&mut self, now: Instant) -> Option<Step> {
+    pub(crate) fn next(&mut self, now: Instant) -> Option<SearchStep> {
         if let Some(question) = self.probing.due(now) {
-            return Some(Step::Probe(question));
+            return Some(SearchStep::Probe(question));
         }
         if let Some(hosts) = self.diagnosis.due(now) {
-            return Some(Step::Diagnose(hosts));
+            return Some(SearchStep::Diagnose(hosts));
         }
-        if !matches!(self.stage, Stage::Dialing) {
-            return if self.resolve_at? <= now { self.resolve_ahead(now) } else { None };
+        if !matches!(self.stage, SearchStage::Dialing) {
+            let is_due = self.resolve_at.is_some_and(|at| at <= now);
+            return if is_due { self.resolve_ahead(now) } else { None };
         }
         if now >= self.report_at {
             // The interval doubles each time, since a client may wait for its servers for days.
             let searching = now.saturating_duration_since(self.searching_since);
-            self.report_at = now + searching.max(REPORT_AFTER);
-            return Some(Step::Report(searching));
+            self.report_at = now + searching.max(FIRST_REPORT_DELAY);
+            return Some(SearchStep::Report(searching));
         }
-        self.give_up_late(now);
-        if self.failures.are_complete() && !self.hosts.hosts().is_empty() {
-            self.failures.expect(self.hosts.hosts());
-            return Some(Step::EachFailed);
+        self.apply_timeouts(now);
+        if self.failures.have_all_failed() && !self.hosts.hosts().is_empty() {
+            self.failures.reset(self.hosts.hosts());
+            return Some(SearchStep::EachFailed);
         }
         loop {
             if self.is_round_over() {
                 let is_running = !self.dials.is_empty() || !self.lookups.is_empty();
                 let unrecoverable = self.failures.unrecoverable(self.hosts.hosts(), is_running);
-                // A pause must not add to the time for which a server that hangs keeps the others
-                // waiting.
-                let has_waited = self.round.is_slow && !self.quick.is_empty();
+                // A hanging server has already delayed the other servers. So count the backoff from
+                // the start of the round, and do not add it to that delay.
+                let has_waited = self.round.is_slow && !self.quick_failures.is_empty();
                 self.begin_round(if has_waited { self.round.begins } else { now }, now);
                 if unrecoverable.is_some() {
                     return unrecoverable;
                 }
             }
-            if self.start().is_none_or(|at| now < at) {
+            if self.next_start().is_none_or(|at| now < at) {
                 return None;
             }
-            self.has_news = true;
+            self.has_changed_failures = true;
             if let Some(step) = self.start_next(now) {
                 return Some(step);
             }
@@ -281,48 +284,50 @@ impl Search {
     /// Returns the time at which [`next`](Self::next) must be called if nothing happens before.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let question = self.probing.deadline().into_iter().chain(self.diagnosis.deadline()).min();
-        if !matches!(self.stage, Stage::Dialing) {
+        if !matches!(self.stage, SearchStage::Dialing) {
             return question.into_iter().chain(self.resolve_at).min();
         }
-        let dials = self.dials.iter().map(|dial| dial.awaited.unwrap_or(dial.give_up));
-        let lookups = self.lookups.iter().filter_map(|lookup| lookup.awaited);
-        let start = if self.is_round_over() { Some(self.round.begins) } else { self.start() };
+        let dials = self.dials.iter().map(|dial| dial.wait_until.unwrap_or(dial.deadline));
+        let lookups = self.lookups.iter().filter_map(|lookup| lookup.wait_until);
+        let start = if self.is_round_over() { Some(self.round.begins) } else { self.next_start() };
         dials.chain(lookups).chain(start).chain(question).chain([self.report_at]).min()
     }
 
     /// Records a failed connection attempt.
-    pub(crate) fn refused(&mut self, id: usize, why: impl Into<Reason>, now: Instant) {
+    pub(crate) fn on_dial_failed(&mut self, id: usize, why: impl Into<Reason>, now: Instant) {
         if let Some(at) = self.dials.iter().position(|dial| dial.id == id) {
-            let Dial { host, address, .. } = self.dials.swap_remove(at);
-            self.note(&host, why.into());
-            self.failed_quickly(host, address);
+            let DialAttempt { host, address, .. } = self.dials.swap_remove(at);
+            self.record_failure(&host, why.into());
+            self.record_quick_failure(host, address);
             self.round.next_dial = now;
         }
     }
 
     /// Extends the time limit of an attempt: preparing a connection may take longer than opening
     /// it.
-    pub(crate) fn extend(&mut self, id: usize, until: Instant) {
+    pub(crate) fn extend_deadline(&mut self, id: usize, until: Instant) {
         if let Some(dial) = self.dials.iter_mut().find(|dial| dial.id == id) {
-            dial.give_up = until;
+            dial.deadline = until;
         }
     }
 
-    /// Records what an attempt is waiting for, for [`tried`](Self::tried).
-    pub(crate) fn describe(&mut self, id: usize, state: &'static str) {
+    /// Records what an attempt is waiting for, for [`failed_hosts`](Self::failed_hosts).
+    pub(crate) fn set_dial_state(&mut self, id: usize, state: &'static str) {
         if let Some(dial) = self.dials.iter_mut().find(|dial| dial.id == id) {
             dial.state = state;
         }
     }
 
-    /// Records a successful connection attempt. The handshake follows, and the other attempts end.
-    /// Only those with an [extended](Self::extend) time limit continue until the session is
-    /// accepted. They may take seconds, and a server without a quorum would end them in each round.
+    /// Records a successful connection attempt, and returns its host if the handshake should
+    /// follow. The other attempts end, except for attempts with an [extended](Self::extend_deadline) time
+    /// limit. These continue until the session is accepted: they may take seconds, and a server
+    /// without a quorum would otherwise end them in each round.
     pub(crate) fn connected(&mut self, id: usize, now: Instant) -> Option<Host> {
         let at = self.dials.iter().position(|dial| dial.id == id)?;
-        let Dial { host, address, was_confirmed, .. } = self.dials.swap_remove(at);
-        if let Stage::Handshake(_) = self.stage {
-            // It was overtaken, so it is tried again.
+        let DialAttempt { host, address, was_confirmed, .. } = self.dials.swap_remove(at);
+        if let SearchStage::Handshake(_) = self.stage {
+            // Another attempt was faster. This address is already in `overtaken`, and is tried
+            // again from there.
             return None;
         }
         if !was_confirmed && !self.may_use(&host, address, now) {
@@ -330,28 +335,33 @@ impl Search {
         }
         for _ in 0..self.dials.len() {
             let slower = self.dials.remove(0);
-            // It would never reach its time limit if a server without a quorum ended it in each
-            // round.
-            if slower.awaited.is_none() {
-                self.timed_out(&slower);
+            // Count an overdue attempt as timed out. It would never reach its time limit if a
+            // server without a quorum ended it in each round.
+            if slower.wait_until.is_none() {
+                self.record_timeout(&slower);
             }
             let server = (slower.host.clone(), slower.address);
             if !self.round.overtaken.contains(&server) {
                 self.round.overtaken.push_back(server);
             }
-            if slower.give_up > now + DIAL_MAX {
+            if slower.deadline > now + DIAL_TIMEOUT {
                 self.dials.push(slower);
             }
         }
-        let server =
-            Server { host: host.clone(), address, since: now, was_confirmed, answer_by: now };
-        self.stage = Stage::Handshake(server);
-        self.has_news = true;
+        let server = CurrentServer {
+            host: host.clone(),
+            address,
+            since: now,
+            was_confirmed,
+            reply_deadline: now,
+        };
+        self.stage = SearchStage::Handshake(server);
+        self.has_changed_failures = true;
         Some(host)
     }
 
     pub(crate) fn is_connected(&self) -> bool {
-        matches!(self.stage, Stage::Connected(_))
+        matches!(self.stage, SearchStage::Connected(_))
     }
 
     /// Whether a connection attempt is still running.
@@ -360,103 +370,106 @@ impl Search {
     }
 
     /// Records that the server has accepted the session and all credentials. If the server is
-    /// read-only, the client keeps looking for another one.
+    /// read-only, the client keeps looking for a server with a quorum.
     pub(crate) fn established(&mut self, read_only: bool, now: Instant) {
-        match std::mem::replace(&mut self.stage, Stage::Idle) {
-            Stage::Handshake(server) => {
+        match std::mem::replace(&mut self.stage, SearchStage::Idle) {
+            SearchStage::Handshake(server) => {
                 self.hosts.connected(&server.host);
                 self.dials.clear();
-                self.stage = Stage::Connected(server);
+                self.stage = SearchStage::Connected(server);
             }
             stage => self.stage = stage,
         }
-        self.plan_ahead(now);
+        self.schedule_lookup(now);
         self.has_session |= !read_only;
         self.failures.connected();
-        self.has_news = true;
+        self.has_changed_failures = true;
         self.diagnosis.clear();
         self.slow_rounds = 0;
-        self.quick.clear();
+        self.quick_failures.clear();
         self.probing.stop();
         if read_only {
-            self.probing.schedule(Question::Writable, now);
+            self.probing.schedule(ProbeKind::Writable, now);
         }
     }
 
-    /// Records that the connection has ended. If it was established, a new search starts. If it
-    /// failed during the handshake, the next host of the round has its turn.
+    /// Records that the connection has ended. If the connection was established, a new search
+    /// starts. If it failed during the handshake, the next host of the round has its turn.
     pub(crate) fn lost(
         &mut self,
-        cause: Cause,
+        cause: DisconnectCause,
         why: impl Into<Reason>,
         timeout: Duration,
         now: Instant,
     ) {
         let why = why.into();
         self.resolve_at = None;
-        match std::mem::replace(&mut self.stage, Stage::Dialing) {
-            Stage::Connected(Server { host, address, since, .. }) => {
-                self.note(&host, why);
+        match std::mem::replace(&mut self.stage, SearchStage::Dialing) {
+            SearchStage::Connected(CurrentServer { host, address, since, .. }) => {
+                self.record_failure(&host, why);
                 self.probing.stop();
-                self.session_over = Some(now + timeout);
+                self.session_expiry = Some(now + timeout);
                 self.session_timeout = timeout;
                 self.leader_behind_since = None;
-                // The lookups may be days old, except that of the search for a better server.
+                // The earlier lookups may be days old. Only the preferred server was resolved
+                // recently, by the probe that found it.
                 self.confirmed = self.preferred.iter().cloned().collect();
                 self.searching_since = now;
-                self.report_at = now + REPORT_AFTER;
-                // After a connection that lasted only a moment, there is no reason to hurry.
-                if now.saturating_duration_since(since) >= GOOD_AFTER {
+                self.report_at = now + FIRST_REPORT_DELAY;
+                // Only a stable connection resets the backoff.
+                if now.saturating_duration_since(since) >= MIN_STABLE_DURATION {
                     self.backoff.reset();
                     self.short_connections = 0;
                 } else {
                     self.short_connections = self.short_connections.saturating_add(1);
                 }
-                let keeps_cutting =
-                    cause == Cause::Cut && self.short_connections >= MAX_SHORT_CONNECTIONS;
-                let cause = if keeps_cutting { Cause::Useless } else { cause };
-                self.useless = (cause == Cause::Useless).then_some(address);
+                let keeps_closing = cause == DisconnectCause::Closed
+                    && self.short_connections >= MAX_SHORT_CONNECTIONS;
+                let cause = if keeps_closing { DisconnectCause::Unusable } else { cause };
+                self.slow_address =
+                    if cause == DisconnectCause::Unusable { Some(address) } else { None };
                 self.begin_round(since, now);
-                self.failures.expect(self.hosts.hosts());
+                self.failures.reset(self.hosts.hosts());
                 self.round.is_first = true;
                 let is_fallback =
                     std::mem::take(&mut self.is_fallback) && self.hosts.hosts().contains(&host);
-                let fallback = is_fallback.then(|| (host.clone(), address));
-                if matches!(cause, Cause::Cut | Cause::Again) {
+                let fallback = if is_fallback { Some((host.clone(), address)) } else { None };
+                if matches!(cause, DisconnectCause::Closed | DisconnectCause::Retry) {
                     self.round.addresses.push_back((host, address));
-                    self.round.others = self.round.begins + SPREAD.mul_f64(self.rng.f64());
+                    self.round.turns_begin =
+                        self.round.begins + FAILOVER_JITTER.mul_f64(self.rng.f64());
                 }
                 self.round.addresses.extend(self.preferred.take().into_iter().chain(fallback));
             }
-            Stage::Handshake(Server { host, address, .. })
-                if cause == Cause::Again && self.hosts.hosts().contains(&host) =>
+            SearchStage::Handshake(CurrentServer { host, address, .. })
+                if cause == DisconnectCause::Retry && self.hosts.hosts().contains(&host) =>
             {
                 self.round.addresses.push_front((host, address));
                 self.round.next_dial = now;
             }
-            Stage::Handshake(Server { host, address, answer_by, .. }) => {
-                self.note(&host, why);
-                if cause == Cause::Cut {
+            SearchStage::Handshake(CurrentServer { host, address, reply_deadline, .. }) => {
+                self.record_failure(&host, why);
+                if cause == DisconnectCause::Closed {
                     self.diagnosis.closed_by(&host, now);
                 }
-                if now >= answer_by {
-                    self.was_too_slow(address);
+                if now >= reply_deadline {
+                    self.record_slow_handshake(address);
                 } else {
-                    self.failed_quickly(host, address);
+                    self.record_quick_failure(host, address);
                 }
-                if let Some(over) = self.session_over {
-                    self.probing.schedule(Question::Behind, over.max(now));
+                if let Some(expiry) = self.session_expiry {
+                    self.probing.schedule(ProbeKind::Behind, expiry.max(now));
                 }
                 self.round.next_dial = now;
             }
-            stage @ (Stage::Idle | Stage::Dialing) => self.stage = stage,
+            stage @ (SearchStage::Idle | SearchStage::Dialing) => self.stage = stage,
         }
     }
 
-    /// Records that the session has expired, so that there is nothing left to save.
+    /// Records that the session has expired, so that the search no longer tries to save it.
     pub(crate) fn session_expired(&mut self) {
-        self.failures.expect(self.hosts.hosts());
-        self.session_over = None;
+        self.failures.reset(self.hosts.hosts());
+        self.session_expiry = None;
         self.has_session = false;
         self.diagnosis.clear();
         self.probing.stop();
@@ -466,7 +479,7 @@ impl Search {
     /// rule that spreads the clients evenly over the new list.
     pub(crate) fn replace(&mut self, hosts: Vec<Host>, now: Instant) -> bool {
         let stays = |host: &Host| hosts.contains(host);
-        self.known.retain(|(host, _)| stays(host));
+        self.known_addresses.retain(|(host, _)| stays(host));
         self.confirmed.retain(|(host, _)| stays(host));
         self.dials.retain(|dial| stays(&dial.host));
         self.lookups.retain(|lookup| stays(&lookup.host));
@@ -477,21 +490,23 @@ impl Search {
             self.leader_behind_since = None;
         }
         let current = match &self.stage {
-            Stage::Handshake(server) | Stage::Connected(server) => Some(server.host.clone()),
-            Stage::Idle | Stage::Dialing => None,
+            SearchStage::Handshake(server) | SearchStage::Connected(server) => {
+                Some(server.host.clone())
+            }
+            SearchStage::Idle | SearchStage::Dialing => None,
         };
-        // The pause belonged to the old list, and a removed host must not delay the new ones.
-        let old = std::mem::replace(&mut self.round, Round::new(hosts.len(), now));
+        // Drop the backoff of the old list, because a removed host must not delay the new hosts.
+        let old = std::mem::replace(&mut self.round, DialRound::new(hosts.len(), now));
         self.round.addresses = old.addresses.into_iter().filter(|(host, _)| stays(host)).collect();
         self.round.is_first = old.is_first;
-        // For a client that is already moving, the rule looks at its next server instead of this
-        // one.
+        // Check this separately: for a client that is already moving, the rebalancing rule looks at
+        // its next server instead of the current server.
         let is_removed = current.as_ref().is_some_and(|host| !stays(host));
         let moves = self.hosts.replace(hosts, current.as_ref()) && current.is_some();
         self.failures.replace(self.hosts.hosts());
-        // A program may set its list every few seconds, which must not postpone the lookups.
+        // A caller may set the list every few seconds, which must not postpone the lookups.
         let planned = self.resolve_at;
-        self.plan_ahead(now);
+        self.schedule_lookup(now);
         self.resolve_at = self.resolve_at.map(|at| planned.unwrap_or(at));
         moves || is_removed
     }
@@ -502,9 +517,9 @@ impl Search {
     }
 
     /// Returns each host that has failed so far, with the reason.
-    pub(crate) fn tried(&self) -> Vec<FailedHost> {
+    pub(crate) fn failed_hosts(&self) -> Vec<FailedHost> {
         let in_handshake = match &self.stage {
-            Stage::Handshake(server) => {
+            SearchStage::Handshake(server) => {
                 Some((&server.host, "connected, but the server does not respond"))
             }
             _ => None,
@@ -516,47 +531,52 @@ impl Search {
         tried
     }
 
-    /// Returns [`tried`](Self::tried) if it may have changed since the last call. The list is empty
+    /// Returns [`failed_hosts`](Self::failed_hosts) if it may have changed since the last call. The list is empty
     /// while there is a connection.
-    pub(crate) fn tried_if_changed(&mut self) -> Option<Vec<FailedHost>> {
-        let tried = |search: &Self| if search.is_connected() { Vec::new() } else { search.tried() };
-        std::mem::take(&mut self.has_news).then(|| tried(self))
+    pub(crate) fn failed_hosts_if_changed(&mut self) -> Option<Vec<FailedHost>> {
+        if !std::mem::take(&mut self.has_changed_failures) {
+            return None;
+        }
+        Some(if self.is_connected() { Vec::new() } else { self.failed_hosts() })
     }
 
-    fn note(&mut self, host: &Host, why: Reason) {
-        self.has_news = true;
-        // The connection to a host that was removed from the list ends afterwards.
+    fn record_failure(&mut self, host: &Host, why: Reason) {
+        self.has_changed_failures = true;
+        // A connection can end after its host was removed from the list. That is no failure to
+        // report.
         if !self.hosts.hosts().contains(host) {
             return;
         }
-        let is_last = !self.is_tried(host);
+        let is_last = !self.has_pending_address(host);
         self.failures.note(host, why, is_last);
     }
 }
 
 /// How long an address may take to accept a connection.
-pub(crate) const DIAL_MAX: Duration = Duration::from_secs(5);
+pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) const STILL_CONNECTING: &str = "still connecting";
 
-/// The period over which the clients of a failed server turn to the others. With a thousand
-/// clients, that is four per millisecond, and each one is connected again after an eighth of a
+/// The period over which the clients of a failed server turn to the other servers. With a thousand
+/// clients, that is four per millisecond, and each client is connected again after an eighth of a
 /// second on average.
-const SPREAD: Duration = Duration::from_millis(250);
+const FAILOVER_JITTER: Duration = Duration::from_millis(250);
 
 /// How long a connection lasts before the first of the other names is resolved, and the time
-/// between two of them. Many clients are done sooner. Each failure doubles it, up to
-/// [`MAX_RESOLVE_PAUSE`].
-const RESOLVE_AHEAD: Duration = Duration::from_secs(10);
-const MAX_RESOLVE_PAUSE: Duration = Duration::from_secs(3600);
+/// between two such lookups. Short-lived clients make none. Each failure doubles the interval, up
+/// to [`MAX_RESOLVE_INTERVAL`].
+const MIN_RESOLVE_INTERVAL: Duration = Duration::from_secs(10);
+const MAX_RESOLVE_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// Shorter outages are reported only through the session states.
-const REPORT_AFTER: Duration = Duration::from_secs(10);
+/// How long an outage lasts before it is logged. Shorter outages are reported only through the
+/// session states.
+const FIRST_REPORT_DELAY: Duration = Duration::from_secs(10);
 
-/// A connection that lasted this long ends the series of failures before it.
-const GOOD_AFTER: Duration = Duration::from_secs(1);
+/// A connection that lasted this long counts as stable, and resets the backoff.
+const MIN_STABLE_DURATION: Duration = Duration::from_secs(1);
 
-/// After this many short connections in a row, a server that cuts one is no longer tried first.
+/// After this many short connections in a row, a server that closes its connection is no longer
+/// tried first.
 const MAX_SHORT_CONNECTIONS: u32 = 3;
 
 #[cfg(test)]

@@ -1,20 +1,21 @@
 //! The table of watches.
 //!
 //! When the connection is lost, the table keeps all watches, and [`Watches::batches`] sets them
-//! again on the next connection. The server then reports what the one-shot watches have missed.
-//! When the session ends, each watch gets its last event.
+//! again on the next connection. The server then reports the events that the one-shot watches have
+//! missed. When the session ends, each watch gets its last event.
 //!
 //! The table maps paths to watchers and belongs to the IO thread. A watcher is added by the reply
 //! that set its watch on the server, and removed by its event, with its handle, or with the
 //! session. The table also knows which watches the *server* has ([`entry`]), since servers before
 //! 3.9 confuse the watches of one path. [`Watches::before_send`] handles the consequences for
-//! requests, and [`Watches::interpret`] those for events. No other code needs to know about them.
+//! requests, and [`Watches::interpret`] the consequences for events. No other code needs to know
+//! about them.
 //!
 //! * `removeWatches` for one kind may remove another kind too. A watch is therefore removed on the
 //!   server only if that cannot affect the remaining ones. Otherwise it stays, its events are
-//!   ignored, and it is removed with the last watcher of the path ([`Entry::stale`]).
+//!   ignored, and it is removed with the last watcher of the path ([`PathEntry::stale`]).
 //! * While a request that sets a watch on a path is in flight, no watch on that path is removed:
-//!   the removal would reach the server after the request ([`Entry::arming`]).
+//!   the removal would reach the server after the request ([`PathEntry::arming`]).
 
 mod entry;
 pub(super) mod id;
@@ -24,7 +25,7 @@ mod small_list;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use entry::{Entry, Modes, SendAs, Watcher};
+use entry::{Modes, PathEntry, SendAs, Watcher};
 pub(crate) use id::WatchId;
 pub(crate) use kind::WatchKind;
 
@@ -42,7 +43,7 @@ use crate::session::request::{Arming, Change};
 pub(crate) enum Disarm {
     Nothing,
     /// The server lacks watches. Only a new connection sets them again.
-    RenewAll,
+    Reconnect,
     /// Send removeWatches with this `WatcherType`: 1 children, 2 data, 3 any. Servers before 3.9 do
     /// not know the more specific types 4 and 5.
     Remove(WatcherType),
@@ -50,15 +51,16 @@ pub(crate) enum Disarm {
 
 /// The number of watchers.
 #[derive(Clone, Copy, Debug, Default)]
-struct Count {
+struct WatcherCounts {
     all: usize,
-    /// The persistent ones, including the recursive ones.
+    /// The number of persistent watchers, including the recursive watchers.
     persistent: usize,
-    /// The recursive ones. If there are none, events need not check the parents of their path.
+    /// The number of recursive watchers. If it is 0, events need not check the parents of their
+    /// path.
     recursive: usize,
 }
 
-impl Count {
+impl WatcherCounts {
     fn add(&mut self, kind: WatchKind) {
         self.all += 1;
         self.persistent += usize::from(!kind.is_one_shot());
@@ -75,15 +77,15 @@ impl Count {
 /// The table. `W` is an opaque token that is returned with each event.
 #[derive(Debug)]
 pub(crate) struct Watches<W> {
-    entries: HashMap<Arc<str>, Entry<W>>,
-    count: Count,
+    entries: HashMap<Arc<str>, PathEntry<W>>,
+    count: WatcherCounts,
     /// The path and transaction of a `ChildrenChanged` that was reported before the server sent it.
     implied: Option<(Arc<str>, Option<i64>)>,
 }
 
 impl<W> Watches<W> {
     pub(crate) fn new() -> Self {
-        Self { entries: HashMap::new(), count: Count::default(), implied: None }
+        Self { entries: HashMap::new(), count: WatcherCounts::default(), implied: None }
     }
 
     /// Returns the number of watchers.
@@ -117,9 +119,9 @@ impl<W> Watches<W> {
     }
 
     /// Records that the connection was lost before the reply to a request.
-    pub(crate) fn not_changed(&mut self, change: &Change<W>) {
+    pub(crate) fn on_change_lost(&mut self, change: &Change<W>) {
         match change {
-            Change::Arm(Arming { path, kind, .. }) => _ = self.not_armed(path, *kind),
+            Change::Arm(Arming { path, kind, .. }) => _ = self.on_arm_failed(path, *kind),
             Change::Remove { .. } => {}
         }
     }
@@ -153,13 +155,13 @@ impl<W> Watches<W> {
         entry.watchers.push(Watcher { id, kind, sink });
     }
 
-    /// Records that a request failed and set no watch. Returns whether the server now has a watch
-    /// on `path` that is not needed, because it was dropped while this request was in flight, or
-    /// whether it lacks one.
-    pub(crate) fn not_armed(&mut self, path: &str, kind: WatchKind) -> Disarm {
+    /// Records that a request failed and set no watch. The server may now have an unneeded watch on
+    /// `path`, whose handle was dropped while this request was in flight, or may lack a watch.
+    /// Returns how to repair that.
+    pub(crate) fn on_arm_failed(&mut self, path: &str, kind: WatchKind) -> Disarm {
         let Some(entry) = self.entries.get_mut(path) else { return Disarm::Nothing };
         if entry.refused(kind) {
-            return Disarm::RenewAll;
+            return Disarm::Reconnect;
         }
         self.drop_unused(path)
     }
@@ -178,10 +180,11 @@ impl<W> Watches<W> {
     /// Removes a watcher, and returns it with what must be done on the server.
     pub(crate) fn remove(&mut self, path: &str, id: WatchId) -> Option<(W, Disarm)> {
         let entry = self.entries.get_mut(path)?;
-        let gone = entry.watchers.remove(id.0)?;
-        let kind = gone.kind;
+        let removed = entry.watchers.remove(id.0)?;
+        let kind = removed.kind;
         self.count.remove(kind);
-        let still = entry.any(|k| k == kind || (k != WatchKind::Child && kind.shares_table(k)));
+        let is_still_needed =
+            entry.any(|k| k == kind || (k != WatchKind::Child && kind.shares_table(k)));
         let persistent = entry.requested.any();
         let disarm = if entry.arming > 0 {
             entry.stale = true;
@@ -190,7 +193,7 @@ impl<W> Watches<W> {
             let any = entry.stale || persistent;
             self.entries.remove(path);
             Disarm::Remove(if any { WatcherType::Any } else { kind.watcher_type() })
-        } else if still || (kind.is_one_shot() && persistent) {
+        } else if is_still_needed || (kind.is_one_shot() && persistent) {
             Disarm::Nothing
         } else if kind.is_one_shot() && !entry.stale {
             Disarm::Remove(kind.watcher_type())
@@ -198,23 +201,22 @@ impl<W> Watches<W> {
             entry.stale = true;
             Disarm::Nothing
         };
-        Some((gone.sink, disarm))
+        Some((removed.sink, disarm))
     }
 
     /// Removes the watchers of a `WatcherType` from `path`, after the server has removed them or
-    /// confirmed that there are some. Returns whether the server now has a watch that is not
-    /// needed.
+    /// confirmed that they exist. Returns whether the server now has a watch that is not needed.
     pub(crate) fn removed(
         &mut self,
         path: &str,
         watcher_type: WatcherType,
-        gone: impl FnMut(&Arc<str>, WatchId, W),
+        removed: impl FnMut(&Arc<str>, WatchId, W),
     ) -> Disarm {
         let Some(entry) = self.entries.get_mut(path) else { return Disarm::Nothing };
         if watcher_type == WatcherType::Any {
             entry.confirmed = Modes::NONE;
         }
-        match self.take_entry(path, |kind| kind.is_of_type(watcher_type), gone) {
+        match self.take_entry(path, |kind| kind.is_of_type(watcher_type), removed) {
             Some(entry) if entry.stale => Disarm::Remove(WatcherType::Any),
             _ => Disarm::Nothing,
         }
@@ -222,9 +224,9 @@ impl<W> Watches<W> {
 
     /// Records that the server refused to remove watches from `path`, for example because it is
     /// overloaded.
-    pub(crate) fn not_removed(&mut self, path: &str) {
+    pub(crate) fn on_remove_refused(&mut self, path: &str) {
         if let Some(entry) = self.entries.get_mut(path) {
-            entry.not_removed();
+            entry.on_remove_refused();
         }
     }
 
@@ -233,10 +235,10 @@ impl<W> Watches<W> {
         &mut self,
         path: &str,
         wanted: impl Fn(WatchKind) -> bool,
-        gone: impl FnMut(&Arc<str>, WatchId, W),
+        removed: impl FnMut(&Arc<str>, WatchId, W),
     ) -> usize {
         let before = self.count.all;
-        self.take_entry(path, wanted, gone);
+        self.take_entry(path, wanted, removed);
         before - self.count.all
     }
 
@@ -245,14 +247,14 @@ impl<W> Watches<W> {
         &mut self,
         path: &str,
         wanted: impl Fn(WatchKind) -> bool,
-        mut gone: impl FnMut(&Arc<str>, WatchId, W),
-    ) -> Option<Entry<W>> {
+        mut removed: impl FnMut(&Arc<str>, WatchId, W),
+    ) -> Option<PathEntry<W>> {
         let (path, mut entry) = self.entries.remove_entry(path)?;
         entry.watchers.take_if(
             |w| wanted(w.kind),
             |w| {
                 self.count.remove(w.kind);
-                gone(&path, w.id, w.sink);
+                removed(&path, w.id, w.sink);
             },
         );
         if entry.is_unused() {
@@ -262,14 +264,14 @@ impl<W> Watches<W> {
         None
     }
 
-    /// Returns the events to report for an event of the server: the event itself, and the change of
-    /// the parent's children that it implies; or nothing, if that was already reported with the
-    /// previous event.
+    /// Returns the events to report for an event of the server: the event itself, and the
+    /// `ChildrenChanged` of the parent that it implies. Returns nothing if the event was already
+    /// reported as implied by the previous event.
     ///
     /// For a path whose mode is recursive, servers before 3.9 send no `ChildrenChanged`, even if
-    /// there are other watches on its children. The child's event is therefore used for both. Later
-    /// servers send the two events directly after each other, with the same zxid. But they send no
-    /// second event after one that is replayed after a reconnect, which has no zxid.
+    /// there are other watches on its children. So the client derives that event from the child's
+    /// event. Later servers send the two events directly after each other, with the same zxid. But
+    /// they send no second event after a replayed event, which has no zxid.
     pub(crate) fn interpret<'a>(
         &mut self,
         event: EventKind,
@@ -317,43 +319,43 @@ impl<W> Watches<W> {
         W: Clone,
     {
         let mut disarm = Disarm::Nothing;
-        // The path that the watchers get, shared with the table if it has one.
+        // The path that the watchers get. It is shared with the table if the table has an entry.
         let mut name = None;
-        // Most events concern a single watch, which they also end. One lookup is then enough, and
-        // the next read of the path adds a new entry. With persistent watches, the entry must be
-        // looked at first.
-        let spends = self.count.persistent == 0
-            || self.entries.get(path).is_some_and(|e| e.any(|k| k.is_spent_by(event)));
-        if spends {
-            if let Some((known, mut entry)) = self.entries.remove_entry(path) {
+        // Most events concern a single one-shot watch, and end it. So remove the entry with one
+        // lookup; the next read of the path adds a new entry. Only if there are persistent watches,
+        // check the entry first.
+        let ends_one_shot = self.count.persistent == 0
+            || self.entries.get(path).is_some_and(|e| e.any(|k| k.is_ended_by(event)));
+        if ends_one_shot {
+            if let Some((key, mut entry)) = self.entries.remove_entry(path) {
                 for w in entry.watchers.iter() {
                     if !w.kind.is_one_shot() && w.kind.receives(event, true) {
-                        notify(w.id, w.sink.clone(), &known, false);
+                        notify(w.id, w.sink.clone(), &key, false);
                     }
                 }
                 entry.watchers.take_if(
-                    |w| w.kind.is_spent_by(event),
+                    |w| w.kind.is_ended_by(event),
                     |w| {
                         self.count.remove(w.kind);
-                        notify(w.id, w.sink, &known, true);
+                        notify(w.id, w.sink, &key, true);
                     },
                 );
-                name = Some(known.clone());
+                name = Some(key.clone());
                 if !entry.is_unused() {
-                    self.entries.insert(known, entry);
+                    self.entries.insert(key, entry);
                 } else if entry.stale {
                     disarm = Disarm::Remove(WatcherType::Any);
                 }
             }
-        } else if let Some((known, entry)) = self.entries.get_key_value(path) {
+        } else if let Some((key, entry)) = self.entries.get_key_value(path) {
             for w in entry.watchers.iter().filter(|w| w.kind.receives(event, true)) {
-                notify(w.id, w.sink.clone(), known, false);
+                notify(w.id, w.sink.clone(), key, false);
             }
-            name = Some(known.clone());
+            name = Some(key.clone());
         }
         if self.count.recursive > 0 {
             let name = name.unwrap_or_else(|| path.into());
-            for at in above(path) {
+            for at in ancestors(path) {
                 let Some(entry) = self.entries.get(at) else { continue };
                 for w in entry.watchers.iter() {
                     if w.kind == WatchKind::Recursive && w.kind.receives(event, false) {
@@ -383,7 +385,7 @@ impl<W> Watches<W> {
         if self.count.persistent == 0 {
             return;
         }
-        let is_both = |entry: &Entry<W>| {
+        let is_both = |entry: &PathEntry<W>| {
             entry.any(|kind| kind == WatchKind::Data) && entry.any(|kind| kind == WatchKind::Child)
         };
         let both = self.entries.iter().filter(|(_, entry)| is_both(entry));
@@ -402,11 +404,11 @@ impl<W> Watches<W> {
         for (path, entry) in std::mem::take(&mut self.entries) {
             entry.watchers.into_each(|w| visit(&path, w.id, w.sink));
         }
-        self.count = Count::default();
+        self.count = WatcherCounts::default();
     }
 
-    /// Creates the SetWatches requests for a new connection. Each one passed to `send` has at most
-    /// `max` bytes, unless it contains a single path.
+    /// Creates the SetWatches requests for a new connection. Each request that is passed to `send`
+    /// has at most `max` bytes, unless it contains a single path.
     ///
     /// The server closes the connection if a frame exceeds its `jute.maxbuffer`. With a single
     /// request for all watches, a client with many watches could never reconnect.
@@ -416,7 +418,7 @@ impl<W> Watches<W> {
     /// longer for 100,000 paths.
     pub(crate) fn batches(&mut self, max: usize, mut send: impl FnMut(&SetWatches)) {
         let mut batch = SetWatches::new();
-        self.entries.values_mut().for_each(Entry::renew);
+        self.entries.values_mut().for_each(PathEntry::renew);
         // The new server may be behind. Its replies are then older than the event, and the event
         // must be reported again.
         self.implied = None;
@@ -437,7 +439,7 @@ impl<W> Watches<W> {
                 if !wanted {
                     continue;
                 }
-                if !batch.is_empty() && batch.len_with(path) + REQUEST_HEADER > max {
+                if !batch.is_empty() && batch.len_with(path) + REQUEST_HEADER_LEN > max {
                     send(&batch);
                     batch.clear();
                 }
@@ -451,12 +453,12 @@ impl<W> Watches<W> {
 }
 
 /// Returns the nodes above `path`, starting with its parent.
-fn above(path: &str) -> impl Iterator<Item = &str> {
+fn ancestors(path: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(path::parent(path), |path| path::parent(path))
 }
 
 /// The size of the header before the body of a request: xid and opcode.
-const REQUEST_HEADER: usize = 8;
+const REQUEST_HEADER_LEN: usize = 8;
 
 #[cfg(test)]
 mod tests;

@@ -8,8 +8,8 @@ use crate::io::log_targets::ADVICE;
 use crate::io::logging::client_log;
 use crate::io::net::probe;
 use crate::session::hosts::Host;
-use crate::session::probing::{Question, Verdict};
-use crate::session::search::{Cause, Decision};
+use crate::session::probing::{ProbeKind, ProbeResult};
+use crate::session::search::{DisconnectCause, ProbeAction};
 use crate::session::state::SessionState;
 
 impl IoThread {
@@ -31,9 +31,9 @@ impl IoThread {
             // The clients of a server that has restarted must not all return at once.
             let delay =
                 (interval * (1 << self.return_attempts)).mul_f64(1.0 + fastrand::f64() / 2.0);
-            self.dialer.search.ask(Question::Preferred, now + delay);
+            self.dialer.search.schedule_probe(ProbeKind::Preferred, now + delay);
         } else if needs_check && self.dialer.search.hosts().len() > 1 {
-            self.dialer.search.ask(Question::Foreign, now + ENSEMBLE_CHECK_DELAY);
+            self.dialer.search.schedule_probe(ProbeKind::Foreign, now + ENSEMBLE_CHECK_DELAY);
         }
     }
 
@@ -54,26 +54,26 @@ impl IoThread {
     }
 
     /// Starts a probe of the other servers. Its result arrives as a command.
-    pub(super) fn probe(&mut self, question: Question, now: Instant) {
+    pub(super) fn probe(&mut self, kind: ProbeKind, now: Instant) {
         let zxid = self.machine.last_zxid();
-        let hosts = match question {
-            Question::Writable | Question::Behind => self.dialer.search.hosts(),
-            Question::Preferred => self.earlier_hosts(),
-            Question::Foreign => {
+        let hosts = match kind {
+            ProbeKind::Writable | ProbeKind::Behind => self.dialer.search.hosts(),
+            ProbeKind::Preferred => self.earlier_hosts(),
+            ProbeKind::Foreign => {
                 let check = std::mem::replace(&mut self.ensemble_check, EnsembleCheck::Done);
                 let is_standalone = zxid > 0 && zxid >> 32 == 0;
                 let is_due = check == EnsembleCheck::Required || is_standalone;
                 if is_due { self.dialer.search.hosts() } else { &[] }
             }
         };
-        if hosts.is_empty() || !probe::query(self.shared.clone(), hosts.to_vec(), question, zxid) {
-            self.on_probe_result(Verdict::Nothing, now);
+        if hosts.is_empty() || !probe::query(self.shared.clone(), hosts.to_vec(), kind, zxid) {
+            self.on_probe_result(ProbeResult::Inconclusive, now);
         }
     }
 
-    pub(super) fn on_probe_result(&mut self, verdict: Verdict, now: Instant) {
-        match self.dialer.search.verdict(verdict, now) {
-            Some(Decision::MoveTo(host)) => {
+    pub(super) fn on_probe_result(&mut self, result: ProbeResult, now: Instant) {
+        match self.dialer.search.on_probe_result(result, now) {
+            Some(ProbeAction::MoveTo(host)) => {
                 client_log!(
                     Info,
                     self.shared.label,
@@ -81,12 +81,12 @@ impl IoThread {
                 );
                 self.leave("a server that accepts writes was found", now);
             }
-            Some(Decision::ReturnTo(host)) => {
+            Some(ProbeAction::ReturnTo(host)) => {
                 client_log!(Info, self.shared.label, "{host} serves again; returning to it");
                 self.return_attempts = MAX_RETURN_DOUBLINGS.min(self.return_attempts + 1);
                 self.leave("a preferred server was found", now);
             }
-            Some(Decision::Warn(proof)) => {
+            Some(ProbeAction::Warn(proof)) => {
                 self.ensemble_check = EnsembleCheck::Never;
                 client_log!(
                     Warn,
@@ -96,7 +96,7 @@ impl IoThread {
                      lock can have two holders"
                 );
             }
-            Some(Decision::GiveUpSession) => {
+            Some(ProbeAction::GiveUpSession) => {
                 client_log!(
                     Error,
                     self.shared.label,
@@ -106,7 +106,7 @@ impl IoThread {
                 );
                 // A handshake with the old session may be in progress. The machine forgets it, and
                 // the connection must not wait for its reply.
-                self.close_connection(Cause::Left, "the session is given up", now);
+                self.close_connection(DisconnectCause::Left, "the session is given up", now);
                 self.machine.give_up_session(&mut self.effects);
             }
             None => {}

@@ -64,13 +64,13 @@ impl IoThread {
             Command::Unsubscribe(id) => drop(self.subscribers.remove(&id)),
             Command::GivenUp => self.on_abandoned(),
             Command::Tried(answer) => {
-                let _ = answer.send(self.dialer.search.tried());
+                let _ = answer.send(self.dialer.search.failed_hosts());
             }
             Command::Resolved(host, answer) => self.dialer.search.resolved(&host, answer, now),
             Command::Prepared { id, address, prepared } => {
                 self.dialer.prepared(id, address, *prepared, now, self.poll.registry());
             }
-            Command::Probed(verdict) => self.on_probe_result(verdict, now),
+            Command::Probed(result) => self.on_probe_result(result, now),
             Command::Credentials { pin, answer } if self.is_in_session(pin) => {
                 if let Some(session) = self.machine.handover() {
                     answer.answer(|| session);
@@ -161,12 +161,12 @@ impl IoThread {
     /// too many rounds have started early, these calls fail with the result of the last round.
     pub(super) fn skip_backoff_for_try_now(&mut self, now: Instant) {
         let search = &mut self.dialer.search;
-        if self.when_disconnected != WhenDisconnected::TryNow || !search.is_pausing(now) {
+        if self.when_disconnected != WhenDisconnected::TryNow || !search.is_backing_off(now) {
             return;
         }
         let has_calls = !self.pending_auths.is_empty()
             || self.backlog.iter().any(|submit| !submit.request.token.waits_always());
-        if has_calls && !search.hurry(now) && self.have_all_hosts_failed {
+        if has_calls && !search.skip_backoff(now) && self.have_all_hosts_failed {
             self.on_all_hosts_failed();
         }
     }
@@ -179,7 +179,7 @@ impl IoThread {
         }
         if !std::mem::replace(&mut self.have_all_hosts_failed, true) {
             // The errors of the calls do not contain the reason.
-            let why = Error::Connect { tried: self.dialer.search.tried().into() };
+            let why = Error::Connect { tried: self.dialer.search.failed_hosts().into() };
             client_log!(Warn, self.shared.label, target: OUTAGE, "{why}");
         }
         self.refuse_unless(|_, submit| submit.request.token.waits_always());

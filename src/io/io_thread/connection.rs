@@ -11,7 +11,8 @@ use crate::io::net::dial::ConnectedSocket;
 use crate::io::net::transport;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::proto::frame::FrameBuffer;
-use crate::session::search::Cause;
+use crate::session::features::Evidence;
+use crate::session::search::DisconnectCause;
 use crate::session::state::SessionState;
 use crate::session::{Disconnect, sasl};
 
@@ -68,7 +69,7 @@ impl IoThread {
             match written {
                 Ok(()) if taken == 0 && !has_unflushed => {
                     return self.drain_and_close(
-                        Cause::Cut,
+                        DisconnectCause::Closed,
                         "the socket accepts no more bytes",
                         now,
                     );
@@ -85,7 +86,11 @@ impl IoThread {
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => {
-                    return self.drain_and_close(Cause::Cut, transport::reason(&error), now);
+                    return self.drain_and_close(
+                        DisconnectCause::Closed,
+                        transport::reason(&error),
+                        now,
+                    );
                 }
             }
             if !self.backlog.is_empty() {
@@ -134,7 +139,7 @@ impl IoThread {
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => {
-                    self.close_connection(Cause::Cut, transport::reason(&error), now);
+                    self.close_connection(DisconnectCause::Closed, transport::reason(&error), now);
                     return ReadResult::End;
                 }
             }
@@ -182,12 +187,18 @@ impl IoThread {
                 // The error may be a reply that reports an expiry. End the lease before that reply
                 // is delivered, so that its caller does not find the session still valid.
                 self.check_lease(now);
-                self.close_connection(Cause::Useless, why, now);
+                self.close_connection(DisconnectCause::Unusable, why, now);
             }
-            Disconnect::Unusable(reason) => self.close_connection(Cause::Useless, reason, now),
+            Disconnect::Unusable(reason) => {
+                self.close_connection(DisconnectCause::Unusable, reason, now)
+            }
             Disconnect::NoMultiRead => {
-                self.note_old_server(false, now);
-                self.close_connection(Cause::Again, "the server cannot answer multi_read", now);
+                self.note_old_server(Evidence::Strong, now);
+                self.close_connection(
+                    DisconnectCause::Retry,
+                    "the server cannot answer multi_read",
+                    now,
+                );
             }
             Disconnect::AwaitsLogin => {
                 client_log!(
@@ -195,12 +206,12 @@ impl IoThread {
                     self.shared.label,
                     "the server requires authentication, and the client has none yet"
                 );
-                self.close_connection(Cause::Again, sasl::required(), now);
+                self.close_connection(DisconnectCause::Retry, sasl::required(), now);
             }
             Disconnect::Expired => {
                 self.note_expiry(now);
                 self.close_connection(
-                    Cause::Useless,
+                    DisconnectCause::Unusable,
                     "the server reports that the session has expired",
                     now,
                 );
@@ -225,7 +236,12 @@ impl IoThread {
 
     /// Closes a connection on which nothing more can be sent, after reading what has arrived. The
     /// server may have answered before it closed the connection, or while this process was stopped.
-    pub(super) fn drain_and_close(&mut self, cause: Cause, why: impl Into<Reason>, now: Instant) {
+    pub(super) fn drain_and_close(
+        &mut self,
+        cause: DisconnectCause,
+        why: impl Into<Reason>,
+        now: Instant,
+    ) {
         if let Some(connection) = &mut self.connection {
             connection.readable = true;
         }
@@ -240,20 +256,25 @@ impl IoThread {
 
     /// Remembers that the server does not know multi_read. See
     /// [`OldServers::add`](crate::session::features::OldServers::add).
-    fn note_old_server(&mut self, is_unsure: bool, now: Instant) {
+    fn note_old_server(&mut self, evidence: Evidence, now: Instant) {
         if let Some(connection) = &self.connection {
-            self.machine.missing.multi_read.add(&connection.host, is_unsure, now);
+            self.machine.missing.multi_read.add(&connection.host, evidence, now);
         }
     }
 
     /// Closes a connection that can no longer be used.
-    pub(super) fn close_connection(&mut self, cause: Cause, why: impl Into<Reason>, now: Instant) {
+    pub(super) fn close_connection(
+        &mut self,
+        cause: DisconnectCause,
+        why: impl Into<Reason>,
+        now: Instant,
+    ) {
         if self.machine.awaits_multi_read() {
-            self.note_old_server(true, now);
+            self.note_old_server(Evidence::Weak, now);
         }
         let mut reason = why.into();
-        if cause == Cause::Cut {
-            if let Some(op) = self.machine.hung_up(now) {
+        if cause == DisconnectCause::Closed {
+            if let Some(op) = self.machine.on_closed_by_server(now) {
                 reason.why += &format!("; ClickHouse Keeper does that if it does not know {op:?}");
             }
         }
@@ -263,12 +284,12 @@ impl IoThread {
         };
         // A server that the client was about to leave may no longer be in the list. So the client
         // does not retry that server, even if the server closed the connection first.
-        let cause = if leaving.is_some() { Cause::Left } else { cause };
+        let cause = if leaving.is_some() { DisconnectCause::Left } else { cause };
         let was_connected = self.machine.state().is_connected();
         if was_connected {
-            let target = if cause == Cause::Left { module_path!() } else { OUTAGE };
+            let target = if cause == DisconnectCause::Left { module_path!() } else { OUTAGE };
             client_log!(Warn, self.shared.label, target: target, "{host}: connection lost: {why}");
-            if cause != Cause::Left {
+            if cause != DisconnectCause::Left {
                 self.shared.publish_failure(format!("{host}: connection lost: {why}"));
             }
             self.ended_connection = Some((host.to_string(), why.clone()));
@@ -289,10 +310,13 @@ impl IoThread {
 }
 
 /// Describes how the server closed the connection.
-fn why_closed(connection: &ServerConnection, awaits_handshake: bool) -> (Cause, &'static str) {
+fn why_closed(
+    connection: &ServerConnection,
+    awaits_handshake: bool,
+) -> (DisconnectCause, &'static str) {
     let ServerConnection { transport, frames, .. } = connection;
     if awaits_handshake && frames.is_tls_alert() {
-        return (Cause::Useless, "the port requires TLS");
+        return (DisconnectCause::Unusable, "the port requires TLS");
     }
     let why = if !frames.is_empty() {
         "the server closed the connection in the middle of a frame"
@@ -302,7 +326,7 @@ fn why_closed(connection: &ServerConnection, awaits_handshake: bool) -> (Cause, 
     } else {
         "the server closed the connection"
     };
-    (Cause::Cut, why)
+    (DisconnectCause::Closed, why)
 }
 
 /// Whether the poll reports each change of a socket by itself, as epoll and kqueue do. Then a short

@@ -193,7 +193,7 @@ impl IoThread {
             SessionState::Expired if self.first_result.is_some() && self.machine.is_attached() => {
                 let failure = if self.machine.was_locked_out() {
                     // The login failed, but the session is still valid.
-                    FirstFailure::Unrecoverable(self.dialer.search.tried())
+                    FirstFailure::Unrecoverable(self.dialer.search.failed_hosts())
                 } else {
                     FirstFailure::SessionExpired
                 };
@@ -277,7 +277,7 @@ impl IoThread {
     /// hosts have `refused` its identity, or if a caller waits for the first connection. Otherwise
     /// it keeps trying, because its certificates may be replaced.
     pub(super) fn on_unrecoverable(&mut self, refused: bool) {
-        let tried = self.dialer.search.tried();
+        let tried = self.dialer.search.failed_hosts();
         if refused {
             for host in &tried {
                 client_log!(Warn, self.shared.label, target: OUTAGE, "authentication failed, the client is closed: {host}");

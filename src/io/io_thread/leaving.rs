@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use super::{IoThread, Leaving, ServerConnection};
-use crate::session::search::Cause;
+use crate::session::search::DisconnectCause;
 
 impl IoThread {
     /// Closes the connection as soon as all requests in flight are answered. A client that is about
@@ -36,7 +36,7 @@ impl IoThread {
         let leaving = self.connection.as_ref().and_then(|connection| connection.leaving.as_ref());
         let Some(Leaving { why, by }) = leaving else { return };
         if now >= *by || !self.machine.has_in_flight() {
-            self.drain_and_close(Cause::Left, *why, now);
+            self.drain_and_close(DisconnectCause::Left, *why, now);
         }
     }
 

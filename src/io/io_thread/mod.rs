@@ -42,7 +42,7 @@ use crate::proto::frame::FrameBuffer;
 use crate::secret::Secret;
 use crate::security::Security;
 use crate::session::hosts::{Host, HostList};
-use crate::session::search::Cause;
+use crate::session::search::DisconnectCause;
 use crate::session::state::SessionState;
 use crate::session::{Effect, Handover, Machine, Options};
 
@@ -360,7 +360,7 @@ impl IoThread {
 
     fn tick(&mut self, now: Instant) {
         if let Err(why) = self.machine.tick(now) {
-            self.drain_and_close(Cause::Useless, why, now);
+            self.drain_and_close(DisconnectCause::Unusable, why, now);
         }
         self.leave_if_at_key_limit(now);
         self.leave_if_drained(now);

@@ -23,9 +23,9 @@ use crate::proto::frame::Piece;
 use crate::secret::Secret;
 use crate::security::Prepared;
 use crate::session::hosts::{Host, HostList};
-use crate::session::probing::{Question, Verdict};
+use crate::session::probing::{ProbeKind, ProbeResult};
 use crate::session::sasl::Mechanism;
-use crate::session::search::{DIAL_MAX, STILL_CONNECTING, Search, Step};
+use crate::session::search::{DIAL_TIMEOUT, STILL_CONNECTING, Search, SearchStep};
 
 /// A server that has accepted the connection.
 #[derive(Debug)]
@@ -39,8 +39,8 @@ pub(crate) struct ConnectedSocket {
 /// What the IO thread has to do for the search.
 #[derive(Debug)]
 pub(crate) enum DialerEvent {
-    Probe(Question),
-    /// No host can be used, and waiting does not help; see [`Step::Unrecoverable`].
+    Probe(ProbeKind),
+    /// No host can be used, and waiting does not help; see [`SearchStep::Unrecoverable`].
     Unrecoverable {
         refused: bool,
     },
@@ -92,24 +92,24 @@ impl Dialer {
         let mut due = Vec::new();
         while let Some(step) = self.search.next(now) {
             match step {
-                Step::Dial { id, host, address } => {
+                SearchStep::Dial { id, host, address } => {
                     if !shared.security.may_block() {
                         let prepared = shared.security.prepare(&host);
                         self.dial(id, address, prepared, now, registry);
                     } else if is_being_prepared(&self.preparing, address, now) {
-                        self.search.refused(id, STILL_PREPARING, now);
+                        self.search.on_dial_failed(id, STILL_PREPARING, now);
                     } else {
                         match prepare(shared.clone(), id, host, address) {
                             Ok(()) => {
-                                self.search.extend(id, now + PREPARE_TIMEOUT);
-                                self.search.describe(id, STILL_PREPARING);
+                                self.search.extend_deadline(id, now + PREPARE_TIMEOUT);
+                                self.search.set_dial_state(id, STILL_PREPARING);
                                 self.preparing.push(Preparation { id, address, since: now });
                             }
-                            Err(error) => self.search.refused(id, error.to_string(), now),
+                            Err(error) => self.search.on_dial_failed(id, error.to_string(), now),
                         }
                     }
                 }
-                Step::Resolve(host) => {
+                SearchStep::Resolve(host) => {
                     if let Err(error) =
                         resolve(shared.clone(), host.clone(), self.search.is_connected())
                     {
@@ -117,22 +117,24 @@ impl Dialer {
                         self.search.resolved(&host, Err(why), now);
                     }
                 }
-                Step::Probe(what) => due.push(DialerEvent::Probe(what)),
-                Step::Diagnose(hosts) => {
+                SearchStep::Probe(what) => due.push(DialerEvent::Probe(what)),
+                SearchStep::Diagnose(hosts) => {
                     if !probe::diagnose(shared.clone(), hosts) {
-                        self.search.verdict(Verdict::Causes(Vec::new()), now);
+                        self.search.on_probe_result(ProbeResult::Causes(Vec::new()), now);
                     }
                 }
-                Step::Unrecoverable { refused } => due.push(DialerEvent::Unrecoverable { refused }),
-                Step::EachFailed => due.push(DialerEvent::EachFailed),
-                Step::Report(searching) => {
-                    let why = Error::Connect { tried: self.search.tried().into() };
+                SearchStep::Unrecoverable { refused } => {
+                    due.push(DialerEvent::Unrecoverable { refused })
+                }
+                SearchStep::EachFailed => due.push(DialerEvent::EachFailed),
+                SearchStep::Report(searching) => {
+                    let why = Error::Connect { tried: self.search.failed_hosts().into() };
                     let secs = searching.as_secs();
                     client_log!(Warn, self.label, target: OUTAGE, "no connection for {secs} s: {why}");
                 }
             }
         }
-        if let Some(tried) = self.search.tried_if_changed() {
+        if let Some(tried) = self.search.failed_hosts_if_changed() {
             let outage = if tried.is_empty() {
                 None
             } else {
@@ -156,8 +158,8 @@ impl Dialer {
     ) {
         self.preparing.retain(|other| other.id != id);
         if self.search.is_dialing(id) {
-            self.search.extend(id, now + DIAL_MAX);
-            self.search.describe(id, STILL_CONNECTING);
+            self.search.extend_deadline(id, now + DIAL_TIMEOUT);
+            self.search.set_dial_state(id, STILL_CONNECTING);
             self.dial(id, address, prepared, now, registry);
         }
     }
@@ -184,7 +186,7 @@ impl Dialer {
         });
         match dialed {
             Ok(dial) => self.sockets.push(dial),
-            Err(why) => self.search.refused(id, why, now),
+            Err(why) => self.search.on_dial_failed(id, why, now),
         }
     }
 
@@ -204,7 +206,7 @@ impl Dialer {
             Ok(DialProgress::Dialing) => None,
             Ok(DialProgress::Handshaking) => {
                 if !std::mem::replace(&mut dial.is_accepted, true) {
-                    self.search.extend(token.0, now + TLS_HANDSHAKE_TIMEOUT);
+                    self.search.extend_deadline(token.0, now + TLS_HANDSHAKE_TIMEOUT);
                 }
                 None
             }
@@ -216,7 +218,7 @@ impl Dialer {
             }
             Err(error) => {
                 client_log!(Debug, self.label, "connection attempt failed: {error}");
-                self.search.refused(token.0, transport::reason(&error), now);
+                self.search.on_dial_failed(token.0, transport::reason(&error), now);
                 None
             }
         }

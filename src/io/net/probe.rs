@@ -20,21 +20,21 @@ use crate::io::net::probe::srvr::{REPLY_TIMEOUT, ServerRole, ServerStatus};
 use crate::io::shared::Shared;
 use crate::security::Security;
 use crate::session::hosts::Host;
-use crate::session::probing::{Question, Verdict};
+use crate::session::probing::{ProbeKind, ProbeResult};
 
 /// Runs the probe on a detached thread. The result arrives as [`Command::Probed`]. Returns false if
 /// no thread could be started.
 pub(crate) fn query(
     shared: Arc<Shared>,
     hosts: Vec<Host>,
-    question: Question,
+    kind: ProbeKind,
     last_zxid: i64,
 ) -> bool {
-    detached(shared, move |security| match question {
-        Question::Writable => find_writable(&hosts, security),
-        Question::Behind => check_behind(&hosts, last_zxid, security),
-        Question::Preferred => find_caught_up(&hosts, last_zxid, security),
-        Question::Foreign => foreign::check_ensemble(&hosts, security),
+    detached(shared, move |security| match kind {
+        ProbeKind::Writable => find_writable(&hosts, security),
+        ProbeKind::Behind => check_behind(&hosts, last_zxid, security),
+        ProbeKind::Preferred => find_caught_up(&hosts, last_zxid, security),
+        ProbeKind::Foreign => foreign::check_ensemble(&hosts, security),
     })
 }
 
@@ -46,22 +46,25 @@ pub(crate) fn diagnose(shared: Arc<Shared>, hosts: Vec<Host>) -> bool {
             let states = statuses_of(&host, security);
             Some((host, states.iter().find_map(|state| state.cause(last_zxid, security))?))
         };
-        Verdict::Causes(hosts.into_iter().filter_map(explained).collect())
+        ProbeResult::Causes(hosts.into_iter().filter_map(explained).collect())
     })
 }
 
-fn detached(shared: Arc<Shared>, ask: impl FnOnce(&Security) -> Verdict + Send + 'static) -> bool {
+fn detached(
+    shared: Arc<Shared>,
+    ask: impl FnOnce(&Security) -> ProbeResult + Send + 'static,
+) -> bool {
     // If the client has been closed, the answer is ignored.
     let run = |shared: &Shared| _ = shared.command(Command::Probed(ask(&shared.security)));
     detached::spawn("zk-probe", shared, run).is_ok()
 }
 
-fn find_writable(hosts: &[Host], security: &Security) -> Verdict {
+fn find_writable(hosts: &[Host], security: &Security) -> ProbeResult {
     find_server(hosts, "isro", security, |text| text.trim() == "rw")
 }
 
 /// Finds a server that has reached `last_zxid`. A server that is behind would close the connection.
-fn find_caught_up(hosts: &[Host], last_zxid: i64, security: &Security) -> Verdict {
+fn find_caught_up(hosts: &[Host], last_zxid: i64, security: &Security) -> ProbeResult {
     let serves = |text: &str| matches!(ServerStatus::parse(text), ServerStatus::Serving(_, at) if at >= last_zxid);
     find_server(hosts, "srvr", security, serves)
 }
@@ -72,24 +75,24 @@ fn find_server(
     word: &str,
     security: &Security,
     serves: impl Fn(&str) -> bool,
-) -> Verdict {
+) -> ProbeResult {
     for host in hosts {
         // Try each address of the name, because the client may be leaving one of them.
         for address in four_letter::addresses_of(host).unwrap_or_default() {
             let deadline = Instant::now() + REPLY_TIMEOUT;
             let answer = four_letter::query_at(address, host, word, deadline, security);
             if answer.is_ok_and(|text| serves(&text)) {
-                return Verdict::ReadWrite(host.clone(), address);
+                return ProbeResult::ReadWrite(host.clone(), address);
             }
         }
     }
-    Verdict::Nothing
+    ProbeResult::Inconclusive
 }
 
-fn check_behind(hosts: &[Host], last_zxid: i64, security: &Security) -> Verdict {
+fn check_behind(hosts: &[Host], last_zxid: i64, security: &Security) -> ProbeResult {
     let states: Vec<_> = hosts.iter().map(|host| statuses_of(host, security)).collect();
     if !states.is_empty() && states.iter().all(|of_host| are_behind(of_host, last_zxid)) {
-        return Verdict::AllBehind;
+        return ProbeResult::AllBehind;
     }
     let states = states.concat();
     // A standalone server says nothing about an ensemble that is electing its leader.
@@ -98,14 +101,16 @@ fn check_behind(hosts: &[Host], last_zxid: i64, security: &Security) -> Verdict 
     let mut is_leader_behind = false;
     for state in states {
         match state {
-            ServerStatus::Serving(_, zxid) if zxid >= last_zxid => return Verdict::Nothing,
+            ServerStatus::Serving(_, zxid) if zxid >= last_zxid => {
+                return ProbeResult::Inconclusive;
+            }
             ServerStatus::Serving(ServerRole::Leader, _) => is_leader_behind = true,
             ServerStatus::Serving(ServerRole::Standalone, _) => is_leader_behind |= !is_election,
             // A follower may lag, or may not have noticed yet that its leader is gone.
             _ => {}
         }
     }
-    if is_leader_behind { Verdict::LeaderBehind } else { Verdict::Nothing }
+    if is_leader_behind { ProbeResult::LeaderBehind } else { ProbeResult::Inconclusive }
 }
 
 /// Whether there is at least one server, and each server has a quorum but lacks `last_zxid`.
@@ -164,7 +169,7 @@ mod tests {
         const NOT_SERVING: &str = "Zxid: 0x9\nThis server is not serving requests\n";
         let all_behind = |answers: &[&'static str]| {
             let hosts: Vec<Host> = answers.iter().map(|answer| server(answer)).collect();
-            matches!(check_behind(&hosts, 10, &Security::default()), Verdict::AllBehind)
+            matches!(check_behind(&hosts, 10, &Security::default()), ProbeResult::AllBehind)
         };
         assert!(all_behind(&[BEHIND, BEHIND]));
         assert!(!all_behind(&[BEHIND, LEVEL]));
@@ -204,18 +209,24 @@ mod tests {
     fn leader_is_behind_although_a_name_does_not_resolve() {
         // The standard library refuses this name without asking a name server.
         let hosts = [Host { name: "\0".into(), port: 1 }, server("Zxid: 0x9\nMode: leader\n")];
-        assert!(matches!(check_behind(&hosts, 10, &Security::default()), Verdict::LeaderBehind));
+        assert!(matches!(
+            check_behind(&hosts, 10, &Security::default()),
+            ProbeResult::LeaderBehind
+        ));
     }
 
     #[test]
     fn first_server_that_takes_writes_is_found() {
         let hosts = [server("ro"), server("rw"), server("rw")];
         match find_writable(&hosts, &Security::default()) {
-            Verdict::ReadWrite(host, address) => {
+            ProbeResult::ReadWrite(host, address) => {
                 assert_eq!((host.to_string(), &host), (address.to_string(), &hosts[1]));
             }
             other => panic!("{other:?}"),
         }
-        assert!(matches!(find_writable(&[server("ro")], &Security::default()), Verdict::Nothing));
+        assert!(matches!(
+            find_writable(&[server("ro")], &Security::default()),
+            ProbeResult::Inconclusive
+        ));
     }
 }

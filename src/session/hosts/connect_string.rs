@@ -1,7 +1,7 @@
 //! The parser of connect strings.
 //!
-//! It accepts what has one meaning, and refuses what looks like a typo. A typo after the chroot
-//! matters most: the client would connect, and work in a tree that nobody meant.
+//! It accepts unambiguous strings, and refuses what looks like a typo. A typo after the chroot
+//! matters most: the client would connect, and work in the wrong subtree.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -60,7 +60,7 @@ fn parse_hosts(text: &str) -> Result<Vec<Host>, String> {
     let Some((entry, first)) = entries().zip(&hosts).next() else {
         return Err("the connect string contains no host".into());
     };
-    // Beside a usable name, such a name is like a host that is down.
+    // A name that never resolves is tolerated beside a usable name, like a host that is down.
     if hosts.iter().all(|host| never_resolves(&host.name)) {
         return Err(host_error(entry, &invalid_name(&first.name)));
     }
@@ -74,10 +74,13 @@ fn parse_host(text: &str) -> Result<Host, String> {
             if !is_ipv6(name) {
                 return Err("the brackets do not contain an IPv6 address".into());
             }
-            let only_port = port.strip_prefix(':').or_else(|| port.is_empty().then_some(port));
-            (name, only_port.ok_or("only a port may follow the bracket")?)
+            match port.strip_prefix(':') {
+                Some(port) => (name, port),
+                None if port.is_empty() => (name, port),
+                None => return Err("only a port may follow the bracket".into()),
+            }
         }
-        // Its last group may be meant as the port, which is how Java reads it.
+        // Ambiguous: the last group may be meant as the port, which is how Java reads it.
         None if is_ipv6(text) => return Err("an IPv6 address must be in brackets".into()),
         None => match text.rsplit_once(':').unwrap_or((text, "")) {
             (name, _) if name.contains(':') && !is_ipv6(name) => {
@@ -132,12 +135,14 @@ fn host_error(entry: &str, why: &str) -> String {
 
 /// Returns the chroot, which is empty if there is none.
 fn parse_chroot<'a>(text: &'a str, hosts: &[Host]) -> Result<&'a str, String> {
-    let chroot = match text.strip_suffix(AS_WRITTEN) {
+    let chroot = match text.strip_suffix(LITERAL_SUFFIX) {
         _ if matches!(text, "" | "/") => return Ok(""),
         Some(chroot) if chroot.len() > 1 => chroot,
-        _ => match slip(text, hosts) {
-            Some(slip) => {
-                return Err(format!("{slip}; if the node has this name, append `{AS_WRITTEN}`"));
+        _ => match typo(text, hosts) {
+            Some(description) => {
+                return Err(format!(
+                    "{description}; if the node has this name, append `{LITERAL_SUFFIX}`"
+                ));
             }
             None => text,
         },
@@ -151,15 +156,15 @@ fn parse_chroot<'a>(text: &'a str, hosts: &[Host]) -> Result<&'a str, String> {
     }
 }
 
-/// Describes the text after the chroot that was probably not meant as a part of it. Does not quote
-/// the value of an option, which may be a password.
-fn slip(chroot: &str, hosts: &[Host]) -> Option<String> {
+/// Describes text at the end of the chroot that is probably a typo. Does not quote the value of an
+/// option, which may be a password.
+fn typo(chroot: &str, hosts: &[Host]) -> Option<String> {
     let mut parts = chroot.split(is_separator);
     let first = parts.next()?;
     let last = chroot.chars().last()?;
     let has_comment = chroot.match_indices('#').any(|(at, _)| {
         let (before, after) = chroot.split_at(at);
-        // `/build #7` is a name.
+        // `/build #7` is a node's name, not a comment.
         before.ends_with(char::is_whitespace) && !after.chars().nth(1).is_some_and(char::is_numeric)
     });
     if let Some(option) = option_in(chroot) {
@@ -186,7 +191,7 @@ fn option_in(chroot: &str) -> Option<&str> {
     chroot.match_indices(['?', ';']).find_map(|(at, _)| {
         let (key, _) = chroot.get(at + 1..)?.split_once('=')?;
         let is_key = key.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
-        chroot.get(at..at + key.len() + 2).filter(|_| is_key && !key.is_empty())
+        if is_key && !key.is_empty() { chroot.get(at..at + key.len() + 2) } else { None }
     })
 }
 
@@ -194,17 +199,17 @@ fn option_in(chroot: &str) -> Option<&str> {
 /// of some other systems. `first` is the chroot up to the first separator.
 fn is_host(part: &str, chroot: &str, first: &str, hosts: &[Host]) -> bool {
     let (host, path) = part.split_at(part.find('/').unwrap_or(part.len()));
-    // After a space, `12:30` is a time, and `a:1` a name.
-    let least_port = if chroot.contains(&format!(",{part}")) { 1 } else { 1024 };
+    // After a space, only a high port counts: `12:30` is a time, and `a:1` is a node's name.
+    let min_port = if chroot.contains(&format!(",{part}")) { 1 } else { 1024 };
     let port = host.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
-    let has_port = port.is_some_and(|port| port >= least_port);
+    let has_port = port.is_some_and(|port| port >= min_port);
     has_port
         || !path.is_empty() && path == first
         || host.parse::<Ipv4Addr>().is_ok()
         || hosts.iter().any(|listed| are_siblings(&listed.name, host))
 }
 
-/// Whether two names look like those of one ensemble: they differ only in their numbers, in the
+/// Whether two host names seem to belong to one ensemble: they differ only in their numbers, in the
 /// part after the last hyphen, or in the part before the domain.
 fn are_siblings(listed: &str, other: &str) -> bool {
     let unnumbered = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
@@ -216,7 +221,7 @@ fn are_siblings(listed: &str, other: &str) -> bool {
             || domains.is_some_and(|((_, one), (_, two))| one == two))
 }
 
-/// Whether people write this character between hosts.
+/// Whether this character is commonly written between hosts.
 fn is_separator(c: char) -> bool {
     c == ',' || c == ';' || c.is_whitespace()
 }
@@ -229,6 +234,7 @@ fn escaped(text: &str) -> String {
 
 const QUOTES: [char; 2] = ['"', '\''];
 
-/// After a chroot, says that it is no typo. No valid path ends with it. C programs and `zkctl` have
-/// only the connect string to name their chroot.
-const AS_WRITTEN: &str = "/.";
+/// The suffix that marks a chroot as intended, although it looks like a typo. No valid path ends
+/// with this suffix. C programs and `zkctl` need it, because they can name a chroot only in the
+/// connect string.
+const LITERAL_SUFFIX: &str = "/.";

@@ -1,4 +1,4 @@
-//! Tests connect strings, the probabilities of the rebalancing rule, and the back-off.
+//! Tests connect strings, the probabilities of the rebalancing rule, and the backoff.
 
 use std::collections::HashMap;
 
@@ -115,7 +115,7 @@ fn strings_that_java_accepts_are_read() {
 }
 
 #[test]
-fn slip_after_the_chroot_is_refused_with_its_cause_and_the_way_to_insist() {
+fn typo_after_the_chroot_is_refused_with_its_cause_and_the_override() {
     for (chroot, words) in [
         ("/app,", "ends with `,`"),
         ("/app;", "ends with `;`"),
@@ -143,7 +143,7 @@ fn slip_after_the_chroot_is_refused_with_its_cause_and_the_way_to_insist() {
 }
 
 #[test]
-fn chroot_with_an_unusual_character_is_no_slip() {
+fn chroot_with_an_unusual_character_is_no_typo() {
     for chroot in [
         "/my app",
         "/bob's",
@@ -234,7 +234,7 @@ fn others_come_before_the_server_that_was_lost() {
 }
 
 #[test]
-fn connection_to_a_host_out_of_turn_moves_the_place() {
+fn connection_to_a_host_out_of_turn_moves_the_position() {
     // Two attempts may run at the same time, and the earlier one may succeed.
     let mut list = fixed(servers(1, 4));
     names(&mut list, 3);
@@ -315,7 +315,7 @@ fn list_updated_before_the_first_connection_and_again_while_moving() {
 }
 
 #[test]
-fn same_list_keeps_the_connection_and_the_place() {
+fn same_list_keeps_the_connection_and_the_position() {
     let mut list = fixed(servers(1, 3));
     names(&mut list, 2);
     let current = host("s2", 2181);
@@ -329,7 +329,7 @@ fn same_list_keeps_the_connection_and_the_place() {
 }
 
 #[test]
-fn stale_current_divides_by_nothing() {
+fn stale_current_host_does_not_divide_by_zero() {
     // No server was removed from the list, but the current one is not in it: 0 / 0.
     let mut list = fixed(servers(1, 3));
     list.next();
@@ -379,7 +379,7 @@ fn client_without_connection_decides_for_the_server_it_would_go_to() {
 }
 
 #[test]
-fn move_in_vain_goes_on_round_and_round() {
+fn failed_move_continues_round_robin() {
     let mut list = fixed(servers(1, 4));
     list.connected(&host("s2", 2181));
     let rest = vec![host("s1", 2181), host("s3", 2181), host("s4", 2181)];
@@ -498,7 +498,7 @@ fn backoff_never_overflows() {
 }
 
 #[test]
-fn million_failed_attempts_go_on_round_and_round() {
+fn million_failed_attempts_continue_round_robin() {
     let mut list = HostList::new(servers(1, 3), true, Rng::with_seed(1));
     for n in 0..1_000_000 {
         let due = list.hosts()[n % 3].clone();
@@ -525,7 +525,7 @@ fn client_that_stays_finds_its_server_in_the_new_list() {
 
 #[test]
 fn clients_of_removed_servers_fill_up_the_old_ones() {
-    // Of 12 clients, 8 have to move. Each of the two old servers has 2, and needs one more.
+    // Of 12 clients, 8 have to move. Each of the two old servers has 2 clients, and needs one more.
     let mut list = fixed(servers(1, 6));
     assert!(list.replace(servers(5, 8), Some(&host("s1", 2181))));
     assert!((list.moving.unwrap().fresh_probability - 6.0 / 8.0).abs() < 1e-9);

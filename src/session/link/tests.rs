@@ -15,9 +15,11 @@ fn send(link: &mut Link<u32, ()>, token: u32) -> i32 {
     i32::from_be_bytes(link.output()[start + 4..start + 8].try_into().unwrap())
 }
 
-fn token(found: Match<u32, ()>) -> u32 {
+fn token(found: ReplyMatch<u32, ()>) -> u32 {
     match found {
-        Match::Found(Answered { sent: Sent { owner: Owner::User(token), .. }, .. }) => token,
+        ReplyMatch::Found(AnsweredRequest {
+            sent: Sent { owner: Owner::User(token), .. }, ..
+        }) => token,
         other => panic!("{other:?}"),
     }
 }
@@ -41,22 +43,22 @@ fn xids_wrap_to_one_with_requests_in_flight() {
 #[test]
 fn an_answer_that_nobody_asked_for_matches_nothing() {
     let mut link = link(1);
-    assert!(matches!(link.answer(&header(1, 0)), Match::Unknown));
+    assert!(matches!(link.answer(&header(1, 0)), ReplyMatch::Unknown));
     let xid = send(&mut link, 7);
-    assert!(matches!(link.answer(&header(xid + 1, 0)), Match::Unknown));
-    assert!(matches!(link.answer(&header(xid - 1, 0)), Match::Unknown));
-    assert!(matches!(link.answer(&header(i32::MIN, 0)), Match::Unknown));
+    assert!(matches!(link.answer(&header(xid + 1, 0)), ReplyMatch::Unknown));
+    assert!(matches!(link.answer(&header(xid - 1, 0)), ReplyMatch::Unknown));
+    assert!(matches!(link.answer(&header(i32::MIN, 0)), ReplyMatch::Unknown));
     assert_eq!(token(link.answer(&header(xid, 0))), 7);
-    assert!(matches!(link.answer(&header(xid, 0)), Match::Unknown), "answered twice");
+    assert!(matches!(link.answer(&header(xid, 0)), ReplyMatch::Unknown), "answered twice");
 }
 
 #[test]
 fn an_error_may_overtake_and_a_success_may_not() {
     let mut link = link(1);
     let xids: Vec<_> = (0..3).map(|n| send(&mut link, n)).collect();
-    assert!(matches!(link.answer(&header(xids[1], 0)), Match::OutOfOrder));
+    assert!(matches!(link.answer(&header(xids[1], 0)), ReplyMatch::OutOfOrder));
     assert_eq!(token(link.answer(&header(xids[1], -6))), 1);
-    assert!(matches!(link.answer(&header(xids[1], -6)), Match::Unknown));
+    assert!(matches!(link.answer(&header(xids[1], -6)), ReplyMatch::Unknown));
     assert_eq!(token(link.answer(&header(xids[0], 0))), 0);
     assert_eq!(token(link.answer(&header(xids[2], 0))), 2);
 }
@@ -83,7 +85,9 @@ fn replies_return_the_time_of_their_requests_although_a_refusal_overtook_them() 
     }
     for (xid, err) in [(2, -6), (1, 0), (3, 0), (4, 0)] {
         match link.answer(&header(xid, err)) {
-            Match::Found(answered) => assert_eq!(answered.at, times[xid as usize - 1], "{xid}"),
+            ReplyMatch::Found(answered) => {
+                assert_eq!(answered.at, times[xid as usize - 1], "{xid}")
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -99,13 +103,13 @@ fn refusal_that_overtook_in_a_batch_has_its_turn_also_where_xids_wrap() {
     }
     link.send_batch(&batch, 7, 4, OpCode::GetData, Instant::now());
     // The last xid before the wrap-around, and the first one after it.
-    assert!(matches!(link.answer(&header(i32::MAX, -6)), Match::Kept));
-    assert!(matches!(link.answer(&header(1, -6)), Match::Kept));
-    assert!(link.overdue().is_none(), "one comes before them");
-    assert!(matches!(link.answer(&header(i32::MAX - 1, 0)), Match::Found(_)));
-    assert_eq!(link.overdue().map(|header| header.xid), Some(i32::MAX));
-    assert!(matches!(link.answer(&header(i32::MAX, -6)), Match::Found(_)));
-    assert_eq!(link.overdue().map(|header| header.xid), Some(1));
-    assert!(matches!(link.answer(&header(1, -6)), Match::Found(_)));
+    assert!(matches!(link.answer(&header(i32::MAX, -6)), ReplyMatch::Deferred));
+    assert!(matches!(link.answer(&header(1, -6)), ReplyMatch::Deferred));
+    assert!(link.take_due_refusal().is_none(), "one comes before them");
+    assert!(matches!(link.answer(&header(i32::MAX - 1, 0)), ReplyMatch::Found(_)));
+    assert_eq!(link.take_due_refusal().map(|header| header.xid), Some(i32::MAX));
+    assert!(matches!(link.answer(&header(i32::MAX, -6)), ReplyMatch::Found(_)));
+    assert_eq!(link.take_due_refusal().map(|header| header.xid), Some(1));
+    assert!(matches!(link.answer(&header(1, -6)), ReplyMatch::Found(_)));
     assert_eq!(token(link.answer(&header(2, 0))), 7);
 }

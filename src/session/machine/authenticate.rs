@@ -5,18 +5,18 @@
 //!              (if configured)  (if there are any)       (if there is something to find out)
 //! ```
 //!
-//! Before a SASL exchange is complete, nothing else is sent: a server that requires it answers a
+//! Before a SASL exchange is complete, nothing else is sent: a server that requires SASL answers a
 //! ping with an error and closes the connection.
 //!
 //! Such a server accepts the session of a client without SASL, and refuses its first request.
 //! Servers before 3.6 do not know multi_read, and close the connection on which it is sent. So the
 //! client sends a first request that changes nothing (the probe), and waits for the reply before it
-//! reports itself as connected: a multi_read of one node, or a ping to a server that is known to be
-//! old. That costs no round trip: the request goes out together with the handshake, or with the
+//! reports itself as connected. The probe is a multi_read of one node, or a ping if the server is
+//! known to be old. It costs no round trip: it goes out together with the handshake, or with the
 //! credentials, which some servers accept in place of SASL.
 //!
-//! If a server refuses the probe of a client without any credentials, the program may still add
-//! some. So the client connects again, without a probe: see [`Login`].
+//! If a server refuses the probe of a client without credentials, the caller may still add
+//! credentials. So the client connects again, without a probe: see [`LoginState`].
 //!
 //! In a renewed session, a `sync` precedes the probe, so that the client reads nothing older than
 //! what it has already seen.
@@ -24,7 +24,7 @@
 use std::time::{Duration, Instant};
 
 use super::internal_requests::send_probe;
-use super::{Auth, Effects, Login, Machine, protocol};
+use super::{Auth, Effects, FailedLogins, LoginState, Machine, protocol_error};
 use crate::proto::body::Body;
 use crate::proto::code::Code;
 use crate::proto::frame;
@@ -34,7 +34,7 @@ use crate::proto::opcode::OpCode;
 use crate::proto::request::AuthRequest;
 use crate::secret::Secret;
 use crate::session::effect::{Disconnect, Effect};
-use crate::session::link::{Link, Owner, Phase, Probe, Sent};
+use crate::session::link::{Link, LinkPhase, Owner, ProbeState, Sent};
 use crate::session::outcome::{Outcome, Reply};
 use crate::session::sasl::{self, Mechanism, Step};
 use crate::session::state::SessionState;
@@ -57,8 +57,8 @@ impl<T, W: Clone> Machine<T, W> {
 
     /// Whether the server has accepted the session, but has not answered the multi_read yet.
     pub(crate) fn awaits_multi_read(&self) -> bool {
-        let awaits = Probe::Sent(OpCode::MultiRead);
-        self.link.as_ref().is_some_and(|l| l.phase != Phase::Handshake && l.probe == awaits)
+        let awaits = ProbeState::Sent(OpCode::MultiRead);
+        self.link.as_ref().is_some_and(|l| l.phase != LinkPhase::Handshake && l.probe == awaits)
     }
 
     /// Whether the state is `Expired` because the client could not log in, and not because of a
@@ -69,7 +69,7 @@ impl<T, W: Clone> Machine<T, W> {
 
     /// Whether credentials that are added now are also sent on this connection.
     pub(crate) fn takes_auth(&self) -> bool {
-        self.link.as_ref().is_some_and(|link| link.phase != Phase::Handshake)
+        self.link.as_ref().is_some_and(|link| link.phase != LinkPhase::Handshake)
     }
 
     /// Whether the credentials contain a password that is sent in plain text.
@@ -94,56 +94,58 @@ impl<T, W: Clone> Machine<T, W> {
         }
         // Credentials that are added before this point are sent after the handshake and the SASL
         // exchange.
-        let takes = |link: &&mut Link<T, W>| link.phase != Phase::Handshake && link.sasl.is_none();
-        if let Some(link) = self.link.as_mut().filter(takes) {
+        let is_ready =
+            |link: &&mut Link<T, W>| link.phase != LinkPhase::Handshake && link.sasl.is_none();
+        if let Some(link) = self.link.as_mut().filter(is_ready) {
             send_auth(link, &self.auths, index);
         }
     }
 
-    /// Returns the calls that wait for an acknowledgement, to check the deadlines of those that no
-    /// thread waits for.
+    /// Returns the calls that wait for an acknowledgement, so that the IO thread can check the
+    /// deadlines of their callbacks.
     pub(crate) fn auth_tokens_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.auths.iter_mut().flat_map(|auth| &mut auth.tokens)
     }
 
-    /// Removes these calls. The credentials stay.
+    /// Removes the calls that wait for an acknowledgement. The credentials stay.
     pub(crate) fn take_auth_tokens(&mut self) -> Vec<T> {
         self.auths.iter_mut().flat_map(|auth| std::mem::take(&mut auth.tokens)).collect()
     }
 
     /// The server has accepted the session: starts the authentication.
-    pub(super) fn authenticate(&mut self, now: Instant, fx: &mut Effects<T, W>) {
+    pub(super) fn authenticate(&mut self, now: Instant, effects: &mut Effects<T, W>) {
         let has_lease = self.lease_until().is_some_and(|until| now < until);
         let Some(link) = &mut self.link else { return };
-        link.phase = Phase::Authenticating;
+        link.phase = LinkPhase::Authenticating;
         match &mut link.sasl {
             Some(mechanism) => {
                 let first = mechanism.first();
                 // A peer that is not authenticated yet may have granted any timeout.
-                let timeout = self.negotiated.min(self.options.timeout.max(MAX_RAISED_TIMEOUT));
-                // The time left until the session expires is needed to try the other servers, and
-                // while the lease lasts, they get more of it. But a server that was slow at the
+                let timeout =
+                    self.negotiated_timeout.min(self.options.timeout.max(MAX_RAISED_TIMEOUT));
+                // The client needs the rest of the session's time to try the other servers, and
+                // leaves them more time while the lease lasts. But a server that was slow at the
                 // handshake also needs time for the SASL exchange.
                 let share = if has_lease { timeout / 3 } else { timeout * 2 / 3 };
-                link.answer_by = (link.handshake_at + share).max(now + timeout / 3);
+                link.reply_deadline = (link.handshake_at + share).max(now + timeout / 3);
                 send_token(link, &first, now);
             }
-            None => self.on_server_trusted(now, fx),
+            None => self.on_server_trusted(now, effects),
         }
     }
 
-    /// Continues after the server has authenticated itself, if it has to. Only now does its
-    /// handshake show that the session is alive.
-    fn on_server_trusted(&mut self, now: Instant, fx: &mut Effects<T, W>) {
+    /// Continues after the server has authenticated itself, or at once without SASL. Only now does
+    /// the handshake show that the session is alive.
+    fn on_server_trusted(&mut self, now: Instant, effects: &mut Effects<T, W>) {
         let Some(link) = &self.link else { return };
         // A server without a quorum does not know whether the session has ended.
         self.may_have_ended &= link.read_only;
-        self.prolong_lease(link.handshake_at);
-        self.send_auths(now, fx);
+        self.extend_lease(link.handshake_at);
+        self.send_auths(now, effects);
     }
 
-    /// Notes a connection that ended before it served. Returns whether the session has to be given
-    /// up.
+    /// Notes a connection that ended during its authentication. Returns whether the session has to
+    /// be given up.
     ///
     /// Each handshake renews the session on the servers, even if the login then fails or is not
     /// answered. A client that kept trying would keep its locks for ever, without being able to use
@@ -151,40 +153,45 @@ impl<T, W: Clone> Machine<T, W> {
     pub(super) fn is_locked_out(&mut self, link: &Link<T, W>) -> bool {
         let has_served = self.state == SessionState::Disconnected && self.lease_from.is_some();
         let has_nodes = has_served || self.attached;
-        if link.phase != Phase::Authenticating || link.read_only || !has_nodes {
+        if link.phase != LinkPhase::Authenticating || link.read_only || !has_nodes {
             return false;
         }
-        // After a long gap, these handshakes were not what kept the session alive.
         let now = link.handshake_at;
-        let recent = self.failed_logins.filter(|(_, last, _)| now <= *last + 2 * self.negotiated);
-        let (since, count) =
-            recent.map_or((now, 1), |(since, _, count)| (since, count.saturating_add(1)));
-        self.failed_logins = Some((since, now, count));
-        count >= MIN_FAILED_LOGINS && now >= since + self.negotiated
+        let failed = match self.failed_logins {
+            Some(FailedLogins { first, last, count })
+                if now <= last + 2 * self.negotiated_timeout =>
+            {
+                FailedLogins { first, last: now, count: count.saturating_add(1) }
+            }
+            // After a long gap, the earlier handshakes were not what kept the session alive.
+            _ => FailedLogins { first: now, last: now, count: 1 },
+        };
+        self.failed_logins = Some(failed);
+        failed.count >= MIN_FAILED_LOGINS && now >= failed.first + self.negotiated_timeout
     }
 
-    fn send_auths(&mut self, now: Instant, fx: &mut Effects<T, W>) {
+    fn send_auths(&mut self, now: Instant, effects: &mut Effects<T, W>) {
         let Some(link) = &mut self.link else { return };
         // The same limit as for a silent server.
-        link.answer_by = now + self.negotiated * 2 / 3;
+        link.reply_deadline = now + self.negotiated_timeout * 2 / 3;
         for index in 0..self.auths.len() {
             send_auth(link, &self.auths, index);
         }
-        send_probe(link, self.earlier_zxid > 0, now);
-        self.establish_if_authenticated(now, fx);
+        send_probe(link, self.previous_session_zxid > 0, now);
+        self.establish_if_authenticated(now, effects);
     }
 
     /// Establishes the connection if the server has answered everything.
-    fn establish_if_authenticated(&mut self, now: Instant, fx: &mut Effects<T, W>) {
+    fn establish_if_authenticated(&mut self, now: Instant, effects: &mut Effects<T, W>) {
         let is_authenticated = |link: &Link<T, W>| {
-            link.phase == Phase::Authenticating
+            link.phase == LinkPhase::Authenticating
                 && link.auth_in_flight.is_empty()
-                && link.probe == Probe::Answered
+                && link.probe == ProbeState::Answered
                 && !link.has_in_flight()
         };
         if self.link.as_ref().is_some_and(is_authenticated) {
             self.may_need_sasl = false;
-            self.establish(now, fx);
+            self.establish(now, effects);
         }
     }
 
@@ -194,14 +201,16 @@ impl<T, W: Clone> Machine<T, W> {
         header: &ReplyHeader,
         body: &[u8],
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else { return Ok(()) };
         let Some(mechanism) = &mut link.sasl else {
-            return Err(protocol("a SASL token after the end of the exchange"));
+            return Err(protocol_error("a SASL token after the end of the exchange"));
         };
         let reply = match Code::from_raw(header.err) {
-            Code::Ok => Ok(Reader::new(body).buffer().map_err(|e| protocol(&e.to_string()))?),
+            Code::Ok => {
+                Ok(Reader::new(body).buffer().map_err(|e| protocol_error(&e.to_string()))?)
+            }
             code => Err(code),
         };
         match mechanism.answer(reply) {
@@ -209,7 +218,7 @@ impl<T, W: Clone> Machine<T, W> {
             Ok(Step::Done) => {
                 link.sasl = None;
                 link.is_logged_in = true;
-                self.on_server_trusted(now, fx);
+                self.on_server_trusted(now, effects);
             }
             Err(reason) => return Err(Disconnect::Unusable(reason)),
         }
@@ -220,41 +229,41 @@ impl<T, W: Clone> Machine<T, W> {
         &mut self,
         header: &ReplyHeader,
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
         // The leader refuses pings too while it ends the session.
         self.check_reply(OpCode::Ping, header.err, &[])?;
         let Some(link) = &mut self.link else { return Ok(()) };
-        if link.probe == Probe::Sent(OpCode::Ping) {
-            link.probe = Probe::Answered;
-            self.establish_if_authenticated(now, fx);
-        } else if let Some(at) = link.beat.ponged() {
+        if link.probe == ProbeState::Sent(OpCode::Ping) {
+            link.probe = ProbeState::Answered;
+            self.establish_if_authenticated(now, effects);
+        } else if let Some(at) = link.heartbeat.on_pong() {
             self.note_reply(OpCode::Ping, header.err, at);
         }
         Ok(())
     }
 
-    /// Handles the reply to the `sync` of a renewed session. A server without a quorum refuses it,
-    /// but tells how far it is.
+    /// Handles the reply to the `sync` of a renewed session. A server without a quorum refuses the
+    /// `sync`, but still reports its last zxid.
     pub(super) fn on_caught_up(
         &mut self,
         header: &ReplyHeader,
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
         self.check_reply(OpCode::Sync, header.err, &[])?;
         if header.err == 0 {
-            // From now on, the handshake keeps the client away from servers that are behind. If the
-            // session began on a read-only server, it has a zxid that suffices for that, and its
-            // watches must report what has happened since.
+            // From now on, the zxid in the handshake keeps the client away from servers that are
+            // behind. A session that began on a read-only server already has such a zxid. That zxid
+            // must stay, so that the session's watches report what has happened since.
             if self.last_zxid == 0 {
                 self.last_zxid = header.zxid.max(0);
             }
-            self.earlier_zxid = 0;
-        } else if header.zxid < self.earlier_zxid {
-            return Err(protocol("the server is behind what this client has seen"));
+            self.previous_session_zxid = 0;
+        } else if header.zxid < self.previous_session_zxid {
+            return Err(protocol_error("the server is behind what this client has seen"));
         }
-        self.establish_if_authenticated(now, fx);
+        self.establish_if_authenticated(now, effects);
         Ok(())
     }
 
@@ -263,32 +272,33 @@ impl<T, W: Clone> Machine<T, W> {
         &mut self,
         header: &ReplyHeader,
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else { return Ok(()) };
         // A refusal answers the probe too. It does not mean that the server is old.
-        link.probe = Probe::Answered;
+        link.probe = ProbeState::Answered;
         self.check_reply(OpCode::MultiRead, header.err, &[])?;
         let Some(link) = &mut self.link else { return Ok(()) };
         match Code::from_raw(header.err) {
             Code::Unimplemented => return Err(Disconnect::NoMultiRead),
             Code::Ok => link.merge_policy.start(),
-            // It may be overloaded, for example.
+            // Another error, such as an overload, says nothing about multi_read.
             _ => {}
         }
-        self.establish_if_authenticated(now, fx);
+        self.establish_if_authenticated(now, effects);
         Ok(())
     }
 
-    /// Notes that the server requires a login that the client lacks. Unless the program may still
-    /// add one, later connections probe for this before they are reported as connected.
+    /// Notes that the server requires a login that the client lacks. Unless the caller may still
+    /// log in, later connections probe for this before they are reported as connected.
     pub(super) fn login_required(&mut self) -> Disconnect {
         self.may_need_sasl = true;
-        let anonymous = self.link.as_ref().filter(|link| !link.is_logged_in);
-        if let Some(link) = anonymous.filter(|_| self.login != Login::Settled) {
-            self.login = Login::Awaited;
-            if link.phase == Phase::Authenticating {
-                return Disconnect::AwaitsLogin;
+        if let Some(link) = &self.link {
+            if !link.is_logged_in && self.login != LoginState::Settled {
+                self.login = LoginState::Awaited;
+                if link.phase == LinkPhase::Authenticating {
+                    return Disconnect::AwaitsLogin;
+                }
             }
         }
         Disconnect::Unusable(sasl::required())
@@ -298,30 +308,35 @@ impl<T, W: Clone> Machine<T, W> {
         &mut self,
         header: &ReplyHeader,
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else {
             return Ok(());
         };
         let Some(index) = link.auth_in_flight.pop_front() else {
-            return Err(protocol("the server acknowledged credentials that were not sent"));
+            return Err(protocol_error("the server acknowledged credentials that were not sent"));
         };
         if header.err != 0 {
-            self.terminate(SessionState::AuthFailed, fx);
+            self.terminate(SessionState::AuthFailed, effects);
             return Err(Disconnect::AuthFailed);
         }
         link.is_logged_in = true;
-        if self.login == Login::Awaited {
-            self.login = Login::Settled;
-            link.beat.count_from(link.handshake_at);
+        if self.login == LoginState::Awaited {
+            self.login = LoginState::Settled;
+            link.heartbeat.restart_interval(link.handshake_at);
         }
         let waiting = self.auths.get_mut(index).map(|auth| std::mem::take(&mut auth.tokens));
         for token in waiting.into_iter().flatten() {
             let reply =
                 Reply { op: OpCode::Auth, code: 0, zxid: header.zxid, body: Body::borrowed(&[]) };
-            fx.push(Effect::Done { token, outcome: Outcome::Reply(reply), count: 1, armed: None });
+            effects.push(Effect::Done {
+                token,
+                outcome: Outcome::Reply(reply),
+                count: 1,
+                armed: None,
+            });
         }
-        self.establish_if_authenticated(now, fx);
+        self.establish_if_authenticated(now, effects);
         Ok(())
     }
 }
@@ -352,6 +367,6 @@ fn send_token<T, W>(link: &mut Link<T, W>, token: &Secret, now: Instant) {
 /// limit of a login follows a raised timeout only up to this value.
 const MAX_RAISED_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The number of failed logins in a row after which the session may be given up. Fewer may be
-/// connections that were cut before and after an outage.
+/// The number of failed logins in a row after which the session may be given up. Fewer failures may
+/// just be connections that were closed before and after an outage.
 const MIN_FAILED_LOGINS: u32 = 3;

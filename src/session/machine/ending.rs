@@ -2,23 +2,23 @@
 
 use std::time::Instant;
 
-use super::{Effects, Machine, ended_event, no_password};
+use super::{Effects, Machine, PartialWrites, ended_event, no_password};
 use crate::proto::buffer::Buffer;
 use crate::proto::opcode::OpCode;
 use crate::session::counters::RequestOutcome;
 use crate::session::effect::Effect;
 use crate::session::ephemerals::Ephemerals;
 use crate::session::failure::Failure;
-use crate::session::link::{LOST, Link, Lost, Owner, Phase};
+use crate::session::link::{CONNECTION_LOST, Link, LinkPhase, LostRequest, Owner};
 use crate::session::outcome::Outcome;
 use crate::session::request::{Change, Request};
 use crate::session::state::SessionState;
 use crate::session::watches::Watches;
 
 impl<T, W: Clone> Machine<T, W> {
-    /// Notes that the server has closed the connection. If it is Keeper, returns the request that
-    /// it probably does not know.
-    pub(crate) fn hung_up(&mut self, now: Instant) -> Option<OpCode> {
+    /// Notes that the server has closed the connection. If the server is Keeper, returns the opcode
+    /// that it probably does not know.
+    pub(crate) fn on_closed_by_server(&mut self, now: Instant) -> Option<OpCode> {
         let link = self.link.as_ref().filter(|link| link.is_keeper && self.is_serving())?;
         let op = link.front_op().filter(|op| op.is_after_3_4())?;
         self.missing.note_unanswered(op, now);
@@ -26,33 +26,39 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Notes that the socket is closed, for any reason.
-    pub(crate) fn disconnected(&mut self, fx: &mut Effects<T, W>) {
+    pub(crate) fn disconnected(&mut self, effects: &mut Effects<T, W>) {
         let Some(mut link) = self.link.take() else {
             return;
         };
-        let was = self.state;
-        if was.is_connected() {
-            self.enter(SessionState::Disconnected, fx);
+        let old_state = self.state;
+        if old_state.is_connected() {
+            self.enter(SessionState::Disconnected, effects);
         }
-        self.fail_in_flight(&mut link, LOST, fx);
-        if was.is_connected() {
-            fx.push(Effect::Announce(self.state));
+        self.fail_in_flight(&mut link, CONNECTION_LOST, effects);
+        if old_state.is_connected() {
+            effects.push(Effect::Announce(self.state));
         }
         // After an expiry the connection is closed too.
         if self.id != 0 && self.is_locked_out(&link) {
-            self.expire(fx);
+            self.expire(effects);
             self.was_locked_out = true;
         }
     }
 
-    fn fail_in_flight(&mut self, link: &mut Link<T, W>, failure: Failure, fx: &mut Effects<T, W>) {
+    fn fail_in_flight(
+        &mut self,
+        link: &mut Link<T, W>,
+        failure: Failure,
+        effects: &mut Effects<T, W>,
+    ) {
         // The replies that have arrived belong to the first batch.
         let mut answers = link.take_answers();
         let mut count = u32::try_from(answers.len()).unwrap_or(u32::MAX);
-        // The frames of the current batch, unless some of them were sent.
-        let mut batch = (count == 0).then(Buffer::default);
-        let mut is_too_large = self.is_too_large(link.begun()) && failure == LOST;
-        for Lost { sent, change, unsent } in link.drain() {
+        // Collects the frames of the current batch for a resend. `None` if a part of it was sent.
+        let mut batch = if count == 0 { Some(Buffer::default()) } else { None };
+        let mut is_too_large =
+            self.is_too_large(link.partial_write_len()) && failure == CONNECTION_LOST;
+        for LostRequest { sent, change, unsent } in link.drain() {
             if sent.is_in_batch() {
                 count += 1;
                 match (&mut batch, &unsent) {
@@ -63,11 +69,12 @@ impl<T, W: Clone> Machine<T, W> {
             // The connection is closed, and the server has dropped its watches. There is nothing to
             // remove.
             if let Some(change) = &change {
-                self.watches.not_changed(change);
+                self.watches.on_change_lost(change);
             }
             let op = sent.op;
             let (unsent, failure) = match unsent {
-                // The request that was being written is the first that was not sent.
+                // The first unsent request is the one that was partly written. It fails instead of
+                // being resent.
                 Some(_) if std::mem::take(&mut is_too_large) && !sent.is_in_batch() => {
                     (None, Failure::ConnectionLoss { sent: false })
                 }
@@ -77,7 +84,13 @@ impl<T, W: Clone> Machine<T, W> {
                 Owner::User(token) if sent.ends_batch => {
                     let count = std::mem::take(&mut count);
                     if let Some(frame) = batch.replace(Buffer::default()) {
-                        fx.push(Effect::Unsent(Request { frame, count, op, change: None, token }));
+                        effects.push(Effect::Unsent(Request {
+                            frame,
+                            count,
+                            op,
+                            change: None,
+                            token,
+                        }));
                         continue;
                     }
                     let mut answers = std::mem::take(&mut answers);
@@ -85,18 +98,18 @@ impl<T, W: Clone> Machine<T, W> {
                     self.recorder.counters.unanswered(op, RequestOutcome::Unknown, unanswered);
                     answers.fail(failure);
                     let outcome = Outcome::Batch(answers);
-                    fx.push(Effect::Done { token, outcome, count, armed: None });
+                    effects.push(Effect::Done { token, outcome, count, armed: None });
                 }
                 Owner::User(token) if unsent.is_some() => {
                     let mut frame = Buffer::copy_of(&unsent.unwrap_or_default());
                     if let Some(change) = &change {
                         Watches::<W>::before_resend(change, &mut frame);
                     }
-                    fx.push(Effect::Unsent(Request { frame, count: 1, op, change, token }));
+                    effects.push(Effect::Unsent(Request { frame, count: 1, op, change, token }));
                 }
                 Owner::User(token) => {
                     if let Some(Change::Arm(arming)) = change.map(|change| *change) {
-                        fx.push(Effect::Forget { id: arming.id, sink: arming.sink });
+                        effects.push(Effect::Forget { id: arming.id, sink: arming.sink });
                     }
                     let counted = match failure {
                         Failure::ConnectionLoss { sent: false } => RequestOutcome::Unsent,
@@ -104,36 +117,38 @@ impl<T, W: Clone> Machine<T, W> {
                     };
                     self.recorder.counters.unanswered(op, counted, 1);
                     let outcome = Outcome::Failed(failure);
-                    fx.push(Effect::Done { token, outcome, count: 1, armed: None });
+                    effects.push(Effect::Done { token, outcome, count: 1, armed: None });
                 }
                 _ => {}
             }
         }
     }
 
-    /// Records the size of the request that was partly written when the connection ended, if there
-    /// was one. Returns whether that request must not be sent again. It may exceed the server's
-    /// limit: the server then closes each connection on which it arrives, and the calls of all
-    /// other threads fail too.
-    fn is_too_large(&mut self, begun: Option<usize>) -> bool {
-        let (len, times) = self.cut_short;
-        self.cut_short = match begun {
-            Some(now) if now == len => (len, times + 1),
-            now => (now.unwrap_or_default(), 1),
+    /// Records the size of the request that was partly written when the connection ended, if any.
+    /// Returns whether that request must not be sent again. It may exceed the server's limit: the
+    /// server then closes each connection on which the request arrives, and the calls of all other
+    /// threads fail too.
+    fn is_too_large(&mut self, partial_len: Option<usize>) -> bool {
+        let Some(len) = partial_len else {
+            self.partial_writes = PartialWrites::default();
+            return false;
         };
-        begun.is_some() && self.cut_short.1 >= MAX_PARTIAL_SENDS
+        let count = if len == self.partial_writes.len { self.partial_writes.count + 1 } else { 1 };
+        self.partial_writes = PartialWrites { len, count };
+        count >= MAX_PARTIAL_SENDS
     }
 
-    /// Asks the server to end the session. The reply is reported as [`Disconnect::Closed`].
+    /// Asks the server to end the session, and returns whether the request was queued. The reply is
+    /// reported as `Disconnect::Closed`.
     pub(crate) fn close_session(&mut self, now: Instant) -> bool {
         let Some(link) = &mut self.link else {
             return false;
         };
-        if link.phase != Phase::Serving {
+        if link.phase != LinkPhase::Serving {
             return false;
         }
-        link.send_own(Owner::CloseSession, OpCode::CloseSession, now, |_| {});
-        link.phase = Phase::Closing;
+        link.send_internal(Owner::CloseSession, OpCode::CloseSession, now, |_| {});
+        link.phase = LinkPhase::Closing;
         // The server may end the session as soon as it reads this request, and the reply may never
         // arrive.
         self.may_have_ended = true;
@@ -141,7 +156,7 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Enters a terminal state: all requests fail, and each watch gets its last event.
-    pub(crate) fn terminate(&mut self, state: SessionState, fx: &mut Effects<T, W>) {
+    pub(crate) fn terminate(&mut self, state: SessionState, effects: &mut Effects<T, W>) {
         if self.state.is_terminal() {
             return;
         }
@@ -149,25 +164,26 @@ impl<T, W: Clone> Machine<T, W> {
             SessionState::AuthFailed => Failure::AuthFailed { sent: true },
             _ => Failure::Closed { sent: true },
         };
-        self.enter(state, fx);
+        self.enter(state, effects);
         if let Some(mut link) = self.link.take() {
-            self.fail_in_flight(&mut link, failure, fx);
+            self.fail_in_flight(&mut link, failure, effects);
         }
-        self.fail_auths(failure, fx);
-        fx.push(Effect::Announce(state));
-        self.end_all_watches(state, fx);
+        self.fail_auths(failure, effects);
+        effects.push(Effect::Announce(state));
+        self.end_all_watches(state, effects);
     }
 
     /// Handles a server's report that the session has expired. The caller closes the connection, on
     /// which nothing has been sent but the handshake.
-    pub(super) fn expire(&mut self, fx: &mut Effects<T, W>) {
+    pub(super) fn expire(&mut self, effects: &mut Effects<T, W>) {
         self.epoch += 1;
-        self.enter(SessionState::Expired, fx);
-        fx.push(Effect::Announce(self.state));
-        self.end_all_watches(self.state, fx);
+        self.enter(SessionState::Expired, effects);
+        effects.push(Effect::Announce(self.state));
+        self.end_all_watches(self.state, effects);
         self.id = 0;
         self.password = no_password();
-        self.earlier_zxid = self.earlier_zxid.max(std::mem::take(&mut self.last_zxid));
+        self.previous_session_zxid =
+            self.previous_session_zxid.max(std::mem::take(&mut self.last_zxid));
         self.ephemerals = Ephemerals::default();
         self.first_timeout = None;
         self.lease_from = None;
@@ -175,38 +191,38 @@ impl<T, W: Clone> Machine<T, W> {
         self.was_locked_out = false;
         self.may_have_ended = false;
         self.missing.in_session = 0;
-        self.negotiated = self.options.timeout;
+        self.negotiated_timeout = self.options.timeout;
     }
 
-    /// Handles the case that every server is provably behind what this session has seen, and that
-    /// the session's time has passed: the ensemble has lost its data, and the session with it.
-    pub(crate) fn give_up_session(&mut self, fx: &mut Effects<T, W>) {
+    /// Gives up the session, because the ensemble has lost its data: every server is behind what
+    /// this session has seen, and the session's timeout has passed.
+    pub(crate) fn give_up_session(&mut self, effects: &mut Effects<T, W>) {
         if self.state == SessionState::Disconnected {
-            self.expire(fx);
-            self.earlier_zxid = 0;
+            self.expire(effects);
+            self.previous_session_zxid = 0;
         }
     }
 
     /// Starts a new session after an expiry.
-    pub(crate) fn renew(&mut self, fx: &mut Effects<T, W>) {
+    pub(crate) fn renew(&mut self, effects: &mut Effects<T, W>) {
         if self.state == SessionState::Expired {
             self.attached = false;
-            self.enter(SessionState::Connecting, fx);
-            fx.push(Effect::Announce(self.state));
+            self.enter(SessionState::Connecting, effects);
+            effects.push(Effect::Announce(self.state));
         }
     }
 
-    fn fail_auths(&mut self, failure: Failure, fx: &mut Effects<T, W>) {
+    fn fail_auths(&mut self, failure: Failure, effects: &mut Effects<T, W>) {
         for token in self.auths.iter_mut().flat_map(|auth| std::mem::take(&mut auth.tokens)) {
             let outcome = Outcome::Failed(failure);
-            fx.push(Effect::Done { token, outcome, count: 1, armed: None });
+            effects.push(Effect::Done { token, outcome, count: 1, armed: None });
         }
     }
 
-    fn end_all_watches(&mut self, state: SessionState, fx: &mut Effects<T, W>) {
+    fn end_all_watches(&mut self, state: SessionState, effects: &mut Effects<T, W>) {
         self.watches.end(|path, id, sink| {
             let event = ended_event(path, state);
-            fx.push(Effect::Fire { id, sink, event, last: true });
+            effects.push(Effect::Fire { id, sink, event, last: true });
         });
     }
 }

@@ -8,12 +8,13 @@ use crate::proto::jute::Writer;
 use crate::proto::multi::MultiWriter;
 use crate::proto::opcode::OpCode;
 use crate::proto::request::WatchedRead;
-use crate::session::link::{Link, Owner, Probe};
+use crate::session::link::{Link, Owner, ProbeState};
 
-/// Sends the probe, unless it was already sent or there is none.
+/// Sends the probe, unless it was already sent or is not needed. With `catches_up`, a `sync`
+/// precedes it.
 pub(super) fn send_probe<T, W>(link: &mut Link<T, W>, catches_up: bool, now: Instant) {
-    let Probe::Due(op) = link.probe else { return };
-    link.probe = Probe::Sent(op);
+    let ProbeState::Due(op) = link.probe else { return };
+    link.probe = ProbeState::Sent(op);
     if catches_up {
         send_sync(link, Owner::CatchUp, now);
     }
@@ -21,16 +22,16 @@ pub(super) fn send_probe<T, W>(link: &mut Link<T, W>, catches_up: bool, now: Ins
         return send_ping(link);
     }
     // An empty multi_read can crash ClickHouse Keeper.
-    link.send_own(Owner::Probe, op, now, |out| {
+    link.send_internal(Owner::Probe, op, now, |out| {
         let mut reads = MultiWriter::new(out);
-        WatchedRead { path: OWN_PATH, watch: false }.encode(&mut reads.op(OpCode::GetData));
+        WatchedRead { path: INTERNAL_PATH, watch: false }.encode(&mut reads.op(OpCode::GetData));
         reads.finish();
     });
 }
 
-/// Sends a `sync` of the client's own.
+/// Sends a `sync` that no caller waits for.
 pub(super) fn send_sync<T, W>(link: &mut Link<T, W>, owner: Owner<T>, now: Instant) {
-    link.send_own(owner, OpCode::Sync, now, |out| Writer::new(out).string(OWN_PATH));
+    link.send_internal(owner, OpCode::Sync, now, |out| Writer::new(out).string(INTERNAL_PATH));
 }
 
 /// Sends a ping.
@@ -42,5 +43,5 @@ pub(super) fn send_ping<T, W>(link: &mut Link<T, W>) {
     });
 }
 
-/// The path in the client's own requests. It has no data, and need not exist or be readable.
-const OWN_PATH: &str = "/zookeeper";
+/// The path in these requests. The node has no data, and need not exist or be readable.
+const INTERNAL_PATH: &str = "/zookeeper";

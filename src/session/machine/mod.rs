@@ -1,8 +1,8 @@
 //! The part of the session that survives a reconnect.
 //!
-//! [`Machine::tick`] sends the pings that are due. `receive.rs` handles what the server sends,
-//! `authenticate.rs` what precedes the first request on a new connection, and `ending.rs` what ends
-//! with a connection or with the session.
+//! [`Machine::tick`] sends the pings that are due. `receive.rs` handles the server's frames,
+//! `authenticate.rs` the steps before the first request of a connection, and `ending.rs` the end of
+//! a connection or of the session.
 
 mod authenticate;
 mod ending;
@@ -28,7 +28,7 @@ use crate::session::ephemerals::Ephemerals;
 use crate::session::event::WatchedEvent;
 use crate::session::features::{MissingFeatures, ServerFeature};
 use crate::session::heartbeat::Heartbeat;
-use crate::session::link::{Link, Owner, Phase, Probe, Sent};
+use crate::session::link::{Link, LinkPhase, Owner, ProbeState, Sent};
 use crate::session::request::Request;
 use crate::session::sasl::Mechanism;
 use crate::session::state::SessionState;
@@ -52,7 +52,7 @@ pub(crate) struct Options {
     pub(crate) max_request: usize,
 }
 
-/// What another client needs to continue a session.
+/// The data that another client needs to continue a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Handover {
     pub(crate) id: i64,
@@ -75,15 +75,32 @@ struct Auth<T> {
     tokens: Vec<T>,
 }
 
-/// Whether the program may still be about to log in.
+/// A series of connections that ended during their login.
+#[derive(Clone, Copy)]
+struct FailedLogins {
+    /// The times of the first and the last handshake of the series.
+    first: Instant,
+    last: Instant,
+    count: u32,
+}
+
+/// A series of connections that ended in the middle of a request of the same size.
+#[derive(Clone, Copy, Default)]
+struct PartialWrites {
+    len: usize,
+    count: u32,
+}
+
+/// Whether the caller may still be about to log in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Login {
+enum LoginState {
     /// No server has answered yet.
     Unknown,
-    /// A server requires a login, and the program has neither logged in nor made a request yet. The
-    /// client sends nothing of its own for half the session timeout, and a refusal does not end it.
+    /// A server requires a login, and the caller has neither logged in nor made a request yet. The
+    /// client sends no request of its own for half the session timeout, and a refusal does not end
+    /// the client.
     Awaited,
-    /// The program uses the client as it is.
+    /// The client no longer waits for a login.
     Settled,
 }
 
@@ -99,12 +116,12 @@ pub(crate) struct Machine<T, W> {
     /// Whether the user supplied the session, which is either re-attached or fails.
     attached: bool,
     last_zxid: i64,
-    /// The last transaction that earlier sessions have seen, until a server has caught up with it.
-    /// A new session may be local to a server that lags, and its handshake does not reveal that.
-    earlier_zxid: i64,
-    negotiated: Duration,
-    /// The timeout that the session was created with. The servers grant a longer one later, but
-    /// only this one is in their log, and they return to it when they start again.
+    /// The last zxid that earlier sessions have seen, until a server has caught up with it. A new
+    /// session may be local to a server that lags, and its handshake does not reveal the lag.
+    previous_session_zxid: i64,
+    negotiated_timeout: Duration,
+    /// The timeout that the session was created with. The servers may grant a longer timeout later,
+    /// but their log has only the first timeout, and they return to it when they restart.
     first_timeout: Option<Duration>,
     /// The time at which the latest answered request was sent.
     lease_from: Option<Instant>,
@@ -118,20 +135,17 @@ pub(crate) struct Machine<T, W> {
     mechanism: Option<Box<dyn Mechanism>>,
     /// Whether a server may require a login that the client lacks.
     may_need_sasl: bool,
-    login: Login,
-    /// The first and the last handshake of the current series of failed logins, and their number.
-    failed_logins: Option<(Instant, Instant, u32)>,
+    login: LoginState,
+    failed_logins: Option<FailedLogins>,
     was_locked_out: bool,
-    /// Whether reads are merged on the current connection, or on the next one.
+    /// Whether reads are merged on the current connection, or on the next connection.
     merge_reads: bool,
     watches: Watches<W>,
     ephemerals: Ephemerals,
-    /// The number of events so far, which is the id of the last one.
+    /// The number of events so far, which is the id of the last event.
     events: u64,
     pub(crate) missing: MissingFeatures,
-    /// The size of the request that was partly written when the last connection ended, and how many
-    /// connections in a row ended that way.
-    cut_short: (usize, u32),
+    partial_writes: PartialWrites,
     link: Option<Link<T, W>>,
     pub(crate) recorder: Recorder,
 }
@@ -147,8 +161,8 @@ impl<T, W: Clone> Machine<T, W> {
             password: no_password(),
             attached: false,
             last_zxid: 0,
-            earlier_zxid: 0,
-            negotiated: options.timeout,
+            previous_session_zxid: 0,
+            negotiated_timeout: options.timeout,
             first_timeout: None,
             lease_from: None,
             needs_leader: false,
@@ -156,7 +170,7 @@ impl<T, W: Clone> Machine<T, W> {
             auths: Vec::new(),
             mechanism: None,
             may_need_sasl: options.may_need_sasl,
-            login: Login::Unknown,
+            login: LoginState::Unknown,
             failed_logins: None,
             was_locked_out: false,
             merge_reads: false,
@@ -164,7 +178,7 @@ impl<T, W: Clone> Machine<T, W> {
             ephemerals: Ephemerals::default(),
             events: 0,
             missing: MissingFeatures::default(),
-            cut_short: (0, 0),
+            partial_writes: PartialWrites::default(),
             link: None,
             recorder: Recorder::default(),
             options,
@@ -176,15 +190,17 @@ impl<T, W: Clone> Machine<T, W> {
         self.id = session.id;
         self.password = session.password;
         self.first_timeout = session.timeout;
-        self.negotiated = self.negotiated.min(session.timeout.unwrap_or(Duration::MAX));
+        self.negotiated_timeout =
+            self.negotiated_timeout.min(session.timeout.unwrap_or(Duration::MAX));
         self.attached = true;
     }
 
-    /// Returns what another client needs to continue the session, if there is one.
+    /// Returns the data that another client needs to continue the session, if there is a session.
     pub(crate) fn handover(&self) -> Option<Handover> {
-        let id = self.id;
-        let timeout = self.first_timeout;
-        (id != 0).then(|| Handover { id, password: self.password.clone(), timeout })
+        if self.id == 0 {
+            return None;
+        }
+        Some(Handover { id: self.id, password: self.password.clone(), timeout: self.first_timeout })
     }
 
     /// Whether the user supplied the session, and no server has accepted it yet.
@@ -210,12 +226,15 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     pub(crate) fn timeout(&self) -> Duration {
-        self.negotiated
+        self.negotiated_timeout
     }
 
     /// The time until which the servers cannot have expired the session.
     pub(crate) fn lease_until(&self) -> Option<Instant> {
-        self.lease_from.filter(|_| !self.may_have_ended).map(|from| from + self.negotiated)
+        if self.may_have_ended {
+            return None;
+        }
+        self.lease_from.map(|from| from + self.negotiated_timeout)
     }
 
     /// Whether a server has reported the session expired, or was asked to end it, and no server has
@@ -235,12 +254,12 @@ impl<T, W: Clone> Machine<T, W> {
 
     /// Whether the server has not answered the handshake yet.
     pub(crate) fn awaits_handshake(&self) -> bool {
-        self.link.as_ref().is_some_and(|link| link.phase == Phase::Handshake)
+        self.link.as_ref().is_some_and(|link| link.phase == LinkPhase::Handshake)
     }
 
     /// Whether requests may be [sent](Self::send) now.
     pub(crate) fn is_serving(&self) -> bool {
-        self.link.as_ref().is_some_and(|link| link.phase == Phase::Serving)
+        self.link.as_ref().is_some_and(|link| link.phase == LinkPhase::Serving)
     }
 
     /// Whether further requests should wait until merged reads are answered.
@@ -263,19 +282,20 @@ impl<T, W: Clone> Machine<T, W> {
     pub(crate) fn received(&mut self, n: usize, now: Instant) {
         self.recorder.counters.bytes_received.add(n as u64);
         if let Some(link) = &mut self.link {
-            link.beat.read(n, now);
+            link.heartbeat.read(n, now);
         }
     }
 
     /// Returns the size of the largest reply that may arrive next. Merged reads are answered
-    /// together, and each of them may have as large a result as a single one. If their reply is
+    /// together, and each result may be as large as the reply to a single read. If their reply is
     /// even larger, one of the results is too large.
     pub(crate) fn largest_reply(&self) -> usize {
         match self.link.as_ref().map_or(1, Link::reads_answered_next) {
-            // The first bytes of another protocol read as a huge length, which is not awaited.
+            // The first bytes of another protocol read as a huge length. Do not wait for that many
+            // bytes.
             _ if self.awaits_handshake() => self.options.max_reply.min(1024 * 1024),
             1 => self.options.max_reply,
-            reads => self.options.max_reply.saturating_mul(reads).max(MERGED_REPLY),
+            reads => self.options.max_reply.saturating_mul(reads).max(MIN_MERGED_REPLY_LIMIT),
         }
     }
 
@@ -284,7 +304,8 @@ impl<T, W: Clone> Machine<T, W> {
         self.link.as_ref().is_some_and(Link::has_in_flight)
     }
 
-    /// Returns the requests in flight, to check the deadlines of those that no thread waits for.
+    /// Returns the requests in flight, so that the IO thread can check the deadlines of their
+    /// callbacks.
     pub(crate) fn in_flight_mut(&mut self) -> impl Iterator<Item = &mut Sent<T>> {
         self.link.iter_mut().flat_map(Link::in_flight_mut)
     }
@@ -295,21 +316,22 @@ impl<T, W: Clone> Machine<T, W> {
         if self.state.is_terminal() {
             return;
         }
-        let beat = Heartbeat::new(self.negotiated, now);
-        let mut link = Link::new(beat, now, handshake_timeout, self.options.first_xid);
+        let heartbeat = Heartbeat::new(self.negotiated_timeout, now);
+        let mut link = Link::new(heartbeat, now, handshake_timeout, self.options.first_xid);
         link.sasl = self.mechanism.take();
         link.merge_policy.limit_len(self.options.max_request);
-        link.probe = match self.merge_reads {
-            _ if self.login == Login::Awaited && self.auths.is_empty() => {
-                // Servers that can require a login know multi_read.
-                if self.merge_reads {
-                    link.merge_policy.start();
-                }
-                Probe::Answered
+        link.probe = if self.login == LoginState::Awaited && self.auths.is_empty() {
+            // Servers that can require a login know multi_read.
+            if self.merge_reads {
+                link.merge_policy.start();
             }
-            true => Probe::Due(OpCode::MultiRead),
-            false if self.may_need_sasl || self.earlier_zxid > 0 => Probe::Due(OpCode::Ping),
-            false => Probe::Answered,
+            ProbeState::Answered
+        } else if self.merge_reads {
+            ProbeState::Due(OpCode::MultiRead)
+        } else if self.may_need_sasl || self.previous_session_zxid > 0 {
+            ProbeState::Due(OpCode::Ping)
+        } else {
+            ProbeState::Answered
         };
         let timeout = self.options.timeout.min(self.first_timeout.unwrap_or(Duration::MAX));
         let request = ConnectRequest {
@@ -326,29 +348,29 @@ impl<T, W: Clone> Machine<T, W> {
             frame::end_frame(out, start);
         });
         if link.sasl.is_none() && self.auths.is_empty() {
-            send_probe(&mut link, self.earlier_zxid > 0, now);
+            send_probe(&mut link, self.previous_session_zxid > 0, now);
         }
         self.link = Some(link);
     }
 
-    /// Changes the state. This is the only place that does, and the state is published before
-    /// anything else follows.
-    fn enter(&mut self, next: SessionState, fx: &mut Effects<T, W>) {
+    /// Changes the state, and publishes it before any later effect. No other function changes the
+    /// state.
+    fn enter(&mut self, next: SessionState, effects: &mut Effects<T, W>) {
         debug_assert!(self.state.may_become(next), "{} cannot become {next}", self.state);
         self.state = next;
-        fx.push(Effect::Publish(next));
+        effects.push(Effect::Publish(next));
     }
 
     /// Queues a request. Allowed only while [`is_serving`](Self::is_serving) is true.
     pub(crate) fn send(&mut self, request: Request<T, W>, now: Instant) {
         let Some(link) = &mut self.link else { return };
         let Request { mut frame, count, op, change, token } = request;
-        if self.login == Login::Awaited {
-            // The program goes on without a login.
-            self.login = Login::Settled;
-            link.beat.count_from(link.handshake_at);
+        if self.login == LoginState::Awaited {
+            // The caller continues without a login.
+            self.login = LoginState::Settled;
+            link.heartbeat.restart_interval(link.handshake_at);
         }
-        let asks = self.ephemerals.count(op, &frame, self.options.max_request);
+        let should_measure = self.ephemerals.count(op, &frame, self.options.max_request);
         if count != 1 {
             link.send_batch(&frame, token, count, op, now);
         } else {
@@ -357,9 +379,9 @@ impl<T, W: Clone> Machine<T, W> {
             }
             link.send(&frame, Sent::new(Owner::User(token), op), change, now);
         }
-        // A ZooKeeper that knows multi_read also knows this question.
-        if asks && link.merge_policy.is_on() && !link.is_keeper {
-            link.send_own(Owner::Ephemerals, OpCode::GetEphemerals, now, |out| {
+        // A ZooKeeper that knows multi_read also knows getEphemerals.
+        if should_measure && link.merge_policy.is_on() && !link.is_keeper {
+            link.send_internal(Owner::Ephemerals, OpCode::GetEphemerals, now, |out| {
                 Writer::new(out).string("/");
             });
         }
@@ -371,10 +393,10 @@ impl<T, W: Clone> Machine<T, W> {
         path: &str,
         id: WatchId,
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) {
         if let Some((sink, disarm)) = self.watches.remove(path, id) {
-            fx.push(Effect::Forget { id, sink });
+            effects.push(Effect::Forget { id, sink });
             self.disarm(path, disarm, now);
         }
     }
@@ -385,22 +407,22 @@ impl<T, W: Clone> Machine<T, W> {
         &mut self,
         path: &str,
         watcher_type: WatcherType,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> usize {
         let state = self.state;
         let of_type = |kind: WatchKind| kind.is_of_type(watcher_type);
         self.watches.take(path, of_type, |path, id, sink| {
             let event = ended_event(path, state);
-            fx.push(Effect::Fire { id, sink, event, last: true });
+            effects.push(Effect::Fire { id, sink, event, last: true });
         })
     }
 
-    fn end_persistent_watches(&mut self, fx: &mut Effects<T, W>) {
+    fn end_persistent_watches(&mut self, effects: &mut Effects<T, W>) {
         let mut paths = Vec::new();
         self.watches.each_persistent(|path, _, _| paths.push(path.clone()));
         for path in paths {
             for watcher_type in [WatcherType::Persistent, WatcherType::Recursive] {
-                self.end_watches(&path, watcher_type, fx);
+                self.end_watches(&path, watcher_type, effects);
             }
         }
     }
@@ -411,28 +433,29 @@ impl<T, W: Clone> Machine<T, W> {
             return Ok(());
         };
         match link.phase {
-            Phase::Handshake if now >= link.answer_by => {
+            LinkPhase::Handshake if now >= link.reply_deadline => {
                 return Err("no reply to the handshake in time");
             }
-            Phase::Handshake => {}
-            _ if link.sasl.is_some() && now >= link.answer_by => {
+            LinkPhase::Handshake => {}
+            _ if link.sasl.is_some() && now >= link.reply_deadline => {
                 return Err("no reply to the SASL exchange in time");
             }
-            // Its replies to pings do not count: a server that answers nothing else is of no use.
-            Phase::Authenticating if now >= link.answer_by => {
+            // Replies to pings do not extend this deadline: a server that answers nothing else is
+            // unusable.
+            LinkPhase::Authenticating if now >= link.reply_deadline => {
                 return Err("no reply to the first requests in time");
             }
             // No pings until the server knows who the client is.
             _ if link.sasl.is_some() => {}
-            _ if link.beat.dead(now) => return Err("the server does not respond"),
-            _ if !link.beat.ping_due(now) => {}
-            Phase::Serving if self.needs_leader && !link.read_only => {
+            _ if link.heartbeat.is_dead(now) => return Err("the server does not respond"),
+            _ if !link.heartbeat.is_ping_due(now) => {}
+            LinkPhase::Serving if self.needs_leader && !link.read_only => {
                 send_sync(link, Owner::Housekeeping, now);
-                link.beat.count_from(now);
+                link.heartbeat.restart_interval(now);
             }
             _ => {
                 send_ping(link);
-                link.beat.pinged(now);
+                link.heartbeat.on_ping_sent(now);
             }
         }
         Ok(())
@@ -442,33 +465,37 @@ impl<T, W: Clone> Machine<T, W> {
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let link = self.link.as_ref()?;
         Some(match link.phase {
-            Phase::Handshake => link.answer_by,
-            _ if link.sasl.is_some() => link.answer_by,
-            Phase::Authenticating => link.answer_by.min(link.beat.deadline()),
-            _ => link.beat.deadline(),
+            LinkPhase::Handshake => link.reply_deadline,
+            _ if link.sasl.is_some() => link.reply_deadline,
+            LinkPhase::Authenticating => link.reply_deadline.min(link.heartbeat.deadline()),
+            _ => link.heartbeat.deadline(),
         })
     }
 
     /// The server has accepted the session and the credentials: restores the watches, then lets
     /// requests through.
-    fn establish(&mut self, now: Instant, fx: &mut Effects<T, W>) {
+    fn establish(&mut self, now: Instant, effects: &mut Effects<T, W>) {
         let Some(link) = &mut self.link else { return };
-        link.phase = Phase::Serving;
-        // A server without a quorum can neither release the session's locks nor end it.
-        self.failed_logins = self.failed_logins.filter(|_| link.read_only);
+        link.phase = LinkPhase::Serving;
+        // Only a login at a server with a quorum ends the series. A read-only server can neither
+        // release the session's locks nor end the session.
+        if !link.read_only {
+            self.failed_logins = None;
+        }
         // A login does not renew the session, so the first ping counts from the handshake.
-        link.beat.count_from(link.handshake_at);
-        if self.login == Login::Awaited && !link.is_logged_in {
-            // That ping will cost the connection, but the next handshake keeps the session.
-            link.beat.count_from(link.handshake_at + self.negotiated * 3 / 8);
+        link.heartbeat.restart_interval(link.handshake_at);
+        if self.login == LoginState::Awaited && !link.is_logged_in {
+            // Delay the first ping, which makes this server close the connection. The next
+            // handshake then renews the session.
+            link.heartbeat.restart_interval(link.handshake_at + self.negotiated_timeout * 3 / 8);
         } else {
-            self.login = Login::Settled;
+            self.login = LoginState::Settled;
         }
         let mut bytes = Vec::new();
         let max = SET_WATCHES_MAX_LEN.min(self.options.max_request);
         self.watches.batches(max, |batch| {
-            let two = batch.needs_two();
-            let op = if two { OpCode::SetWatches2 } else { OpCode::SetWatches };
+            let needs_version_2 = batch.needs_two();
+            let op = if needs_version_2 { OpCode::SetWatches2 } else { OpCode::SetWatches };
             bytes.clear();
             frame::request(&mut bytes, op, |out| batch.encode(out, self.last_zxid));
             link.send(&bytes, Sent::new(Owner::SetWatches, op), None, now);
@@ -476,14 +503,17 @@ impl<T, W: Clone> Machine<T, W> {
         });
         self.watches.each_replayed_twice(|path| link.replays.expect_twice(path));
         let read_only = link.read_only;
-        self.enter(if read_only { SessionState::ReadOnly } else { SessionState::Connected }, fx);
-        fx.push(Effect::Announce(self.state));
+        self.enter(
+            if read_only { SessionState::ReadOnly } else { SessionState::Connected },
+            effects,
+        );
+        effects.push(Effect::Announce(self.state));
         // The server restores persistent watches, but does not replay the events that they missed.
         // The first connection of a session has no watches to restore.
         let state = self.state;
         self.watches.each_persistent(|path, id, sink| {
             let event = WatchedEvent::own(EventKind::Resync, path, state);
-            fx.push(Effect::Fire { id, sink: sink.clone(), event, last: false });
+            effects.push(Effect::Fire { id, sink: sink.clone(), event, last: false });
         });
         self.attached = false;
     }
@@ -491,14 +521,14 @@ impl<T, W: Clone> Machine<T, W> {
     fn disarm(&mut self, path: &str, disarm: Disarm, now: Instant) {
         let Disarm::Remove(watcher_type) = disarm else { return };
         if self.missing.contains(ServerFeature::RemoveWatches) {
-            // A watch that remains there has at most one event, which is then ignored.
+            // The watch remains on the server. It has at most one event, which is ignored.
             return;
         }
         let Some(link) = &mut self.link else { return };
-        if link.phase != Phase::Serving {
+        if link.phase != LinkPhase::Serving {
             return;
         }
-        link.send_own(Owner::Housekeeping, OpCode::RemoveWatches, now, |out| {
+        link.send_internal(Owner::Housekeeping, OpCode::RemoveWatches, now, |out| {
             RemoveWatchesRequest { path, kind: watcher_type.raw() }.encode(&mut Writer::new(out));
         });
     }
@@ -519,7 +549,7 @@ fn ended_event(path: &Arc<str>, state: SessionState) -> WatchedEvent {
     WatchedEvent::own(EventKind::Ended, path, state)
 }
 
-fn protocol(what: &str) -> Disconnect {
+fn protocol_error(what: &str) -> Disconnect {
     Disconnect::Protocol(what.to_owned())
 }
 
@@ -529,9 +559,9 @@ fn no_password() -> Secret {
 }
 
 /// The reply to merged reads may always be this large, even if the limit for single replies is low:
-/// one that is too large must not fail the others. Usually it is far smaller, see
+/// one oversized result must not fail the other reads. Usually the reply is far smaller; see
 /// [`merge::policy`](crate::session::merge::policy).
-const MERGED_REPLY: usize = 128 * 1024 * 1024;
+const MIN_MERGED_REPLY_LIMIT: usize = 128 * 1024 * 1024;
 
 /// The size of a framed ConnectRequest without the password.
 const CONNECT_REQUEST_LEN: usize = 33;

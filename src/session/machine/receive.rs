@@ -1,9 +1,9 @@
-//! Frames from the server, and their consequences.
+//! Handles the frames that the server sends.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::{Effects, Machine, ended_event, protocol};
+use super::{Effects, Machine, ended_event, protocol_error};
 use crate::proto::body::Body;
 use crate::proto::code::Code;
 use crate::proto::connect::ConnectResponse;
@@ -21,35 +21,35 @@ use crate::session::effect::{Disconnect, Effect};
 use crate::session::event::WatchedEvent;
 use crate::session::failure::Failure;
 use crate::session::heartbeat::Heartbeat;
-use crate::session::link::{Answered, Link, Match, Owner, Phase, after};
+use crate::session::link::{AnsweredRequest, Link, LinkPhase, Owner, ReplyMatch, after};
 use crate::session::outcome::{Outcome, Reply};
 use crate::session::request::{Arming, Change};
 use crate::session::watches::{Disarm, WatchId, WatchKind};
 
 impl<T, W: Clone> Machine<T, W> {
-    /// Handles a frame, or the start of one that is too large to read.
+    /// Handles a frame, or the start of a frame that is too large to read.
     pub(crate) fn on_piece(
         &mut self,
         piece: Piece<'_>,
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else {
             return Ok(());
         };
-        if link.phase == Phase::Handshake {
+        if link.phase == LinkPhase::Handshake {
             return match piece {
-                Piece::Frame(bytes) => self.on_handshake(bytes, now, fx),
+                Piece::Frame(bytes) => self.on_handshake(bytes, now, effects),
                 Piece::Oversize { head, len } => {
                     let start = [&(len as u32).to_be_bytes(), head].concat();
                     Err(Disconnect::Protocol(crate::error::other_protocol_words(&start)))
                 }
             };
         }
-        link.beat.framed(now);
+        link.heartbeat.on_frame(now);
         match piece {
-            Piece::Frame(bytes) => self.on_frame(bytes, now, fx),
-            Piece::Oversize { head, len } => self.on_oversize(head, len, now, fx),
+            Piece::Frame(bytes) => self.on_frame(bytes, now, effects),
+            Piece::Oversize { head, len } => self.on_oversize(head, len, now, effects),
         }
     }
 
@@ -57,29 +57,32 @@ impl<T, W: Clone> Machine<T, W> {
         &mut self,
         bytes: &[u8],
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
-        let answer = ConnectResponse::decode(bytes)
-            .map_err(|e| Disconnect::Protocol(refusal(bytes).unwrap_or_else(|| e.to_string())))?;
+        let answer = ConnectResponse::decode(bytes).map_err(|e| {
+            Disconnect::Protocol(handshake_refusal(bytes).unwrap_or_else(|| e.to_string()))
+        })?;
         let read_only = answer.read_only.unwrap_or(false);
         if read_only && !self.options.read_only {
-            return Err(protocol("a read-only server accepted a client that needs to write"));
+            return Err(protocol_error("a read-only server accepted a client that needs to write"));
         }
         if answer.timeout_ms <= 0 {
             if self.id == 0 {
-                return Err(protocol("the server refused a new session"));
+                return Err(protocol_error("the server refused a new session"));
             }
             if read_only && self.may_be_valid_elsewhere(now) {
-                return Err(protocol("the server is read-only and does not know the session"));
+                return Err(protocol_error(
+                    "the server is read-only and does not know the session",
+                ));
             }
-            self.expire(fx);
+            self.expire(effects);
             return Err(Disconnect::Expired);
         }
         if !read_only && self.id != 0 && answer.session_id != self.id {
-            // The server created a new session without reporting that the old one has expired, as
-            // ClickHouse Keeper may do. The old session has expired nevertheless. The new one is
-            // not used: the next handshake creates one that both sides agree on.
-            self.expire(fx);
+            // The server created a new session without reporting that the old session has expired,
+            // as ClickHouse Keeper may do. The old session has expired nevertheless. The new
+            // session is not used: the next handshake creates a session that both sides agree on.
+            self.expire(effects);
             return Err(Disconnect::Expired);
         }
         let mut granted = Duration::from_millis(u64::try_from(answer.timeout_ms).unwrap_or(0));
@@ -89,9 +92,9 @@ impl<T, W: Clone> Machine<T, W> {
             self.password = answer.password.into();
             granted = granted.min(*self.first_timeout.get_or_insert(granted));
         }
-        // Nor can it change how long the other servers keep a session that they know.
+        // Such a server also cannot change the timeout of a session that the other servers know.
         if !read_only || self.id == 0 {
-            self.negotiated = granted;
+            self.negotiated_timeout = granted;
         }
         let Some(link) = &mut self.link else {
             return Ok(());
@@ -101,8 +104,8 @@ impl<T, W: Clone> Machine<T, W> {
         if link.is_keeper {
             self.missing.note_keeper();
         }
-        link.beat = Heartbeat::new(granted, now);
-        self.authenticate(now, fx);
+        link.heartbeat = Heartbeat::new(granted, now);
+        self.authenticate(now, effects);
         Ok(())
     }
 
@@ -115,7 +118,7 @@ impl<T, W: Clone> Machine<T, W> {
 
     /// Extends the lease after a reply to a request that was sent at `sent`. A reply from a server
     /// without a quorum proves nothing, since the other servers may have expired the session.
-    pub(super) fn prolong_lease(&mut self, sent: Instant) {
+    pub(super) fn extend_lease(&mut self, sent: Instant) {
         if self.link.as_ref().is_some_and(|link| !link.read_only) {
             self.lease_from = self.lease_from.max(Some(sent));
         }
@@ -125,13 +128,13 @@ impl<T, W: Clone> Machine<T, W> {
     /// the leader still answers reads and pings, and refuses some writes by itself.
     pub(super) fn note_reply(&mut self, op: OpCode, code: i32, sent: Instant) {
         if !self.needs_leader || code == 0 && op.reaches_leader() {
-            self.prolong_lease(sent);
+            self.extend_lease(sent);
         }
     }
 
-    /// Notes the transaction id of a reply. Only replies advance the last one. An event or a ping
-    /// may be ahead of events of the same transaction that have not arrived yet. So may the refusal
-    /// of a write by a read-only server, which does not wait for its turn.
+    /// Records the zxid of a reply as the last zxid. Only replies count, because the zxid of an
+    /// event or a ping may be ahead of events that have not arrived yet. The same holds for a
+    /// read-only server's refusal of a write, which overtakes other replies.
     fn record_zxid(&mut self, header: &ReplyHeader) {
         if header.zxid > 0 && Code::from_raw(header.err) != Code::NotReadOnly {
             self.last_zxid = header.zxid;
@@ -142,26 +145,28 @@ impl<T, W: Clone> Machine<T, W> {
         &mut self,
         bytes: &[u8],
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
         let mut reader = Reader::new(bytes);
-        let header = ReplyHeader::decode(&mut reader).map_err(|e| protocol(&e.to_string()))?;
+        let header =
+            ReplyHeader::decode(&mut reader).map_err(|e| protocol_error(&e.to_string()))?;
         match header.xid {
-            // A new connection has no watches, and this peer may not be a server at all.
+            // A new connection has no watches, and an unauthenticated peer may not be a ZooKeeper
+            // server.
             XID_NOTIFICATION if self.link.as_ref().is_some_and(|link| link.sasl.is_some()) => {
-                Err(protocol("an event before the end of the SASL exchange"))
+                Err(protocol_error("an event before the end of the SASL exchange"))
             }
-            XID_NOTIFICATION => self.on_event(&header, reader.rest(), now, fx),
-            XID_PING => self.on_pong(&header, now, fx),
-            XID_AUTH => self.on_auth(&header, now, fx),
-            // The limit applies to replies to callers only. An event or a reply to the client
-            // itself must always be read, or it would break every connection anew.
+            XID_NOTIFICATION => self.on_event(&header, reader.rest(), now, effects),
+            XID_PING => self.on_pong(&header, now, effects),
+            XID_AUTH => self.on_auth(&header, now, effects),
+            // The limit applies only to replies to callers. An event or a reply to the client
+            // itself must always be read, or it would break every new connection too.
             _ if bytes.len() > self.largest_reply().max(ReplyHeader::LEN)
                 && self.link.as_ref().is_some_and(|link| link.is_from_caller(header.xid)) =>
             {
-                self.on_oversize(bytes, bytes.len(), now, fx)
+                self.on_oversize(bytes, bytes.len(), now, effects)
             }
-            _ => self.on_reply(&header, reader.rest(), now, fx),
+            _ => self.on_reply(&header, reader.rest(), now, effects),
         }
     }
 
@@ -170,12 +175,13 @@ impl<T, W: Clone> Machine<T, W> {
         header: &ReplyHeader,
         body: &[u8],
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
-        let notification = WatcherEvent::decode(body).map_err(|e| protocol(&e.to_string()))?;
+        let notification =
+            WatcherEvent::decode(body).map_err(|e| protocol_error(&e.to_string()))?;
         let kind = EventKind::from_raw(notification.kind);
         self.recorder.counters.events.add(1);
-        let zxid = (header.zxid > 0).then_some(header.zxid);
+        let zxid = if header.zxid > 0 { Some(header.zxid) } else { None };
         let state = self.state;
         let path = &*notification.path;
         if self.link.as_mut().is_some_and(|link| link.replays.is_repeated(kind, path)) {
@@ -186,7 +192,7 @@ impl<T, W: Clone> Machine<T, W> {
             let event_id = self.events;
             let disarm = self.watches.fire(kind, path, |id, sink, path, last| {
                 let event = WatchedEvent { kind, path: path.clone(), state, zxid, id: event_id };
-                fx.push(Effect::Fire { id, sink, event, last });
+                effects.push(Effect::Fire { id, sink, event, last });
             });
             self.disarm(path, disarm, now);
         }
@@ -198,16 +204,20 @@ impl<T, W: Clone> Machine<T, W> {
         header: &ReplyHeader,
         body: &[u8],
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
-        self.on_one_reply(header, body, now, fx)?;
-        self.on_overdue(now, fx)
+        self.on_one_reply(header, body, now, effects)?;
+        self.on_due_refusals(now, effects)
     }
 
-    /// Handles refusals that arrived too early and whose turn has come.
-    fn on_overdue(&mut self, now: Instant, fx: &mut Effects<T, W>) -> Result<(), Disconnect> {
-        while let Some(header) = self.link.as_mut().and_then(Link::overdue) {
-            self.on_one_reply(&header, &[], now, fx)?;
+    /// Handles the refusals that arrived out of order, and whose requests are now the oldest.
+    fn on_due_refusals(
+        &mut self,
+        now: Instant,
+        effects: &mut Effects<T, W>,
+    ) -> Result<(), Disconnect> {
+        while let Some(header) = self.link.as_mut().and_then(Link::take_due_refusal) {
+            self.on_one_reply(&header, &[], now, effects)?;
         }
         Ok(())
     }
@@ -217,7 +227,7 @@ impl<T, W: Clone> Machine<T, W> {
         header: &ReplyHeader,
         body: &[u8],
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else {
             return Ok(());
@@ -225,25 +235,25 @@ impl<T, W: Clone> Machine<T, W> {
         // The server sends these codes if it does not know multi_read, or if one of the reads made
         // the whole request fail. Each read needs its own reply, so the next connection does not
         // merge reads.
-        let is_lost =
+        let is_merge_refused =
             matches!(Code::from_raw(header.err), Code::Unimplemented | Code::MarshallingError);
-        if is_lost && link.is_merged(header.xid) {
+        if is_merge_refused && link.is_merged(header.xid) {
             return Err(Disconnect::NoMultiRead);
         }
         if let Some(reads) = link.merged_reads(header.xid) {
-            return self.on_merged(header, reads, body, now, fx);
+            return self.on_merged(header, reads, body, now, effects);
         }
         match link.answer(header) {
-            Match::Found(answered) => {
+            ReplyMatch::Found(answered) => {
                 let is_read = matches!(answered.sent.op, OpCode::GetData | OpCode::GetChildren);
                 if is_read && link.merge_policy.is_on() {
                     link.merge_policy.replied(body.len(), Some(answered.at), now);
                 }
-                self.on_answer(answered, header, body, now, fx)
+                self.on_answer(answered, header, body, now, effects)
             }
-            Match::Kept => Ok(()),
-            Match::OutOfOrder => Err(protocol("a reply arrived out of order")),
-            Match::Unknown => Err(protocol("a reply does not belong to any request")),
+            ReplyMatch::Deferred => Ok(()),
+            ReplyMatch::OutOfOrder => Err(protocol_error("a reply arrived out of order")),
+            ReplyMatch::Unknown => Err(protocol_error("a reply does not belong to any request")),
         }
     }
 
@@ -256,31 +266,38 @@ impl<T, W: Clone> Machine<T, W> {
         reads: usize,
         body: &[u8],
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else { return Ok(()) };
         let records = link.split_merged(now);
         link.merge_policy.replied(body.len() / records.max(1), None, now);
-        let results = (header.err == 0).then(|| Results::new(body, records));
-        let mut results = results.transpose().map_err(|_| Disconnect::NoMultiRead)?;
-        let mut of_one = *header;
+        let mut results = None;
+        if header.err == 0 {
+            results = Some(Results::new(body, records).map_err(|_| Disconnect::NoMultiRead)?);
+        }
+        let mut single_header = *header;
         let mut body: &[u8] = &[];
         for _ in 0..reads {
             let Some(link) = &mut self.link else { return Ok(()) };
-            if let Some(results) = results.as_mut().filter(|_| !link.repeats_next()) {
-                let op = link.front_op().unwrap_or(OpCode::MultiRead);
-                (of_one.err, body) = results.next(op).map_err(|_| Disconnect::NoMultiRead)?;
+            // A duplicate keeps the code and the body of the read before it.
+            if !link.is_front_duplicate() {
+                if let Some(results) = &mut results {
+                    let op = link.front_op().unwrap_or(OpCode::MultiRead);
+                    let (code, result) = results.next(op).map_err(|_| Disconnect::NoMultiRead)?;
+                    single_header.err = code;
+                    body = result;
+                }
             }
-            let Match::Found(answered) = link.answer(&of_one) else {
-                return Err(protocol("a reply does not belong to any request"));
+            let ReplyMatch::Found(answered) = link.answer(&single_header) else {
+                return Err(protocol_error("a reply does not belong to any request"));
             };
             let len = ReplyHeader::LEN + body.len();
             if len > self.options.max_reply.max(ReplyHeader::LEN) {
-                self.on_too_large(answered, &of_one, len, now, fx)?;
+                self.on_too_large(answered, &single_header, len, now, effects)?;
             } else {
-                self.on_answer(answered, &of_one, body, now, fx)?;
+                self.on_answer(answered, &single_header, body, now, effects)?;
             }
-            of_one.xid = after(of_one.xid);
+            single_header.xid = after(single_header.xid);
         }
         Ok(())
     }
@@ -288,14 +305,15 @@ impl<T, W: Clone> Machine<T, W> {
     /// Handles the reply to the oldest request.
     fn on_answer(
         &mut self,
-        Answered { sent, change, at }: Answered<T, W>,
+        AnsweredRequest { sent, change, at }: AnsweredRequest<T, W>,
         header: &ReplyHeader,
         body: &[u8],
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
-        let header = &ReplyHeader { err: self.note_missing(sent.op, header.err), ..*header };
-        // A SASL token does not count as a sign of life of the session:
+        let header =
+            &ReplyHeader { err: self.note_missing_feature(sent.op, header.err), ..*header };
+        // A SASL token does not renew the session on the server: see
         // `ZooKeeperServer.processPacket`.
         if !matches!(sent.owner, Owner::Sasl) {
             self.note_reply(sent.op, header.err, at);
@@ -309,7 +327,7 @@ impl<T, W: Clone> Machine<T, W> {
             if let Some(link) = &mut self.link {
                 link.answers().push(header.err, header.zxid, body);
             }
-            self.end_batch(sent.owner, fx);
+            self.end_batch(sent.owner, effects);
             return self.check_reply(sent.op, header.err, body);
         }
         match sent.owner {
@@ -325,13 +343,13 @@ impl<T, W: Clone> Machine<T, W> {
                 };
                 let (armed, watches) = match change.map(|change| *change) {
                     Some(Change::Arm(arming)) => {
-                        self.register_watch(arming, sent.op, code, now, fx)
+                        self.register_watch(arming, sent.op, code, now, effects)
                     }
                     Some(Change::Remove { path, watcher_type }) => {
                         if matches!(Code::from_raw(code), Code::Ok | Code::NoWatcher) {
-                            self.removed(&path, watcher_type, now, fx);
+                            self.removed(&path, watcher_type, now, effects);
                         } else {
-                            self.watches.not_removed(&path);
+                            self.watches.on_remove_refused(&path);
                         }
                         (None, Ok(()))
                     }
@@ -340,29 +358,34 @@ impl<T, W: Clone> Machine<T, W> {
                 let checked = self.check_reply(sent.op, code, body);
                 let body = Body::copy_of(sent.op, body);
                 let reply = Reply { op: sent.op, code, zxid: header.zxid, body };
-                fx.push(Effect::Done { token, outcome: Outcome::Reply(reply), count: 1, armed });
+                effects.push(Effect::Done {
+                    token,
+                    outcome: Outcome::Reply(reply),
+                    count: 1,
+                    armed,
+                });
                 watches.and(checked)
             }
             Owner::SetWatches if header.err != 0 => {
                 if Code::from_raw(header.err) == Code::Unimplemented {
-                    // The server has no persistent watches, so they end. The others are restored
-                    // on the next connection.
-                    self.end_persistent_watches(fx);
+                    // The server does not support persistent watches, so they end. The one-shot
+                    // watches are restored on the next connection.
+                    self.end_persistent_watches(effects);
                 }
                 self.check_reply(sent.op, header.err, body)?;
-                Err(protocol(&format!(
+                Err(protocol_error(&format!(
                     "the server refused to restore the watches: {}",
                     Code::from_raw(header.err)
                 )))
             }
             Owner::Housekeeping => self.check_reply(sent.op, header.err, body),
-            Owner::CatchUp => self.on_caught_up(header, now, fx),
+            Owner::CatchUp => self.on_caught_up(header, now, effects),
             Owner::Ephemerals => {
-                self.on_ephemerals(body.len(), fx);
+                self.on_ephemerals(body.len(), effects);
                 self.check_reply(sent.op, header.err, body)
             }
-            Owner::Sasl => self.on_sasl(header, body, now, fx),
-            Owner::Probe => self.on_probe(header, now, fx),
+            Owner::Sasl => self.on_sasl(header, body, now, effects),
+            Owner::Probe => self.on_probe(header, now, effects),
             Owner::SetWatches => {
                 if let Some(link) = &mut self.link {
                     link.replays.answered();
@@ -373,22 +396,22 @@ impl<T, W: Clone> Machine<T, W> {
             // The session remains. There is nothing more to ask of this server.
             Owner::CloseSession if header.err != 0 => {
                 let why = Code::from_raw(header.err);
-                Err(protocol(&format!("the server refused to close the session: {why}")))
+                Err(protocol_error(&format!("the server refused to close the session: {why}")))
             }
             Owner::CloseSession => Err(Disconnect::Closed),
         }
     }
 
-    fn on_ephemerals(&mut self, bytes: usize, fx: &mut Effects<T, W>) {
-        if self.ephemerals.listed(bytes, self.options.max_request) {
-            fx.push(Effect::ManyEphemerals { bytes });
+    fn on_ephemerals(&mut self, bytes: usize, effects: &mut Effects<T, W>) {
+        if self.ephemerals.should_warn(bytes, self.options.max_request) {
+            effects.push(Effect::ManyEphemerals { bytes });
         }
     }
 
-    /// Notes what a reply with this code says about the server's features. Returns the code, which
-    /// is `Unimplemented` for each way in which a server says that it lacks one.
+    /// Notes what a reply with this code says about the server's features. Returns the code,
+    /// normalized to `Unimplemented` if it means that the server lacks a feature.
     #[inline]
-    fn note_missing(&mut self, op: OpCode, code: i32) -> i32 {
+    fn note_missing_feature(&mut self, op: OpCode, code: i32) -> i32 {
         if code == 0 {
             return 0;
         }
@@ -403,7 +426,7 @@ impl<T, W: Clone> Machine<T, W> {
         }
     }
 
-    /// Returns whether the connection can be kept after this reply.
+    /// Returns an error if the connection must be closed after this reply.
     #[inline]
     pub(super) fn check_reply(
         &mut self,
@@ -419,11 +442,12 @@ impl<T, W: Clone> Machine<T, W> {
         let refusal = if op == OpCode::Multi && code == 0 { multi::refusal(body) } else { None };
         // The session has moved or has expired; the next handshake will show which.
         match refusal.unwrap_or_else(|| Code::from_raw(code)) {
-            Code::SessionMoved => Err(protocol("the session has moved to another server")),
+            Code::SessionMoved => Err(protocol_error("the session has moved to another server")),
             Code::SessionExpired => {
-                // Until then, no lock counts as held, because another client may already hold it.
+                // Until that handshake, no lock counts as held, because another client may already
+                // hold it.
                 self.may_have_ended = true;
-                Err(protocol("the server reports that the session has expired"))
+                Err(protocol_error("the server reports that the session has expired"))
             }
             Code::SessionClosedRequireSaslAuth => Err(self.login_required()),
             _ => Ok(()),
@@ -431,13 +455,13 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Reports the replies of a batch, if this was its last request.
-    fn end_batch(&mut self, owner: Owner<T>, fx: &mut Effects<T, W>) {
-        if let (Owner::User(token), Some(link)) = (owner, &mut self.link) {
-            let answers = link.take_answers();
-            let count = u32::try_from(answers.len()).unwrap_or(u32::MAX);
-            let outcome = Outcome::Batch(answers);
-            fx.push(Effect::Done { token, outcome, count, armed: None });
-        }
+    fn end_batch(&mut self, owner: Owner<T>, effects: &mut Effects<T, W>) {
+        let Owner::User(token) = owner else { return };
+        let Some(link) = &mut self.link else { return };
+        let answers = link.take_answers();
+        let count = u32::try_from(answers.len()).unwrap_or(u32::MAX);
+        let outcome = Outcome::Batch(answers);
+        effects.push(Effect::Done { token, outcome, count, armed: None });
     }
 
     fn on_oversize(
@@ -445,46 +469,47 @@ impl<T, W: Clone> Machine<T, W> {
         head: &[u8],
         len: usize,
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
-        let header =
-            ReplyHeader::decode(&mut Reader::new(head)).map_err(|e| protocol(&e.to_string()))?;
+        let header = ReplyHeader::decode(&mut Reader::new(head))
+            .map_err(|e| protocol_error(&e.to_string()))?;
         let Some(link) = &mut self.link else {
             return Ok(());
         };
         // A corrupted length would make the client skip bytes for ever. So only the reply to a
         // known request may be this large.
         if !link.expects(header.xid) {
-            return Err(protocol("a frame is too large"));
+            return Err(protocol_error("a frame is too large"));
         }
-        // If the reply to merged reads is too large, so is at least one of them. Which one is
-        // unknown.
+        // If the reply to merged reads is too large, at least one result is too large. The client
+        // cannot tell which, so all reads fail.
         link.merge_policy.replied(len, None, now);
         let reads = link.merged_reads(header.xid);
         if reads.is_some() {
             link.split_merged(now);
         }
-        let mut of_one = header;
+        let mut single_header = header;
         for _ in 0..reads.unwrap_or(1) {
             // A refusal may arrive early, but it never has a large body.
-            let Some(Match::Found(answered)) = self.link.as_mut().map(|link| link.answer(&of_one))
+            let Some(ReplyMatch::Found(answered)) =
+                self.link.as_mut().map(|link| link.answer(&single_header))
             else {
-                return Err(protocol("a reply arrived out of order"));
+                return Err(protocol_error("a reply arrived out of order"));
             };
-            self.on_too_large(answered, &of_one, len, now, fx)?;
-            of_one.xid = after(of_one.xid);
+            self.on_too_large(answered, &single_header, len, now, effects)?;
+            single_header.xid = after(single_header.xid);
         }
-        self.on_overdue(now, fx)
+        self.on_due_refusals(now, effects)
     }
 
     /// Handles the reply to the oldest request, which is larger than the client accepts.
     fn on_too_large(
         &mut self,
-        Answered { sent, change, at }: Answered<T, W>,
+        AnsweredRequest { sent, change, at }: AnsweredRequest<T, W>,
         header: &ReplyHeader,
         len: usize,
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
         match sent.owner {
             Owner::User(_) | Owner::InBatch => {
@@ -492,7 +517,7 @@ impl<T, W: Clone> Machine<T, W> {
                 self.recorder.replied(sent.op, RequestOutcome::Failed, at, now);
             }
             Owner::Ephemerals => {
-                self.on_ephemerals(len, fx);
+                self.on_ephemerals(len, effects);
                 return Ok(());
             }
             _ => {}
@@ -502,24 +527,29 @@ impl<T, W: Clone> Machine<T, W> {
         if sent.is_in_batch() {
             link.answers().push_failed(failure);
             self.record_zxid(header);
-            self.end_batch(sent.owner, fx);
+            self.end_batch(sent.owner, effects);
             return Ok(());
         }
         let Owner::User(token) = sent.owner else {
-            return Err(protocol("a frame is too large"));
+            return Err(protocol_error("a frame is too large"));
         };
         self.record_zxid(header);
         let mut watches = Ok(());
         if let Some(Change::Arm(arming)) = change.map(|change| *change) {
-            // The read was performed, so the server has set the watch, but its caller will not get
-            // it.
-            let (armed, state) = self.register_watch(arming, sent.op, header.err, now, fx);
+            // The read was performed, so the server has set the watch. But the caller gets no
+            // handle for the watch, so remove it.
+            let (armed, state) = self.register_watch(arming, sent.op, header.err, now, effects);
             watches = state;
             if let Some((path, id)) = armed {
-                self.unwatch(&path, id, now, fx);
+                self.unwatch(&path, id, now, effects);
             }
         }
-        fx.push(Effect::Done { token, outcome: Outcome::Failed(failure), count: 1, armed: None });
+        effects.push(Effect::Done {
+            token,
+            outcome: Outcome::Failed(failure),
+            count: 1,
+            armed: None,
+        });
         watches
     }
 
@@ -531,16 +561,16 @@ impl<T, W: Clone> Machine<T, W> {
         op: OpCode,
         code: i32,
         now: Instant,
-        fx: &mut Effects<T, W>,
-    ) -> (Option<Armed>, Result<(), Disconnect>) {
+        effects: &mut Effects<T, W>,
+    ) -> (Option<ArmedWatch>, Result<(), Disconnect>) {
         let Arming { path, kind, id, sink } = arming;
         let kind = match (op, Code::from_raw(code)) {
             (_, Code::Ok) => kind,
             // The only failure that sets a watch: `exists` waits for the node to be created.
             (OpCode::Exists, Code::NoNode) => WatchKind::Exist,
             _ => {
-                let disarm = self.watches.not_armed(&path, kind);
-                fx.push(Effect::Forget { id, sink });
+                let disarm = self.watches.on_arm_failed(&path, kind);
+                effects.push(Effect::Forget { id, sink });
                 return (None, self.repair_watches(&path, disarm, now));
             }
         };
@@ -555,8 +585,10 @@ impl<T, W: Clone> Machine<T, W> {
         disarm: Disarm,
         now: Instant,
     ) -> Result<(), Disconnect> {
-        if disarm == Disarm::RenewAll {
-            return Err(protocol("the server refused a persistent watch that is still in use"));
+        if disarm == Disarm::Reconnect {
+            return Err(protocol_error(
+                "the server refused a persistent watch that is still in use",
+            ));
         }
         self.disarm(path, disarm, now);
         Ok(())
@@ -568,19 +600,19 @@ impl<T, W: Clone> Machine<T, W> {
         path: &str,
         watcher_type: WatcherType,
         now: Instant,
-        fx: &mut Effects<T, W>,
+        effects: &mut Effects<T, W>,
     ) {
         let state = self.state;
         let disarm = self.watches.removed(path, watcher_type, |path, id, sink| {
             let event = ended_event(path, state);
-            fx.push(Effect::Fire { id, sink, event, last: true });
+            effects.push(Effect::Fire { id, sink, event, last: true });
         });
         self.disarm(path, disarm, now);
     }
 }
 
-/// Returns the error of a server that replies to the handshake with a reply header, if it does.
-fn refusal(bytes: &[u8]) -> Option<String> {
+/// Returns the error message if the server has answered the handshake with a bare reply header.
+fn handshake_refusal(bytes: &[u8]) -> Option<String> {
     let header = ReplyHeader::decode(&mut Reader::new(bytes)).ok()?;
     match Code::from_raw(header.err) {
         _ if bytes.len() != ReplyHeader::LEN => None,
@@ -595,4 +627,4 @@ fn refusal(bytes: &[u8]) -> Option<String> {
 }
 
 /// A watch that was set: its path on the server, and its id.
-type Armed = (Arc<str>, WatchId);
+type ArmedWatch = (Arc<str>, WatchId);

@@ -28,23 +28,23 @@ use crate::session::watches::WatchKind;
 use crate::session::{Arming, Change, Failure, Outcome, Reply};
 
 /// A machine whose tokens and sinks are numbers, with its clock and its effects.
-struct Bench {
+struct Fixture {
     machine: Machine<u32, u32>,
     now: Instant,
-    fx: Vec<Effect<u32, u32>>,
+    effects: Vec<Effect<u32, u32>>,
 }
 
 /// An effect in a form that can be compared.
 #[derive(Clone, Debug, PartialEq)]
-enum Said {
+enum Observed {
     Answered(u32, i32),
     Failed(u32, Failure),
     AnsweredAll(u32, Vec<Result<i32, Failure>>),
     /// The token and the frames of a request that was not sent.
     Unsent(u32, Vec<u8>),
-    /// The watch, the event, and whether it is the last one.
-    Heard(u64, EventKind, bool),
-    Forgot(u64),
+    /// The watch, the event, and whether it is the watch's last event.
+    Fired(u64, EventKind, bool),
+    Forgotten(u64),
     Published(SessionState),
     Announced(SessionState),
 }
@@ -52,13 +52,13 @@ enum Said {
 /// A frame that the machine wrote. The ConnectRequest has xid and op 0, and its whole content as
 /// the body.
 #[derive(Clone, Debug, PartialEq)]
-struct Wrote {
+struct WrittenFrame {
     xid: i32,
     op: i32,
     body: Vec<u8>,
 }
 
-const GREETING: i32 = 0;
+const HANDSHAKE: i32 = 0;
 const T: Duration = Duration::from_millis(6_000);
 
 fn options() -> Options {
@@ -76,13 +76,13 @@ fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         Self::with(options())
     }
 
     fn with(options: Options) -> Self {
-        Self { machine: Machine::new(options), now: Instant::now(), fx: Vec::new() }
+        Self { machine: Machine::new(options), now: Instant::now(), effects: Vec::new() }
     }
 
     fn read_only() -> Self {
@@ -91,10 +91,10 @@ impl Bench {
 
     /// Returns a machine that serves in session 7. Its effects and output so far are discarded.
     fn serving() -> Self {
-        let mut bench = Self::new();
-        bench.serve();
-        bench.said();
-        bench
+        let mut fixture = Self::new();
+        fixture.serve();
+        fixture.observed();
+        fixture
     }
 
     fn pass(&mut self, ms: u64) {
@@ -138,7 +138,7 @@ impl Bench {
 
     fn frame(&mut self, bytes: &[u8]) -> Result<(), Disconnect> {
         self.machine.received(1, self.now);
-        self.machine.on_piece(Piece::Frame(bytes), self.now, &mut self.fx)
+        self.machine.on_piece(Piece::Frame(bytes), self.now, &mut self.effects)
     }
 
     fn reply(&mut self, xid: i32, zxid: i64, err: i32, body: &[u8]) -> Result<(), Disconnect> {
@@ -159,7 +159,7 @@ impl Bench {
         writer.i64(5);
         writer.i32(0);
         let piece = Piece::Oversize { head: &head, len: 2 << 20 };
-        self.machine.on_piece(piece, self.now, &mut self.fx)
+        self.machine.on_piece(piece, self.now, &mut self.effects)
     }
 
     fn event(&mut self, kind: i32, path: &str, zxid: i64) -> Result<(), Disconnect> {
@@ -174,7 +174,7 @@ impl Bench {
     /// Loses the connection after the server has received everything.
     fn lose(&mut self) {
         self.wrote();
-        self.machine.disconnected(&mut self.fx);
+        self.machine.disconnected(&mut self.effects);
     }
 
     fn request(&mut self, op: OpCode, token: u32, change: Option<Change<u32>>) {
@@ -226,33 +226,33 @@ impl Bench {
     }
 
     /// Returns the effects since the last call.
-    fn said(&mut self) -> Vec<Said> {
-        let said = |effect| match effect {
+    fn observed(&mut self) -> Vec<Observed> {
+        let observed = |effect| match effect {
             Effect::Done { token, outcome: Outcome::Reply(Reply { code, .. }), .. } => {
-                Said::Answered(token, code)
+                Observed::Answered(token, code)
             }
             Effect::Done { token, outcome: Outcome::Failed(failure), .. } => {
-                Said::Failed(token, failure)
+                Observed::Failed(token, failure)
             }
             Effect::Done { token, outcome: Outcome::Batch(answers), count, .. } => {
                 let ended = answers.each().take(count as usize).map(|ended| match ended {
                     Ended::Reply { code, .. } => Ok(code),
                     Ended::Failed(failure) => Err(failure),
                 });
-                Said::AnsweredAll(token, ended.collect())
+                Observed::AnsweredAll(token, ended.collect())
             }
-            Effect::Unsent(request) => Said::Unsent(request.token, request.frame.to_vec()),
-            Effect::Fire { id, event, last, .. } => Said::Heard(id.0, event.kind, last),
-            Effect::Forget { id, .. } => Said::Forgot(id.0),
-            Effect::Publish(state) => Said::Published(state),
-            Effect::Announce(state) => Said::Announced(state),
+            Effect::Unsent(request) => Observed::Unsent(request.token, request.frame.to_vec()),
+            Effect::Fire { id, event, last, .. } => Observed::Fired(id.0, event.kind, last),
+            Effect::Forget { id, .. } => Observed::Forgotten(id.0),
+            Effect::Publish(state) => Observed::Published(state),
+            Effect::Announce(state) => Observed::Announced(state),
             Effect::ManyEphemerals { bytes } => panic!("ephemeral paths of {bytes} bytes"),
         };
-        std::mem::take(&mut self.fx).into_iter().map(said).collect()
+        std::mem::take(&mut self.effects).into_iter().map(observed).collect()
     }
 
     /// Returns the frames that were written since the last call.
-    fn wrote(&mut self) -> Vec<Wrote> {
+    fn wrote(&mut self) -> Vec<WrittenFrame> {
         let bytes = self.machine.output().to_vec();
         if !bytes.is_empty() {
             self.machine.wrote(bytes.len());
@@ -268,13 +268,13 @@ impl Bench {
     fn greeted(&mut self) -> (i64, i32, i64) {
         let wrote = self.wrote();
         let body = &wrote[0].body;
-        assert_eq!(wrote[0].op, GREETING);
+        assert_eq!(wrote[0].op, HANDSHAKE);
         let mut reader = Reader::new(&body[4..]);
         (reader.i64().unwrap(), reader.i32().unwrap(), reader.i64().unwrap())
     }
 }
 
-fn frames(bytes: &[u8]) -> Vec<Wrote> {
+fn frames(bytes: &[u8]) -> Vec<WrittenFrame> {
     let mut frames = Vec::new();
     let mut rest = bytes;
     while !rest.is_empty() {
@@ -284,9 +284,9 @@ fn frames(bytes: &[u8]) -> Vec<Wrote> {
         // The ConnectRequest starts with protocol version 0, which is never the xid of a request.
         let xid = i32::from_be_bytes(frame[..4].try_into().unwrap());
         frames.push(if xid == 0 {
-            Wrote { xid, op: GREETING, body: frame.to_vec() }
+            WrittenFrame { xid, op: HANDSHAKE, body: frame.to_vec() }
         } else {
-            Wrote {
+            WrittenFrame {
                 xid,
                 op: i32::from_be_bytes(frame[4..8].try_into().unwrap()),
                 body: frame[8..].to_vec(),

@@ -1,7 +1,7 @@
 //! The bytes that the socket has not accepted yet, as whole frames.
 //!
-//! Plain reads that follow each other are merged into one multi_read, which a server answers in
-//! little more time than a single read. They can join the last frame as long as none of it is
+//! Consecutive plain reads are merged into one multi_read, which a server answers in little more
+//! time than a single read. A read can join the last frame as long as no byte of that frame is
 //! written. While enough requests are in flight, that frame is [held back](Outgoing::pending), so
 //! that more reads can join it. Any other request ends the merging, so the order of the requests is
 //! preserved.
@@ -12,7 +12,7 @@ use zeroize::Zeroize;
 
 use crate::proto::jute::Reader;
 use crate::proto::merged;
-use crate::session::merge::policy::{MAX_RECORDS, MERGED_HEADERS, MergePolicy, ReadId};
+use crate::session::merge::policy::{MAX_RECORDS, MERGE_OVERHEAD, MergePolicy, ReadId};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -20,19 +20,19 @@ pub(crate) struct Outgoing {
     bytes: Vec<u8>,
     written: usize,
     /// The last frame, if reads can join it.
-    open: Option<Open>,
+    open: Option<OpenFrame>,
     /// Whether the memory of `bytes` contains a secret.
     has_secret: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Open {
+struct OpenFrame {
     start: usize,
     reads: usize,
-    /// The reads without those that repeat the one before them.
+    /// The number of reads without duplicates of the preceding read.
     records: usize,
-    /// Whether further reads would be too many.
-    full: bool,
+    /// Whether the frame has reached its limit, so that no further read may join.
+    is_full: bool,
     last: ReadId,
 }
 
@@ -41,7 +41,7 @@ impl Outgoing {
     /// it.
     pub(crate) fn pending(&self, hold: bool) -> &[u8] {
         let end = match self.open {
-            Some(Open { start, full: false, .. }) if hold => start,
+            Some(OpenFrame { start, is_full: false, .. }) if hold => start,
             _ => self.bytes.len(),
         };
         self.bytes.get(self.written..end).unwrap_or_default()
@@ -53,44 +53,45 @@ impl Outgoing {
             self.open = None;
         }
         if self.written >= self.bytes.len() {
-            self.forget_secret();
+            self.zeroize_secret();
             self.bytes.clear();
             self.written = 0;
             // Frees the memory of a large write, which would otherwise be kept as long as the
             // connection.
-            if self.bytes.capacity() > KEEP {
-                self.bytes.shrink_to(KEEP);
+            if self.bytes.capacity() > MAX_IDLE_CAPACITY {
+                self.bytes.shrink_to(MAX_IDLE_CAPACITY);
             }
-        } else if self.written >= KEEP && self.written * 2 >= self.bytes.len() {
+        } else if self.written >= MAX_IDLE_CAPACITY && self.written * 2 >= self.bytes.len() {
             // On a slow connection, the buffer may never become empty. So remove the written frames
             // now; each byte is moved at most once per written byte.
             let written = frames(&self.bytes).take_while(|frame| frame.end <= self.written).last();
             let end = written.map_or(0, |frame| frame.end);
             self.bytes.drain(..end);
             self.written -= end;
-            self.open = self.open.map(|open| Open { start: open.start - end, ..open });
+            self.open = self.open.map(|open| OpenFrame { start: open.start - end, ..open });
         }
     }
 
-    /// Makes room for `len` bytes that contain a secret. It is overwritten as soon as everything is
-    /// written, or with the connection.
+    /// Reserves space for `len` bytes that contain a secret. The buffer is zeroized as soon as
+    /// everything is written, or when it is dropped.
     pub(crate) fn make_room_for_secret(&mut self, len: usize) {
         self.has_secret = true;
         self.make_room(len);
     }
 
-    /// Makes room for `len` bytes behind a secret. If the buffer grew by itself, it would leave a
-    /// copy of the secret in the old memory.
+    /// Reserves space for `len` more bytes if the buffer holds a secret. A normal reallocation
+    /// would leave a copy of the secret in the old memory.
     #[inline]
     fn make_room(&mut self, len: usize) {
         if self.has_secret {
-            self.grow_without_copies(len);
+            self.grow_and_zeroize(len);
         }
     }
 
-    /// A separate function, because only the first requests of a connection need it.
+    /// Grows the buffer, and zeroizes its old memory. Cold, because only the first requests of a
+    /// connection need it.
     #[cold]
-    fn grow_without_copies(&mut self, len: usize) {
+    fn grow_and_zeroize(&mut self, len: usize) {
         if self.bytes.capacity() - self.bytes.len() < len {
             let mut larger = Vec::with_capacity(2 * self.bytes.len() + len.max(MIN_CAPACITY));
             larger.extend_from_slice(&self.bytes);
@@ -99,7 +100,7 @@ impl Outgoing {
     }
 
     #[inline]
-    fn forget_secret(&mut self) {
+    fn zeroize_secret(&mut self) {
         if self.has_secret {
             self.has_secret = false;
             self.bytes.zeroize();
@@ -109,7 +110,7 @@ impl Outgoing {
     /// Appends frames without an ordinary xid: handshake, ping, credentials.
     pub(crate) fn write_raw(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         self.open = None;
-        self.make_room(PING);
+        self.make_room(PING_LEN);
         write(&mut self.bytes);
     }
 
@@ -130,9 +131,9 @@ impl Outgoing {
         self.open = None;
     }
 
-    /// Appends a plain read, or merges it with those before it as far as `policy` allows. Returns
-    /// how many reads its frame has now, and whether this one was left out because it is the same
-    /// as the last. The frame has the xid of the first one.
+    /// Appends a plain read, or merges it with the reads before it as far as `policy` allows.
+    /// Returns how many reads its frame has now, and whether this read was left out as a duplicate
+    /// of the last read. The frame has the xid of its first read.
     pub(crate) fn push_read(
         &mut self,
         frame: &[u8],
@@ -142,18 +143,20 @@ impl Outgoing {
     ) -> (usize, bool) {
         if let Some(open) = &mut self.open {
             // Compare the id first, because that is quick. Different reads seldom have the same id.
-            if open.last == read && !open.full && merged::ends_with(&self.bytes, open.start, frame)
+            if open.last == read
+                && !open.is_full
+                && merged::ends_with(&self.bytes, open.start, frame)
             {
                 open.reads += 1;
-                open.full = open.reads >= policy.max_reads();
+                open.is_full = open.reads >= policy.max_reads();
                 return (open.reads, true);
             }
         }
         let room = policy.max_len().saturating_sub(frame.len());
-        self.make_room(frame.len() + MERGED_HEADERS);
+        self.make_room(frame.len() + MERGE_OVERHEAD);
         match &mut self.open {
             Some(open)
-                if !open.full && policy.has_room() && self.bytes.len() - open.start <= room =>
+                if !open.is_full && policy.has_room() && self.bytes.len() - open.start <= room =>
             {
                 merged::merge(&mut self.bytes, open.start, frame);
                 if open.records == 1 {
@@ -163,13 +166,18 @@ impl Outgoing {
                 open.reads += 1;
                 open.records += 1;
                 open.last = read;
-                open.full = open.reads >= policy.max_reads() || open.records >= MAX_RECORDS;
+                open.is_full = open.reads >= policy.max_reads() || open.records >= MAX_RECORDS;
                 (open.reads, false)
             }
             _ => {
-                let full = policy.max_reads() <= 1;
-                self.open =
-                    Some(Open { start: self.bytes.len(), reads: 1, records: 1, full, last: read });
+                let is_full = policy.max_reads() <= 1;
+                self.open = Some(OpenFrame {
+                    start: self.bytes.len(),
+                    reads: 1,
+                    records: 1,
+                    is_full,
+                    last: read,
+                });
                 self.append(frame, xid);
                 (1, false)
             }
@@ -181,16 +189,16 @@ impl Outgoing {
         self.make_room(frame.len());
         let start = self.bytes.len();
         self.bytes.extend_from_slice(frame);
-        if let Some(place) = self.bytes.get_mut(start + 4..start + 8) {
-            place.copy_from_slice(&xid.to_be_bytes());
+        if let Some(field) = self.bytes.get_mut(start + 4..start + 8) {
+            field.copy_from_slice(&xid.to_be_bytes());
         }
     }
 
-    /// Returns the size of the request of which only a part was written, if there is one.
-    pub(crate) fn begun(&self) -> Option<usize> {
+    /// Returns the size of the request that is partly written, if any.
+    pub(crate) fn partial_write_len(&self) -> Option<usize> {
         let frame = frames(&self.bytes).find(|frame| frame.end > self.written)?;
-        let is_begun = frame.end - frame.bytes.len() < self.written && frame.xid > 0;
-        is_begun.then_some(frame.bytes.len())
+        let start = frame.end - frame.bytes.len();
+        if start < self.written && frame.xid > 0 { Some(frame.bytes.len()) } else { None }
     }
 
     /// Returns the ordinary requests that the server cannot have received, each in a frame of its
@@ -201,24 +209,26 @@ impl Outgoing {
     ) -> impl Iterator<Item = Cow<'_, [u8]>> {
         let unsent = |frame: &Frame<'_>| frame.end > self.written && frame.xid > 0;
         frames(&self.bytes).filter(unsent).flat_map(move |frame| {
-            let reads = is_merged(frame.xid).then(|| merged::separate(frame.bytes));
-            let single = reads.is_none().then_some(Cow::Borrowed(frame.bytes));
-            reads.into_iter().flatten().map(Cow::Owned).chain(single)
+            if is_merged(frame.xid) {
+                merged::separate(frame.bytes).map(Cow::Owned).collect()
+            } else {
+                vec![Cow::Borrowed(frame.bytes)]
+            }
         })
     }
 }
 
 impl Drop for Outgoing {
     fn drop(&mut self) {
-        self.forget_secret();
+        self.zeroize_secret();
     }
 }
 
 struct Frame<'a> {
-    /// Its xid. The handshake has 0 there.
+    /// The handshake has 0 in place of an xid.
     xid: i32,
     bytes: &'a [u8],
-    /// Where it ends in the buffer.
+    /// The offset of the frame's end in the buffer.
     end: usize,
 }
 
@@ -240,10 +250,10 @@ pub(crate) fn split_frame(frames: &[u8]) -> (&[u8], &[u8]) {
 }
 
 /// The size of a ping.
-const PING: usize = 12;
+const PING_LEN: usize = 12;
 
 /// The capacity that the buffer keeps after a large write.
-const KEEP: usize = 256 * 1024;
+const MAX_IDLE_CAPACITY: usize = 256 * 1024;
 
 /// The first size of the buffer: enough for the handshake and ordinary requests.
 const MIN_CAPACITY: usize = 256;
@@ -287,16 +297,20 @@ mod tests {
             out.wrote(n);
             written += n;
             assert_eq!(out.pending(false).len(), 50_000);
-            assert!(out.bytes.capacity() < 4 * KEEP, "{} after {written}", out.bytes.capacity());
+            assert!(
+                out.bytes.capacity() < 4 * MAX_IDLE_CAPACITY,
+                "{} after {written}",
+                out.bytes.capacity()
+            );
         }
     }
 
     #[test]
     fn memory_of_a_large_write_is_given_back() {
         let mut out = Outgoing::default();
-        out.write_raw(|out| out.resize(8 * KEEP, 7));
-        out.wrote(8 * KEEP);
-        assert!(out.bytes.capacity() <= KEEP, "{}", out.bytes.capacity());
+        out.write_raw(|out| out.resize(8 * MAX_IDLE_CAPACITY, 7));
+        out.wrote(8 * MAX_IDLE_CAPACITY);
+        assert!(out.bytes.capacity() <= MAX_IDLE_CAPACITY, "{}", out.bytes.capacity());
         out.write_raw(|out| out.resize(100, 7));
         let memory = out.bytes.as_ptr();
         out.wrote(100);
@@ -309,7 +323,9 @@ mod tests {
         let mut alone = Outgoing::default();
         let mut behind = Outgoing::default();
         let mut write = Vec::new();
-        frame::request(&mut write, OpCode::SetData, |out| out.extend_from_slice(&vec![7; KEEP]));
+        frame::request(&mut write, OpCode::SetData, |out| {
+            out.extend_from_slice(&vec![7; MAX_IDLE_CAPACITY])
+        });
         behind.push(&write, 1);
         for out in [&mut alone, &mut behind] {
             read(out, "/a", &mut MergePolicy::new());
@@ -334,7 +350,7 @@ mod tests {
             read(&mut out, "/a", &mut MergePolicy::new());
             out.bytes.shrink_to_fit();
             append(&mut out);
-            // By itself, it would only have doubled.
+            // A normal reallocation would only have doubled the capacity.
             assert!(out.bytes.capacity() > MIN_CAPACITY, "{n}");
         }
     }
@@ -344,7 +360,7 @@ mod tests {
         let mut out = Outgoing::default();
         out.make_room_for_secret(6);
         out.write_raw(|out| out.extend_from_slice(b"secret"));
-        out.forget_secret();
+        out.zeroize_secret();
         assert!(out.bytes.iter().all(|byte| *byte == 0));
     }
 
@@ -368,15 +384,15 @@ mod tests {
     }
 
     #[test]
-    fn only_a_request_of_which_a_part_is_written_is_begun() {
+    fn only_a_partly_written_request_is_reported() {
         let mut out = Outgoing::default();
         let frame = get("/a");
         // The handshake has 0 in place of an xid.
         (0..3).for_each(|xid| out.push(&frame, xid));
-        for begun in [None, Some(frame.len()), Some(frame.len())] {
-            assert_eq!(out.begun(), None);
+        for expected in [None, Some(frame.len()), Some(frame.len())] {
+            assert_eq!(out.partial_write_len(), None);
             out.wrote(1);
-            assert_eq!(out.begun(), begun);
+            assert_eq!(out.partial_write_len(), expected);
             out.wrote(frame.len() - 1);
         }
     }

@@ -1,22 +1,22 @@
 //! When plain reads are merged into one multi_read, and how many.
 //!
-//! A server spends far more time on a request, whatever it asks, than on a further read in a
-//! multi_read. So a client with many reads merges them. A client with few gains nothing, and its
-//! reads must not wait for others. So the first [few frames](AT_ONCE) are sent at once, and reads
-//! are held back only while those are being answered, as in Nagle's algorithm; and only if the
-//! server is [near](NEAR), since another round trip to a distant one costs more than it saves. If
-//! it answers as fast as one on the [same machine](SAME_HOST), only one frame is in flight: the
-//! wait is short, and the server may need the CPU of the callers.
+//! A server spends far more time on a request than on one more read in a multi_read. So a client
+//! with many reads merges them. A client with few reads gains nothing, and its reads must not wait.
+//! So, as in Nagle's algorithm, the first [few frames](NEAR_WINDOW) are sent at once, and further reads
+//! are held back only while those frames are in flight. Reads are held back only if the server is
+//! [near](NEAR_LATENCY), because a round trip to a distant server costs more than merging saves. If the
+//! server answers as fast as a server on the [same machine](SAME_HOST_LATENCY), only one frame is in
+//! flight: the wait is short, and the server may need the CPU of the callers.
 //!
 //! Any node may have 1 MB by the time it is read, however small it was before. So the limits rest
 //! on that worst case, in which merged reads cost a server more memory than single ones in two ways:
 //!
-//! * It holds a whole reply up to three times while it builds it. So a frame has at most
-//!   [`MAX_RECORDS`] records.
+//! * The server holds a whole reply up to three times while it builds the reply. So a frame has at
+//!   most [`MAX_RECORDS`] records.
 //! * Single reads of one node share a reply, but each record gets its own copy. So at most
-//!   [`MAX_COPIES`] records in flight read a node that another one reads too.
+//!   [`MAX_COPIES`] records in flight read a node that another record reads too.
 //!
-//! Frames are smaller still, unless replies have just been small.
+//! Frames are smaller still, unless recent replies have been small.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -33,14 +33,14 @@ pub(crate) struct MergePolicy {
     replied_at: Option<Instant>,
     /// How many frames may be in flight before reads wait for others to join them. It falls when a
     /// request is answered quickly.
-    at_once: usize,
-    /// Set for a while after a reply has taken long: a near server may have become slow.
+    window: usize,
+    /// Set for a while after a slow reply, because a near server may have become slow.
     slow_until: Option<Instant>,
     /// The size of the largest frame of merged reads.
     max_len: usize,
-    /// How many records of merged frames in flight have each read.
+    /// For each read, the number of its records in the merged frames in flight.
     in_flight: HashMap<ReadId, usize>,
-    /// The number of these records.
+    /// The total number of these records.
     records: usize,
 }
 
@@ -56,11 +56,11 @@ impl ReadId {
         for chunk in frame.get(8..).unwrap_or_default().chunks(8) {
             let mut word = [0; 8];
             word.iter_mut().zip(chunk).for_each(|(to, from)| *to = *from);
-            hash = (hash ^ u64::from_le_bytes(word)).wrapping_mul(FACTOR);
+            hash = (hash ^ u64::from_le_bytes(word)).wrapping_mul(HASH_MULTIPLIER);
             // A multiplication spreads differences only to the upper bits.
             hash ^= hash >> 32;
         }
-        Self((hash.wrapping_mul(FACTOR) >> 32) as u32)
+        Self((hash.wrapping_mul(HASH_MULTIPLIER) >> 32) as u32)
     }
 }
 
@@ -68,11 +68,11 @@ impl MergePolicy {
     pub(crate) fn new() -> Self {
         Self {
             is_on: false,
-            reply_len: FIRST_REPLY,
+            reply_len: INITIAL_REPLY_LEN,
             replied_at: None,
-            at_once: usize::MAX,
+            window: usize::MAX,
             slow_until: None,
-            max_len: MAX_LEN,
+            max_len: MAX_FRAME_LEN,
             in_flight: HashMap::new(),
             records: 0,
         }
@@ -80,7 +80,7 @@ impl MergePolicy {
 
     /// Sets the size of the largest request that the server accepts.
     pub(crate) fn limit_len(&mut self, max_request: usize) {
-        self.max_len = MAX_LEN.min(max_request.saturating_sub(MERGED_HEADERS));
+        self.max_len = MAX_FRAME_LEN.min(max_request.saturating_sub(MERGE_OVERHEAD));
     }
 
     #[inline]
@@ -97,20 +97,20 @@ impl MergePolicy {
         self.is_on
     }
 
-    /// Returns how many reads may be merged. Their replies arrive together, and others have to wait
-    /// for them.
+    /// Returns how many reads may be merged. Their replies arrive as one frame, which delays all
+    /// later replies, so its expected size is limited.
     pub(crate) fn max_reads(&self) -> usize {
-        (REPLY_MAX / self.reply_len.max(1)).clamp(1, MAX_READS)
+        (MAX_REPLY_LEN / self.reply_len.max(1)).clamp(1, MAX_READS)
     }
 
-    /// Whether reads wait for others to join them while `frames` requests are in flight, their own
-    /// included.
+    /// Whether to hold reads back for merging while `frames` frames are in flight. `frames`
+    /// includes the frame of those reads.
     #[inline]
-    pub(crate) fn holds(&self, frames: usize) -> bool {
-        frames > self.at_once
+    pub(crate) fn should_hold(&self, frames: usize) -> bool {
+        frames > self.window
     }
 
-    /// Whether further reads may be merged, as far as the copies in flight are concerned.
+    /// Whether [`MAX_COPIES`] allows further reads to be merged.
     #[inline]
     pub(crate) fn has_room(&self) -> bool {
         self.records - self.in_flight.len() < MAX_COPIES
@@ -120,8 +120,8 @@ impl MergePolicy {
     /// is quicker than sending them now, unless the server is distant or slow.
     #[inline]
     pub(crate) fn is_saturated(&self) -> bool {
-        let is_busy = || !self.has_room() || self.records > ENOUGH_FRAMES * self.max_reads();
-        self.records > 0 && self.at_once <= AT_ONCE && self.slow_until.is_none() && is_busy()
+        let is_busy = || !self.has_room() || self.records > SATURATING_FRAMES * self.max_reads();
+        self.records > 0 && self.window <= NEAR_WINDOW && self.slow_until.is_none() && is_busy()
     }
 
     /// Counts a record of a merged frame.
@@ -140,87 +140,97 @@ impl MergePolicy {
         }
     }
 
-    /// Expects larger replies again after a pause, in which the nodes may have grown.
+    /// After an idle period, expects larger replies again, because the nodes may have grown.
     pub(crate) fn forget_old_replies(&mut self, now: Instant) {
-        if self.replied_at.take_if(|at| now > *at + RECENT).is_some() {
-            self.reply_len = self.reply_len.max(FIRST_REPLY);
+        if self.replied_at.take_if(|at| now > *at + REPLY_LEN_TTL).is_some() {
+            self.reply_len = self.reply_len.max(INITIAL_REPLY_LEN);
         }
     }
 
-    /// Notes when the merged reads were sent whose reply has arrived. Call it before
+    /// Notes the reply to merged reads that were sent at `sent`. Call this before
     /// [`replied`](Self::replied).
-    pub(crate) fn merged_at(&mut self, sent: Instant, now: Instant) {
-        let is_slow = now > self.replied_at.map_or(sent, |last| last.max(sent)) + SLOW;
-        self.slow_until =
-            is_slow.then(|| now + SLOW_FOR).or(self.slow_until).filter(|at| now < *at);
+    pub(crate) fn on_merged_reply(&mut self, sent: Instant, now: Instant) {
+        let is_slow = now > self.replied_at.map_or(sent, |last| last.max(sent)) + SLOW_LATENCY;
+        if is_slow {
+            self.slow_until = Some(now + SLOW_PERIOD);
+        } else if self.slow_until.is_some_and(|until| now >= until) {
+            self.slow_until = None;
+        }
     }
 
-    /// Notes the size of the reply to one read, and when it was sent if it was sent alone.
+    /// Notes the size of the reply to one read. `sent` is the read's send time, unless the read was
+    /// merged.
     #[inline]
     pub(crate) fn replied(&mut self, len: usize, sent: Option<Instant>, now: Instant) {
         self.reply_len = len.max(self.reply_len - self.reply_len / 8);
         self.replied_at = Some(now);
-        if let Some(sent) = sent.filter(|_| self.at_once > 1) {
+        if self.window <= 1 {
+            return;
+        }
+        if let Some(sent) = sent {
             let took = now.saturating_duration_since(sent);
-            if took < SAME_HOST {
-                self.at_once = 1;
-            } else if took < NEAR {
-                self.at_once = AT_ONCE;
+            if took < SAME_HOST_LATENCY {
+                self.window = 1;
+            } else if took < NEAR_LATENCY {
+                self.window = NEAR_WINDOW;
             }
         }
     }
 }
 
-/// How many frames may be in flight to a [near](NEAR) server before reads wait for others to join
+/// How many frames may be in flight to a [near](NEAR_LATENCY) server before reads wait for others to join
 /// them. The value makes no difference with many threads. With 8, a client with few threads never
 /// delays a read.
-const AT_ONCE: usize = 8;
+const NEAR_WINDOW: usize = 8;
 
 /// A server that answers within this time is near.
-const NEAR: Duration = Duration::from_millis(2);
+const NEAR_LATENCY: Duration = Duration::from_millis(2);
 
 /// A server that answers within this time is probably on the same machine. With one frame in flight
 /// instead of 8, 8 threads get a quarter more reads per second there, and no number of threads gets
 /// fewer.
-const SAME_HOST: Duration = Duration::from_micros(250);
+const SAME_HOST_LATENCY: Duration = Duration::from_micros(250);
 
-/// The most reads in one frame, with those that repeat the one before them and have no record. A
-/// large number of waiting threads is woken together only if most of them are answered together
-/// ([`GroupWait`](crate::io::handoff::group_wait::GroupWait)).
+/// The maximum number of reads in one frame, including duplicates, which have no record. It is high
+/// because a [`GroupWait`](crate::io::handoff::group_wait::GroupWait) wakes many threads at once
+/// only if most of them are answered together.
 const MAX_READS: usize = 512;
 
-/// The most records in one frame. A server doubles its buffer as the reply grows, and 32 records of
-/// equal size need one step more.
+/// The maximum number of records in one frame. A server doubles its buffer as the reply grows, and
+/// 32 records of equal size need one more doubling.
 pub(crate) const MAX_RECORDS: usize = 31;
 
-/// The most records in flight that read the same node as an earlier one.
+/// The maximum number of records in flight that read the same node as an earlier record.
 const MAX_COPIES: usize = 32;
 
-/// A server that sends nothing for so long is not worth waiting for, for the following time.
-const SLOW: Duration = Duration::from_millis(5);
-const SLOW_FOR: Duration = Duration::from_secs(1);
+/// A server that takes longer than this for the reply to merged reads counts as slow.
+const SLOW_LATENCY: Duration = Duration::from_millis(5);
 
-/// So many frames keep a near server busy.
-const ENOUGH_FRAMES: usize = 32;
+/// How long a server counts as slow. Meanwhile, requests do not wait for its replies.
+const SLOW_PERIOD: Duration = Duration::from_secs(1);
+
+/// This many frames in flight keep a near server busy.
+const SATURATING_FRAMES: usize = 32;
 
 /// An odd number whose bits are well mixed: 2^64 divided by the golden ratio.
-const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
+const HASH_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// The size in bytes of the largest frame, unless the servers accept less.
-const MAX_LEN: usize = 16 * 1024;
+const MAX_FRAME_LEN: usize = 16 * 1024;
 
 /// By how many bytes a frame of merged reads may be larger than their own frames together.
-pub(crate) const MERGED_HEADERS: usize = 32;
+pub(crate) const MERGE_OVERHEAD: usize = 32;
 
 /// The size in bytes that the reply to merged reads should not exceed.
-const REPLY_MAX: usize = 256 * 1024;
+const MAX_REPLY_LEN: usize = 256 * 1024;
 
-/// The expected size of a reply if there is no recent one. So the first reads are merged in sevens.
-const FIRST_REPLY: usize = REPLY_MAX / 7;
+/// The expected size of a reply if there is no recent reply. So at most seven of the first reads
+/// are merged.
+const INITIAL_REPLY_LEN: usize = MAX_REPLY_LEN / 7;
 
-/// For how long the size of a reply says something about the next ones. A server takes a few
+/// How long the size of a reply predicts the size of the next replies. A server accepts only a few
 /// megabytes of writes in this time.
-const RECENT: Duration = Duration::from_millis(10);
+const REPLY_LEN_TTL: Duration = Duration::from_millis(10);
 
 #[cfg(test)]
 mod tests {
@@ -240,9 +250,9 @@ mod tests {
             policy.max_reads() < MAX_READS
         });
         assert!((20..200).contains(&small.count()));
-        policy.forget_old_replies(now + RECENT);
+        policy.forget_old_replies(now + REPLY_LEN_TTL);
         assert_eq!(policy.max_reads(), MAX_READS);
-        policy.forget_old_replies(now + RECENT * 2);
+        policy.forget_old_replies(now + REPLY_LEN_TTL * 2);
         assert_eq!(policy.max_reads(), 7);
     }
 
@@ -259,13 +269,13 @@ mod tests {
     fn reads_wait_only_for_a_server_that_is_near() {
         let mut policy = MergePolicy::new();
         let sent = Instant::now();
-        policy.replied(100, Some(sent), sent + NEAR);
-        assert!(!policy.holds(AT_ONCE + 1));
-        policy.replied(100, Some(sent), sent + NEAR / 2);
-        policy.replied(100, Some(sent), sent + NEAR * 2);
-        assert!(policy.holds(AT_ONCE + 1) && !policy.holds(AT_ONCE));
-        policy.replied(100, Some(sent), sent + SAME_HOST / 2);
-        policy.replied(100, Some(sent), sent + NEAR / 2);
-        assert!(policy.holds(2) && !policy.holds(1));
+        policy.replied(100, Some(sent), sent + NEAR_LATENCY);
+        assert!(!policy.should_hold(NEAR_WINDOW + 1));
+        policy.replied(100, Some(sent), sent + NEAR_LATENCY / 2);
+        policy.replied(100, Some(sent), sent + NEAR_LATENCY * 2);
+        assert!(policy.should_hold(NEAR_WINDOW + 1) && !policy.should_hold(NEAR_WINDOW));
+        policy.replied(100, Some(sent), sent + SAME_HOST_LATENCY / 2);
+        policy.replied(100, Some(sent), sent + NEAR_LATENCY / 2);
+        assert!(policy.should_hold(2) && !policy.should_hold(1));
     }
 }

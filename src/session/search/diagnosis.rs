@@ -1,7 +1,8 @@
 //! When to ask servers why they close the client's connections.
 //!
-//! A server closes them without a reason if it has no quorum, or is behind what the client has
-//! seen. Its answer to `srvr` tells which. That answer is used only in errors and log lines.
+//! A server closes connections without a reason if it has no quorum, or is behind the client's last
+//! zxid. Its reply to `srvr` shows which case it is. That reply is used only in errors and log
+//! lines.
 
 use std::time::{Duration, Instant};
 
@@ -15,9 +16,9 @@ pub(super) struct Diagnosis {
     /// The hosts that have closed a connection during its handshake.
     hosts: Vec<Host>,
     causes: Vec<(Host, String)>,
-    /// The time of the next question.
+    /// The time at which to ask next.
     next: Option<Instant>,
-    pause: Duration,
+    delay: Duration,
     is_asking: bool,
 }
 
@@ -32,19 +33,21 @@ impl Diagnosis {
 
     /// Returns the hosts to ask, if that is due now.
     pub(super) fn due(&mut self, now: Instant) -> Option<Vec<Host>> {
-        self.deadline().filter(|at| *at <= now)?;
+        if self.deadline()? > now {
+            return None;
+        }
         self.next = None;
         self.is_asking = true;
         Some(self.hosts.clone())
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.next.filter(|_| !self.is_asking)
+        if self.is_asking { None } else { self.next }
     }
 
     pub(super) fn answered(&mut self, mut causes: Vec<(Host, String)>, now: Instant) {
         causes.retain(|(host, _)| self.hosts.contains(host));
-        // A cause must not outlast its server.
+        // Ask again later, so that a cause is not reported after it has ended.
         if !causes.is_empty() {
             self.schedule(now);
         }
@@ -52,7 +55,7 @@ impl Diagnosis {
         self.is_asking = false;
     }
 
-    /// Replaces the reasons of the hosts whose cause is known.
+    /// Replaces the error message of each host whose cause is known.
     pub(super) fn explain(&self, tried: &mut [FailedHost]) {
         for (host, cause) in &self.causes {
             let host = host.to_string();
@@ -73,11 +76,11 @@ impl Diagnosis {
 
     fn schedule(&mut self, now: Instant) {
         if self.next.is_none() {
-            self.pause = PAUSES.after(self.pause);
-            self.next = Some(now + self.pause);
+            self.delay = BACKOFF.after(self.delay);
+            self.next = Some(now + self.delay);
         }
     }
 }
 
-/// The usual election is over before the first question, so its servers get none.
-const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(4));
+/// A usual leader election ends within the first delay, so its servers are not asked.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(4));

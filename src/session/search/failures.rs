@@ -5,38 +5,38 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::error::{FailedHost, Reason};
 use crate::session::hosts::Host;
-use crate::session::search::step::Step;
+use crate::session::search::step::SearchStep;
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Failures {
+pub(super) struct HostFailures {
     /// The last failure of each host since the last connection.
     last: Vec<(Host, Reason)>,
     /// Why the latest lookup of a name has returned no address.
     lookups: HashMap<Host, String>,
-    /// The hosts that may still be found to work before [`Step::EachFailed`].
+    /// The hosts that have yet to fail before [`SearchStep::EachFailed`] is due.
     untried: Vec<Host>,
-    /// The addresses at which an attempt has timed out since the hosts were last expected to work.
+    /// The addresses at which an attempt has timed out since the last [`reset`](Self::reset).
     silent: HashSet<SocketAddr>,
     /// The number of rounds in a row in which every failure was permanent.
     unrecoverable_rounds: u32,
     /// The kinds of failures in this round.
-    kinds: Kinds,
+    round: RoundFailures,
 }
 
-/// What the failures of a round have in common.
+/// A summary of the failures in one round.
 #[derive(Debug, Default)]
-struct Kinds {
-    any: bool,
-    /// Whether one of them may be temporary.
-    may_pass: bool,
-    /// Whether one of them is anything other than a refusal of the client's identity.
-    others: bool,
+struct RoundFailures {
+    has_any: bool,
+    /// Whether any failure may be temporary.
+    has_temporary: bool,
+    /// Whether any failure is not a refusal of the client's identity.
+    has_non_refusal: bool,
     /// The hosts with a permanent failure.
     permanent: HashSet<Host>,
 }
 
-impl Failures {
+impl HostFailures {
     pub(super) fn new(hosts: &[Host]) -> Self {
         let last = Vec::new();
         let untried = hosts.to_vec();
@@ -46,7 +46,7 @@ impl Failures {
             untried,
             silent: HashSet::new(),
             unrecoverable_rounds: 0,
-            kinds: Kinds::default(),
+            round: RoundFailures::default(),
         }
     }
 
@@ -55,10 +55,10 @@ impl Failures {
         if is_last {
             self.untried.retain(|untried| untried != host);
         }
-        let Kinds { any, may_pass, others, permanent } = &mut self.kinds;
-        *any = true;
-        *may_pass |= why.failure.may_pass();
-        *others |= !why.failure.is_refusal();
+        let RoundFailures { has_any, has_temporary, has_non_refusal, permanent } = &mut self.round;
+        *has_any = true;
+        *has_temporary |= why.failure.may_pass();
+        *has_non_refusal |= !why.failure.is_refusal();
         if !why.failure.may_pass() {
             permanent.insert(host.clone());
         } else if permanent.contains(host) {
@@ -79,7 +79,8 @@ impl Failures {
         };
     }
 
-    /// Records that a lookup takes long. The error of the one before it says more.
+    /// Records that a lookup is slow. The error of an earlier lookup is kept, because it is more
+    /// informative.
     pub(super) fn note_silent_lookup(&mut self, host: &Host) {
         self.lookups.entry(host.clone()).or_insert_with(|| STILL_RESOLVING.into());
     }
@@ -92,13 +93,13 @@ impl Failures {
         self.silent.contains(&address)
     }
 
-    /// Whether each host has failed since it was last [expected](Self::expect) to work.
-    pub(super) fn are_complete(&self) -> bool {
+    /// Whether each host has failed since the last [`reset`](Self::reset).
+    pub(super) fn have_all_failed(&self) -> bool {
         self.untried.is_empty()
     }
 
-    /// Expects the hosts to work until they fail again.
-    pub(super) fn expect(&mut self, hosts: &[Host]) {
+    /// Counts all hosts as untried again.
+    pub(super) fn reset(&mut self, hosts: &[Host]) {
         self.untried = hosts.to_vec();
         self.silent.clear();
     }
@@ -115,29 +116,33 @@ impl Failures {
         self.lookups.retain(|host, _| hosts.contains(host));
         self.unrecoverable_rounds = 0;
         self.begin_round();
-        self.expect(hosts);
+        self.reset(hosts);
     }
 
     pub(super) fn begin_round(&mut self) {
-        self.kinds = Kinds::default();
+        self.round = RoundFailures::default();
     }
 
-    /// Returns [`Step::Unrecoverable`] if waiting cannot help after this round. An attempt that is
+    /// Returns [`SearchStep::Unrecoverable`] if waiting cannot help after this round. An attempt that is
     /// still running may succeed.
     ///
     /// A name may stand for many servers although it has one address at a time. So names are tried
-    /// in several rounds: one server that refuses the client says nothing about the others.
-    pub(super) fn unrecoverable(&mut self, hosts: &[Host], is_running: bool) -> Option<Step> {
-        let Kinds { any, may_pass, others, .. } = self.kinds;
-        let is_unrecoverable = any && !may_pass && !is_running;
+    /// in several rounds: one server that refuses the client says nothing about the other servers.
+    pub(super) fn unrecoverable(&mut self, hosts: &[Host], is_running: bool) -> Option<SearchStep> {
+        let RoundFailures { has_any, has_temporary, has_non_refusal, .. } = self.round;
+        let is_unrecoverable = has_any && !has_temporary && !is_running;
         self.unrecoverable_rounds =
             if is_unrecoverable { self.unrecoverable_rounds + 1 } else { 0 };
         let is_name = |host: &Host| host.name.parse::<IpAddr>().is_err();
-        let rounds = if hosts.iter().any(is_name) { ROUNDS_BY_NAME } else { 1 };
-        (self.unrecoverable_rounds >= rounds).then_some(Step::Unrecoverable { refused: !others })
+        let rounds = if hosts.iter().any(is_name) { MAX_ROUNDS_FOR_NAMES } else { 1 };
+        if self.unrecoverable_rounds < rounds {
+            return None;
+        }
+        Some(SearchStep::Unrecoverable { refused: !has_non_refusal })
     }
 
-    /// Returns each host that has failed, and those of `running` that have not, with the reason.
+    /// Returns the hosts that have failed, and the hosts in `running` that have not failed yet,
+    /// each with its reason.
     pub(super) fn list<'a>(
         &self,
         running: impl Iterator<Item = (&'a Host, &'a str)>,
@@ -160,7 +165,7 @@ impl Failures {
 }
 
 /// How many rounds in a row must fail permanently before hosts with names count as unusable.
-const ROUNDS_BY_NAME: u32 = 3;
+const MAX_ROUNDS_FOR_NAMES: u32 = 3;
 
 pub(super) const STILL_RESOLVING: &str = "the host name is still being resolved";
 
@@ -174,7 +179,7 @@ mod tests {
     }
 
     /// Returns after how many rounds of rejections the failure counts as unrecoverable.
-    fn rounds_until_unrecoverable(failures: &mut Failures, hosts: &[Host]) -> Option<u32> {
+    fn rounds_until_unrecoverable(failures: &mut HostFailures, hosts: &[Host]) -> Option<u32> {
         (1..10).find(|_| {
             failures.note(&hosts[0], Reason::new(ConnectFailure::Credentials, "rejected"), true);
             let unrecoverable = failures.unrecoverable(hosts, false);
@@ -185,8 +190,8 @@ mod tests {
 
     #[test]
     fn address_has_one_round_and_a_name_several_after_each_connection() {
-        for (hosts, rounds) in [(hosts("10.0.0.1"), 1), (hosts("zk"), ROUNDS_BY_NAME)] {
-            let mut failures = Failures::new(&hosts);
+        for (hosts, rounds) in [(hosts("10.0.0.1"), 1), (hosts("zk"), MAX_ROUNDS_FOR_NAMES)] {
+            let mut failures = HostFailures::new(&hosts);
             assert_eq!(rounds_until_unrecoverable(&mut failures, &hosts), Some(rounds));
             failures.connected();
             assert_eq!(rounds_until_unrecoverable(&mut failures, &hosts), Some(rounds));
@@ -196,8 +201,8 @@ mod tests {
     #[test]
     fn refusal_is_not_hidden_by_a_dead_address_in_the_same_round() {
         let hosts = hosts("zk");
-        let mut failures = Failures::new(&hosts);
-        let why = |failures: &Failures| failures.list([].into_iter()).remove(0).why;
+        let mut failures = HostFailures::new(&hosts);
+        let why = |failures: &HostFailures| failures.list([].into_iter()).remove(0).why;
         failures.note(&hosts[0], Reason::new(ConnectFailure::Credentials, "rejected"), false);
         failures.note(&hosts[0], "down".into(), true);
         assert_eq!(why(&failures), "rejected");
@@ -210,9 +215,9 @@ mod tests {
     fn silent_address_counts_again_when_the_hosts_are_expected_to_work() {
         let hosts = hosts("zk");
         let address = SocketAddr::new([10, 0, 0, 1].into(), 2181);
-        let mut failures = Failures::new(&hosts);
+        let mut failures = HostFailures::new(&hosts);
         failures.note_silent(address);
-        failures.expect(&hosts);
+        failures.reset(&hosts);
         assert!(!failures.was_silent(address));
     }
 
@@ -220,11 +225,11 @@ mod tests {
     fn failures_of_the_old_hosts_do_not_count_for_the_new_ones() {
         let old = hosts("old");
         let new = hosts("new");
-        let mut failures = Failures::new(&old);
+        let mut failures = HostFailures::new(&old);
         rounds_until_unrecoverable(&mut failures, &old);
         failures.note(&old[0], "refused".into(), true);
         failures.replace(&new);
-        assert!(!failures.are_complete());
-        assert_eq!(rounds_until_unrecoverable(&mut failures, &new), Some(ROUNDS_BY_NAME));
+        assert!(!failures.have_all_failed());
+        assert_eq!(rounds_until_unrecoverable(&mut failures, &new), Some(MAX_ROUNDS_FOR_NAMES));
     }
 }

@@ -1,11 +1,11 @@
-//! What the result of a name lookup changes.
+//! Handles the results of name lookups.
 
 use std::net::SocketAddr;
 use std::time::Instant;
 
 use crate::backoff::Backoff;
 use crate::session::hosts::Host;
-use crate::session::search::{MAX_RESOLVE_PAUSE, RESOLVE_AHEAD, Search, Stage};
+use crate::session::search::{MAX_RESOLVE_INTERVAL, MIN_RESOLVE_INTERVAL, Search, SearchStage};
 
 impl Search {
     /// Records the result of a name lookup, whenever it arrives.
@@ -18,18 +18,19 @@ impl Search {
         let Some(at) = self.lookups.iter().position(|lookup| lookup.host == *host) else {
             return;
         };
-        let was_silent = self.lookups.swap_remove(at).awaited.is_none();
-        if let Stage::Connected(_) = self.stage {
+        let was_silent = self.lookups.swap_remove(at).wait_until.is_none();
+        if let SearchStage::Connected(_) = self.stage {
             // There is a connection, so no address needs to be tried.
-            self.resolve_pause = match answer {
+            self.resolve_interval = match answer {
                 Ok(addresses) if !addresses.is_empty() => {
                     self.remember(host, addresses);
-                    RESOLVE_AHEAD
+                    MIN_RESOLVE_INTERVAL
                 }
                 // The name may never resolve.
-                _ => Backoff::new(RESOLVE_AHEAD, MAX_RESOLVE_PAUSE).after(self.resolve_pause),
+                _ => Backoff::new(MIN_RESOLVE_INTERVAL, MAX_RESOLVE_INTERVAL)
+                    .after(self.resolve_interval),
             };
-            return self.plan_ahead(now);
+            return self.schedule_lookup(now);
         }
         let why = match answer {
             Ok(addresses) if !addresses.is_empty() => {
@@ -48,7 +49,7 @@ impl Search {
         };
         self.failures.note_lookup(host, Some(why.clone()));
         if was_silent || !self.use_remembered(host, now) {
-            self.note(host, why.into());
+            self.record_failure(host, why.into());
         }
     }
 }

@@ -1,31 +1,31 @@
 //! What a remembered address may be used for.
 //!
 //! An address is *confirmed* if the connect string contains it, or if the latest lookup of its name
-//! in this search has returned it. Any other address is only *remembered*, including that of the
-//! lost connection. It may belong to another ensemble by now: Kubernetes removes the name of a pod
-//! that is down, and gives its address to the next one.
+//! in this search has returned it. Any other address is only *remembered*, including the address of
+//! the lost connection. A remembered address may belong to another ensemble by now: Kubernetes
+//! removes the name of a pod that is down, and gives its address to the next pod.
 //!
 //! So a remembered address serves only to save the current session. It is not dialed after the
-//! session's timeout or for a new session, and the only answer that counts is that the server has
-//! the session.
+//! session's timeout or for a new session. Its server may accept the session, but a report of an
+//! expiry from that server is ignored.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
 use crate::session::hosts::Host;
-use crate::session::search::{Search, Server, Stage};
+use crate::session::search::{CurrentServer, Search, SearchStage};
 
 impl Search {
     /// Whether the current handshake is with a server at a remembered address.
     pub(crate) fn is_at_remembered_address(&self) -> bool {
-        matches!(&self.stage, Stage::Handshake(server)
+        matches!(&self.stage, SearchStage::Handshake(server)
             if !server.was_confirmed && !self.is_confirmed(&server.host, server.address))
     }
 
     /// Forgets the address of the current handshake, until a lookup returns it again.
     pub(crate) fn forget_address(&mut self) {
-        let Stage::Handshake(Server { address, .. }) = self.stage else { return };
-        self.known.retain_mut(|(_, addresses)| {
+        let SearchStage::Handshake(CurrentServer { address, .. }) = self.stage else { return };
+        self.known_addresses.retain_mut(|(_, addresses)| {
             addresses.retain(|other| *other != address);
             !addresses.is_empty()
         });
@@ -48,25 +48,26 @@ impl Search {
         self.confirmed.extend(addresses.iter().map(|address| (host.clone(), *address)));
     }
 
-    /// Stores the addresses of a name, and returns the previous ones.
+    /// Stores the addresses of a name, and returns the previous addresses.
     pub(super) fn remember(&mut self, host: &Host, addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
-        match self.known.iter_mut().find(|(known, _)| known == host) {
+        match self.known_addresses.iter_mut().find(|(known, _)| known == host) {
             Some((_, known)) => std::mem::replace(known, addresses),
             None => {
-                self.known.push((host.clone(), addresses));
+                self.known_addresses.push((host.clone(), addresses));
                 Vec::new()
             }
         }
     }
 
-    /// Tries the remembered addresses of a name whose lookup has failed or takes long. Returns
-    /// whether there are any that may be used.
+    /// Tries the remembered addresses of a name whose lookup has failed or is slow. Returns whether
+    /// any address may be used.
     pub(super) fn use_remembered(&mut self, host: &Host, now: Instant) -> bool {
         self.confirmed.retain(|(name, _)| name != host);
         if !self.may_save_session(now) {
-            self.known.retain(|(name, _)| name != host);
+            self.known_addresses.retain(|(name, _)| name != host);
         }
-        let Some((_, addresses)) = self.known.iter().find(|(name, _)| name == host) else {
+        let Some((_, addresses)) = self.known_addresses.iter().find(|(name, _)| name == host)
+        else {
             return false;
         };
         self.queue(host, addresses.clone(), now);
@@ -74,6 +75,6 @@ impl Search {
     }
 
     fn may_save_session(&self, now: Instant) -> bool {
-        self.has_session && self.session_over.is_some_and(|over| now < over)
+        self.has_session && self.session_expiry.is_some_and(|over| now < over)
     }
 }

@@ -4,25 +4,25 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::session::hosts::Host;
-use crate::session::probing::Question;
+use crate::session::probing::ProbeKind;
 
 /// The next thing to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum SearchStep {
     /// Resolve the host's name, and report the result to `Search::resolved`.
     Resolve(Host),
-    /// Connect to the address, and report the result to `Search::refused` or
+    /// Connect to the address, and report the result to `Search::on_dial_failed` or
     /// `Search::connected`. Everything that precedes the ZooKeeper handshake belongs to this
     /// step: certificates and tickets are fetched before it, and the TLS handshake follows it.
     Dial { id: usize, host: Host, address: SocketAddr },
-    /// Ask the other servers, and report the result to `Search::verdict`.
-    Probe(Question),
-    /// Ask these hosts why they close connections, and report the result to `Search::verdict`.
+    /// Ask the other servers, and report the result to `Search::on_probe_result`.
+    Probe(ProbeKind),
+    /// Ask these hosts why they close connections, and report the result to `Search::on_probe_result`.
     Diagnose(Vec<Host>),
-    /// Log that there has been no connection for this long. `Search::tried` returns the reasons.
+    /// Log that there has been no connection for this long. `Search::failed_hosts` returns the reasons.
     Report(Duration),
-    /// Each host of the round has failed for a reason that will not go away by itself. The next
-    /// round follows nevertheless.
+    /// Each host of the round has failed for a permanent reason. The next round follows
+    /// nevertheless.
     Unrecoverable {
         /// Whether each host refused the client's identity.
         refused: bool,

@@ -14,9 +14,9 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::error::ConnectFailure;
-use crate::session::probing::Verdict;
+use crate::session::probing::ProbeResult;
 
-/// What happens to a connection attempt to an address.
+/// The behaviour of an address towards connection attempts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Peer {
     Refuses,
@@ -34,23 +34,23 @@ enum Peer {
     ServesAfter(Duration),
 }
 
-/// What happens to a name lookup.
+/// The behaviour of the name server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Names {
+enum NameServer {
     Answers(Duration),
     Fails(Duration),
     Silent,
 }
 
 #[derive(Debug)]
-enum Event {
+enum NetEvent {
     Resolved(Host, Result<Vec<SocketAddr>, String>),
     Accepted(usize),
     Refused(usize),
     HungUp,
     Rejected(ConnectFailure),
     Established,
-    Verdict,
+    ProbeResult,
 }
 
 /// A client's search and its environment. Each message takes a millisecond.
@@ -62,15 +62,15 @@ struct Net {
     /// The time at which the session expires, if there is one.
     session_until: Option<Instant>,
     peers: BTreeMap<SocketAddr, Peer>,
-    names: Names,
+    names: NameServer,
     addresses: BTreeMap<String, Vec<SocketAddr>>,
-    events: BTreeMap<(Instant, usize), Event>,
+    events: BTreeMap<(Instant, usize), NetEvent>,
     greeting_until: Option<Instant>,
     greeted: Option<SocketAddr>,
     /// The addresses that were tried, and when.
     dialed: Vec<(Duration, SocketAddr)>,
-    /// The questions to the other servers, and when they were asked.
-    asked: Vec<(Duration, Question)>,
+    /// The probes of the other servers, and when they started.
+    asked: Vec<(Duration, ProbeKind)>,
     /// The times at which hosts were asked why they close connections.
     diagnosed: Vec<Duration>,
     /// The names that were resolved.
@@ -86,7 +86,7 @@ struct Net {
 }
 
 /// A search with more steps at one point in time is in an endless loop.
-const MOST_AT_ONCE: usize = 1_000;
+const MAX_STEPS_AT_ONCE: usize = 1_000;
 
 fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
@@ -123,7 +123,7 @@ impl Net {
             timeout,
             session_until: None,
             peers: all().map(|(n, peer)| (at(n), *peer)).collect(),
-            names: Names::Answers(ms(1)),
+            names: NameServer::Answers(ms(1)),
             addresses: all().map(|(n, _)| (format!("zk{n}"), vec![at(n)])).collect(),
             events: BTreeMap::new(),
             greeting_until: None,
@@ -153,7 +153,7 @@ impl Net {
     }
 
     /// Ends the connection. The last reply arrived `silent` ago.
-    fn lose(&mut self, cause: Cause, silent: Duration) {
+    fn lose(&mut self, cause: DisconnectCause, silent: Duration) {
         self.session_until = Some(self.now + self.timeout - silent);
         self.start = self.now;
         self.dialed.clear();
@@ -161,64 +161,67 @@ impl Net {
         self.search.lost(cause, "lost", self.timeout, self.now);
     }
 
-    fn later(&mut self, after: Duration, event: Event) {
+    fn later(&mut self, after: Duration, event: NetEvent) {
         self.count += 1;
         self.events.insert((self.now + after, self.count), event);
     }
 
     fn steps(&mut self) {
-        let mut left = MOST_AT_ONCE;
+        let mut left = MAX_STEPS_AT_ONCE;
         while let Some(step) = self.search.next(self.now) {
             left = left.checked_sub(1).expect("the search comes to rest");
             match step {
-                Step::Resolve(host) => {
+                SearchStep::Resolve(host) => {
                     self.looked_up.push(host.name.clone());
                     let found = self.addresses.get(&host.name).cloned().unwrap_or_default();
                     match self.names {
-                        Names::Answers(after) => {
-                            self.later(after, Event::Resolved(host, Ok(found)))
+                        NameServer::Answers(after) => {
+                            self.later(after, NetEvent::Resolved(host, Ok(found)))
                         }
-                        Names::Fails(after) => {
-                            self.later(after, Event::Resolved(host, Err("no name server".into())));
+                        NameServer::Fails(after) => {
+                            self.later(
+                                after,
+                                NetEvent::Resolved(host, Err("no name server".into())),
+                            );
                         }
-                        Names::Silent => {}
+                        NameServer::Silent => {}
                     }
                 }
-                Step::Dial { id, address, .. } => {
+                SearchStep::Dial { id, address, .. } => {
                     self.dialed.push((self.now - self.start, address));
                     match self.peers.get(&address) {
-                        Some(Peer::Refuses) => self.later(ms(1), Event::Refused(id)),
-                        Some(Peer::RefusesLate) => self.later(ms(1_010), Event::Refused(id)),
+                        Some(Peer::Refuses) => self.later(ms(1), NetEvent::Refused(id)),
+                        Some(Peer::RefusesLate) => self.later(ms(1_010), NetEvent::Refused(id)),
                         Some(&Peer::ServesAfter(time)) => {
-                            self.search.extend(id, self.now + ms(20_000));
-                            self.later(time, Event::Accepted(id));
+                            self.search.extend_deadline(id, self.now + ms(20_000));
+                            self.later(time, NetEvent::Accepted(id));
                         }
                         Some(Peer::Swallows) | None => {}
-                        Some(_) => self.later(ms(1), Event::Accepted(id)),
+                        Some(_) => self.later(ms(1), NetEvent::Accepted(id)),
                     }
                 }
-                Step::Diagnose(_) => {
+                SearchStep::Diagnose(_) => {
                     self.diagnosed.push(self.now - self.start);
-                    self.search.verdict(Verdict::Causes(Vec::new()), self.now);
+                    self.search.on_probe_result(ProbeResult::Causes(Vec::new()), self.now);
                 }
-                Step::Report(searching) => self.reports.push(searching.as_secs()),
-                Step::Unrecoverable { refused } => {
+                SearchStep::Report(searching) => self.reports.push(searching.as_secs()),
+                SearchStep::Unrecoverable { refused } => {
                     self.unrecoverable.push((self.now - self.start, refused))
                 }
-                Step::EachFailed => self.each_failed.push(self.now - self.start),
-                Step::Probe(question) => {
+                SearchStep::EachFailed => self.each_failed.push(self.now - self.start),
+                SearchStep::Probe(question) => {
                     self.asked.push((self.now - self.start, question));
-                    self.later(ms(1), Event::Verdict);
+                    self.later(ms(1), NetEvent::ProbeResult);
                 }
             }
         }
     }
 
-    fn handle(&mut self, event: Event) {
+    fn handle(&mut self, event: NetEvent) {
         match event {
-            Event::Resolved(host, answer) => self.search.resolved(&host, answer, self.now),
-            Event::Refused(id) => self.search.refused(id, "refused", self.now),
-            Event::Accepted(id) => {
+            NetEvent::Resolved(host, answer) => self.search.resolved(&host, answer, self.now),
+            NetEvent::Refused(id) => self.search.on_dial_failed(id, "refused", self.now),
+            NetEvent::Accepted(id) => {
                 let address = self.dial_of(id);
                 if self.search.connected(id, self.now).is_none() {
                     return;
@@ -229,33 +232,37 @@ impl Net {
                 self.greeted = address;
                 match address.and_then(|address| self.peers.get(&address)) {
                     Some(Peer::Serves | Peer::ServesAfter(_)) => {
-                        self.later(ms(1), Event::Established);
+                        self.later(ms(1), NetEvent::Established);
                     }
-                    Some(Peer::HangsUp) => self.later(ms(1), Event::HungUp),
-                    Some(Peer::Rejects(why)) => self.later(ms(1), Event::Rejected(*why)),
+                    Some(Peer::HangsUp) => self.later(ms(1), NetEvent::HungUp),
+                    Some(Peer::Rejects(why)) => self.later(ms(1), NetEvent::Rejected(*why)),
                     _ => {}
                 }
             }
-            Event::HungUp => self.end_greeting(Cause::Cut, "turned away".into()),
-            Event::Rejected(why) => self.end_greeting(Cause::Useless, Reason::new(why, "rejected")),
-            Event::Established => {
+            NetEvent::HungUp => self.fail_handshake(DisconnectCause::Closed, "turned away".into()),
+            NetEvent::Rejected(why) => {
+                self.fail_handshake(DisconnectCause::Unusable, Reason::new(why, "rejected"))
+            }
+            NetEvent::Established => {
                 self.greeting_until = None;
                 self.search.established(false, self.now);
             }
-            Event::Verdict => drop(self.search.verdict(Verdict::Nothing, self.now)),
+            NetEvent::ProbeResult => {
+                drop(self.search.on_probe_result(ProbeResult::Inconclusive, self.now))
+            }
         }
     }
 
     /// Returns the hosts that have failed, each with its reason.
-    fn tried(&self) -> Vec<(String, String)> {
-        self.search.tried().into_iter().map(|failed| (failed.host, failed.why)).collect()
+    fn failed_hosts(&self) -> Vec<(String, String)> {
+        self.search.failed_hosts().into_iter().map(|failed| (failed.host, failed.why)).collect()
     }
 
     fn dial_of(&self, id: usize) -> Option<SocketAddr> {
         self.search.dials.iter().find(|dial| dial.id == id).map(|dial| dial.address)
     }
 
-    fn end_greeting(&mut self, cause: Cause, why: Reason) {
+    fn fail_handshake(&mut self, cause: DisconnectCause, why: Reason) {
         self.greeting_until = None;
         self.search.lost(cause, why, self.timeout, self.now);
     }
@@ -263,10 +270,10 @@ impl Net {
     /// Lets time pass until a server has accepted the session, up to `limit`. Returns its address.
     fn run_until_connected(&mut self, limit: Duration) -> Option<SocketAddr> {
         let end = self.now + limit;
-        let mut left = MOST_AT_ONCE;
+        let mut left = MAX_STEPS_AT_ONCE;
         loop {
             self.steps();
-            if matches!(self.search.stage, Stage::Connected(_)) {
+            if matches!(self.search.stage, SearchStage::Connected(_)) {
                 return self.greeted;
             }
             let event = self.events.keys().next().map(|(at, _)| *at);
@@ -279,11 +286,11 @@ impl Net {
                 return None;
             };
             assert!(next >= self.now || event != Some(next), "time does not go back");
-            left = if next > self.now { MOST_AT_ONCE } else { left - 1 };
+            left = if next > self.now { MAX_STEPS_AT_ONCE } else { left - 1 };
             assert!(left > 0, "the search waits for something that is to come");
             self.now = next.max(self.now);
             if self.greeting_until.is_some_and(|until| self.now >= until) {
-                self.end_greeting(Cause::Useless, "turned away".into());
+                self.fail_handshake(DisconnectCause::Unusable, "turned away".into());
             }
             while let Some(entry) = self.events.first_entry().filter(|e| e.key().0 <= self.now) {
                 let event = entry.remove();
@@ -307,9 +314,9 @@ impl Net {
         }
     }
 
-    /// Lets time pass until the other servers are asked a question, up to `limit`. Returns the
-    /// question.
-    fn run_until_asked(&mut self, limit: Duration) -> Question {
+    /// Lets time pass until the other servers are probed, up to `limit`. Returns the kind of the
+    /// probe.
+    fn run_until_probe(&mut self, limit: Duration) -> ProbeKind {
         let end = self.now + limit;
         let before = self.asked.len();
         while self.asked.len() == before {

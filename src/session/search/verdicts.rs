@@ -1,46 +1,56 @@
-//! The questions to other servers, and what the client does about their answers.
+//! Probes of the other servers, and what the client does about their results.
 
 use std::time::Instant;
 
-use super::{Decision, Search};
-use crate::session::probing::{Question, Verdict};
+use super::{ProbeAction, Search};
+use crate::session::probing::{ProbeKind, ProbeResult};
 
 impl Search {
-    /// Asks `question` once, at `at`, if the current connection lasts that long. If it is planned
-    /// already, it keeps its time.
-    pub(crate) fn ask(&mut self, question: Question, at: Instant) {
-        self.probing.schedule(question, at);
+    /// Schedules one probe at `at`, if the current connection lasts that long. A probe that is
+    /// already scheduled keeps its time.
+    pub(crate) fn schedule_probe(&mut self, kind: ProbeKind, at: Instant) {
+        self.probing.schedule(kind, at);
     }
 
-    /// Handles the answer of the other servers.
-    pub(crate) fn verdict(&mut self, verdict: Verdict, now: Instant) -> Option<Decision> {
-        if let Verdict::Causes(causes) = verdict {
+    /// Handles the result of a probe.
+    pub(crate) fn on_probe_result(
+        &mut self,
+        result: ProbeResult,
+        now: Instant,
+    ) -> Option<ProbeAction> {
+        if let ProbeResult::Causes(causes) = result {
             self.diagnosis.answered(causes, now);
-            self.has_news = true;
+            self.has_changed_failures = true;
             return None;
         }
-        let question = self.probing.answered(now)?;
+        let kind = self.probing.answered(now)?;
         let behind_since = self.leader_behind_since.take().unwrap_or(now);
-        if matches!(question, Question::Preferred | Question::Foreign) {
+        if matches!(kind, ProbeKind::Preferred | ProbeKind::Foreign) {
             self.probing.stop();
         }
-        match (question, verdict) {
-            (Question::Preferred, Verdict::ReadWrite(host, address)) => {
+        match (kind, result) {
+            (ProbeKind::Preferred, ProbeResult::ReadWrite(host, address)) => {
                 self.preferred = Some((host.clone(), address));
                 self.is_fallback = true;
-                Some(Decision::ReturnTo(host))
+                Some(ProbeAction::ReturnTo(host))
             }
-            (Question::Foreign, Verdict::NotOneEnsemble(proof)) => Some(Decision::Warn(proof)),
-            (Question::Writable, Verdict::ReadWrite(host, address)) => {
+            (ProbeKind::Foreign, ProbeResult::NotOneEnsemble(proof)) => {
+                Some(ProbeAction::Warn(proof))
+            }
+            (ProbeKind::Writable, ProbeResult::ReadWrite(host, address)) => {
                 self.preferred = Some((host.clone(), address));
-                Some(Decision::MoveTo(host))
+                Some(ProbeAction::MoveTo(host))
             }
-            (Question::Behind, Verdict::AllBehind) => Some(Decision::GiveUpSession),
-            // A leader that is cut off does not notice that at once. One that keeps its quorum for
-            // a session timeout has expired the session, if it ever knew it.
-            (Question::Behind, Verdict::LeaderBehind) => {
+            (ProbeKind::Behind, ProbeResult::AllBehind) => Some(ProbeAction::GiveUpSession),
+            // A leader that is cut off does not notice that at once. But a leader that keeps its
+            // quorum for a session timeout has expired the session, if it ever knew the session.
+            (ProbeKind::Behind, ProbeResult::LeaderBehind) => {
                 self.leader_behind_since = Some(behind_since);
-                (now >= behind_since + self.session_timeout).then_some(Decision::GiveUpSession)
+                if now >= behind_since + self.session_timeout {
+                    Some(ProbeAction::GiveUpSession)
+                } else {
+                    None
+                }
             }
             _ => None,
         }

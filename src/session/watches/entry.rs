@@ -5,15 +5,16 @@
 //!
 //! * A one-shot read on a path with a persistent watch requests no watch, because the persistent
 //!   watch delivers its event.
-//! * A persistent watch on a path with a recursive one is requested together with the recursive
-//!   one, in one request: between two, the server would not report what is below the path. The
-//!   recursive mode then remains until the last watcher of the path is removed.
+//! * A persistent watch on a path with a recursive watch is requested together with the recursive
+//!   watch, in one request. Between two requests, the server would not report changes below the
+//!   path. The recursive mode then remains until the last watcher of the path is removed.
 //! * One-shot watches are not removed on the server while there is a persistent one, because the
 //!   request would remove both.
 //!
-//! The server processes requests in order. So the mode that it will have when the next request
-//! reaches it is known when that request is sent ([`Entry::requested`]), and the mode that it had
-//! when it sent an event is known from the last reply before that event ([`Entry::confirmed`]).
+//! The server processes requests in order. So when the client sends a request, it knows the mode
+//! that the server will have when the request arrives ([`PathEntry::requested`]). And the last reply
+//! before an event shows the mode that the server had when it sent the event
+//! ([`PathEntry::confirmed`]).
 
 use super::id::WatchId;
 use super::kind::WatchKind;
@@ -34,7 +35,7 @@ impl<W> Keyed for Watcher<W> {
 }
 
 #[derive(Debug)]
-pub(super) struct Entry<W> {
+pub(super) struct PathEntry<W> {
     pub(super) watchers: SmallList<Watcher<W>>,
     /// The requests in flight that set a watch on this path, and how many of them add a persistent
     /// watch for a caller.
@@ -44,12 +45,12 @@ pub(super) struct Entry<W> {
     pub(super) requested: Modes,
     /// The mode that the server had at its last reply.
     pub(super) confirmed: Modes,
-    /// Whether a one-shot read requested no watch because of a persistent one that is not confirmed
-    /// yet.
-    relied: bool,
-    /// Whether a persistent watch was requested [together with](SendAs::WithRecursive) the
-    /// recursive one, while such requests are in flight.
-    paired: bool,
+    /// Whether a one-shot read requested no watch, because it relies on a persistent watch that is
+    /// not confirmed yet.
+    relies_on_unconfirmed: bool,
+    /// Whether a request in flight asks for a persistent watch [together
+    /// with](SendAs::WithRecursive) the recursive watch.
+    is_paired: bool,
     /// Whether the server has more watches than `watchers` need.
     pub(super) stale: bool,
 }
@@ -90,7 +91,7 @@ impl Modes {
     }
 }
 
-impl<W> Entry<W> {
+impl<W> PathEntry<W> {
     pub(super) fn any(&self, wanted: impl Fn(WatchKind) -> bool) -> bool {
         self.watchers.iter().any(|w| wanted(w.kind))
     }
@@ -104,7 +105,7 @@ impl<W> Entry<W> {
         self.arming += 1;
         if kind.is_one_shot() {
             let covered = self.requested.covers(kind);
-            self.relied |= covered && !self.confirmed.any();
+            self.relies_on_unconfirmed |= covered && !self.confirmed.any();
             return if covered { SendAs::WithoutWatch } else { SendAs::Unchanged };
         }
         self.arming_persistent += 1;
@@ -112,7 +113,7 @@ impl<W> Entry<W> {
         if kind == WatchKind::Recursive || !self.requested.recursive {
             return SendAs::Unchanged;
         }
-        self.paired = true;
+        self.is_paired = true;
         SendAs::WithRecursive
     }
 
@@ -120,20 +121,22 @@ impl<W> Entry<W> {
     pub(super) fn armed(&mut self, kind: WatchKind) {
         self.finish_arming(kind);
         self.confirmed.add(kind);
-        self.relied &= !self.confirmed.any();
+        self.relies_on_unconfirmed &= !self.confirmed.any();
     }
 
-    /// Notes that the server has set no watch. Returns whether later requests relied on that watch.
+    /// Notes that the server has set no watch. Returns whether later requests relied on that watch,
+    /// so that only a new connection repairs the server's watches.
     pub(super) fn refused(&mut self, kind: WatchKind) -> bool {
-        // A persistent watch may have been requested together with this one, which is not to be
-        // set.
-        let was_paired = self.paired && kind == WatchKind::Recursive && !self.confirmed.recursive;
+        // A later request for a persistent watch may include this recursive watch, and would set it
+        // although it was refused.
+        let was_paired =
+            self.is_paired && kind == WatchKind::Recursive && !self.confirmed.recursive;
         self.finish_arming(kind);
         if kind.is_one_shot() {
             return false;
         }
-        // Another watch may still be set, but events before it were missed.
-        if std::mem::take(&mut self.relied) && !self.is_unused() {
+        // A later request may still set a watch, but the events until then were missed.
+        if std::mem::take(&mut self.relies_on_unconfirmed) && !self.is_unused() {
             return true;
         }
         if self.arming_persistent == 0 {
@@ -147,12 +150,12 @@ impl<W> Entry<W> {
         self.arming = self.arming.saturating_sub(1);
         if !kind.is_one_shot() {
             self.arming_persistent = self.arming_persistent.saturating_sub(1);
-            self.paired &= self.arming_persistent > 0;
+            self.is_paired &= self.arming_persistent > 0;
         }
     }
 
     /// Notes that a removal of all watches of a `WatcherType` is about to be sent. Returns whether
-    /// the request must only check for them, because the removal would affect others.
+    /// to send checkWatches instead, because the removal would affect other watches.
     pub(super) fn removing(&mut self, watcher_type: WatcherType) -> bool {
         if watcher_type == WatcherType::Any {
             self.requested = Modes::NONE;
@@ -165,7 +168,7 @@ impl<W> Entry<W> {
     }
 
     /// Records that a removal was refused, so the server still has the same watches as before.
-    pub(super) fn not_removed(&mut self) {
+    pub(super) fn on_remove_refused(&mut self) {
         self.requested.persistent |= self.confirmed.persistent;
         self.requested.recursive |= self.confirmed.recursive;
     }
@@ -177,13 +180,13 @@ impl<W> Entry<W> {
         self.watchers.iter().for_each(|w| needed.add(w.kind));
         self.requested = needed;
         self.confirmed = needed;
-        self.relied = false;
-        self.paired = false;
+        self.relies_on_unconfirmed = false;
+        self.is_paired = false;
         self.stale = false;
     }
 }
 
-impl<W> Default for Entry<W> {
+impl<W> Default for PathEntry<W> {
     fn default() -> Self {
         Self {
             watchers: SmallList::None,
@@ -191,8 +194,8 @@ impl<W> Default for Entry<W> {
             arming_persistent: 0,
             requested: Modes::NONE,
             confirmed: Modes::NONE,
-            relied: false,
-            paired: false,
+            relies_on_unconfirmed: false,
+            is_paired: false,
             stale: false,
         }
     }
@@ -205,7 +208,7 @@ mod tests {
 
     #[test]
     fn refused_recursive_watch_matters_only_while_a_request_paired_with_it_is_in_flight() {
-        let mut entry = Entry::<()>::default();
+        let mut entry = PathEntry::<()>::default();
         for kind in [Persistent, Recursive, Persistent] {
             entry.arming(kind);
         }

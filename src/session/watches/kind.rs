@@ -35,7 +35,7 @@ impl WatchKind {
     }
 
     /// Whether `event`, on the watched path itself, ends a one-shot watch.
-    pub(super) fn is_spent_by(self, event: EventKind) -> bool {
+    pub(super) fn is_ended_by(self, event: EventKind) -> bool {
         self.is_one_shot() && self.receives(event, true)
     }
 
@@ -58,7 +58,7 @@ impl WatchKind {
         }
     }
 
-    /// Whether the server stores both kinds in one table, as it does for data and exist watches.
+    /// Whether the server stores both kinds in one table. It does so for data and exist watches.
     pub(super) fn shares_table(self, other: Self) -> bool {
         matches!(self, Self::Data | Self::Exist) && matches!(other, Self::Data | Self::Exist)
     }

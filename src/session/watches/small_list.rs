@@ -1,7 +1,7 @@
-//! A list that nearly always has one element, which is then stored in place, without an allocation.
+//! A list that nearly always has one element, which is then stored inline, without an allocation.
 //!
-//! If there are more, there may be very many, such as watches of many threads on one node. So the
-//! elements are sorted by a key, and found by it.
+//! If there are more elements, there may be very many, such as watches of many threads on one node.
+//! So the elements are sorted and looked up by a key.
 
 use std::collections::BTreeMap;
 
@@ -52,11 +52,11 @@ impl<T: Keyed> SmallList<T> {
             },
             Self::None | Self::One(_) => None,
             Self::Many(elements) => {
-                let gone = elements.remove(&key);
+                let removed = elements.remove(&key);
                 if elements.is_empty() {
                     *self = Self::None;
                 }
-                gone
+                removed
             }
         }
     }
@@ -71,9 +71,9 @@ impl<T: Keyed> SmallList<T> {
                 std::mem::take(self).into_each(take);
             }
             Self::Many(elements) => {
-                let gone: Vec<u64> =
+                let removed: Vec<u64> =
                     elements.values().filter(|element| wanted(element)).map(Keyed::key).collect();
-                gone.iter().filter_map(|key| elements.remove(key)).for_each(take);
+                removed.iter().filter_map(|key| elements.remove(key)).for_each(take);
             }
         }
     }
@@ -95,31 +95,31 @@ mod tests {
 
     thread_local! {
         /// How many elements were compared.
-        static LOOKS: Cell<usize> = const { Cell::new(0) };
+        static COMPARISONS: Cell<usize> = const { Cell::new(0) };
     }
 
     impl Keyed for u64 {
         fn key(&self) -> u64 {
-            LOOKS.set(LOOKS.get() + 1);
+            COMPARISONS.set(COMPARISONS.get() + 1);
             *self
         }
     }
 
-    fn all(few: &SmallList<u64>) -> Vec<u64> {
-        few.iter().copied().collect()
+    fn all(list: &SmallList<u64>) -> Vec<u64> {
+        list.iter().copied().collect()
     }
 
     #[test]
     fn it_is_a_list() {
         for len in 0..5 {
             for odd in [false, true] {
-                let mut few = SmallList::default();
-                (0..len).for_each(|n| few.push(n));
-                assert_eq!(all(&few), (0..len).collect::<Vec<_>>());
+                let mut list = SmallList::default();
+                (0..len).for_each(|n| list.push(n));
+                assert_eq!(all(&list), (0..len).collect::<Vec<_>>());
                 let mut taken = Vec::new();
-                few.take_if(|n| (n % 2 == 1) == odd, |n| taken.push(n));
+                list.take_if(|n| (n % 2 == 1) == odd, |n| taken.push(n));
                 assert!(taken.iter().all(|n| (n % 2 == 1) == odd));
-                taken.extend(all(&few));
+                taken.extend(all(&list));
                 taken.sort_unstable();
                 assert_eq!(taken, (0..len).collect::<Vec<_>>());
             }
@@ -129,25 +129,25 @@ mod tests {
     #[test]
     fn an_element_is_taken_out_by_its_key() {
         for len in 0..5 {
-            let mut few = SmallList::default();
-            (0..len).for_each(|n| few.push(n));
-            assert_eq!(few.remove(len), None);
+            let mut list = SmallList::default();
+            (0..len).for_each(|n| list.push(n));
+            assert_eq!(list.remove(len), None);
             for n in 0..len {
-                assert_eq!(few.remove(n), Some(n));
-                assert_eq!(few.remove(n), None);
-                assert_eq!(all(&few), (n + 1..len).collect::<Vec<_>>());
+                assert_eq!(list.remove(n), Some(n));
+                assert_eq!(list.remove(n), None);
+                assert_eq!(all(&list), (n + 1..len).collect::<Vec<_>>());
             }
-            assert!(matches!(few, SmallList::None));
+            assert!(matches!(list, SmallList::None));
         }
     }
 
     #[test]
-    fn one_among_very_many_is_found_without_a_look_at_each() {
-        let mut few = SmallList::default();
-        (0..1_000).for_each(|n| few.push(n));
-        LOOKS.set(0);
-        assert_eq!(few.remove(500), Some(500));
-        assert!(LOOKS.get() < 10, "{} looks", LOOKS.get());
+    fn one_among_very_many_is_found_without_a_linear_search() {
+        let mut list = SmallList::default();
+        (0..1_000).for_each(|n| list.push(n));
+        COMPARISONS.set(0);
+        assert_eq!(list.remove(500), Some(500));
+        assert!(COMPARISONS.get() < 10, "{} looks", COMPARISONS.get());
     }
 
     #[test]
@@ -157,9 +157,9 @@ mod tests {
 
     #[test]
     fn an_empty_list_holds_no_memory() {
-        let mut few = SmallList::default();
-        (0..3).for_each(|n| few.push(n));
-        few.take_if(|_| true, drop);
-        assert!(matches!(few, SmallList::None));
+        let mut list = SmallList::default();
+        (0..3).for_each(|n| list.push(n));
+        list.take_if(|_| true, drop);
+        assert!(matches!(list, SmallList::None));
     }
 }

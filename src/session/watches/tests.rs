@@ -155,18 +155,18 @@ fn one_shot_under_a_persistent_watch_is_covered() {
 }
 
 #[test]
-fn lasting_watch_in_flight_covers_until_it_is_refused() {
+fn persistent_watch_in_flight_covers_until_it_is_refused() {
     let mut table: Watches<()> = Watches::new();
     let path = Arc::from("/a");
     assert_eq!(table.arming(&path, Persistent), SendAs::Unchanged);
     assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
-    table.not_armed("/a", Data);
+    table.on_arm_failed("/a", Data);
     assert!(covered(&table, "/a", Data) && is_shared(&table, "/a"));
-    table.not_armed("/a", Persistent);
+    table.on_arm_failed("/a", Persistent);
     assert!(!covered(&table, "/a", Data) && !is_shared(&table, "/a"));
 }
 
-/// What the table makes of an event of the server, without the event itself.
+/// Returns the events that the table derives from an event of the server, without the event itself.
 fn implied(table: &mut Watches<()>, event: EventKind, path: &str, zxid: i64) -> Option<String> {
     let [own, implied] = table.interpret(event, path, Some(zxid));
     assert_eq!(own, Some((event, path)));
@@ -177,7 +177,7 @@ fn implied(table: &mut Watches<()>, event: EventKind, path: &str, zxid: i64) -> 
 }
 
 #[test]
-fn change_of_the_children_is_heard_once_beside_a_recursive_watch() {
+fn change_of_the_children_is_reported_once_beside_a_recursive_watch() {
     use EventKind::{ChildrenChanged, Created, DataChanged, Deleted};
     for kind in [Child, Persistent] {
         let mut table = Watches::new();
@@ -215,16 +215,16 @@ fn refused_persistent_watch_costs_the_connection_only_if_a_read_relied_on_it() {
     assert_eq!(table.arming(&path, Persistent), SendAs::Unchanged);
     assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
     // Reads that fail by themselves change nothing about that.
-    assert_eq!(table.not_armed("/a", Data), Disarm::Nothing);
+    assert_eq!(table.on_arm_failed("/a", Data), Disarm::Nothing);
     assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
-    assert_eq!(table.not_armed("/a", Persistent), Disarm::RenewAll);
+    assert_eq!(table.on_arm_failed("/a", Persistent), Disarm::Reconnect);
 
     let mut table = Watches::new();
     arm(&mut table, "/a", Data, 1);
     table.arming(&path, Persistent);
-    assert_eq!(table.not_armed("/a", Persistent), Disarm::Nothing, "it was there before");
+    assert_eq!(table.on_arm_failed("/a", Persistent), Disarm::Nothing, "it was there before");
     assert_eq!(table.arming(&path, Data), SendAs::Unchanged, "and the next one has to ask");
-    assert_eq!(table.not_armed("/a", Data), Disarm::Nothing);
+    assert_eq!(table.on_arm_failed("/a", Data), Disarm::Nothing);
 
     // It relied on a watch that was set, before or after the read was sent.
     for confirmed_first in [true, false] {
@@ -239,7 +239,7 @@ fn refused_persistent_watch_costs_the_connection_only_if_a_read_relied_on_it() {
         }
         table.armed(&path, Data, WatchId(2), ());
         table.arming(&path, Persistent);
-        assert_eq!(table.not_armed("/a", Persistent), Disarm::Nothing, "{confirmed_first}");
+        assert_eq!(table.on_arm_failed("/a", Persistent), Disarm::Nothing, "{confirmed_first}");
         assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
     }
 }
@@ -253,7 +253,7 @@ fn read_after_a_refused_persistent_watch_relies_on_the_next_one() {
     for _ in 0..2 {
         table.arming(&path, Persistent);
     }
-    assert_eq!(table.not_armed("/a", Persistent), Disarm::Nothing);
+    assert_eq!(table.on_arm_failed("/a", Persistent), Disarm::Nothing);
     assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
 }
 
@@ -263,14 +263,14 @@ fn refused_recursive_watch_costs_the_connection_if_a_persistent_one_may_have_set
     let mut table: Watches<()> = Watches::new();
     assert_eq!(table.arming(&path, Recursive), SendAs::Unchanged);
     assert_eq!(table.arming(&path, Persistent), SendAs::WithRecursive);
-    assert_eq!(table.not_armed("/a", Recursive), Disarm::RenewAll);
+    assert_eq!(table.on_arm_failed("/a", Recursive), Disarm::Reconnect);
 
-    // Unless it was there before.
+    // Unless the recursive watch was set before.
     let mut table = Watches::new();
     arm(&mut table, "/a", Recursive, 1);
     table.arming(&path, Recursive);
     assert_eq!(table.arming(&path, Persistent), SendAs::WithRecursive);
-    assert_eq!(table.not_armed("/a", Recursive), Disarm::Nothing);
+    assert_eq!(table.on_arm_failed("/a", Recursive), Disarm::Nothing);
 }
 
 #[test]
@@ -286,12 +286,13 @@ fn removal_on_request_is_known_to_the_requests_behind_it() {
             SendAs::Unchanged,
             "nothing will be there to rely on"
         );
-        table.not_armed("/a", Data);
+        table.on_arm_failed("/a", Data);
         // Refused: an overloaded server keeps the watch.
-        table.not_removed("/a");
+        table.on_remove_refused("/a");
         assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch, "{lasting:?}");
     }
-    // What was set behind it is new, and the server reports the changes of children by themselves.
+    // A watch that was set after the removal is new, so the server reports the changes of children
+    // itself.
     let mut table = Watches::new();
     arm(&mut table, "/a", Recursive, 1);
     table.before_send(&removal(WatcherType::Any), &mut Vec::new());
@@ -304,7 +305,7 @@ fn removal_on_request_is_known_to_the_requests_behind_it() {
 }
 
 #[test]
-fn removal_that_would_take_a_persistent_watch_along_is_made_up_for_later() {
+fn removal_that_would_remove_a_persistent_watch_too_is_deferred() {
     let mut table = Watches::new();
     arm(&mut table, "/a", Data, 1);
     arm(&mut table, "/a", Persistent, 2);
@@ -332,8 +333,8 @@ fn watch_given_up_under_a_request_that_fails_is_taken_off_the_server() {
     table.arming(&path, Child);
     // Not now, because the removal would reach the server after the requests in flight.
     assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Nothing));
-    assert_eq!(table.not_armed("/a", Data), Disarm::Nothing, "one is still under way");
-    assert_eq!(table.not_armed("/a", Child), Disarm::Remove(WatcherType::Any));
+    assert_eq!(table.on_arm_failed("/a", Data), Disarm::Nothing, "one is still under way");
+    assert_eq!(table.on_arm_failed("/a", Child), Disarm::Remove(WatcherType::Any));
     assert!(table.entries.is_empty());
 }
 
@@ -423,7 +424,7 @@ fn watch_given_up_during_a_request_is_taken_off_with_the_last_one() {
     assert_eq!(
         remove(&mut table, "/a", 2),
         Some(Disarm::Remove(WatcherType::Any)),
-        "not only that of the child"
+        "not only the watch on the children"
     );
 }
 
@@ -440,7 +441,7 @@ fn nothing_is_taken_back_while_the_path_is_being_armed() {
 }
 
 #[test]
-fn new_connection_owes_nothing_for_the_old_one() {
+fn new_connection_removes_no_watch_of_the_old_connection() {
     let mut table = Watches::new();
     arm(&mut table, "/a", Persistent, 1);
     arm(&mut table, "/a", Data, 2);
@@ -465,7 +466,7 @@ fn paths_without_watches_are_forgotten() {
         let path = Arc::from(format!("/{n}"));
         table.arming(&path, Data);
         match n % 4 {
-            0 => assert_eq!(table.not_armed(&path, Data), Disarm::Nothing),
+            0 => assert_eq!(table.on_arm_failed(&path, Data), Disarm::Nothing),
             _ => table.armed(&path, Data, WatchId(n), ()),
         }
         match n % 4 {

@@ -140,19 +140,19 @@ fn preparing(listener: &TcpListener) -> (Fixture, Command) {
 #[cfg(feature = "tls")]
 fn next_attempt_fails_while_a_recent_preparation_is_running() {
     let (mut fixture, _prepared) = preparing(&TcpListener::bind("127.0.0.1:0").unwrap());
-    fixture.io.dialer.search.refused(1, "ended by the test", fixture.now);
+    fixture.io.dialer.search.on_dial_failed(1, "ended by the test", fixture.now);
     for _ in 0..2 {
         fixture.now += ms(1_000);
         fixture.io.tick(fixture.now);
     }
-    assert!(fixture.io.dialer.search.tried()[0].why.contains("still being fetched"));
+    assert!(fixture.io.dialer.search.failed_hosts()[0].why.contains("still being fetched"));
     assert!(fixture.io.queue.recv_timeout(ms(50)).is_err(), "a second preparation");
 }
 
 #[test]
 #[cfg(feature = "tls")]
 fn slow_preparation_is_waited_for_until_its_time_limit() {
-    use crate::session::search::DIAL_MAX;
+    use crate::session::search::DIAL_TIMEOUT;
 
     for (seconds, is_in_time) in [(60, true), (150, false)] {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -161,15 +161,18 @@ fn slow_preparation_is_waited_for_until_its_time_limit() {
             fixture.now += ms(1_000);
             fixture.io.tick(fixture.now);
         }
-        let tried = fixture.io.dialer.search.tried();
+        let tried = fixture.io.dialer.search.failed_hosts();
         assert!(tried[0].why.contains("still being fetched"), "{tried:?}");
         let second = fixture.io.queue.recv_timeout(ms(if is_in_time { 50 } else { 60_000 }));
         assert_eq!(second.is_err(), is_in_time, "a second one follows only after the time limit");
         fixture.io.on_command(prepared, fixture.now);
-        assert_eq!(fixture.io.dialer.search.tried()[0].why == "still connecting", is_in_time);
+        assert_eq!(
+            fixture.io.dialer.search.failed_hosts()[0].why == "still connecting",
+            is_in_time
+        );
         listener.set_nonblocking(!is_in_time).unwrap();
         assert_eq!(listener.accept().is_ok(), is_in_time);
-        fixture.pass(DIAL_MAX);
+        fixture.pass(DIAL_TIMEOUT);
         assert!(!fixture.io.dialer.search.is_dialing(1), "the connection has the usual time");
     }
 }

@@ -20,7 +20,7 @@ use super::srvr::{REPLY_TIMEOUT, ServerRole, ServerStatus};
 use crate::io::net::four_letter;
 use crate::security::Security;
 use crate::session::hosts::Host;
-use crate::session::probing::Verdict;
+use crate::session::probing::ProbeResult;
 
 /// One reply to `srvr`.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +31,7 @@ struct Sample {
     received: u64,
 }
 
-pub(super) fn check_ensemble(hosts: &[Host], security: &Security) -> Verdict {
+pub(super) fn check_ensemble(hosts: &[Host], security: &Security) -> ProbeResult {
     let mut servers: Vec<(&Host, SocketAddr, Vec<Sample>)> = Vec::new();
     for host in hosts {
         let addresses = four_letter::addresses_of(host).unwrap_or_default();
@@ -49,11 +49,11 @@ pub(super) fn check_ensemble(hosts: &[Host], security: &Security) -> Verdict {
     for (at, (first, _, of_first)) in servers.iter().enumerate() {
         for (second, _, of_second) in servers.iter().skip(at + 1) {
             if let Some(proof) = proof(of_first, of_second) {
-                return Verdict::NotOneEnsemble(format!("of {first} and {second}, {proof}"));
+                return ProbeResult::NotOneEnsemble(format!("of {first} and {second}, {proof}"));
             }
         }
     }
-    Verdict::Nothing
+    ProbeResult::Inconclusive
 }
 
 /// Compares two servers, of which `first` was asked before `second` in each round.

@@ -15,7 +15,7 @@ fn pace_is_the_same_by_name_and_by_address() {
 }
 
 #[test]
-fn dial_that_fails_in_the_pause_does_not_end_it() {
+fn dial_that_fails_in_the_backoff_does_not_end_it() {
     let mut net = Net::new(by_address(2), &[Peer::RefusesLate, Peer::Refuses], ms(10_000));
     net.run_until_connected(ms(1_024));
     // The round waits for a second, and the next one starts at least 25 ms later.
@@ -25,14 +25,14 @@ fn dial_that_fails_in_the_pause_does_not_end_it() {
 }
 
 #[test]
-fn answer_of_the_name_server_does_not_end_the_pause() {
+fn answer_of_the_name_server_does_not_end_the_backoff() {
     let mut net = Net::connected(by_name(1), ms(10_000));
     net.peers.insert(at(1), Peer::Refuses);
     net.addresses.insert("zk1".into(), vec![at(9)]);
-    net.names = Names::Answers(ms(110));
-    // The name server is silent for 100 ms, then the known address is tried, and refuses. The pause
-    // takes at least 25 ms.
-    net.lose(Cause::Useless, ms(0));
+    net.names = NameServer::Answers(ms(110));
+    // The name server is silent for 100 ms, then the known address is tried, and refuses. The
+    // backoff takes at least 25 ms.
+    net.lose(DisconnectCause::Unusable, ms(0));
     net.run_until_connected(ms(124));
     assert_eq!(net.dialed, [(ms(100), at(1))]);
     net.run_until_connected(ms(50));
@@ -44,7 +44,7 @@ fn ensemble_without_a_quorum_is_not_called_more_often_than_one_server() {
     for count in [1, 3, 5] {
         let mut net = Net::connected(by_address(count), ms(1_000));
         net.peers.values_mut().for_each(|peer| *peer = Peer::HangsUp);
-        net.lose(Cause::Cut, ms(0));
+        net.lose(DisconnectCause::Closed, ms(0));
         // The session timeout has passed by then, and the servers are asked whether they are
         // behind.
         net.run_until_connected(ms(5_000));
@@ -81,7 +81,7 @@ fn servers_that_accept_and_never_answer_cost_no_session_while_a_quorum_is_well()
         let hanging = (1..=hung + 1).map(|n| (at(n), Peer::Hangs));
         net.peers.extend(hanging);
         let silent = timeout * 2 / 3;
-        net.lose(Cause::Useless, silent);
+        net.lose(DisconnectCause::Unusable, silent);
         assert_eq!(net.run_until_connected(timeout), Some(at(hung + 2)));
         let since_last_answer = silent + net.took();
         assert!(since_last_answer < timeout, "{hung} of {count}: {since_last_answer:?}");
@@ -89,7 +89,7 @@ fn servers_that_accept_and_never_answer_cost_no_session_while_a_quorum_is_well()
 }
 
 #[test]
-fn greeting_takes_a_third_of_the_session_once_nothing_can_be_saved() {
+fn handshake_takes_a_third_of_the_session_once_nothing_can_be_saved() {
     let mut net = Net::new(by_address(1), &[Peer::HangsUp], ms(6_000));
     assert_eq!(net.search.handshake_timeout(None, ms(6_000)), ms(2_000));
     assert_eq!(net.search.handshake_timeout(None, ms(600)), ms(300));
@@ -109,7 +109,7 @@ fn server_that_is_too_slow_for_the_handshake_gets_more_time_with_each_round() {
     }
     net.peers.insert(at(1), Peer::Serves);
     net.run_until_connected(ms(60_000)).expect("in the next round");
-    net.lose(Cause::Useless, ms(0));
+    net.lose(DisconnectCause::Unusable, ms(0));
     assert!(net.search.handshake_timeout(None, ms(60_000)) <= ms(5_000), "it was fast enough");
 }
 
@@ -126,7 +126,7 @@ fn server_that_was_slower_than_one_that_hangs_is_dialed_again() {
 #[test]
 fn cut_connection_is_replaced_within_milliseconds() {
     let mut net = Net::connected(by_address(3), ms(10_000));
-    net.lose(Cause::Cut, ms(0));
+    net.lose(DisconnectCause::Closed, ms(0));
     assert_eq!(net.run_until_connected(ms(3)), Some(at(1)), "the server is well");
 }
 
@@ -137,7 +137,7 @@ fn clients_of_a_server_that_went_down_come_to_the_others_one_after_the_other() {
         .map(|client| {
             let mut net = Net::connected_seeded(by_address(3), ms(10_000), client);
             net.peers.insert(at(1), Peer::Refuses);
-            net.lose(Cause::Cut, ms(0));
+            net.lose(DisconnectCause::Closed, ms(0));
             assert_eq!(net.run_until_connected(ms(300)), Some(at(2)));
             net.took()
         })
@@ -150,18 +150,18 @@ fn clients_of_a_server_that_went_down_come_to_the_others_one_after_the_other() {
 }
 
 #[test]
-fn time_that_a_connection_served_counts_as_pause() {
+fn time_that_a_connection_served_counts_as_backoff() {
     let mut net = Net::new(by_address(1), &[Peer::Serves], ms(10_000));
-    // One lost connection after the other: pauses of up to 400 ms have already passed when they
-    // start.
+    // The connections are lost one after the other. Each has lasted longer than its backoff of up
+    // to 400 ms.
     for _ in 0..4 {
         assert!(net.run_until_connected(ms(3)).is_some());
         net.now += ms(500);
-        net.lose(Cause::Cut, ms(0));
+        net.lose(DisconnectCause::Closed, ms(0));
     }
-    // After a connection that lasted no time, the whole pause is waited for.
+    // After a connection that lasted no time, the client waits for the whole backoff.
     assert!(net.run_until_connected(ms(3)).is_some());
-    net.lose(Cause::Cut, ms(0));
+    net.lose(DisconnectCause::Closed, ms(0));
     assert_eq!(net.run_until_connected(ms(395)), None);
     assert_eq!(net.dialed, []);
 }
@@ -195,9 +195,9 @@ fn all_that_was_tried_is_named_with_why() {
     let mut hosts = by_address(3);
     hosts.insert(0, Host { name: "nowhere".into(), port: 1 });
     let mut net = Net::new(hosts, &peers, ms(30_000));
-    net.names = Names::Silent;
+    net.names = NameServer::Silent;
     net.run_until_connected(ms(1_000));
-    let tried = net.tried();
+    let tried = net.failed_hosts();
     for (host, why) in [
         ("nowhere:1", "resolved"),
         ("10.0.0.1:2181", "refused"),
@@ -212,18 +212,19 @@ fn all_that_was_tried_is_named_with_why() {
 fn long_search_is_reported_less_and_less_often() {
     let mut net = Net::connected(by_address(1), ms(4_000));
     net.peers.insert(at(1), Peer::Refuses);
-    net.lose(Cause::Cut, ms(0));
+    net.lose(DisconnectCause::Closed, ms(0));
     net.run_until_connected(ms(100_000));
     assert_eq!(net.reports, [10, 20, 40, 80]);
     net.peers.insert(at(1), Peer::Serves);
     net.run_until_connected(ms(2_000));
     net.peers.insert(at(1), Peer::Refuses);
-    net.lose(Cause::Cut, ms(0));
+    net.lose(DisconnectCause::Closed, ms(0));
     net.run_until_connected(ms(11_000));
     assert_eq!(net.reports, [10, 20, 40, 80, 10], "the next outage begins anew");
 }
 
-/// Whatever happens in whatever order, the search continues, and it never repeats without a pause.
+/// Whatever happens in whatever order, the search continues, and it never repeats without a
+/// backoff.
 #[test]
 fn search_never_stands_still_and_never_spins() {
     let peers = [Peer::Refuses, Peer::Swallows, Peer::Hangs, Peer::HangsUp];
@@ -240,16 +241,16 @@ fn search_never_stands_still_and_never_spins() {
         let mut seconds = 0;
         for _ in 0..20 {
             net.names = match rng.u8(0..3) {
-                0 => Names::Answers(ms(rng.u64(0..3_000))),
-                1 => Names::Fails(ms(1)),
-                _ => Names::Answers(ms(1)),
+                0 => NameServer::Answers(ms(rng.u64(0..3_000))),
+                1 => NameServer::Fails(ms(1)),
+                _ => NameServer::Answers(ms(1)),
             };
             assert_eq!(net.run_until_connected(ms(1_000)), None);
             seconds += 1;
         }
         let dials = net.dialed.len();
         assert!(dials <= 10 * seconds, "{all:?}: {dials} dials in {seconds} s");
-        net.names = Names::Answers(ms(1));
+        net.names = NameServer::Answers(ms(1));
         net.peers.values_mut().for_each(|peer| *peer = Peer::Serves);
         assert!(net.run_until_connected(ms(10_000)).is_some(), "{all:?}");
     }
@@ -270,11 +271,11 @@ fn server_that_hangs_up_is_followed_by_the_next_at_once() {
 }
 
 #[test]
-fn server_that_was_overtaken_is_dialed_before_the_next_pause() {
+fn server_that_was_overtaken_is_dialed_before_the_next_backoff() {
     let mut net = Net::new(by_address(2), &[Peer::Swallows, Peer::Hangs], ms(3_000));
     assert_eq!(net.run_until_connected(ms(400)), None);
     net.peers.insert(at(1), Peer::Serves);
-    let end = net.greeting_until.expect("the second server is greeted");
+    let end = net.handshake_until.expect("the second server is greeted");
     assert_eq!(net.run_until_connected(ms(2_000)), Some(at(1)));
     assert!(net.now <= end + ms(2), "{:?} later", net.now - end);
 }
@@ -291,13 +292,13 @@ fn address_that_does_not_answer_is_dialed_once_and_holds_up_nobody() {
     }
 }
 
-/// Such as that of a load balancer, one of whose servers is gone.
+/// The address may be a load balancer, one of whose servers is gone.
 #[test]
 fn address_that_may_stand_for_several_servers_is_dialed_again_while_there_is_a_session() {
     for hosts in [by_address(1), by_name(1)] {
         let mut net = Net::connected(hosts, ms(10_000));
         net.peers.insert(at(1), Peer::Swallows);
-        net.lose(Cause::Useless, ms(6_667));
+        net.lose(DisconnectCause::Unusable, ms(6_667));
         assert_eq!(net.run_until_connected(ms(500)), None);
         net.peers.insert(at(1), Peer::Serves);
         assert_eq!(net.run_until_connected(ms(1_000)), Some(at(1)), "{:?}", net.dialed);
@@ -310,7 +311,7 @@ fn only_address_gets_a_second_handshake_while_there_is_a_session() {
     for (timeout, silent) in [(10_000, 6_667), (10_000, 0), (4_000, 2_667), (30_000, 20_000)] {
         let mut net = Net::connected(by_address(1), ms(timeout));
         net.peers.insert(at(1), Peer::Hangs);
-        net.lose(Cause::Useless, ms(silent));
+        net.lose(DisconnectCause::Unusable, ms(silent));
         assert_eq!(net.run_until_connected(ms(100)), None);
         // The first server keeps this connection, and never replies.
         net.peers.insert(at(1), Peer::Serves);
@@ -326,7 +327,7 @@ fn dial_that_was_given_up_or_overtaken_is_over() {
     assert!(net.search.is_dialing(1) && net.search.is_dialing(2));
     net.run_until_connected(ms(4_800));
     assert!(!net.search.is_dialing(1) && net.search.is_dialing(2));
-    let why = net.tried().into_iter().find(|(host, _)| host == "10.0.0.1:2181");
+    let why = net.failed_hosts().into_iter().find(|(host, _)| host == "10.0.0.1:2181");
     assert_eq!(why.expect("tried").1, "the connection attempt timed out");
     assert!(net.search.connected(1, net.now).is_none(), "nobody waits for it any more");
     let late = net.search.dials.iter().map(|dial| dial.id).max().expect("a dial");
@@ -338,24 +339,24 @@ fn dial_that_was_given_up_or_overtaken_is_over() {
 fn loss_is_among_the_reasons_until_a_server_takes_the_session() {
     let mut net = Net::connected(by_address(2), ms(10_000));
     net.peers = BTreeMap::from([(at(1), Peer::Refuses), (at(2), Peer::HangsUp)]);
-    net.search.lost(Cause::Useless, "no answer to a ping", ms(10_000), net.now);
-    assert_eq!(net.tried(), [("10.0.0.1:2181".into(), "no answer to a ping".into())]);
+    net.search.lost(DisconnectCause::Unusable, "no answer to a ping", ms(10_000), net.now);
+    assert_eq!(net.failed_hosts(), [("10.0.0.1:2181".into(), "no answer to a ping".into())]);
     net.run_until_connected(ms(1_000));
     let reasons = ["refused", "turned away"].map(str::to_owned);
-    let mut tried = net.tried();
+    let mut tried = net.failed_hosts();
     tried.sort();
     assert_eq!(tried.into_iter().map(|(_, why)| why).collect::<Vec<_>>(), reasons);
     net.peers.insert(at(1), Peer::Serves);
     assert!(net.run_until_connected(ms(2_000)).is_some());
-    assert_eq!(net.tried(), []);
+    assert_eq!(net.failed_hosts(), []);
 }
 
 #[test]
-fn loss_after_the_last_look_does_not_leave_the_search_asleep() {
+fn loss_after_the_last_tick_does_not_leave_the_search_asleep() {
     let mut net = Net::new(by_address(1), &[Peer::Hangs], ms(10_000));
     net.run_until_connected(ms(10));
     // The IO thread writes after its tick, and may find that the connection is lost.
-    net.end_greeting(Cause::Cut, "turned away".into());
+    net.end_handshake(DisconnectCause::Closed, "turned away".into());
     let wakes = net.search.deadline().expect("a search goes on");
     assert!(wakes <= net.now + ms(100), "{:?}", wakes - net.now);
 }
@@ -368,7 +369,7 @@ fn after_a_loss_the_servers_behind_the_lost_one_come_first() {
     assert!(net.search.connected(1, net.now).is_some());
     net.search.established(false, net.now);
     net.now += Duration::from_secs(60);
-    net.lose(Cause::Useless, ms(0));
+    net.lose(DisconnectCause::Unusable, ms(0));
     net.run_until_connected(ms(10));
     assert_eq!(net.dialed, [(ms(0), at(2))]);
 }
@@ -381,21 +382,21 @@ fn nothing_of_a_host_that_left_the_list_remains() {
     let mut net = Net::connected(gone.clone(), ms(10_000));
     net.peers.insert(at(2), Peer::Swallows);
     net.peers.insert(at(1), Peer::Swallows);
-    net.lose(Cause::Useless, ms(0));
+    net.lose(DisconnectCause::Unusable, ms(0));
     net.run_until_connected(ms(10));
     let dial = net.search.dials[0].id;
     net.search.replace(fresh.clone(), net.now);
-    assert_eq!(net.tried(), []);
+    assert_eq!(net.failed_hosts(), []);
     assert!(!net.search.is_dialing(dial), "its dial is over");
     // The host is in the list again, so its name is resolved again.
     net.search.replace(gone, net.now);
-    net.names = Names::Silent;
+    net.names = NameServer::Silent;
     net.dialed.clear();
     net.run_until_connected(ms(1_000));
     assert_eq!(net.dialed, []);
     // It is removed again while the answer is on its way.
     net.search.replace(fresh, net.now);
-    net.later(ms(1), Event::Resolved(by_name(1).remove(0), Ok(vec![at(1)])));
+    net.later(ms(1), NetEvent::Resolved(by_name(1).remove(0), Ok(vec![at(1)])));
     net.run_until_connected(ms(1_000));
     assert_eq!(net.dialed.iter().find(|(_, address)| *address == at(1)), None);
 }
@@ -403,13 +404,13 @@ fn nothing_of_a_host_that_left_the_list_remains() {
 #[test]
 fn new_list_in_the_first_round_leaves_each_server_its_share_of_the_session() {
     let mut net = Net::connected(by_address(5), ms(10_000));
-    net.lose(Cause::Useless, ms(0));
+    net.lose(DisconnectCause::Unusable, ms(0));
     net.search.replace(by_address(6), net.now);
     assert!(net.search.handshake_timeout(Some(ms(7_000)), ms(10_000)) <= ms(1_000));
 }
 
 #[test]
-fn round_in_which_every_host_fails_for_good_leaves_no_hope() {
+fn round_in_which_every_host_fails_for_good_is_unrecoverable() {
     use ConnectFailure::{Credentials, SaslRequired, ServerCertificate};
     let rejects = |why| Peer::Rejects(why);
     for (peers, expected) in [
@@ -457,9 +458,9 @@ fn failure_of_each_host_is_reported_once_the_last_one_has_failed() {
     assert!((8..=20).contains(&refused.len()), "once a round: {refused:?}");
     let swallowed = of(&[Peer::Refuses, Peer::Swallows]);
     assert_eq!(swallowed.len(), 1, "{swallowed:?}");
-    assert!(swallowed[0] >= DIAL_MAX, "an attempt was still running: {swallowed:?}");
+    assert!(swallowed[0] >= DIAL_TIMEOUT, "an attempt was still running: {swallowed:?}");
     let alone = of(&[Peer::Swallows]);
-    assert!((DIAL_MAX..DIAL_MAX + ms(10)).contains(&alone[0]), "{alone:?}");
+    assert!((DIAL_TIMEOUT..DIAL_TIMEOUT + ms(10)).contains(&alone[0]), "{alone:?}");
     assert!(of(&[Peer::Refuses, Peer::Serves]).is_empty());
 }
 
@@ -467,12 +468,12 @@ fn failure_of_each_host_is_reported_once_the_last_one_has_failed() {
 fn only_failures_since_the_last_connection_count() {
     let mut net = Net::connected(by_address(2), ms(10_000));
     net.peers.insert(at(1), Peer::Refuses);
-    net.lose(Cause::Cut, ms(0));
+    net.lose(DisconnectCause::Closed, ms(0));
     assert_eq!(net.run_until_connected(ms(1_000)), Some(at(2)));
     net.now += Duration::from_secs(60);
     net.peers.insert(at(1), Peer::Serves);
     net.peers.insert(at(2), Peer::Refuses);
-    net.lose(Cause::Cut, ms(0));
+    net.lose(DisconnectCause::Closed, ms(0));
     assert_eq!(net.run_until_connected(ms(1_000)), Some(at(1)));
     assert!(net.each_failed.is_empty(), "{:?}", net.each_failed);
 }
@@ -494,13 +495,14 @@ fn no_session_is_lost_while_most_servers_are_well() {
             (1..=rng.u8(1..=count / 2)).map(|n| (at(n), rng.choice(ways))).collect();
         net.peers.extend(failed.iter().map(|(address, way)| (*address, way.expect("some"))));
         net.names = match rng.u8(0..3) {
-            0 => Names::Silent,
-            1 => Names::Fails(ms(rng.u64(1..3_000))),
-            _ => Names::Answers(ms(rng.u64(1..3_000))),
+            0 => NameServer::Silent,
+            1 => NameServer::Fails(ms(rng.u64(1..3_000))),
+            _ => NameServer::Answers(ms(rng.u64(1..3_000))),
         };
-        let (cause, silent) = match rng.bool() {
-            true => (Cause::Useless, timeout * 2 / 3),
-            false => (Cause::Cut, ms(0)),
+        let (cause, silent) = if rng.bool() {
+            (DisconnectCause::Unusable, timeout * 2 / 3)
+        } else {
+            (DisconnectCause::Closed, ms(0))
         };
         net.lose(cause, silent);
         let found = net.run_until_connected(timeout - silent);
@@ -524,7 +526,7 @@ fn server_that_is_removed_during_the_handshake_of_a_moving_client_is_left() {
     let mut net = Net::connected(by_address(1), ms(10_000));
     net.peers.extend([(at(2), Peer::Hangs), (at(3), Peer::Serves)]);
     assert!(net.search.replace(by_address(3).split_off(1), net.now));
-    net.lose(Cause::Left, ms(0));
+    net.lose(DisconnectCause::Left, ms(0));
     assert_eq!(net.run_until_connected(ms(10)), None);
     assert_eq!(net.greeted, Some(at(2)));
     assert!(net.search.replace(by_address(3).split_off(2), net.now));
@@ -540,7 +542,7 @@ fn servers_that_hang_cost_no_session_when_the_others_have_a_quorum_again() {
             let quorum = || (1..=servers / 2 + 1).map(at);
             net.peers.extend((1..=servers).map(|n| (at(n), Peer::Hangs)));
             net.peers.extend(quorum().map(|address| (address, others)));
-            net.lose(Cause::Cut, ms(0));
+            net.lose(DisconnectCause::Closed, ms(0));
             assert_eq!(net.run_until_connected(ms(300 * seed)), None);
             net.peers.extend(quorum().map(|address| (address, Peer::Serves)));
             net.run_until_connected(timeout).is_none()
@@ -563,7 +565,7 @@ fn server_that_turns_the_client_away_ends_no_slow_tls_handshake() {
             let mut net = Net::connected_seeded(by_address(3), ms(10_000), seed);
             let busy = Peer::ServesAfter(ms(time));
             net.peers.extend([(at(1), busy), (at(2), busy), (at(3), third)]);
-            net.lose(Cause::Cut, ms(0));
+            net.lose(DisconnectCause::Closed, ms(0));
             assert!(net.run_until_connected(ms(5_000)).is_some(), "{third:?}, {time}, {seed}");
             assert!(net.search.dials.is_empty());
         }
@@ -574,19 +576,19 @@ fn server_that_turns_the_client_away_ends_no_slow_tls_handshake() {
 fn attempt_with_a_longer_time_limit_is_neither_ended_nor_doubled() {
     let mut net = Net::new(by_address(1), &[Peer::Swallows], ms(30_000));
     net.steps();
-    net.search.extend(1, net.now + 4 * DIAL_MAX);
-    net.run_until_connected(2 * DIAL_MAX);
+    net.search.extend_deadline(1, net.now + 4 * DIAL_TIMEOUT);
+    net.run_until_connected(2 * DIAL_TIMEOUT);
     assert!(net.search.is_dialing(1));
     assert_eq!(net.dialed.len(), 1);
 }
 
-/// The only address may be that of a load balancer.
+/// The only address may be a load balancer.
 #[test]
 fn silent_tls_handshake_gets_one_more_beside_it_while_the_session_lasts() {
     let silent = |hosts| {
         let mut net = Net::connected(by_address(hosts), ms(10_000));
         net.peers.extend([(at(1), Peer::ServesAfter(ms(60_000))), (at(2), Peer::Refuses)]);
-        net.lose(Cause::Cut, ms(0));
+        net.lose(DisconnectCause::Closed, ms(0));
         assert_eq!(net.run_until_connected(ms(2_400)), None);
         net
     };
@@ -607,20 +609,20 @@ fn silent_tls_handshake_gets_one_more_beside_it_while_the_session_lasts() {
 fn preparations_that_hang_for_all_hosts_are_begun_again_while_the_session_lasts() {
     let mut net = Net::connected(by_address(3), ms(10_000));
     net.peers.extend((1..=3).map(|n| (at(n), Peer::ServesAfter(ms(60_000)))));
-    net.lose(Cause::Cut, ms(0));
+    net.lose(DisconnectCause::Closed, ms(0));
     assert_eq!(net.run_until_connected(ms(2_000)), None);
     for id in net.search.dials.iter().map(|dial| dial.id).collect::<Vec<_>>() {
-        net.search.describe(id, "being prepared");
+        net.search.set_dial_state(id, "being prepared");
     }
     net.peers.extend((1..=3).map(|n| (at(n), Peer::Serves)));
     assert!(net.run_until_connected(ms(3_000)).is_some());
 }
 
 #[test]
-fn server_that_is_to_be_greeted_differently_is_tried_again_at_once() {
+fn server_that_needs_other_options_is_tried_again_at_once() {
     let mut net = Net::new(by_address(2), &[Peer::Hangs, Peer::Serves], ms(30_000));
     net.run_until_connected(ms(5));
-    net.end_greeting(Cause::Again, "too old".into());
+    net.end_handshake(DisconnectCause::Retry, "too old".into());
     net.steps();
     assert_eq!(net.dialed, [(ms(0), at(1)), (ms(5), at(1))]);
 }
@@ -630,13 +632,13 @@ fn each_host_has_to_fail_anew_after_the_session_has_expired() {
     let mut net = Net::new(by_address(2), &[Peer::Refuses, Peer::Hangs], ms(30_000));
     net.run_until_connected(ms(5));
     net.search.session_expired();
-    net.end_greeting(Cause::Cut, "expired".into());
+    net.end_handshake(DisconnectCause::Closed, "expired".into());
     net.steps();
     assert_eq!(net.each_failed, []);
 }
 
 #[test]
-fn server_that_was_down_and_then_rejects_the_client_leaves_no_hope() {
+fn server_that_was_down_and_then_rejects_the_client_is_unrecoverable() {
     let mut net = Net::new(by_address(1), &[Peer::Refuses], ms(30_000));
     net.run_until_connected(ms(5));
     net.peers.insert(at(1), Peer::Rejects(ConnectFailure::Credentials));
@@ -664,7 +666,7 @@ fn connection_ends_the_series_of_slow_rounds() {
 fn host_has_failed_although_another_one_is_still_being_tried() {
     let mut net = Net::new(by_address(2), &[Peer::Swallows, Peer::Refuses], ms(30_000));
     net.run_until_connected(ms(500));
-    net.search.refused(1, "refused", net.now);
+    net.search.on_dial_failed(1, "refused", net.now);
     net.steps();
     assert_eq!(net.each_failed, [ms(500)]);
 }
@@ -674,7 +676,7 @@ fn server_that_cuts_three_connections_in_a_row_at_once_is_left() {
     let mut net = Net::connected(by_address(2), ms(10_000));
     let next = [0, 0, 5_000, 0, 0, 0].map(|lasts| {
         net.now += ms(lasts);
-        net.lose(Cause::Cut, ms(0));
+        net.lose(DisconnectCause::Closed, ms(0));
         net.run_until_connected(ms(5_000)).expect("both serve")
     });
     assert_eq!(next, [1, 1, 1, 1, 1, 2].map(at));

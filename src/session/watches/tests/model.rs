@@ -73,7 +73,7 @@ impl Model {
                 prop_assert!(left.iter().all(|k| matches!(k, Data | Exist)), "{left:?}")
             }
             Disarm::Remove(other) => prop_assert!(false, "{other:?} is unknown before 3.9"),
-            Disarm::Nothing | Disarm::RenewAll => prop_assert!(!left.is_empty()),
+            Disarm::Nothing | Disarm::Reconnect => prop_assert!(!left.is_empty()),
         }
         Ok(())
     }
@@ -95,7 +95,7 @@ proptest! {
                 }
                 Step::Refuse(path, kind) => {
                     table.arming(&Arc::from(PATHS[path]), KINDS[kind]);
-                    table.not_armed(PATHS[path], KINDS[kind]);
+                    table.on_arm_failed(PATHS[path], KINDS[kind]);
                 }
                 Step::Remove(at) if at < model.0.len() => {
                     let (id, path, _) = model.0.remove(at);

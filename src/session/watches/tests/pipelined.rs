@@ -59,7 +59,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 /// A request that was sent.
 #[derive(Debug)]
-struct Asked {
+struct SentRequest {
     frame: Vec<u8>,
     /// The watch that it sets, or the path and type that it removes. `None` if nobody waits for it.
     change: Option<Change<()>>,
@@ -68,7 +68,7 @@ struct Asked {
 
 /// A message from the server.
 #[derive(Debug)]
-enum Said {
+enum ServerMessage {
     Event(EventKind, String, Option<i64>),
     /// An event that a watch missed between two connections.
     Replay(EventKind, String),
@@ -86,7 +86,7 @@ struct Modes {
 
 /// The transactions that last changed a node's data and its children.
 #[derive(Clone, Copy, Debug, Default)]
-struct Changed {
+struct LastChange {
     data: i64,
     children: i64,
 }
@@ -95,11 +95,11 @@ struct Changed {
 struct Server {
     one_mode: bool,
     zxid: i64,
-    nodes: HashMap<String, Changed>,
+    nodes: HashMap<String, LastChange>,
     /// The tables of data watches and of child watches.
     tables: [HashMap<String, Modes>; 2],
-    asked: VecDeque<Asked>,
-    said: VecDeque<Said>,
+    asked: VecDeque<SentRequest>,
+    said: VecDeque<ServerMessage>,
 }
 
 impl Server {
@@ -129,8 +129,8 @@ impl Server {
     }
 
     fn tell(&mut self, event: EventKind, path: &str) {
-        let zxid = (!self.one_mode).then_some(self.zxid);
-        self.said.push_back(Said::Event(event, path.to_owned(), zxid));
+        let zxid = if self.one_mode { None } else { Some(self.zxid) };
+        self.said.push_back(ServerMessage::Event(event, path.to_owned(), zxid));
     }
 
     /// Performs a write of another client.
@@ -168,10 +168,12 @@ impl Server {
                 (Persistent | Recursive, _) => None,
                 (Exist, node) => node.map(|_| EventKind::Created),
                 (_, None) => Some(EventKind::Deleted),
-                (Child, Some(changed)) => {
-                    (changed.children > seen).then_some(EventKind::ChildrenChanged)
+                (Child, Some(changed)) if changed.children > seen => {
+                    Some(EventKind::ChildrenChanged)
                 }
-                (_, Some(changed)) => (changed.data > seen).then_some(EventKind::DataChanged),
+                (Child, Some(_)) => None,
+                (_, Some(changed)) if changed.data > seen => Some(EventKind::DataChanged),
+                (_, Some(_)) => None,
             };
             let mode = Modes {
                 standard: kind.is_one_shot(),
@@ -179,7 +181,7 @@ impl Server {
                 recursive: kind == Recursive,
             };
             match missed {
-                Some(event) => self.said.push_back(Said::Replay(event, path)),
+                Some(event) => self.said.push_back(ServerMessage::Replay(event, path)),
                 None if kind.is_one_shot() => self.set(table, &path, mode),
                 None => (0..2).for_each(|table| self.set(table, &path, mode)),
             }
@@ -188,7 +190,7 @@ impl Server {
 
     /// Processes the next request, and returns the watch that it set.
     fn serve(&mut self) -> Option<(WatchId, WatchKind, String)> {
-        let Asked { frame, mut change, refused } = self.asked.pop_front()?;
+        let SentRequest { frame, mut change, refused } = self.asked.pop_front()?;
         let op = OpCode::from_raw(i32::from_be_bytes(frame[8..12].try_into().unwrap())).unwrap();
         let path = match &change {
             Some(Change::Arm(arming)) => arming.path.to_string(),
@@ -233,7 +235,7 @@ impl Server {
             _ => None,
         };
         let zxid = self.zxid;
-        self.said.extend(change.map(|change| Said::Answer(change, done, zxid)));
+        self.said.extend(change.map(|change| ServerMessage::Answer(change, done, zxid)));
         set
     }
 }
@@ -274,7 +276,7 @@ struct Client {
     /// The last transaction that it has seen in a reply.
     seen: i64,
     /// The requests that the last connection has not sent.
-    unsent: Vec<Asked>,
+    unsent: Vec<SentRequest>,
 }
 
 impl Client {
@@ -297,7 +299,7 @@ impl Client {
             out.push(u8::try_from(last).unwrap());
         });
         self.table.before_send(&change, &mut frame);
-        self.server.asked.push_back(Asked { frame, change: Some(change), refused });
+        self.server.asked.push_back(SentRequest { frame, change: Some(change), refused });
     }
 
     fn disarm(&mut self, path: &str, disarm: Disarm) {
@@ -310,7 +312,7 @@ impl Client {
                 Writer::new(out).string(path);
                 out.push(u8::try_from(watcher_type.raw()).unwrap());
             });
-            self.server.asked.push_back(Asked { frame, change: None, refused: false });
+            self.server.asked.push_back(SentRequest { frame, change: None, refused: false });
         }
     }
 
@@ -354,15 +356,15 @@ impl Client {
         self.is_connected = false;
         self.server.tables = Default::default();
         for said in std::mem::take(&mut self.server.said) {
-            let Said::Answer(change, ..) = said else { continue };
-            self.table.not_changed(&change);
+            let ServerMessage::Answer(change, ..) = said else { continue };
+            self.table.on_change_lost(&change);
             if let Change::Arm(arming) = change {
                 self.watches.retain(|watch| watch.id != arming.id);
             }
         }
         for mut asked in std::mem::take(&mut self.server.asked) {
             let Some(change) = &asked.change else { continue };
-            self.table.not_changed(change);
+            self.table.on_change_lost(change);
             if before_sent {
                 Watches::before_resend(change, &mut asked.frame);
                 self.unsent.push(asked);
@@ -400,17 +402,19 @@ impl Client {
 
     /// Processes the next message from the server. Returns false if the connection must be closed.
     fn take_in(&mut self) -> bool {
-        if let Some(Said::Answer(.., zxid)) = self.server.said.front() {
+        if let Some(ServerMessage::Answer(.., zxid)) = self.server.said.front() {
             self.seen = *zxid;
         }
         match self.server.said.pop_front() {
             None => {}
-            Some(Said::Replay(event, path)) => {
+            Some(ServerMessage::Replay(event, path)) => {
                 for (event, path) in self.table.interpret(event, &path, None).into_iter().flatten()
                 {
                     let mut heard = Vec::new();
                     let disarm = self.table.fire(event, path, |id, (), _, last| {
-                        heard.extend(last.then_some(id));
+                        if last {
+                            heard.push(id);
+                        }
                     });
                     for id in heard {
                         self.hear(id, Some((event, path)));
@@ -419,7 +423,7 @@ impl Client {
                     self.disarm(path, disarm);
                 }
             }
-            Some(Said::Event(event, path, zxid)) => {
+            Some(ServerMessage::Event(event, path, zxid)) => {
                 for (event, path) in self.table.interpret(event, &path, zxid).into_iter().flatten()
                 {
                     let mut heard = Vec::new();
@@ -428,15 +432,15 @@ impl Client {
                     self.disarm(path, disarm);
                 }
             }
-            Some(Said::Answer(Change::Arm(Arming { path, kind, id, .. }), true, _)) => {
+            Some(ServerMessage::Answer(Change::Arm(Arming { path, kind, id, .. }), true, _)) => {
                 self.table.armed(&path, kind, id, ());
             }
-            Some(Said::Answer(Change::Arm(Arming { path, kind, .. }), false, _)) => {
-                let disarm = self.table.not_armed(&path, kind);
+            Some(ServerMessage::Answer(Change::Arm(Arming { path, kind, .. }), false, _)) => {
+                let disarm = self.table.on_arm_failed(&path, kind);
                 self.disarm(&path, disarm);
-                return disarm != Disarm::RenewAll;
+                return disarm != Disarm::Reconnect;
             }
-            Some(Said::Answer(Change::Remove { path, watcher_type }, ..)) => {
+            Some(ServerMessage::Answer(Change::Remove { path, watcher_type }, ..)) => {
                 let mut gone = Vec::new();
                 let disarm = self.table.removed(&path, watcher_type, |_, id, ()| gone.push(id));
                 gone.into_iter().for_each(|id| self.hear(id, None));
@@ -479,7 +483,7 @@ impl Client {
                 let event = match self.server.nodes.remove(path) {
                     Some(_) => EventKind::Deleted,
                     None => {
-                        let changed = Changed { data: zxid, children: zxid };
+                        let changed = LastChange { data: zxid, children: zxid };
                         self.server.nodes.insert(path.to_owned(), changed);
                         EventKind::Created
                     }
@@ -504,7 +508,7 @@ impl Client {
 
 /// Takes the steps, and checks that each watch got the events that it should.
 fn check(one_mode: bool, steps: Vec<Step>) -> Result<(), TestCaseError> {
-    let nodes = PATHS.map(|path| (path.to_owned(), Changed::default())).into();
+    let nodes = PATHS.map(|path| (path.to_owned(), LastChange::default())).into();
     let server = Server { one_mode, nodes, ..Server::default() };
     let table = Watches::new();
     let watches = vec![];
@@ -524,10 +528,12 @@ fn check(one_mode: bool, steps: Vec<Step>) -> Result<(), TestCaseError> {
         }
     }
     for watch in &client.watches {
-        match watch.dropped {
-            _ if watch.replayed => prop_assert_eq!(watch.due.len(), 1, "{:?}", watch),
-            true => prop_assert!(watch.due.starts_with(&watch.heard), "{:?}", watch),
-            false => prop_assert_eq!(&watch.heard, &watch.due, "{:?}", watch),
+        if watch.replayed {
+            prop_assert_eq!(watch.due.len(), 1, "{:?}", watch);
+        } else if watch.dropped {
+            prop_assert!(watch.due.starts_with(&watch.heard), "{:?}", watch);
+        } else {
+            prop_assert_eq!(&watch.heard, &watch.due, "{:?}", watch);
         }
     }
     // The server has no watch left that is not needed.
