@@ -1,8 +1,8 @@
 //! What a connection needs besides an address: a TLS session, and a SASL exchange.
 //!
-//! Both are new for each connection. To make them may take long: certificates are read from files,
-//! and a Kerberos ticket comes from another server, which may not answer for a minute. So that is
-//! done on a thread of its own before the connection is opened.
+//! Both are new for each connection. Preparing them may take long: certificates are read from
+//! files, and a Kerberos ticket comes from the KDC, which may not answer for a minute. So they are
+//! prepared on a separate thread before the connection is opened.
 //!
 //! `verifier` in `tls/source.rs` decides how a server's certificate is verified.
 
@@ -32,7 +32,7 @@ use crate::security::tls::source::Source;
 use crate::session::hosts::Host;
 use crate::session::sasl::Mechanism;
 
-/// The client's settings. Without the features there are none.
+/// The client's TLS and SASL settings. Without those features, this is empty.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Security {
     #[cfg(feature = "tls")]
@@ -41,7 +41,7 @@ pub(crate) struct Security {
     pub(crate) sasl: Option<Sasl>,
 }
 
-/// What one connection needs.
+/// The TLS session and the SASL mechanism for one connection.
 #[derive(Default)]
 pub(crate) struct Prepared {
     #[cfg(feature = "tls")]
@@ -94,7 +94,8 @@ impl Security {
         false
     }
 
-    /// Asks the name server now for what [`prepare`](Self::prepare) will need, which may take long.
+    /// Resolves the server's Kerberos principal ahead of [`prepare`](Self::prepare). This may block
+    /// on the name server.
     #[cfg_attr(not(any(feature = "sasl", feature = "gssapi")), allow(unused_variables))]
     pub(crate) fn resolve_ahead(&self, host: &Host) {
         #[cfg(any(feature = "sasl", feature = "gssapi"))]
@@ -128,7 +129,7 @@ impl Security {
     pub(crate) fn stream<'a>(
         &self,
         host: &Host,
-        socket: Timed<'a>,
+        socket: DeadlineSocket<'a>,
     ) -> io::Result<Box<dyn ReadWrite + 'a>> {
         #[cfg(feature = "tls")]
         if let Some(tls) = &self.tls {
@@ -140,14 +141,14 @@ impl Security {
     }
 }
 
-/// A blocking socket whose reads end at a time that the caller may move. One read of TLS can need
-/// many of the socket.
-pub(crate) struct Timed<'a> {
+/// A blocking socket whose reads end at a deadline that the caller may move. A socket timeout is
+/// not enough, because one TLS read can need many socket reads.
+pub(crate) struct DeadlineSocket<'a> {
     pub(crate) socket: &'a TcpStream,
     pub(crate) until: &'a Cell<Instant>,
 }
 
-impl Read for Timed<'_> {
+impl Read for DeadlineSocket<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let left = self.until.get().saturating_duration_since(Instant::now());
         if left.is_zero() {
@@ -155,14 +156,14 @@ impl Read for Timed<'_> {
         }
         self.socket.set_read_timeout(Some(left))?;
         self.socket.read(into).map_err(|error| match error.kind() {
-            // That is how a socket says that its timeout has passed.
+            // A blocking socket reports its timeout as `WouldBlock`.
             io::ErrorKind::WouldBlock => io::ErrorKind::TimedOut.into(),
             _ => error,
         })
     }
 }
 
-impl Write for Timed<'_> {
+impl Write for DeadlineSocket<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.socket.write(bytes)
     }
@@ -190,7 +191,8 @@ mod tests {
     fn read_after_the_deadline_times_out() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let socket = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let read = Timed { socket: &socket, until: &Cell::new(Instant::now()) }.read(&mut [0]);
+        let read =
+            DeadlineSocket { socket: &socket, until: &Cell::new(Instant::now()) }.read(&mut [0]);
         assert_eq!(read.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 

@@ -17,17 +17,17 @@ use crate::session::sasl::Mechanism;
 
 /// Credentials for SASL: a user name and a password, or Kerberos.
 ///
-/// Unlike the credentials of [`ClientBuilder::auth`](crate::ClientBuilder::auth), they prove who
-/// the client is without revealing the password, and the server has to prove that it knows the
-/// client. In ACLs, the client is `sasl:<user>`; see [`Acl::sasl`](crate::Acl::sasl).
+/// Unlike the credentials of [`ClientBuilder::auth`](crate::ClientBuilder::auth), SASL credentials
+/// prove who the client is without revealing the password, and the server has to prove that it
+/// knows the client. In ACLs, the client is `sasl:<user>`; see [`Acl::sasl`](crate::Acl::sasl).
 ///
 /// The client reports itself as connected only after the server has accepted the credentials. There
 /// is no fallback: the client does not use a server that rejects them or has no SASL.
 #[derive(Clone, Debug)]
-pub struct Sasl(Kind);
+pub struct Sasl(SaslKind);
 
 #[derive(Clone, Debug)]
-enum Kind {
+enum SaslKind {
     #[cfg(feature = "sasl")]
     Digest { user: String, password: Secret },
     #[cfg(feature = "gssapi")]
@@ -42,12 +42,12 @@ impl Sasl {
     /// it [over TLS](crate::ClientBuilder::tls). Servers since 3.9.6 accept it only with
     /// `zookeeper.fips-mode=false`.
     ///
-    /// Servers before 3.8.5 and 3.9.3 may give a user the name of the one who logged in last
+    /// Servers before 3.8.5 and 3.9.3 may give a user the name of the user who logged in last
     /// ([ZOOKEEPER-4839](https://issues.apache.org/jira/browse/ZOOKEEPER-4839));
     /// [`Client::who_am_i`](crate::Client::who_am_i) shows the name.
     #[cfg(feature = "sasl")]
     pub fn digest(user: impl Into<String>, password: impl Into<Secret>) -> Self {
-        Self(Kind::Digest { user: user.into(), password: password.into() })
+        Self(SaslKind::Digest { user: user.into(), password: password.into() })
     }
 
     /// Returns the credentials of the user's Kerberos ticket, as `kinit` fetches it. Requires the
@@ -61,9 +61,9 @@ impl Sasl {
     pub(crate) fn for_client(&self) -> Self {
         match &self.0 {
             #[cfg(feature = "sasl")]
-            Kind::Digest { .. } => self.clone(),
+            SaslKind::Digest { .. } => self.clone(),
             #[cfg(feature = "gssapi")]
-            Kind::Kerberos(tickets) => tickets.options.clone().into(),
+            SaslKind::Kerberos(tickets) => tickets.options.clone().into(),
         }
     }
 
@@ -71,9 +71,9 @@ impl Sasl {
     pub(crate) fn user(&self) -> &str {
         match &self.0 {
             #[cfg(feature = "sasl")]
-            Kind::Digest { user, .. } => user,
+            SaslKind::Digest { user, .. } => user,
             #[cfg(feature = "gssapi")]
-            Kind::Kerberos(tickets) => {
+            SaslKind::Kerberos(tickets) => {
                 tickets.options.user().unwrap_or("the user of the Kerberos ticket")
             }
         }
@@ -83,9 +83,9 @@ impl Sasl {
     pub(crate) fn check(&self) -> Result<(), String> {
         match &self.0 {
             #[cfg(feature = "sasl")]
-            Kind::Digest { user, .. } => digest_md5::check_user(user).map_err(Into::into),
+            SaslKind::Digest { user, .. } => digest_md5::check_user(user).map_err(Into::into),
             #[cfg(feature = "gssapi")]
-            Kind::Kerberos(tickets) => tickets.options.check(),
+            SaslKind::Kerberos(tickets) => tickets.options.check(),
         }
     }
 
@@ -93,20 +93,20 @@ impl Sasl {
     pub(crate) fn may_block(&self) -> bool {
         match &self.0 {
             #[cfg(feature = "sasl")]
-            Kind::Digest { .. } => false,
+            SaslKind::Digest { .. } => false,
             #[cfg(feature = "gssapi")]
-            Kind::Kerberos(_) => true,
+            SaslKind::Kerberos(_) => true,
         }
     }
 
-    /// Asks the name server now for what an exchange with this server will need.
+    /// Resolves this server's Kerberos principal ahead of an exchange.
     #[cfg_attr(not(feature = "gssapi"), allow(unused_variables))]
     pub(crate) fn resolve_ahead(&self, host: &Host) {
         match &self.0 {
             #[cfg(feature = "sasl")]
-            Kind::Digest { .. } => {}
+            SaslKind::Digest { .. } => {}
             #[cfg(feature = "gssapi")]
-            Kind::Kerberos(tickets) => tickets.resolve_ahead(host),
+            SaslKind::Kerberos(tickets) => tickets.resolve_ahead(host),
         }
     }
 
@@ -115,12 +115,12 @@ impl Sasl {
     pub(crate) fn start(&self, host: &Host) -> Result<Box<dyn Mechanism>, Reason> {
         match &self.0 {
             #[cfg(feature = "sasl")]
-            Kind::Digest { user, password } => {
+            SaslKind::Digest { user, password } => {
                 let nonce = format!("{:016x}{:016x}", random::bits(), random::bits());
                 Ok(Box::new(DigestMd5::new(user.clone(), password.clone(), nonce)))
             }
             #[cfg(feature = "gssapi")]
-            Kind::Kerberos(tickets) => Ok(Box::new(tickets.start(host)?)),
+            SaslKind::Kerberos(tickets) => Ok(Box::new(tickets.start(host)?)),
         }
     }
 }
@@ -128,7 +128,7 @@ impl Sasl {
 #[cfg(feature = "gssapi")]
 impl From<Kerberos> for Sasl {
     fn from(kerberos: Kerberos) -> Self {
-        Self(Kind::Kerberos(Arc::new(Tickets::new(kerberos))))
+        Self(SaslKind::Kerberos(Arc::new(Tickets::new(kerberos))))
     }
 }
 

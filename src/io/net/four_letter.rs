@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-use crate::security::{Security, Timed};
+use crate::security::{DeadlineSocket, Security};
 use crate::session::hosts::Host;
 
 /// Sends `word` to a server and reads the whole reply, until `deadline`.
@@ -74,7 +74,7 @@ fn query_address(
     let socket = TcpStream::connect_timeout(address, time_left(first_byte_deadline)?)?;
     // The TLS handshake, if there is one, is part of the first write.
     let until = Cell::new(first_byte_deadline);
-    let timed = Timed { socket: &socket, until: &until };
+    let timed = DeadlineSocket { socket: &socket, until: &until };
     let mut stream = server.security.stream(server.host, timed)?;
     stream.write_all(word.as_bytes())?;
     stream.flush()?;

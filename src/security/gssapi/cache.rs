@@ -4,14 +4,14 @@ use crate::io::random;
 use crate::security::gssapi::library::Api;
 
 /// The tickets that were fetched with a keytab. They are in the memory of the library, and are
-/// destroyed when this is dropped.
-pub(super) struct Cache {
+/// destroyed when this value is dropped.
+pub(super) struct TicketCache {
     pub(super) api: &'static Api,
     pub(super) name: String,
     process: u32,
 }
 
-impl Cache {
+impl TicketCache {
     pub(super) fn new(api: &'static Api) -> Self {
         Self {
             api,
@@ -21,7 +21,7 @@ impl Cache {
     }
 }
 
-impl Drop for Cache {
+impl Drop for TicketCache {
     fn drop(&mut self) {
         // In a forked child, a thread of the parent may hold the library's locks for ever.
         if self.process == std::process::id() {
@@ -30,8 +30,8 @@ impl Drop for Cache {
     }
 }
 
-impl std::fmt::Debug for Cache {
+impl std::fmt::Debug for TicketCache {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Cache").finish_non_exhaustive()
+        f.debug_struct("TicketCache").finish_non_exhaustive()
     }
 }

@@ -18,22 +18,22 @@ use std::sync::Arc;
 use crate::error::{ConnectFailure, Reason};
 use crate::proto::code::Code;
 use crate::secret::Secret;
-use crate::security::gssapi::cache::Cache;
+use crate::security::gssapi::cache::TicketCache;
 use crate::security::gssapi::known_server::KnownServer;
 use crate::security::gssapi::library::{Context, GssError};
 use crate::session::sasl::{Mechanism, Step, unavailable};
 
-/// One exchange.
+/// The client's side of one exchange.
 pub(crate) struct GssApi {
     pub(super) context: Context,
     pub(super) server: String,
-    pub(super) stage: Stage,
+    pub(super) stage: ExchangeStage,
     pub(super) known: Arc<KnownServer>,
-    /// Where the ticket is from, if the client has fetched it with a keytab.
-    pub(super) cache: Option<Arc<Cache>>,
+    /// The cache that holds the ticket, if the client has fetched the ticket with a keytab.
+    pub(super) cache: Option<Arc<TicketCache>>,
 }
 
-pub(super) enum Stage {
+pub(super) enum ExchangeStage {
     /// The first token, which has not been sent yet.
     Ticket(Secret),
     /// The server has to prove who it is.
@@ -64,14 +64,14 @@ impl GssApi {
 
     fn next(&mut self, token: &[u8]) -> Result<Step, GssError> {
         match self.stage {
-            Stage::Ticket(_) | Stage::Proof => {
+            ExchangeStage::Ticket(_) | ExchangeStage::Proof => {
                 let answer = self.context.step(Some(token))?;
                 if self.context.is_complete {
-                    self.stage = Stage::Layers;
+                    self.stage = ExchangeStage::Layers;
                 }
                 Ok(Step::Send(answer))
             }
-            Stage::Layers => {
+            ExchangeStage::Layers => {
                 let offer = self.context.unwrap(token)?;
                 if offer.expose().first().is_none_or(|layers| layers & NO_LAYER == 0) {
                     let text =
@@ -79,27 +79,27 @@ impl GssApi {
                             .into();
                     return Err(GssError { minor: 0, text });
                 }
-                self.stage = Stage::Choice;
+                self.stage = ExchangeStage::Choice;
                 self.context.wrap(&[NO_LAYER, 0, 0, 0]).map(Step::Send)
             }
-            Stage::Choice => Ok(self.done()),
+            ExchangeStage::Choice => Ok(self.done()),
         }
     }
 }
 
 impl Mechanism for GssApi {
     fn first(&mut self) -> Secret {
-        match std::mem::replace(&mut self.stage, Stage::Proof) {
-            Stage::Ticket(ticket) => ticket,
+        match std::mem::replace(&mut self.stage, ExchangeStage::Proof) {
+            ExchangeStage::Ticket(ticket) => ticket,
             _ => Secret::default(),
         }
     }
 
     fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, Reason> {
         match (reply.map_err(|code| self.refused(code))?, &self.stage) {
-            (None, Stage::Choice) => Ok(self.done()),
+            (None, ExchangeStage::Choice) => Ok(self.done()),
             // A server with `allowSaslFailedClients` rejects a ticket in the same way.
-            (None, Stage::Proof) => {
+            (None, ExchangeStage::Proof) => {
                 let mut reason = unavailable();
                 reason.why += "; or it has rejected the Kerberos ticket";
                 Err(self.rejected(reason))
@@ -121,5 +121,5 @@ impl fmt::Debug for GssApi {
     }
 }
 
-/// The layer that consists of nothing: RFC 4752, section 3.1.
+/// The bit for "no security layer": RFC 4752, section 3.1.
 const NO_LAYER: u8 = 1;

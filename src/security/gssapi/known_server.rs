@@ -6,21 +6,21 @@ use crate::security::gssapi::library::{GssError, Name};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct KnownServer(Mutex<Known>);
+pub(super) struct KnownServer(Mutex<KnownServerState>);
 
 #[derive(Debug, Default)]
-struct Known {
-    /// Its principal, so that a reconnect needs no name server.
+struct KnownServerState {
+    /// The server's principal, cached so that a reconnect needs no name server.
     name: Option<Name>,
-    /// Whether it has rejected the last ticket.
+    /// Whether the server has rejected the last ticket.
     has_rejected: bool,
     /// The name of the cache that the last rejected ticket was from.
     rejected_cache: Option<String>,
 }
 
 impl KnownServer {
-    /// Returns the principal that the server was last accepted or tried with, or else resolves
-    /// `name`.
+    /// Returns the server's cached principal. If there is none, resolves `name` and caches the
+    /// result.
     pub(super) fn principal(
         &self,
         name: impl FnOnce() -> Result<Name, GssError>,
@@ -28,12 +28,12 @@ impl KnownServer {
         if let Some(known) = &self.0.lock().name {
             return known.resolve();
         }
-        // Not under the lock, which the IO thread takes too.
+        // Resolve without the lock, because the IO thread takes that lock too.
         let resolved = name()?.resolve()?;
         self.0.lock().name.insert(resolved).resolve()
     }
 
-    /// Has the next attempt resolve the name again.
+    /// Makes the next attempt resolve the name again.
     pub(super) fn forget_principal(&self) {
         self.0.lock().name = None;
     }
@@ -46,11 +46,14 @@ impl KnownServer {
         self.0.lock().has_rejected = false;
     }
 
-    /// Notes a rejection. Returns whether it is final. The first one is not: the server may have a
-    /// new key, or the host name may stand for another server now.
+    /// Notes a rejection, and returns whether it is final. The first rejection in a row is not
+    /// final: the server may have a new key, or the host name may stand for another server now.
     pub(super) fn rejected(&self, cache: Option<&str>) -> bool {
-        let next =
-            Known { name: None, has_rejected: true, rejected_cache: cache.map(str::to_owned) };
+        let next = KnownServerState {
+            name: None,
+            has_rejected: true,
+            rejected_cache: cache.map(str::to_owned),
+        };
         std::mem::replace(&mut *self.0.lock(), next).has_rejected
     }
 }

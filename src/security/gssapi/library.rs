@@ -1,8 +1,8 @@
 //! The system's Kerberos library, loaded when it is first needed.
 //!
-//! Programs without Kerberos do not need it, and building this crate needs no C headers. Only a few
-//! of its functions are used; their types are those of `gssapi/gssapi.h`, `gssapi/gssapi_ext.h` and
-//! `krb5/krb5.h` of MIT Kerberos.
+//! Programs without Kerberos do not need the library, and building this crate needs no C headers.
+//! Only a few of its functions are used. Their types come from `gssapi/gssapi.h`,
+//! `gssapi/gssapi_ext.h` and `krb5/krb5.h` of MIT Kerberos.
 //!
 //! This is the only module of the crate with `unsafe` code.
 #![allow(unsafe_code)]
@@ -43,74 +43,75 @@ pub(super) struct Api {
     _library: Library,
 }
 
-type Handle = *mut c_void;
-type ImportName = unsafe extern "C" fn(*mut Status, *mut Buffer, *const Oid, *mut Handle) -> Status;
+type GssHandle = *mut c_void;
+type ImportName =
+    unsafe extern "C" fn(*mut Status, *mut GssBuffer, *const Oid, *mut GssHandle) -> Status;
 type CanonicalizeName =
-    unsafe extern "C" fn(*mut Status, Handle, *const Oid, *mut Handle) -> Status;
+    unsafe extern "C" fn(*mut Status, GssHandle, *const Oid, *mut GssHandle) -> Status;
 type AcquireCredFrom = unsafe extern "C" fn(
     *mut Status,
-    Handle,
+    GssHandle,
     u32,
     *const OidSet,
     c_int,
     *const KeyValueSet,
-    *mut Handle,
+    *mut GssHandle,
     *mut c_void,
     *mut u32,
 ) -> Status;
 type InquireCred = unsafe extern "C" fn(
     *mut Status,
-    Handle,
-    *mut Handle,
+    GssHandle,
+    *mut GssHandle,
     *mut u32,
     *mut c_int,
     *mut c_void,
 ) -> Status;
 type InitSecContext = unsafe extern "C" fn(
     *mut Status,
-    Handle,
-    *mut Handle,
-    Handle,
+    GssHandle,
+    *mut GssHandle,
+    GssHandle,
     *const Oid,
     u32,
     u32,
     *const c_void,
-    *mut Buffer,
+    *mut GssBuffer,
     *mut *const Oid,
-    *mut Buffer,
+    *mut GssBuffer,
     *mut u32,
     *mut u32,
 ) -> Status;
 type Wrap = unsafe extern "C" fn(
     *mut Status,
-    Handle,
+    GssHandle,
     c_int,
     u32,
-    *mut Buffer,
+    *mut GssBuffer,
     *mut c_int,
-    *mut Buffer,
+    *mut GssBuffer,
 ) -> Status;
 type Unwrap = unsafe extern "C" fn(
     *mut Status,
-    Handle,
-    *mut Buffer,
-    *mut Buffer,
+    GssHandle,
+    *mut GssBuffer,
+    *mut GssBuffer,
     *mut c_int,
     *mut u32,
 ) -> Status;
 type DisplayStatus =
-    unsafe extern "C" fn(*mut Status, u32, c_int, *const Oid, *mut u32, *mut Buffer) -> Status;
-type ReleaseBuffer = unsafe extern "C" fn(*mut Status, *mut Buffer) -> Status;
-type ReleaseHandle = unsafe extern "C" fn(*mut Status, *mut Handle) -> Status;
-type DeleteSecContext = unsafe extern "C" fn(*mut Status, *mut Handle, *mut Buffer) -> Status;
-type InitContext = unsafe extern "C" fn(*mut Handle) -> Status;
-type FreeContext = unsafe extern "C" fn(Handle);
-type ResolveCache = unsafe extern "C" fn(Handle, *const c_char, *mut Handle) -> Status;
-type DestroyCache = unsafe extern "C" fn(Handle, Handle) -> Status;
+    unsafe extern "C" fn(*mut Status, u32, c_int, *const Oid, *mut u32, *mut GssBuffer) -> Status;
+type ReleaseBuffer = unsafe extern "C" fn(*mut Status, *mut GssBuffer) -> Status;
+type ReleaseHandle = unsafe extern "C" fn(*mut Status, *mut GssHandle) -> Status;
+type DeleteSecContext = unsafe extern "C" fn(*mut Status, *mut GssHandle, *mut GssBuffer) -> Status;
+type InitContext = unsafe extern "C" fn(*mut GssHandle) -> Status;
+type FreeContext = unsafe extern "C" fn(GssHandle);
+type ResolveCache = unsafe extern "C" fn(GssHandle, *const c_char, *mut GssHandle) -> Status;
+type DestroyCache = unsafe extern "C" fn(GssHandle, GssHandle) -> Status;
 
 /// `gss_buffer_desc`.
 #[repr(C)]
-struct Buffer {
+struct GssBuffer {
     length: usize,
     value: *mut c_void,
 }
@@ -144,7 +145,7 @@ struct KeyValueSet {
     elements: *const KeyValue,
 }
 
-/// An error of the library: its two codes, and what it says about them.
+/// An error of the library: its minor status, and its message.
 #[derive(Debug)]
 pub(super) struct GssError {
     pub(super) minor: u32,
@@ -161,31 +162,31 @@ pub(super) enum NameKind {
 }
 
 /// A Kerberos name, credentials, or a context. Each is released when it is dropped.
-struct Owned {
+struct OwnedHandle {
     api: &'static Api,
-    handle: Handle,
-    release: fn(&Api, *mut Handle),
+    handle: GssHandle,
+    release: fn(&Api, *mut GssHandle),
 }
 
 // SAFETY: the library allows any thread to use an object, as long as only one does at a time. That
 // holds because this type is not `Sync`.
-unsafe impl Send for Owned {}
+unsafe impl Send for OwnedHandle {}
 
-impl Drop for Owned {
+impl Drop for OwnedHandle {
     fn drop(&mut self) {
         (self.release)(self.api, &mut self.handle);
     }
 }
 
 /// A name of a client or a server.
-pub(super) struct Name(Owned);
+pub(super) struct Name(OwnedHandle);
 
-/// The ticket, or the means to get one.
-pub(super) struct Credentials(Owned);
+/// A ticket, or a key with which the library can fetch a ticket.
+pub(super) struct Credentials(OwnedHandle);
 
 /// One exchange with a server.
 pub(super) struct Context {
-    context: Owned,
+    context: OwnedHandle,
     credentials: Credentials,
     server: Name,
     pub(super) is_complete: bool,
@@ -208,7 +209,7 @@ impl Api {
             match unsafe { Library::new(name) } {
                 Ok(library) => {
                     exit::guard_openssl(&library);
-                    // SAFETY: the types above are those of the library's headers.
+                    // SAFETY: the types above match the library's headers.
                     return unsafe { Self::from(library) }.map_err(|e| format!("{name}: {e}"));
                 }
                 Err(error) => last = error.to_string(),
@@ -256,7 +257,7 @@ impl Api {
         // SAFETY: the library copies the text.
         let major =
             call(|| unsafe { (self.import_name)(&mut minor, &mut text, &oid, &mut handle) });
-        let name = Name(Owned { api: self, handle, release: release_name });
+        let name = Name(OwnedHandle { api: self, handle, release: release_name });
         self.check(major, minor).map(|()| name)
     }
 
@@ -304,7 +305,7 @@ impl Api {
                 null_mut(),
             )
         });
-        let credentials = Credentials(Owned { api: self, handle, release: release_cred });
+        let credentials = Credentials(OwnedHandle { api: self, handle, release: release_cred });
         self.check(major, minor).map(|()| credentials)
     }
 
@@ -329,8 +330,8 @@ impl Api {
         if major & ERRORS == 0 {
             return Ok(());
         }
-        // The mechanism's own text says more, if there is one. The library may replace its code 0
-        // by another number.
+        // Prefer the mechanism's message, which is more specific. The library may map the minor
+        // status 0 to another number, whose message is "Success".
         let text = self.text(minor, MECHANISM_CODE);
         let text = text.filter(|text| minor != 0 && !matches!(text.as_str(), "" | "Success"));
         let text = text.or_else(|| self.text(major, GSS_CODE)).unwrap_or_default();
@@ -347,11 +348,14 @@ impl Api {
             (self.display_status)(&mut minor, code, kind, &mechanism, &mut more, &mut text)
         });
         let text = self.take(text);
-        (major & ERRORS == 0).then(|| String::from_utf8_lossy(text.expose()).into_owned())
+        if major & ERRORS != 0 {
+            return None;
+        }
+        Some(String::from_utf8_lossy(text.expose()).into_owned())
     }
 
     /// Copies a buffer of the library, and releases it.
-    fn take(&self, mut buffer: Buffer) -> Secret {
+    fn take(&self, mut buffer: GssBuffer) -> Secret {
         if buffer.value.is_null() {
             return Secret::default();
         }
@@ -366,8 +370,8 @@ impl Api {
 }
 
 impl Name {
-    /// Returns the Kerberos principal of this name. For a service, this may ask the name server,
-    /// which each use of the name would otherwise do. A result of this function is only copied.
+    /// Returns the Kerberos principal of this name. For a service, this may ask the name server, as
+    /// each use of the unresolved name would. A name that is already resolved is only copied.
     pub(super) fn resolve(&self) -> Result<Self, GssError> {
         let api = self.0.api;
         let mechanism = oid(KERBEROS);
@@ -377,7 +381,7 @@ impl Name {
         let major = call(|| unsafe {
             (api.canonicalize_name)(&mut minor, self.0.handle, &mechanism, &mut handle)
         });
-        let name = Self(Owned { api, handle, release: release_name });
+        let name = Self(OwnedHandle { api, handle, release: release_name });
         api.check(major, minor).map(|()| name)
     }
 }
@@ -389,7 +393,7 @@ impl std::fmt::Debug for Name {
 }
 
 impl Credentials {
-    /// Returns the principal that they belong to.
+    /// Returns the principal that these credentials belong to.
     pub(super) fn owner(&self) -> Result<Name, GssError> {
         let api = self.0.api;
         let mut minor = 0;
@@ -405,7 +409,7 @@ impl Credentials {
                 null_mut(),
             )
         });
-        let name = Name(Owned { api, handle, release: release_name });
+        let name = Name(OwnedHandle { api, handle, release: release_name });
         api.check(major, minor).map(|()| name)
     }
 }
@@ -413,11 +417,11 @@ impl Credentials {
 impl Context {
     /// Prepares an exchange with `server`. Nothing is sent yet.
     pub(super) fn new(api: &'static Api, credentials: Credentials, server: Name) -> Self {
-        let context = Owned { api, handle: null_mut(), release: delete_context };
+        let context = OwnedHandle { api, handle: null_mut(), release: delete_context };
         Self { context, credentials, server, is_complete: false }
     }
 
-    /// Returns the next token, after that of the server. The first call may ask the KDC.
+    /// Returns the client's next token, given the server's token. The first call may ask the KDC.
     pub(super) fn step(&mut self, from_server: Option<&[u8]>) -> Result<Secret, GssError> {
         let api = self.context.api;
         let mut input = from_server.map_or_else(empty, borrowed);
@@ -453,7 +457,7 @@ impl Context {
         Ok(output)
     }
 
-    /// Opens a message of the server.
+    /// Verifies a message of the server, and returns its content.
     pub(super) fn unwrap(&mut self, message: &[u8]) -> Result<Secret, GssError> {
         let api = self.context.api;
         let mut minor = 0;
@@ -492,31 +496,31 @@ impl Context {
     }
 }
 
-fn release_name(api: &Api, name: *mut Handle) {
+fn release_name(api: &Api, name: *mut GssHandle) {
     let mut minor = 0;
-    // SAFETY: called once, by `Owned::drop`. The library accepts a null handle.
+    // SAFETY: called once, by `OwnedHandle::drop`. The library accepts a null handle.
     call(|| unsafe { (api.release_name)(&mut minor, name) });
 }
 
-fn release_cred(api: &Api, credentials: *mut Handle) {
+fn release_cred(api: &Api, credentials: *mut GssHandle) {
     let mut minor = 0;
     // SAFETY: as above.
     call(|| unsafe { (api.release_cred)(&mut minor, credentials) });
 }
 
-fn delete_context(api: &Api, context: *mut Handle) {
+fn delete_context(api: &Api, context: *mut GssHandle) {
     let mut minor = 0;
     // SAFETY: as above.
     call(|| unsafe { (api.delete_sec_context)(&mut minor, context, null_mut()) });
 }
 
 /// A buffer that the library only reads.
-fn borrowed(bytes: &[u8]) -> Buffer {
-    Buffer { length: bytes.len(), value: bytes.as_ptr().cast_mut().cast() }
+fn borrowed(bytes: &[u8]) -> GssBuffer {
+    GssBuffer { length: bytes.len(), value: bytes.as_ptr().cast_mut().cast() }
 }
 
-fn empty() -> Buffer {
-    Buffer { length: 0, value: null_mut() }
+fn empty() -> GssBuffer {
+    GssBuffer { length: 0, value: null_mut() }
 }
 
 fn oid(elements: &'static [u8]) -> Oid {

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 ///
 /// By default, the client uses the tickets of the user who runs the program, as fetched by `kinit`.
 /// It keeps the principal of its first ticket, and refuses the tickets of a later `kinit` for
-/// another one. For a service, use a [keytab](Self::keytab): then the client fetches the tickets
-/// itself, whenever a new connection needs one.
+/// another principal. For a service, use a [keytab](Self::keytab): then the client fetches the
+/// tickets itself, whenever a new connection needs a ticket.
 ///
 /// ```no_run
 /// use zookeeper_blocking::{Client, Sasl};
@@ -70,14 +70,14 @@ impl Kerberos {
     ///
     /// Each client keeps its tickets in memory, and destroys them when it ends. If the KDC rejects
     /// the key, the client does not try it again until the file has changed or 30 s have passed,
-    /// since the KDC may lock the account. That pause doubles, up to 10 minutes.
+    /// since the KDC may lock the account. That backoff doubles, up to 10 minutes.
     #[doc(alias("keyTab", "useKeyTab"))]
     pub fn keytab(mut self, client: impl Into<String>, file: impl AsRef<Path>) -> Self {
         self.keytab = Some((client.into(), file.as_ref().to_owned()));
         self
     }
 
-    /// Uses the tickets in this cache, a file or `TYPE:name`, and not in the default one. Has no
+    /// Uses the tickets in this cache, a file or `TYPE:name`, instead of the default cache. Has no
     /// effect with a [keytab](Self::keytab).
     #[doc(alias("ticketCache", "KRB5CCNAME"))]
     pub fn ticket_cache(mut self, name: impl Into<String>) -> Self {
@@ -123,7 +123,8 @@ impl Kerberos {
         self
     }
 
-    /// Keeps the name server from choosing the servers' principals.
+    /// Uses each host name exactly as written, so that the name server cannot choose the servers'
+    /// principals.
     #[cfg(all(feature = "tls", feature = "sasl"))]
     pub(crate) fn exact_host(mut self) -> Self {
         self.is_host_exact = true;
@@ -137,9 +138,10 @@ impl Kerberos {
     }
 
     pub(crate) fn check(&self) -> Result<(), String> {
-        let Some((_, file)) = self.keytab.as_ref().filter(|_| !self.tries_cache) else {
+        let Some((_, file)) = &self.keytab else { return Ok(()) };
+        if self.tries_cache {
             return Ok(());
-        };
+        }
         let read = File::open(file).and_then(|mut file| file.read(&mut [0]));
         read.map(drop)
             .map_err(|error| format!("cannot read the keytab {}: {error}", file.display()))

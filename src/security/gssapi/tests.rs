@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::Kerberos;
-use super::exchange::{GssApi, Stage};
+use super::exchange::{ExchangeStage, GssApi};
 use super::known_server::KnownServer;
-use super::library::scripted::{self, UNRELEASED, VERDICT, Verdict};
+use super::library::scripted::{self, NEXT_RESULT, ScriptedResult, UNRELEASED};
 use super::library::{Context, NameKind};
 use crate::error::ConnectFailure;
 use crate::proto::code::Code;
@@ -16,7 +16,7 @@ fn started() -> GssApi {
     let api = scripted::api();
     let name = api.name("zookeeper@host", NameKind::Service).unwrap().resolve().unwrap();
     let mut context = Context::new(api, api.credentials(None, &[]).unwrap(), name);
-    let stage = Stage::Ticket(context.step(None).unwrap());
+    let stage = ExchangeStage::Ticket(context.step(None).unwrap());
     let mut exchange = GssApi {
         context,
         server: "zookeeper@host".into(),
@@ -40,8 +40,8 @@ fn reply(exchange: &mut GssApi, token: Option<&[u8]>) -> Result<Option<Vec<u8>>,
 #[test]
 fn exchange_chooses_no_layer_and_releases_everything() {
     let mut exchange = started();
-    for verdict in [Verdict::NeedsMore, Verdict::Proved] {
-        VERDICT.set(verdict);
+    for verdict in [ScriptedResult::NeedsMore, ScriptedResult::Proved] {
+        NEXT_RESULT.set(verdict);
         assert_eq!(reply(&mut exchange, Some(b"proof")), Ok(Some(b"answer".into())));
     }
     assert_eq!(reply(&mut exchange, Some(&[7, 1, 0, 0])), Ok(Some([1, 0, 0, 0].into())));
@@ -52,14 +52,14 @@ fn exchange_chooses_no_layer_and_releases_everything() {
 
 #[test]
 fn server_that_does_not_prove_itself_is_refused() {
-    VERDICT.set(Verdict::NotProved);
+    NEXT_RESULT.set(ScriptedResult::NotProved);
     let why = reply(&mut started(), Some(b"proof")).unwrap_err();
     assert!(why.ends_with("the server did not prove who it is"), "{why}");
 }
 
 #[test]
 fn server_that_requires_a_layer_or_offers_none_is_refused() {
-    VERDICT.set(Verdict::Proved);
+    NEXT_RESULT.set(ScriptedResult::Proved);
     for offer in [Some(&[6, 1, 0, 0][..]), Some(&[]), None] {
         let mut exchange = started();
         reply(&mut exchange, Some(b"proof")).unwrap();
@@ -73,7 +73,7 @@ fn failure_has_the_text_of_the_mechanism_if_there_is_one() {
     for (code, text) in
         [(0, general), (1, "text of the mechanism"), (2, general), (3, general), (4, general)]
     {
-        VERDICT.set(Verdict::Fails(code));
+        NEXT_RESULT.set(ScriptedResult::Fails(code));
         let why = reply(&mut started(), Some(b"proof")).unwrap_err();
         assert!(why.ends_with(&format!("): {text}")), "{why}");
         assert_eq!(UNRELEASED.get(), 0);

@@ -9,38 +9,38 @@ use parking_lot::Mutex;
 
 use crate::backoff::Backoff;
 use crate::error::{ConnectFailure, Reason};
-use crate::security::gssapi::cache::Cache;
-use crate::security::gssapi::exchange::{GssApi, Stage};
+use crate::security::gssapi::cache::TicketCache;
+use crate::security::gssapi::exchange::{ExchangeStage, GssApi};
 use crate::security::gssapi::known_server::KnownServer;
 use crate::security::gssapi::library::{self, Api, Context, GssError, Name, NameKind};
 use crate::security::gssapi::settings::Kerberos;
 use crate::session::hosts::Host;
 
-/// A client's options, and what it remembers between its connections. Each connection attempt uses
-/// this on a thread of its own.
+/// A client's Kerberos options, and the state that it keeps between its connections. Each
+/// connection attempt uses this on its own thread.
 #[derive(Debug)]
 pub(crate) struct Tickets {
     pub(crate) options: Kerberos,
     servers: Mutex<HashMap<Host, Arc<KnownServer>>>,
-    /// The owner of the first ticket from the user's cache. Later, that may hold the ticket of
-    /// another user.
+    /// The owner of the first ticket from the user's cache. Later, that cache may hold the ticket
+    /// of another user.
     owner: Mutex<Option<Name>>,
     /// The last cache that was filled.
-    cache: Mutex<Option<Arc<Cache>>>,
-    /// Locked while the key is shown to the KDC, so that the attempts for several hosts show it
-    /// once.
-    turn: Mutex<()>,
-    wrong_key: Mutex<Option<WrongKey>>,
+    cache: Mutex<Option<Arc<TicketCache>>>,
+    /// Locked while the key is presented to the KDC, so that the attempts for several hosts present
+    /// it only once.
+    kdc_lock: Mutex<()>,
+    key_rejection: Mutex<Option<KeyRejection>>,
 }
 
 /// The KDC has rejected the key of the keytab.
 #[derive(Debug)]
-struct WrongKey {
+struct KeyRejection {
     reason: Reason,
     /// When the keytab was last written.
     modified: Option<SystemTime>,
     at: Instant,
-    pause: Duration,
+    backoff: Duration,
 }
 
 impl Tickets {
@@ -51,8 +51,8 @@ impl Tickets {
             servers: Mutex::default(),
             cache: Mutex::new(None),
             owner: Mutex::new(None),
-            turn: Mutex::new(()),
-            wrong_key: Mutex::new(None),
+            kdc_lock: Mutex::new(()),
+            key_rejection: Mutex::new(None),
         }
     }
 
@@ -65,7 +65,7 @@ impl Tickets {
             self.fetch(api, host, &store)
         };
         let Some((_, keytab)) = &self.options.keytab else {
-            return from_cache().map_err(|error| self.without_ticket(&error));
+            return from_cache().map_err(|error| self.ticket_failure(&error));
         };
         match self.start_with_keytab(api, host, keytab) {
             Err(reason) if self.options.tries_cache && reason.failure == ConnectFailure::Ticket => {
@@ -85,34 +85,40 @@ impl Tickets {
             return known;
         }
         // This may wait for the name server, which must not hold up the other hosts.
-        self.principal(api, host).map_err(|error| self.without_ticket(&error))?;
-        // A request that the KDC never answers must not hold up the next one.
-        let _turn = self.turn.try_lock_for(TURN);
+        self.principal(api, host).map_err(|error| self.ticket_failure(&error))?;
+        // Wait only briefly for the lock: a request that the KDC never answers must not block the
+        // next request.
+        let _kdc_guard = self.kdc_lock.try_lock_for(KDC_LOCK_TIMEOUT);
         // Another attempt may have filled a cache meanwhile.
         if let Some(known) = self.fetch_without_key(host) {
             return known;
         }
         let modified = modified(keytab);
         let known =
-            self.wrong_key.lock().as_ref().and_then(|it| it.reason(modified, Instant::now()));
+            self.key_rejection.lock().as_ref().and_then(|it| it.reason(modified, Instant::now()));
         if let Some(reason) = known {
             return Err(reason);
         }
-        let cache = Arc::new(Cache::new(api));
+        let cache = Arc::new(TicketCache::new(api));
         match self.fetch_into(&cache, host, format!("FILE:{}", keytab.display())) {
             Ok(exchange) => {
-                // Only now: the old one still serves the other hosts if the KDC is away.
+                // Replace the cache only after a success: the old cache still serves the other
+                // hosts if the KDC is down.
                 *self.cache.lock() = Some(cache);
-                *self.wrong_key.lock() = None;
+                *self.key_rejection.lock() = None;
                 Ok(exchange)
             }
             Err(error) => {
-                let reason = self.without_ticket(&error);
+                let reason = self.ticket_failure(&error);
                 if matches!(error.minor, PREAUTH_FAILED | CLIENT_REVOKED) {
-                    let mut wrong_key = self.wrong_key.lock();
+                    let mut key_rejection = self.key_rejection.lock();
                     let now = Instant::now();
-                    *wrong_key =
-                        Some(WrongKey::after(wrong_key.take(), reason.clone(), modified, now));
+                    *key_rejection = Some(KeyRejection::after(
+                        key_rejection.take(),
+                        reason.clone(),
+                        modified,
+                        now,
+                    ));
                 }
                 Err(reason)
             }
@@ -121,8 +127,8 @@ impl Tickets {
 
     /// Uses the tickets that the client has. Returns `None` if it needs new ones.
     ///
-    /// With the keytab, the library would ask the KDC once half of a ticket's life is over, and
-    /// wait for a silent one longer than a session lasts.
+    /// This passes no keytab. With a keytab, the library would ask the KDC once half of a ticket's
+    /// lifetime is over, and would wait for a silent KDC longer than a session lasts.
     fn fetch_without_key(&self, host: &Host) -> Option<Result<GssApi, Reason>> {
         let cache = self.cache.lock().clone();
         let cache = cache.filter(|cache| !self.server(host).has_rejected(&cache.name))?;
@@ -135,13 +141,13 @@ impl Tickets {
             {
                 None
             }
-            fetched => Some(fetched.map_err(|error| self.without_ticket(&error))),
+            fetched => Some(fetched.map_err(|error| self.ticket_failure(&error))),
         }
     }
 
     fn fetch_into(
         &self,
-        cache: &Arc<Cache>,
+        cache: &Arc<TicketCache>,
         host: &Host,
         keytab: String,
     ) -> Result<GssApi, GssError> {
@@ -164,7 +170,7 @@ impl Tickets {
             None => self.owner.lock().as_ref().map(Name::resolve).transpose()?,
         };
         let credentials = api.credentials(client.as_ref(), store)?;
-        let owner = client.is_none().then(|| credentials.owner()).transpose()?;
+        let owner = if client.is_none() { Some(credentials.owner()?) } else { None };
         let mut context = Context::new(api, credentials, server_name);
         let ticket = context.step(None).inspect_err(|error| {
             if error.minor == SERVER_UNKNOWN {
@@ -174,7 +180,7 @@ impl Tickets {
         if let Some(owner) = owner {
             self.owner.lock().get_or_insert(owner);
         }
-        Ok(GssApi { context, server, stage: Stage::Ticket(ticket), known, cache: None })
+        Ok(GssApi { context, server, stage: ExchangeStage::Ticket(ticket), known, cache: None })
     }
 
     /// Resolves the principal of a server that the client has not needed so far. If that fails, the
@@ -185,7 +191,7 @@ impl Tickets {
         }
     }
 
-    /// Returns a server's name as the options have it, and its principal.
+    /// Returns a server's name as the options define it, and its resolved principal.
     fn principal(&self, api: &'static Api, host: &Host) -> Result<(String, Name), GssError> {
         let options = &self.options;
         let known = self.server(host);
@@ -193,7 +199,7 @@ impl Tickets {
         let host = options.host.as_ref().unwrap_or(&host.name);
         let (server, kind) = match &options.principal {
             Some(principal) => (principal.clone(), NameKind::Principal),
-            // With an empty realm, `krb5.conf` or the KDC says which one the host is in.
+            // With an empty realm, `krb5.conf` or the KDC decides the host's realm.
             None if options.is_host_exact => {
                 (format!("{service}/{}@", host.to_lowercase()), NameKind::Principal)
             }
@@ -207,7 +213,7 @@ impl Tickets {
         self.servers.lock().entry(host.clone()).or_default().clone()
     }
 
-    fn without_ticket(&self, error: &GssError) -> Reason {
+    fn ticket_failure(&self, error: &GssError) -> Reason {
         let GssError { minor, text } = error;
         // A KDC that does not answer now may do so later.
         let failure = match *minor {
@@ -234,7 +240,7 @@ impl Tickets {
     }
 }
 
-impl WrongKey {
+impl KeyRejection {
     fn after(
         last: Option<Self>,
         reason: Reason,
@@ -242,14 +248,15 @@ impl WrongKey {
         at: Instant,
     ) -> Self {
         let last = last.filter(|last| last.modified == modified);
-        let pause = Backoff::new(FIRST_PAUSE, LAST_PAUSE)
-            .after(last.map_or(Duration::ZERO, |last| last.pause));
-        Self { reason, modified, at, pause }
+        let backoff = Backoff::new(MIN_KEY_BACKOFF, MAX_KEY_BACKOFF)
+            .after(last.map_or(Duration::ZERO, |last| last.backoff));
+        Self { reason, modified, at, backoff }
     }
 
-    /// Returns the rejection, unless the KDC may be asked again.
+    /// Returns the cached rejection, unless the keytab has changed or the backoff has ended.
     fn reason(&self, modified: Option<SystemTime>, now: Instant) -> Option<Reason> {
-        (self.modified == modified && now < self.at + self.pause).then(|| self.reason.clone())
+        let is_current = self.modified == modified && now < self.at + self.backoff;
+        if is_current { Some(self.reason.clone()) } else { None }
     }
 }
 
@@ -257,15 +264,16 @@ fn modified(file: &Path) -> Option<SystemTime> {
     file.metadata().and_then(|metadata| metadata.modified()).ok()
 }
 
-/// An empty keytab. Without one, the library would use the user's default keytab.
+/// An empty keytab. If no keytab were named, the library would use the user's default keytab.
 const NO_KEYTAB: &str = "MEMORY:zookeeper-none";
 
-/// How long an attempt waits for the KDC's answer to another one.
-const TURN: Duration = Duration::from_secs(3);
+/// How long an attempt waits for another attempt's request to the KDC.
+const KDC_LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A KDC may lock an account after a few wrong keys, for all of its users.
-const FIRST_PAUSE: Duration = Duration::from_secs(30);
-const LAST_PAUSE: Duration = Duration::from_secs(600);
+/// The backoff after a rejected key. A KDC may lock an account after a few wrong keys, for all
+/// users of that account.
+const MIN_KEY_BACKOFF: Duration = Duration::from_secs(30);
+const MAX_KEY_BACKOFF: Duration = Duration::from_secs(600);
 
 /// `KRB5_KDC_UNREACH` and `KRB5_REALM_CANT_RESOLVE`.
 const KDC_UNREACHABLE: u32 = -1_765_328_228_i32 as u32;
@@ -288,23 +296,23 @@ mod tests {
     #[cfg(unix)]
     fn each_cache_has_its_own_name_and_is_destroyed_when_it_is_dropped() {
         use library::scripted::{UNRELEASED, api};
-        assert_ne!(Cache::new(api()).name, Cache::new(api()).name);
+        assert_ne!(TicketCache::new(api()).name, TicketCache::new(api()).name);
         assert_eq!(UNRELEASED.get(), -2);
     }
 
     #[test]
-    fn wrong_key_is_tried_again_after_a_growing_pause_or_with_another_file() {
+    fn wrong_key_is_tried_again_after_a_growing_backoff_or_with_another_file() {
         let old = None;
         let new = Some(SystemTime::UNIX_EPOCH);
         let now = Instant::now();
         let mut last = None;
         for seconds in [30, 60, 120, 240, 480, 600, 600] {
-            let wrong = WrongKey::after(last, "rejected".into(), old, now);
+            let wrong = KeyRejection::after(last, "rejected".into(), old, now);
             let end = now + Duration::from_secs(seconds);
             assert!(wrong.reason(old, end - Duration::from_millis(1)).is_some(), "{seconds} s");
             assert!(wrong.reason(old, end).is_none() && wrong.reason(new, now).is_none());
             last = Some(wrong);
         }
-        assert_eq!(WrongKey::after(last, "rejected".into(), new, now).pause, FIRST_PAUSE);
+        assert_eq!(KeyRejection::after(last, "rejected".into(), new, now).backoff, MIN_KEY_BACKOFF);
     }
 }

@@ -1,4 +1,5 @@
-//! What a file for TLS contains. Its first bytes show its format; its name does not matter.
+//! Reads the files with certificates and keys. A file's first bytes show its format; its name does
+//! not matter.
 
 use std::fs::File;
 use std::path::Path;
@@ -8,12 +9,12 @@ use zeroize::Zeroizing;
 
 use crate::security::tls::keystore;
 use crate::security::tls::password::TlsPassword;
-use crate::security::tls::pem::{Kind, Pem};
-use crate::security::tls::settings::{Tls, Unlock};
-use crate::security::tls::store_types::{Entry, Format};
+use crate::security::tls::pem::{Pem, PemKind};
+use crate::security::tls::settings::{KeySelector, Tls};
+use crate::security::tls::store_types::{KeyEntry, StoreFormat};
 use crate::text::{self, TextError};
 
-/// The bytes of a file, or those that the program has passed.
+/// The bytes of a file, or bytes that the caller has passed.
 pub(super) struct Contents {
     pub(super) name: String,
     bytes: Zeroizing<Vec<u8>>,
@@ -42,7 +43,7 @@ impl Contents {
         &self,
         settings: &Tls,
     ) -> Result<Vec<CertificateDer<'static>>, String> {
-        let Some(format) = self.format()? else { return self.pem()?.all(Kind::Authority) };
+        let Some(format) = self.format()? else { return self.pem()?.all(PemKind::Authority) };
         TlsPassword::read(settings.ca_password.as_ref())
             .and_then(|password| {
                 keystore::authorities(
@@ -55,48 +56,50 @@ impl Contents {
             .map_err(|why| format!("{}: {why}", self.name))
     }
 
-    /// Returns the keys, or why each cannot be read. `key_file` is set if it is another file.
+    /// Returns the keys, or for each unreadable key the reason. `key_file` is set if the key is in
+    /// a separate file.
     pub(super) fn entries(
         &self,
         key_file: Option<&Path>,
-        unlock: &Unlock,
-    ) -> Result<Vec<Result<Entry, String>>, String> {
+        key_selector: &KeySelector,
+    ) -> Result<Vec<Result<KeyEntry, String>>, String> {
         let name = &self.name;
         match self.format()? {
-            // The other name is not quoted. In the C library's list, it may be a misplaced password.
-            Some(_) if key_file.is_some() => Err(format!("{name}: {BOTH}")),
-            Some(format) => keystore::entries(format, &self.bytes, name, unlock)
+            // Do not quote the key file's name. In the C library's list, it may be a misplaced
+            // password.
+            Some(_) if key_file.is_some() => Err(format!("{name}: {STORE_FOR_BOTH_ERROR}")),
+            Some(format) => keystore::entries(format, &self.bytes, name, key_selector)
                 .map_err(|why| format!("{name}: {why}")),
-            None if unlock.alias.is_some() => {
+            None if key_selector.alias.is_some() => {
                 Err(format!("{name}: an alias is given, but the file is no store"))
             }
             None => {
                 let pem = self.pem()?;
                 let other = key_file.map(|file| Self::open(file)?.key_pem()).transpose()?;
-                let chain = pem.all(Kind::Certificate)?;
-                let key = other.as_ref().unwrap_or(&pem).private_key(unlock)?;
-                Ok(vec![Ok(Entry { name: name.clone(), chain, key })])
+                let chain = pem.all(PemKind::Certificate)?;
+                let key = other.as_ref().unwrap_or(&pem).private_key(key_selector)?;
+                Ok(vec![Ok(KeyEntry { name: name.clone(), chain, key })])
             }
         }
     }
 
     fn key_pem(&self) -> Result<Pem, String> {
         match self.format()? {
-            Some(_) => Err(format!("{}: {BOTH}", self.name)),
+            Some(_) => Err(format!("{}: {STORE_FOR_BOTH_ERROR}", self.name)),
             None => self.pem(),
         }
     }
 
-    /// Returns `None` for what can only be PEM.
-    fn format(&self) -> Result<Option<Format>, String> {
+    /// Returns the format of a key store, or `None` if the bytes can only be PEM.
+    fn format(&self) -> Result<Option<StoreFormat>, String> {
         // A sequence, its length, and the version 3.
         let is_pkcs12 = |length: u8, rest: &[u8]| {
             let digits = length.saturating_sub(0x80).into();
             rest.get(digits..).is_some_and(|rest| rest.starts_with(&[2, 1, 3]))
         };
         match self.bytes.as_slice() {
-            [0xfe, 0xed, 0xfe, 0xed, ..] => Ok(Some(Format::Jks)),
-            [0x30, length, rest @ ..] if is_pkcs12(*length, rest) => Ok(Some(Format::Pkcs12)),
+            [0xfe, 0xed, 0xfe, 0xed, ..] => Ok(Some(StoreFormat::Jks)),
+            [0x30, length, rest @ ..] if is_pkcs12(*length, rest) => Ok(Some(StoreFormat::Pkcs12)),
             [0xce, 0xce, 0xce, 0xce, ..] => {
                 Err(format!("{}: the format JCEKS is not supported. {CONVERT_STORE}", self.name))
             }
@@ -108,4 +111,5 @@ impl Contents {
 pub(crate) const CONVERT_STORE: &str = "To convert a store: keytool -importkeystore \
     -srckeystore OLD -srcstoretype TYPE -destkeystore new.p12 -deststoretype PKCS12";
 
-const BOTH: &str = "a store has both the certificate and the key, so it must be named for both";
+const STORE_FOR_BOTH_ERROR: &str =
+    "a store has both the certificate and the key, so it must be named for both";

@@ -16,12 +16,13 @@ use rustls::{
 use crate::security::tls::fingerprint::Fingerprint;
 use crate::security::tls::keystore::has_common_name;
 
-/// Accepts further names. The rest of the certificate is checked as usual.
+/// Accepts certificates for other names than the server's. The rest of the certificate is checked
+/// as usual.
 #[derive(Debug)]
-pub(super) struct OtherNames(pub(super) Arc<WebPkiServerVerifier>, pub(super) Names);
+pub(super) struct OtherNames(pub(super) Arc<WebPkiServerVerifier>, pub(super) AcceptedNames);
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Names {
+pub(super) enum AcceptedNames {
     Any,
     /// The common name, if the certificate has no alternative names.
     Common,
@@ -37,10 +38,13 @@ impl ServerCertVerifier for OtherNames {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match self.0.verify_server_cert(certificate, intermediates, name, ocsp, now) {
-            // The name is the last thing that is checked. The tests hold rustls to that.
+            // rustls checks the name last, so all other checks have passed. The tests verify that
+            // order.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if self.1 == Names::Any || has_common_name(certificate, intermediates, name) => {
+            )) if self.1 == AcceptedNames::Any
+                || has_common_name(certificate, intermediates, name) =>
+            {
                 Ok(ServerCertVerified::assertion())
             }
             checked => checked,
@@ -85,7 +89,7 @@ impl Pinned {
                 SupportedCipherSuite::Tls13(suite) => &suite.common,
             };
             let hash = common.hash_provider;
-            (hash.algorithm() == HashAlgorithm::SHA256).then_some(hash)
+            if hash.algorithm() == HashAlgorithm::SHA256 { Some(hash) } else { None }
         })?;
         hash.hash(certificate).as_ref().try_into().ok().map(Fingerprint::new)
     }

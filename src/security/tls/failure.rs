@@ -22,7 +22,7 @@ pub(crate) fn reason(error: &io::Error) -> Option<Reason> {
             ConnectFailure::Tls,
             format!("no TLS version or cipher in common with the server: {why:?}"),
         ),
-        // What a server without TLS answers is not a TLS message.
+        // A server without TLS replies with bytes that are not a TLS message.
         Error::InvalidMessage(_) => {
             let why =
                 "the server's answer to the TLS handshake is not TLS: this may not be a TLS port";
@@ -33,8 +33,8 @@ pub(crate) fn reason(error: &io::Error) -> Option<Reason> {
     Some(Reason::new(failure, why))
 }
 
-/// Explains a connection that the server has closed during the TLS handshake. Whether that shows as
-/// an end, a reset or a failed write depends on timing.
+/// Explains a connection that the server has closed during the TLS handshake. Whether the close
+/// shows as an EOF, a reset or a failed write depends on timing.
 pub(crate) fn in_handshake(error: io::Error) -> io::Error {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     let why = "the server closed the connection in the TLS handshake: this may not be a TLS port";
@@ -64,7 +64,7 @@ fn certificate(problem: &CertificateError) -> String {
         CertificateError::UnknownRevocationStatus => {
             "the revocation list does not cover the CA of the server's certificate: see `Tls::crl_file`".into()
         }
-        // webpki has no variant of its own for it.
+        // rustls has no variant for this error of webpki.
         other if format!("{other:?}").contains("CaUsedAsEndEntity") => {
             "the server's certificate is that of a CA, as `openssl req -x509` makes it: see `Verify::Pinned`"
                 .into()
@@ -83,7 +83,8 @@ fn certificate(problem: &CertificateError) -> String {
     }
 }
 
-/// Whether rustls has refused a certificate for its version, for which it has no variant.
+/// Whether rustls has refused a certificate for its X.509 version. rustls has no variant for that
+/// error.
 pub(super) fn is_before_version_3(problem: &CertificateError) -> bool {
     format!("{problem:?}").contains("UnsupportedCertVersion")
 }
@@ -123,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_that_stay_are_told_from_those_that_may_pass() {
+    fn permanent_errors_are_distinguished_from_temporary_errors() {
         use ConnectFailure::{ClientCertificate, Tls, Unreachable};
         let alert = Error::AlertReceived;
         for (error, failure, words) in [

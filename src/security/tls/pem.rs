@@ -1,25 +1,25 @@
-//! Reads PEM files, also those that an editor, a template or `cat` has left out of shape.
+//! Reads PEM files, including files whose layout an editor, a template or `cat` has changed.
 
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use zeroize::Zeroizing;
 
 use crate::security::tls::keystore;
-use crate::security::tls::settings::Unlock;
+use crate::security::tls::settings::KeySelector;
 use crate::text::{self, Latin1, TextError};
 
-/// What is taken from a text. Sections of other kinds are skipped.
+/// The kind of section to read from a text. Sections of other kinds are skipped.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    /// Certificates that are not marked as unfit to vouch for servers.
+pub(super) enum PemKind {
+    /// Certificates, except for those that OpenSSL marks as not trusted for servers.
     Authority,
     Certificate,
     PrivateKey,
     RevocationList,
 }
 
-impl Kind {
-    /// Returns the end of the labels of such sections, and the kind in words.
+impl PemKind {
+    /// Returns the suffix of the labels of such sections, and the kind's name for messages.
     fn names(self) -> (&'static str, &'static str) {
         match self {
             Self::Authority | Self::Certificate => ("CERTIFICATE", "certificate"),
@@ -29,15 +29,22 @@ impl Kind {
     }
 }
 
-/// A decoded file. Its errors have the name and the line, and never quote the text.
+/// A decoded file. Its errors name the file and the line, and never quote the text.
 pub(super) struct Pem {
     name: String,
     text: Zeroizing<String>,
 }
 
+/// The section of a private key.
+enum KeySection {
+    Plain(PrivateKeyDer<'static>),
+    /// The body of the section, which is not decrypted yet.
+    Encrypted(Zeroizing<String>),
+}
+
 impl Pem {
     pub(super) fn of_bytes(bytes: &[u8], name: &str) -> Result<Self, String> {
-        // The end of a C string.
+        // Ignore the terminator of a C string.
         let bytes = bytes.strip_suffix(&[0]).filter(|rest| !rest.contains(&0)).unwrap_or(bytes);
         match text::read_all(bytes, Latin1::Everywhere) {
             Ok(text) => Ok(Self { name: name.to_owned(), text }),
@@ -50,45 +57,53 @@ impl Pem {
     }
 
     /// Returns the first private key, decrypted.
-    pub(super) fn private_key(&self, unlock: &Unlock) -> Result<PrivateKeyDer<'static>, String> {
-        let keys = self.sections(Kind::PrivateKey, |label, body| {
+    pub(super) fn private_key(
+        &self,
+        key_selector: &KeySelector,
+    ) -> Result<PrivateKeyDer<'static>, String> {
+        let keys = self.sections(PemKind::PrivateKey, |label, body| {
             if label == "ENCRYPTED PRIVATE KEY" || body.starts_with("Proc-Type:") {
-                return Ok(Some(Err(Zeroizing::new(body.to_owned()))));
+                return Ok(Some(KeySection::Encrypted(Zeroizing::new(body.to_owned()))));
             }
-            Ok(item(Kind::PrivateKey, label, body)?.map(Ok))
+            Ok(item(PemKind::PrivateKey, label, body)?.map(KeySection::Plain))
         })?;
-        // Only the first is decrypted, since each would cost its iterations.
-        let (line, key) = keys.into_iter().next().ok_or_else(|| self.lacks(Kind::PrivateKey))?;
-        key.or_else(|encrypted| keystore::pem_key(&encrypted, unlock))
-            .map_err(|why| format!("{}: line {line}: {why}", self.name))
+        // Decrypt only the first key, because each decryption is slow.
+        let (line, key) =
+            keys.into_iter().next().ok_or_else(|| self.missing_error(PemKind::PrivateKey))?;
+        match key {
+            KeySection::Plain(key) => Ok(key),
+            KeySection::Encrypted(body) => keystore::pem_key(&body, key_selector)
+                .map_err(|why| format!("{}: line {line}: {why}", self.name)),
+        }
     }
 
     /// Returns all items of a kind, at least one.
-    pub(super) fn all<T: PemObject>(&self, kind: Kind) -> Result<Vec<T>, String> {
+    pub(super) fn all<T: PemObject>(&self, kind: PemKind) -> Result<Vec<T>, String> {
         let items = self.sections(kind, |label, body| item(kind, label, body))?;
         Ok(items.into_iter().map(|(_, item)| item).collect())
     }
 
-    /// Returns what `decode` makes of the labels and bodies, with their lines; at least one.
+    /// Calls `decode` with the label and body of each section. Returns the results with their line
+    /// numbers, at least one.
     fn sections<T>(
         &self,
-        kind: Kind,
+        kind: PemKind,
         decode: impl Fn(&str, &str) -> Result<Option<T>, &'static str>,
     ) -> Result<Vec<(usize, T)>, String> {
         let at = |line: usize, why: &str| format!("{}: line {line}: {why}", self.name);
         let mut items = Vec::new();
         let mut open = None;
-        // Large enough, so that it leaves no copy by growing.
+        // Allocate enough at once, because a reallocation would leave a copy of the key.
         let mut body = Zeroizing::new(String::with_capacity(self.text.len()));
         let lines = (1..).zip(self.text.lines().map(str::trim));
         for (number, line) in lines.filter(|(_, line)| !line.starts_with('#')) {
-            // Other text before a section, such as the sign of a comment, switches it off.
+            // A BEGIN after other text on its line, such as a comment sign, starts no section.
             let mut may_begin = true;
             for part in line.split("-----").map(str::trim).filter(|part| !part.is_empty()) {
                 match (open, part.strip_prefix("BEGIN "), part.strip_prefix("END ")) {
                     (None, Some(label), _) if may_begin => open = Some((number, label)),
                     (None, ..) => may_begin = false,
-                    (Some((start, _)), Some(_), _) => return Err(at(start, UNFINISHED)),
+                    (Some((start, _)), Some(_), _) => return Err(at(start, NO_END_ERROR)),
                     (Some((start, label)), _, Some(_)) => {
                         let item = decode(label, &body).map_err(|why| at(start, why))?;
                         items.extend(item.map(|item| (start, item)));
@@ -100,23 +115,23 @@ impl Pem {
             }
         }
         match open {
-            Some((start, _)) => Err(at(start, UNFINISHED)),
-            None if items.is_empty() => Err(self.lacks(kind)),
+            Some((start, _)) => Err(at(start, NO_END_ERROR)),
+            None if items.is_empty() => Err(self.missing_error(kind)),
             None => Ok(items),
         }
     }
 
-    fn lacks(&self, kind: Kind) -> String {
+    fn missing_error(&self, kind: PemKind) -> String {
         let name = &self.name;
         let (_, what) = kind.names();
         format!("{name}: the file contains no {what} in PEM format")
     }
 }
 
-const UNFINISHED: &str = "not a valid PEM file: the section that begins here has no END line";
+const NO_END_ERROR: &str = "not a valid PEM file: the section that begins here has no END line";
 
 /// Decodes a section, if it is of this kind.
-fn item<T: PemObject>(kind: Kind, label: &str, body: &str) -> Result<Option<T>, &'static str> {
+fn item<T: PemObject>(kind: PemKind, label: &str, body: &str) -> Result<Option<T>, &'static str> {
     const DAMAGED: &str = "not a valid PEM file: the section that begins here is damaged";
     let Some(variety) = label.strip_suffix(kind.names().0) else { return Ok(None) };
     let plain = match variety {
@@ -131,7 +146,7 @@ fn item<T: PemObject>(kind: Kind, label: &str, body: &str) -> Result<Option<T>, 
     if variety == "TRUSTED " {
         // OpenSSL appends the purposes for which it trusts the certificate.
         let (_, _, purposes) = element(&der).ok_or(DAMAGED)?;
-        if kind == Kind::Authority && !is_for_servers(purposes).ok_or(DAMAGED)? {
+        if kind == PemKind::Authority && !is_for_servers(purposes).ok_or(DAMAGED)? {
             return Ok(None);
         }
         der.truncate(der.len() - purposes.len());

@@ -67,7 +67,7 @@ pub struct Tls {
     /// Whether the checksum of the CAs' store is verified even without a password, as in Java.
     pub(crate) always_verifies_store: bool,
     pub(super) identity: Option<Identity>,
-    pub(super) unlock: Unlock,
+    pub(super) key_selector: KeySelector,
     /// Whether the common name counts in a certificate without other names, as in Java.
     pub(crate) takes_common_name: bool,
     pub(super) verify: Verify,
@@ -83,7 +83,7 @@ pub struct Tls {
 pub(super) enum Trust {
     System,
     File(PathBuf),
-    /// It may be a bundle that contains a private key too.
+    /// PEM text. It is a `Secret`, because it may be a bundle that contains a private key too.
     Pem(Secret),
 }
 
@@ -94,15 +94,15 @@ pub(super) enum Identity {
     Pem(Secret),
 }
 
-/// What selects and decrypts the client's key.
+/// The passwords and the alias that select and decrypt the client's key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Unlock {
+pub(super) struct KeySelector {
     pub(super) password: Option<TlsPassword>,
     pub(super) key_password: Option<TlsPassword>,
     pub(super) alias: Option<String>,
 }
 
-/// A configuration of the program's own.
+/// A rustls configuration that the caller has built.
 #[derive(Clone)]
 pub(super) struct Config(pub(super) Arc<ClientConfig>);
 
@@ -154,7 +154,7 @@ impl Tls {
             ca_password: None,
             always_verifies_store: false,
             identity: None,
-            unlock: Unlock::default(),
+            key_selector: KeySelector::default(),
             takes_common_name: false,
             verify: Verify::Full,
             crl_file: None,
@@ -174,10 +174,11 @@ impl Tls {
         Self { config: Some(Config(config.into())), ..Self::new() }
     }
 
-    /// Trusts only the CAs in this file, and not those of the system.
+    /// Trusts only the CAs in this file, and not the CAs of the system.
     ///
-    /// Of a store, these are the trusted certificates (`trustedCertEntry`), and not those of its keys.
-    /// A PKCS12 store of OpenSSL has no such entries; if it has no key, all its certificates count.
+    /// In a store, the CAs are the trusted certificates (`trustedCertEntry`), and not the
+    /// certificates of its keys. A PKCS12 store of OpenSSL has no such entries; if it has no key,
+    /// all its certificates count.
     #[doc(alias("truststore", "trustStore", "ca", "verify_certs"))]
     pub fn ca_file(mut self, pem: impl AsRef<Path>) -> Self {
         self.trust = Trust::File(pem.as_ref().to_owned());
@@ -200,9 +201,10 @@ impl Tls {
         self
     }
 
-    /// Sets the client's certificate and its private key. Servers require one by default
-    /// (`ssl.clientAuth=need`). Both can be in one file. The certificates of intermediate CAs, if
-    /// any, follow that of the client. Unlike a server's certificate, it may be of X.509 version 1.
+    /// Sets the client's certificate and its private key. Servers require a client certificate by
+    /// default (`ssl.clientAuth=need`). Both can be in one file. The certificates of intermediate
+    /// CAs, if any, follow the client's certificate. Unlike a server's certificate, the client's
+    /// certificate may be of X.509 version 1.
     ///
     /// For a store, pass its path twice, and see [`identity_password`](Self::identity_password).
     #[doc(alias("keystore", "keyStore", "certfile", "keyfile"))]
@@ -223,15 +225,15 @@ impl Tls {
     /// if the key is in PEM format and not encrypted.
     #[doc(alias("keyStorePassword", "keyfile_password", "passphrase"))]
     pub fn identity_password(mut self, password: impl Into<TlsPassword>) -> Self {
-        self.unlock.password = Some(password.into());
+        self.key_selector.password = Some(password.into());
         self
     }
 
-    /// Sets the password of the key in the client's store, if it differs from that of the store.
-    /// The client tries this one first, and then that of the store.
+    /// Sets the password of the key in the client's store, if it differs from the store's password.
+    /// The client tries the key password first, and then the store's password.
     #[doc(alias("keypass"))]
     pub fn key_password(mut self, password: impl Into<TlsPassword>) -> Self {
-        self.unlock.key_password = Some(password.into());
+        self.key_selector.key_password = Some(password.into());
         self
     }
 
@@ -242,7 +244,7 @@ impl Tls {
     /// now, the type of key that the server prefers, and the first in the file. It skips a key that
     /// it cannot decrypt or use, and logs a warning.
     pub fn identity_alias(mut self, alias: impl Into<String>) -> Self {
-        self.unlock.alias = Some(alias.into());
+        self.key_selector.alias = Some(alias.into());
         self
     }
 
@@ -275,9 +277,8 @@ impl Tls {
         self.identity.is_some()
     }
 
-    /// Whether there are settings that a configuration of the program's own would leave without
-    /// effect.
-    pub(super) fn has_others(&self) -> bool {
+    /// Whether there are settings that a rustls configuration of the caller would override.
+    pub(super) fn has_custom_settings(&self) -> bool {
         // Passwords and an alias have no effect without their files.
         let Self { trust, identity, verify, crl_file, versions, ciphers, .. } = self;
         !matches!(trust, Trust::System)
@@ -298,7 +299,8 @@ impl Tls {
             Some(Identity::Files { certificate, key }) => [Some(certificate), Some(key)],
             Some(Identity::Pem(_)) | None => [None, None],
         };
-        let passwords = [&self.ca_password, &self.unlock.password, &self.unlock.key_password];
+        let passwords =
+            [&self.ca_password, &self.key_selector.password, &self.key_selector.key_password];
         let passwords = passwords.map(|password| password.as_ref().and_then(TlsPassword::path));
         let files = [trust, self.crl_file.as_ref()].into_iter().chain(identity).chain(passwords);
         files.flatten().map(PathBuf::as_path)

@@ -19,30 +19,30 @@ use crate::error::{ConnectFailure, Reason};
 use crate::io::log_targets::CERTIFICATES;
 use crate::io::logging::{Label, client_log};
 use crate::security::tls::contents::Contents;
-use crate::security::tls::custom_verifiers::{Names, OtherNames, Pinned};
+use crate::security::tls::custom_verifiers::{AcceptedNames, OtherNames, Pinned};
 use crate::security::tls::failure::is_before_version_3;
 use crate::security::tls::keystore;
-use crate::security::tls::pem::Kind;
-use crate::security::tls::settings::{Identity, Tls, TlsVersion, Trust, Unlock, Verify};
-use crate::security::tls::store_types::Entry;
+use crate::security::tls::pem::PemKind;
+use crate::security::tls::settings::{Identity, KeySelector, Tls, TlsVersion, Trust, Verify};
+use crate::security::tls::store_types::KeyEntry;
 use crate::session::hosts::Host;
 
 /// The TLS settings of a client, with the configuration that was last made from them.
 pub(crate) struct Source {
     settings: Tls,
-    current: Mutex<Current>,
+    current: Mutex<LoadedConfig>,
     label: Arc<Label>,
 }
 
-struct Current {
-    /// The state of the files from which `config` was made, or which could not be used.
-    seen: Vec<Option<Stamp>>,
+struct LoadedConfig {
+    /// The stamps of the files from which `config` was made.
+    stamps: Vec<Option<FileStamp>>,
     config: Arc<ClientConfig>,
 }
 
-/// What changes when a file is written or replaced.
+/// The metadata that changes when a file is written or replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Stamp {
+struct FileStamp {
     len: u64,
     modified: Option<SystemTime>,
     #[cfg(unix)]
@@ -50,16 +50,16 @@ struct Stamp {
 }
 
 impl Source {
-    /// Like [`of_client`](Self::of_client), for settings that cause no log lines.
+    /// Like [`of_client`](Self::of_client), with a label that names no client.
     pub(crate) fn new(settings: Tls) -> Result<Self, String> {
         Self::of_client(settings, Arc::default())
     }
 
     /// Reads the files. The error names the file and the reason.
     pub(crate) fn of_client(settings: Tls, label: Arc<Label>) -> Result<Self, String> {
-        let seen = stamps(&settings);
+        let stamps = read_stamps(&settings);
         let config = Arc::new(configure(&settings, &label)?);
-        Ok(Self { settings, current: Mutex::new(Current { seen, config }), label })
+        Ok(Self { settings, current: Mutex::new(LoadedConfig { stamps, config }), label })
     }
 
     /// Whether [`session`](Self::session) looks at files, which may block.
@@ -85,29 +85,33 @@ impl Source {
         new(config, name).map_err(|error| Reason::new(ConnectFailure::Tls, error.to_string()))
     }
 
-    /// Returns the configuration, made anew if a file has changed. As long as nothing changes it is
-    /// the same one, so that sessions are resumed.
+    /// Returns the configuration, and rebuilds it if a file has changed. Otherwise it is the same
+    /// instance, so that TLS sessions are resumed.
     fn config(&self) -> Arc<ClientConfig> {
-        // The files are looked at without the lock, which the IO thread may wait for.
-        let seen = stamps(&self.settings);
-        if self.current.lock().seen == seen {
+        // Read the metadata without the lock, because the IO thread may wait for that lock.
+        let stamps = read_stamps(&self.settings);
+        if self.current.lock().stamps == stamps {
             return self.current.lock().config.clone();
         }
         let made = configure(&self.settings, &self.label);
         let mut current = self.current.lock();
         match made {
             Ok(config) => {
-                current.seen = seen;
+                current.stamps = stamps;
                 client_log!(
                     Info,
-                    self.label, target: CERTIFICATES,
+                    self.label,
+                    target: CERTIFICATES,
                     "TLS: the certificate files have changed and were read again"
                 );
                 current.config = Arc::new(config);
             }
-            Err(why) => {
-                client_log!(Warn, self.label, target: CERTIFICATES, "TLS: the old certificates are still used: {why}")
-            }
+            Err(why) => client_log!(
+                Warn,
+                self.label,
+                target: CERTIFICATES,
+                "TLS: the old certificates are still used: {why}"
+            ),
         }
         current.config.clone()
     }
@@ -119,12 +123,12 @@ impl fmt::Debug for Source {
     }
 }
 
-fn stamps(settings: &Tls) -> Vec<Option<Stamp>> {
+fn read_stamps(settings: &Tls) -> Vec<Option<FileStamp>> {
     // Follows symbolic links, by which Kubernetes replaces all files at once.
-    settings.files().map(|file| fs::metadata(file).ok().as_ref().map(Stamp::of)).collect()
+    settings.files().map(|file| fs::metadata(file).ok().as_ref().map(FileStamp::of)).collect()
 }
 
-impl Stamp {
+impl FileStamp {
     fn of(file: &Metadata) -> Self {
         Self {
             len: file.len(),
@@ -145,7 +149,7 @@ fn server_name(host: &Host) -> Result<ServerName<'static>, String> {
 
 fn configure(settings: &Tls, label: &Label) -> Result<ClientConfig, String> {
     if let Some(config) = &settings.config {
-        if settings.has_others() {
+        if settings.has_custom_settings() {
             return Err("`Tls::from_rustls` cannot be combined with other settings".into());
         }
         return Ok(ClientConfig::clone(&config.0));
@@ -154,7 +158,8 @@ fn configure(settings: &Tls, label: &Label) -> Result<ClientConfig, String> {
     let chosen = |version| settings.versions.contains(&version);
     let versions: Vec<_> = [(TlsVersion::V1_3, &TLS13), (TlsVersion::V1_2, &TLS12)]
         .into_iter()
-        .filter_map(|(version, supported)| chosen(version).then_some(supported))
+        .filter(|(version, _)| chosen(*version))
+        .map(|(_, supported)| supported)
         .collect();
     let verifier = verifier(settings, &provider)?;
     let builder = ClientConfig::builder_with_provider(provider.clone())
@@ -165,13 +170,14 @@ fn configure(settings: &Tls, label: &Label) -> Result<ClientConfig, String> {
     let Some(identity) = &settings.identity else {
         return Ok(builder.with_no_client_auth());
     };
-    Ok(builder.with_client_cert_resolver(keys(identity, &settings.unlock, &provider, label)?))
+    Ok(builder.with_client_cert_resolver(keys(identity, &settings.key_selector, &provider, label)?))
 }
 
-/// Returns the cryptography, restricted to the ciphers of the settings.
+/// Returns the crypto provider, restricted to the ciphers of the settings.
 fn provider(settings: &Tls) -> Result<CryptoProvider, String> {
     let mut provider = default_provider();
-    // The server takes the first group that it knows too. P-384 costs twice as much as the others.
+    // The server chooses the first group that it supports. P-384 costs twice as much as the other
+    // groups.
     provider.kx_groups.sort_by_key(|group| match group.name() {
         NamedGroup::X25519 => 0,
         NamedGroup::secp256r1 => 1,
@@ -192,9 +198,9 @@ fn provider(settings: &Tls) -> Result<CryptoProvider, String> {
     Ok(provider)
 }
 
-/// Returns the provider that the program has installed for all of rustls, or ring.
-// It is deprecated because it has no post-quantum key exchange. ZooKeeper's servers have none
-// either.
+/// Returns the provider that the application has installed for all of rustls, or else ring.
+// The ring provider is deprecated because it has no post-quantum key exchange. ZooKeeper's servers
+// have none either.
 #[allow(deprecated)]
 fn default_provider() -> CryptoProvider {
     match CryptoProvider::get_default() {
@@ -212,21 +218,22 @@ fn verifier(
         return Ok(Arc::new(Pinned { fingerprints, provider: provider.clone() }));
     }
     let roots = Arc::new(trusted(settings)?);
-    // A public CA does not vouch for a common name, and rustls applies no constraints to it.
+    // A public CA does not verify a common name, and rustls applies no name constraints to a common
+    // name.
     let takes_common_name = settings.takes_common_name
         && !matches!(settings.trust, Trust::System)
         && roots.roots.iter().all(|ca| ca.name_constraints.is_none());
     let mut builder = WebPkiServerVerifier::builder_with_provider(roots, provider.clone());
     if let Some(file) = &settings.crl_file {
-        builder = builder.with_crls(Contents::open(file)?.pem()?.all(Kind::RevocationList)?);
+        builder = builder.with_crls(Contents::open(file)?.pem()?.all(PemKind::RevocationList)?);
     }
     let verifier = builder.build().map_err(|error| match &settings.crl_file {
         Some(file) => format!("{}: {error}", file.display()),
         None => error.to_string(),
     })?;
     Ok(match settings.verify {
-        Verify::CaOnly => Arc::new(OtherNames(verifier, Names::Any)),
-        Verify::Full if takes_common_name => Arc::new(OtherNames(verifier, Names::Common)),
+        Verify::CaOnly => Arc::new(OtherNames(verifier, AcceptedNames::Any)),
+        Verify::Full if takes_common_name => Arc::new(OtherNames(verifier, AcceptedNames::Common)),
         Verify::Full | Verify::Pinned(_) => verifier,
     })
 }
@@ -234,26 +241,26 @@ fn verifier(
 fn trusted(settings: &Tls) -> Result<RootCertStore, String> {
     let trust = &settings.trust;
     let authorities = |file: Contents| file.authorities(settings).map(|all| (all, file.name));
-    let (certificates, whose) = match trust {
+    let (certificates, origin) = match trust {
         Trust::File(file) => authorities(Contents::open(file)?)?,
         Trust::Pem(pem) => {
             authorities(Contents::of_bytes(pem.expose(), "the PEM text of the CAs")?)?
         }
         Trust::System => {
             let found = rustls_native_certs::load_native_certs();
-            let whose = match found.errors.first() {
+            let origin = match found.errors.first() {
                 Some(error) => format!("the certificates of the system ({error})"),
                 None => "the certificates of the system".to_owned(),
             };
-            (found.certs, whose)
+            (found.certs, origin)
         }
     };
     let mut roots = RootCertStore::empty();
     let (added, ignored) = roots.add_parsable_certificates(certificates);
-    // The system's list may contain certificates that rustls cannot use. Those of the user must be
-    // usable.
+    // The system's list may contain certificates that rustls cannot use. The user's certificates
+    // must all be usable.
     if added == 0 || ignored > 0 && !matches!(trust, Trust::System) {
-        return Err(format!("{whose}: {ignored} of {} CAs cannot be used", added + ignored));
+        return Err(format!("{origin}: {ignored} of {} CAs cannot be used", added + ignored));
     }
     Ok(roots)
 }
@@ -261,13 +268,14 @@ fn trusted(settings: &Tls) -> Result<RootCertStore, String> {
 /// Reads the client's certificates and keys. At least one key must be usable.
 fn keys(
     identity: &Identity,
-    unlock: &Unlock,
+    key_selector: &KeySelector,
     provider: &CryptoProvider,
     label: &Label,
 ) -> Result<Arc<dyn ResolvesClientCert>, String> {
     let (contents, key_file) = match identity {
         Identity::Files { certificate, key } => {
-            (Contents::open(certificate)?, (key != certificate).then_some(key.as_path()))
+            let key_file = if key == certificate { None } else { Some(key.as_path()) };
+            (Contents::open(certificate)?, key_file)
         }
         Identity::Pem(pem) => {
             (Contents::of_bytes(pem.expose(), "the PEM text of the identity")?, None)
@@ -275,7 +283,7 @@ fn keys(
     };
     let mut usable = Vec::new();
     let mut problems = Vec::new();
-    for entry in contents.entries(key_file, unlock)? {
+    for entry in contents.entries(key_file, key_selector)? {
         match entry.and_then(|entry| certified_key(entry, provider)) {
             Ok(key) => usable.push(key),
             Err(why) => problems.push(why),
@@ -283,10 +291,10 @@ fn keys(
     }
     let mut usable = usable.into_iter();
     let Some(first) = usable.next() else {
-        return Err(match problems.is_empty() {
-            true => format!("{}: the store has no private key", contents.name),
-            false => problems.join("; "),
-        });
+        if problems.is_empty() {
+            return Err(format!("{}: the store has no private key", contents.name));
+        }
+        return Err(problems.join("; "));
     };
     for why in problems {
         client_log!(Warn, label, target: CERTIFICATES, "TLS: a key is skipped: {why}");
@@ -295,8 +303,8 @@ fn keys(
 }
 
 /// Checks that a certificate and a key belong together.
-fn certified_key(entry: Entry, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
-    let Entry { name, chain, key } = keystore::with_public_key(entry);
+fn certified_key(entry: KeyEntry, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
+    let KeyEntry { name, chain, key } = keystore::with_public_key(entry);
     let unusable = |error| match error {
         Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
             format!("{name}: the private key is not that of the certificate")
@@ -304,16 +312,21 @@ fn certified_key(entry: Entry, provider: &CryptoProvider) -> Result<CertifiedKey
         error => format!("{name}: the certificate and the key cannot be used: {error}"),
     };
     let key = provider.key_provider.load_private_key(key).map_err(unusable)?;
-    let both = CertifiedKey::new(chain, key);
-    match both.keys_match() {
-        Ok(()) | Err(Error::InconsistentKeys(InconsistentKeys::Unknown)) => Ok(both),
-        // rustls cannot parse it, but only the server has to.
+    let certified = CertifiedKey::new(chain, key);
+    match certified.keys_match() {
+        Ok(()) | Err(Error::InconsistentKeys(InconsistentKeys::Unknown)) => Ok(certified),
+        // rustls cannot parse a version 1 certificate, but only the server has to. So search its
+        // bytes for the public key.
         Err(Error::InvalidCertificate(problem)) if is_before_version_3(&problem) => {
             let has_key =
-                both.cert.first().zip(both.key.public_key()).is_some_and(|(own, key)| {
+                certified.cert.first().zip(certified.key.public_key()).is_some_and(|(own, key)| {
                     own.windows(key.len().max(1)).any(|part| part == &*key)
                 });
-            has_key.then_some(both).ok_or_else(|| unusable(InconsistentKeys::KeyMismatch.into()))
+            if has_key {
+                Ok(certified)
+            } else {
+                Err(unusable(InconsistentKeys::KeyMismatch.into()))
+            }
         }
         Err(error) => Err(unusable(error)),
     }

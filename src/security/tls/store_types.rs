@@ -4,13 +4,13 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 /// A binary format for keys and certificates.
 #[derive(Clone, Copy)]
-pub(super) enum Format {
+pub(super) enum StoreFormat {
     Jks,
     Pkcs12,
 }
 
-/// A private key with its certificate, which those of the CAs follow.
-pub(super) struct Entry {
+/// A private key with its certificate chain, which starts with the key's own certificate.
+pub(super) struct KeyEntry {
     /// The file and the alias, for messages.
     pub(super) name: String,
     pub(super) chain: Vec<CertificateDer<'static>>,

@@ -18,19 +18,30 @@ pub(crate) struct Stream {
     socket: TcpStream,
     session: UnbufferedClientConnection,
     /// Bytes from the socket that the session has not processed yet.
-    incoming: Queue,
+    incoming: ByteQueue,
     /// The end of a record that the reader had no space for.
-    decrypted: Queue,
+    decrypted: ByteQueue,
     /// Records that the socket has not accepted yet.
-    outgoing: Queue,
+    outgoing: ByteQueue,
     /// The number of records that were encrypted.
     records: u64,
-    /// Whether the last read from the socket left something there. Unknown counts as yes.
+    /// Whether the socket may have more bytes: the last read filled its buffer, or there was no
+    /// read yet.
     may_have_more: bool,
-    /// Whether the server has said goodbye.
-    at_end: bool,
+    /// Whether the server has sent `close_notify`.
+    is_peer_closed: bool,
     /// Why the session cannot be used any more.
     failure: Option<rustls::Error>,
+}
+
+/// The result of [`Stream::process`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Processed {
+    /// A record with data was decrypted. This many of its bytes are in the caller's buffer, and the
+    /// rest is in `decrypted`.
+    Data(usize),
+    /// The session needs more bytes from the socket.
+    NeedsInput,
 }
 
 impl Stream {
@@ -38,12 +49,12 @@ impl Stream {
         Self {
             socket,
             session,
-            incoming: Queue::default(),
-            decrypted: Queue::default(),
-            outgoing: Queue::default(),
+            incoming: ByteQueue::default(),
+            decrypted: ByteQueue::default(),
+            outgoing: ByteQueue::default(),
             records: 0,
             may_have_more: true,
-            at_end: false,
+            is_peer_closed: false,
             failure: None,
         }
     }
@@ -75,37 +86,36 @@ impl Stream {
         let mut read = self.decrypted.pop(into);
         // Something may have arrived since the last call. The poll does not report it again.
         self.may_have_more = true;
-        let mut without_data = 0;
+        let mut empty_reads = 0;
         loop {
             let space = into.get_mut(read..).unwrap_or_default();
             if space.is_empty() {
                 return Ok(read);
             }
             match self.process(space) {
-                Ok(Some(n)) => {
-                    read = read + n;
-                    without_data = 0;
+                Ok(Processed::Data(n)) => {
+                    read += n;
+                    empty_reads = 0;
                     continue;
                 }
-                Ok(None) => {}
-                // What has arrived comes first. The error or the end shows again with the next
-                // read.
+                Ok(Processed::NeedsInput) => {}
+                // Return the data first. The next read reports the error or the end again.
                 Err(_) if read > 0 => return Ok(read),
                 Err(error) => return Err(error),
             }
-            // A record may carry no data: a ticket, a new key. So the socket counts as empty only
-            // once it has given some.
-            if self.at_end || read > 0 && !self.may_have_more {
+            // A record may carry no data, such as a session ticket or a key update. So a short
+            // socket read ends this loop only after some data was read.
+            if self.is_peer_closed || read > 0 && !self.may_have_more {
                 return Ok(read);
             }
-            // A server that sends such records without a pause must not keep the thread.
-            without_data += 1;
-            if without_data > MOST_WITHOUT_DATA {
+            // A server that keeps sending such records must not block the IO thread.
+            empty_reads += 1;
+            if empty_reads > MAX_EMPTY_READS {
                 return if read > 0 { Ok(read) } else { Err(ErrorKind::Interrupted.into()) };
             }
             match self.receive() {
                 Ok(true) => {}
-                // Without a goodbye, as servers up to 3.8 end.
+                // The stream ended without `close_notify`, as servers up to 3.8 end it.
                 Ok(false) => return Ok(read),
                 Err(_) if read > 0 => return Ok(read),
                 Err(error) => return Err(error),
@@ -113,18 +123,18 @@ impl Stream {
         }
     }
 
-    /// Takes bytes to send, and adds their number to `taken`, also before an error: the server may
-    /// have received them. Some of them may remain in the session; see
-    /// [`has_unflushed`](Self::has_unflushed). Like a socket, it takes all of them unless the socket is
+    /// Sends bytes, and adds the number of accepted bytes to `taken`. The server may have received
+    /// these bytes even if this returns an error. Some accepted bytes may remain buffered; see
+    /// [`has_unflushed`](Self::has_unflushed). Like a socket, this accepts all bytes unless the socket is
     /// full.
     pub(crate) fn write(&mut self, bytes: &[u8], taken: &mut usize) -> io::Result<()> {
         self.flush()?;
-        for piece in bytes.chunks(PIECE) {
+        for chunk in bytes.chunks(WRITE_CHUNK_LEN) {
             if self.has_unflushed() {
                 break;
             }
-            self.encrypt(piece)?;
-            *taken += piece.len();
+            self.encrypt(chunk)?;
+            *taken += chunk.len();
             self.flush()?;
         }
         Ok(())
@@ -135,14 +145,14 @@ impl Stream {
         !self.outgoing.is_empty()
     }
 
-    /// Whether the session's keys can soon encrypt no more, so that the next write would fail. TLS
-    /// 1.3 replaces them by itself. With TLS 1.2 and most ciphers, they serve for 16 million
+    /// Whether the session's keys are nearly used up, so that a write would soon fail. TLS 1.3
+    /// replaces its keys by itself. With TLS 1.2 and most ciphers, the keys last for 16 million
     /// records.
     pub(crate) fn is_at_key_limit(&self) -> bool {
         match self.session.negotiated_cipher_suite() {
             Some(SupportedCipherSuite::Tls12(suite)) => {
-                let most = suite.common.confidentiality_limit;
-                self.records >= most - most / 16
+                let limit = suite.common.confidentiality_limit;
+                self.records >= limit - limit / 16
             }
             _ => false,
         }
@@ -165,7 +175,7 @@ impl Stream {
     /// Encrypts `bytes`. The next [`flush`](Self::flush) sends them.
     fn encrypt(&mut self, bytes: &[u8]) -> io::Result<()> {
         // The session encrypts only after it has processed what has arrived.
-        while self.process(&mut [])?.is_some() {}
+        while self.process(&mut [])? != Processed::NeedsInput {}
         let status = self.session.process_tls_records(self.incoming.held());
         let Ok(ConnectionState::WriteTraffic(mut traffic)) = status.state else {
             return Err(ErrorKind::NotConnected.into());
@@ -175,7 +185,7 @@ impl Stream {
             match traffic.encrypt(bytes, self.outgoing.space(room)) {
                 Ok(n) => {
                     self.outgoing.add(n);
-                    self.records += 1 + (bytes.len() / RECORD) as u64;
+                    self.records += 1 + (bytes.len() / MAX_RECORD_DATA) as u64;
                     return Ok(());
                 }
                 Err(EncryptError::InsufficientSize(needed)) => room = needed.required_size,
@@ -186,7 +196,7 @@ impl Stream {
 
     /// Reads from the socket. Returns false at the end of the stream.
     fn receive(&mut self) -> io::Result<bool> {
-        let space = self.incoming.space(MIN_READ);
+        let space = self.incoming.space(MIN_READ_SPACE);
         let n = loop {
             match self.socket.read(space) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -198,12 +208,10 @@ impl Stream {
         Ok(n > 0)
     }
 
-    /// Processes what has arrived, up to the next data. Returns how many bytes of the data are in
-    /// `into`; the others are in `decrypted`. `None` means that the session needs more from the
-    /// socket.
-    fn process(&mut self, into: &mut [u8]) -> io::Result<Option<usize>> {
+    /// Processes the received records, up to the next record with data. Copies that data to `into`.
+    fn process(&mut self, into: &mut [u8]) -> io::Result<Processed> {
         if self.incoming.is_empty() && !self.session.is_handshaking() && self.failure.is_none() {
-            return Ok(None);
+            return Ok(Processed::NeedsInput);
         }
         loop {
             if let Some(error) = &self.failure {
@@ -219,16 +227,16 @@ impl Stream {
                         let (first, rest) = record.payload.split_at(n);
                         into.get_mut(..n).unwrap_or_default().copy_from_slice(first);
                         self.decrypted.push(rest);
-                        result = Some(Some(n));
+                        result = Some(Processed::Data(n));
                     }
                 }
                 Ok(ConnectionState::EncodeTlsData(mut record)) => {
-                    let n = record.encode(self.outgoing.space(MAX_RECORD));
+                    let n = record.encode(self.outgoing.space(MAX_RECORD_LEN));
                     self.outgoing.add(n.map_err(io::Error::other)?);
                 }
                 Ok(ConnectionState::TransmitTlsData(queued)) => queued.done(),
-                Ok(ConnectionState::PeerClosed) => self.at_end = true,
-                Ok(_) => result = Some(None),
+                Ok(ConnectionState::PeerClosed) => self.is_peer_closed = true,
+                Ok(_) => result = Some(Processed::NeedsInput),
                 Err(error) => self.failure = Some(error),
             }
             self.incoming.remove(discard);
@@ -245,7 +253,7 @@ impl Stream {
     fn send_alert(&mut self) {
         let status = self.session.process_tls_records(self.incoming.held());
         if let Ok(ConnectionState::EncodeTlsData(mut alert)) = status.state {
-            let n = alert.encode(self.outgoing.space(MAX_RECORD));
+            let n = alert.encode(self.outgoing.space(MAX_RECORD_LEN));
             self.outgoing.add(n.unwrap_or_default());
             let _ = self.flush();
         }
@@ -258,15 +266,15 @@ impl fmt::Debug for Stream {
     }
 }
 
-/// A queue of bytes in memory that is used again.
+/// A queue of bytes that reuses its memory.
 #[derive(Default)]
-struct Queue {
+struct ByteQueue {
     bytes: Vec<u8>,
     start: usize,
     end: usize,
 }
 
-impl Queue {
+impl ByteQueue {
     fn is_empty(&self) -> bool {
         self.start == self.end
     }
@@ -280,7 +288,8 @@ impl Queue {
     fn space(&mut self, room: usize) -> &mut [u8] {
         if self.is_empty() || self.bytes.len() - self.end < room {
             self.bytes.copy_within(self.start..self.end, 0);
-            (self.start, self.end) = (0, self.end - self.start);
+            self.end -= self.start;
+            self.start = 0;
         }
         if self.bytes.len() - self.end < room {
             self.bytes.resize(self.end + room, 0);
@@ -309,20 +318,20 @@ impl Queue {
     }
 }
 
-/// The least space for a read from the socket: a few records, which have up to 16 KiB.
-const MIN_READ: usize = 48 * 1024;
+/// The minimum space for a read from the socket: a few records, which have up to 16 KiB each.
+const MIN_READ_SPACE: usize = 48 * 1024;
 
-/// The most reads from the socket in a row that bring no data.
-const MOST_WITHOUT_DATA: usize = 64;
+/// The maximum number of socket reads in a row that yield no data.
+const MAX_EMPTY_READS: usize = 64;
 
-/// The most data in one record.
-const RECORD: usize = 16 * 1024;
+/// The maximum number of data bytes in one record.
+const MAX_RECORD_DATA: usize = 16 * 1024;
 
-/// The space for one record.
-const MAX_RECORD: usize = 18 * 1024;
+/// The space for one encrypted record.
+const MAX_RECORD_LEN: usize = 18 * 1024;
 
 /// The number of bytes that are encrypted for one write to the socket.
-const PIECE: usize = 64 * 1024;
+const WRITE_CHUNK_LEN: usize = 64 * 1024;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -7,11 +7,11 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use crate::secret::Secret;
-use crate::security::tls::settings::Unlock;
-use crate::security::tls::store_types::{Entry, Format};
+use crate::security::tls::settings::KeySelector;
+use crate::security::tls::store_types::{KeyEntry, StoreFormat};
 
 pub(super) fn authorities(
-    format: Format,
+    format: StoreFormat,
     _: &[u8],
     _: &Secret,
     _: bool,
@@ -20,19 +20,19 @@ pub(super) fn authorities(
 }
 
 pub(super) fn entries(
-    format: Format,
+    format: StoreFormat,
     _: &[u8],
     _: &str,
-    _: &Unlock,
-) -> Result<Vec<Result<Entry, String>>, String> {
+    _: &KeySelector,
+) -> Result<Vec<Result<KeyEntry, String>>, String> {
     Err(refusal(format))
 }
 
-pub(super) fn pem_key(_: &str, _: &Unlock) -> Result<PrivateKeyDer<'static>, String> {
+pub(super) fn pem_key(_: &str, _: &KeySelector) -> Result<PrivateKeyDer<'static>, String> {
     Err("the private key is encrypted, which needs the feature `keystore`".into())
 }
 
-pub(super) fn with_public_key(entry: Entry) -> Entry {
+pub(super) fn with_public_key(entry: KeyEntry) -> KeyEntry {
     entry
 }
 
@@ -48,10 +48,10 @@ pub(super) fn has_common_name(
     false
 }
 
-fn refusal(format: Format) -> String {
+fn refusal(format: StoreFormat) -> String {
     let format = match format {
-        Format::Jks => "JKS",
-        Format::Pkcs12 => "PKCS12",
+        StoreFormat::Jks => "JKS",
+        StoreFormat::Pkcs12 => "PKCS12",
     };
     format!("this is a {format} store, which needs the feature `keystore`")
 }

@@ -4,14 +4,14 @@ use der::asn1::{AnyRef, ObjectIdentifier};
 use der::{Decode, EncodingRules, Header, Reader, SliceReader, Tag};
 use zeroize::Zeroizing;
 
-use super::error::Fault;
-use super::store::Bytes;
+use super::error::StoreError;
+use super::store::SecretBytes;
 
 /// A value with its tag.
 #[derive(Clone, Copy)]
 pub(super) struct Element<'a> {
     header: Header,
-    /// With the tag and the length.
+    /// The whole element, with its tag and length.
     pub(super) encoded: &'a [u8],
     pub(super) content: &'a [u8],
 }
@@ -22,14 +22,14 @@ pub(super) struct Fields<'a>(&'a [u8]);
 
 impl<'a> Element<'a> {
     /// Reads the first element. Java too ignores what follows a store, such as a line end.
-    pub(super) fn first(bytes: &'a [u8]) -> Result<Self, Fault> {
+    pub(super) fn first(bytes: &'a [u8]) -> Result<Self, StoreError> {
         Fields(bytes).field()
     }
 
-    /// Reads an element that nothing follows.
-    pub(super) fn whole(bytes: &'a [u8]) -> Result<Self, Fault> {
+    /// Reads an element that spans all of `bytes`.
+    pub(super) fn whole(bytes: &'a [u8]) -> Result<Self, StoreError> {
         let first = Self::first(bytes)?;
-        (first.encoded.len() == bytes.len()).then_some(first).ok_or(Fault::Damaged)
+        if first.encoded.len() == bytes.len() { Ok(first) } else { Err(StoreError::Damaged) }
     }
 
     pub(super) fn tag(self) -> Tag {
@@ -41,36 +41,40 @@ impl<'a> Element<'a> {
         self.tag().is_context_specific() && self.tag().number().value() == number
     }
 
-    pub(super) fn fields(self) -> Result<Fields<'a>, Fault> {
-        self.header.is_constructed().then_some(Fields(self.content)).ok_or(Fault::Damaged)
+    pub(super) fn fields(self) -> Result<Fields<'a>, StoreError> {
+        if self.header.is_constructed() {
+            Ok(Fields(self.content))
+        } else {
+            Err(StoreError::Damaged)
+        }
     }
 
-    pub(super) fn sequence(self) -> Result<Fields<'a>, Fault> {
+    pub(super) fn sequence(self) -> Result<Fields<'a>, StoreError> {
         self.tag().assert_eq(Tag::Sequence)?;
         self.fields()
     }
 
-    /// Returns the element in an explicit tag, or the first one of a set.
-    pub(super) fn inner(self) -> Result<Self, Fault> {
+    /// Returns the element in an explicit tag, or the first element of a set.
+    pub(super) fn inner(self) -> Result<Self, StoreError> {
         self.fields()?.field()
     }
 
-    pub(super) fn any(self) -> Result<AnyRef<'a>, Fault> {
+    pub(super) fn any(self) -> Result<AnyRef<'a>, StoreError> {
         Ok(AnyRef::new(self.tag(), self.content)?)
     }
 
-    pub(super) fn number(self) -> Result<u64, Fault> {
+    pub(super) fn number(self) -> Result<u64, StoreError> {
         Ok(self.any()?.decode_as()?)
     }
 
     /// Returns an object identifier as numbers with dots.
-    pub(super) fn oid(self) -> Result<String, Fault> {
+    pub(super) fn oid(self) -> Result<String, StoreError> {
         Ok(self.any()?.decode_as::<ObjectIdentifier>()?.to_string())
     }
 
     /// Returns an octet string, which BER may split into parts.
-    pub(super) fn octets(self) -> Result<Bytes, Fault> {
-        // Large enough, so that it leaves no copy by growing.
+    pub(super) fn octets(self) -> Result<SecretBytes, StoreError> {
+        // Allocate enough at once, because a reallocation would leave a copy of the secret.
         let mut bytes = Zeroizing::new(Vec::with_capacity(self.content.len()));
         if !self.header.is_constructed() {
             bytes.extend_from_slice(self.content);
@@ -83,7 +87,7 @@ impl<'a> Element<'a> {
     }
 
     /// Splits a sequence that begins with an object identifier, such as an algorithm.
-    pub(super) fn identified(self) -> Result<(String, Fields<'a>), Fault> {
+    pub(super) fn identified(self) -> Result<(String, Fields<'a>), StoreError> {
         let mut fields = self.sequence()?;
         Ok((fields.field()?.oid()?, fields))
     }
@@ -91,26 +95,26 @@ impl<'a> Element<'a> {
 
 impl<'a> Fields<'a> {
     /// Reads the next element, which must exist.
-    pub(super) fn field(&mut self) -> Result<Element<'a>, Fault> {
-        // After an error, nothing is left.
+    pub(super) fn field(&mut self) -> Result<Element<'a>, StoreError> {
+        // Take the bytes, so that an error ends the iteration.
         let bytes = std::mem::take(&mut self.0);
         let mut reader = SliceReader::new_with_encoding_rules(bytes, EncodingRules::Ber)?;
         let header = Header::decode(&mut reader)?;
         let mut content = reader.read_slice(header.length())?;
         let (encoded, rest) =
-            bytes.split_at_checked(reader.position().try_into()?).ok_or(Fault::Damaged)?;
+            bytes.split_at_checked(reader.position().try_into()?).ok_or(StoreError::Damaged)?;
         if encoded.get(1) == Some(&INDEFINITE_LENGTH) {
-            content = content.strip_suffix(&[0, 0]).ok_or(Fault::Damaged)?;
+            content = content.strip_suffix(&[0, 0]).ok_or(StoreError::Damaged)?;
         }
         self.0 = rest;
         Ok(Element { header, encoded, content })
     }
 
-    /// Reads the next element, if there is one that fits.
+    /// Reads the next element, if there is one and `fits` accepts it.
     pub(super) fn optional(
         &mut self,
         fits: impl FnOnce(Element<'a>) -> bool,
-    ) -> Result<Option<Element<'a>>, Fault> {
+    ) -> Result<Option<Element<'a>>, StoreError> {
         let mut rest = *self;
         let found = rest.next().transpose()?.filter(|element| fits(*element));
         if found.is_some() {
@@ -121,14 +125,14 @@ impl<'a> Fields<'a> {
 }
 
 impl<'a> Iterator for Fields<'a> {
-    type Item = Result<Element<'a>, Fault>;
+    type Item = Result<Element<'a>, StoreError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        (!self.0.is_empty()).then(|| self.field())
+        if self.0.is_empty() { None } else { Some(self.field()) }
     }
 }
 
-/// Two zeros end the content.
+/// The length byte of an element whose content ends with two zero bytes.
 const INDEFINITE_LENGTH: u8 = 0x80;
 
 #[cfg(test)]

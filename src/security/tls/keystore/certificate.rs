@@ -10,9 +10,9 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use zeroize::{Zeroize, Zeroizing};
 
 use super::asn1::Element;
-use super::error::Fault;
-use super::store::Bytes;
-use crate::security::tls::store_types::Entry;
+use super::error::StoreError;
+use super::store::SecretBytes;
+use crate::security::tls::store_types::KeyEntry;
 
 pub(super) struct Certificate<'a> {
     encoded: &'a [u8],
@@ -20,12 +20,12 @@ pub(super) struct Certificate<'a> {
     validity: Element<'a>,
     subject: Element<'a>,
     public_key: Element<'a>,
-    /// Their identifiers and values.
+    /// The identifier and the value of each extension.
     extensions: Vec<(&'a [u8], &'a [u8])>,
 }
 
 impl<'a> Certificate<'a> {
-    pub(super) fn parse(encoded: &'a [u8]) -> Result<Self, Fault> {
+    pub(super) fn parse(encoded: &'a [u8]) -> Result<Self, StoreError> {
         let mut fields = Element::first(encoded)?.inner()?.sequence()?;
         let _version = fields.optional(|field| field.is_tagged(0))?;
         let _serial = fields.field()?;
@@ -36,7 +36,10 @@ impl<'a> Certificate<'a> {
         let public_key = fields.field()?;
         let mut extensions = Vec::new();
         for field in fields {
-            let Some(list) = Some(field?).filter(|field| field.is_tagged(3)) else { continue };
+            let list = field?;
+            if !list.is_tagged(3) {
+                continue;
+            }
             for extension in list.inner()?.sequence()? {
                 let mut parts = extension?.sequence()?;
                 let id = parts.field()?.content;
@@ -47,7 +50,7 @@ impl<'a> Certificate<'a> {
         Ok(Self { encoded, issuer, validity, subject, public_key, extensions })
     }
 
-    /// Returns this certificate and those of its CAs, as far as they are among `all`.
+    /// Returns this certificate and the certificates of its CAs, as far as they are among `all`.
     pub(super) fn chain(&self, all: &[Self]) -> Vec<Vec<u8>> {
         let mut chain = vec![self.encoded.to_vec()];
         let mut last = self;
@@ -62,7 +65,8 @@ impl<'a> Certificate<'a> {
         chain
     }
 
-    /// A CA that has got a new key may have kept its name.
+    /// Compares the key ids as well as the names, because a CA with a new key may have kept its
+    /// name.
     fn may_have_issued(&self, other: &Self) -> bool {
         let own = || Element::whole(self.extension(SUBJECT_KEY_ID)?).ok();
         let wanted = || {
@@ -73,11 +77,13 @@ impl<'a> Certificate<'a> {
             && own().zip(wanted()).is_none_or(|(own, wanted)| own.content == wanted.content)
     }
 
-    /// Whether it is valid at this time since 1970.
+    /// Whether the certificate is valid at `now`, the time since 1970.
     pub(super) fn is_valid_at(&self, now: Duration) -> bool {
         let time = |field: Element<'_>| match field.tag() {
             Tag::UtcTime => Ok(field.any()?.decode_as::<UtcTime>()?.to_unix_duration()),
-            _ => Ok::<_, Fault>(field.any()?.decode_as::<GeneralizedTime>()?.to_unix_duration()),
+            _ => {
+                Ok::<_, StoreError>(field.any()?.decode_as::<GeneralizedTime>()?.to_unix_duration())
+            }
         };
         let period = self.validity.sequence();
         let period = period.and_then(|mut ends| Ok(time(ends.field()?)?..=time(ends.field()?)?));
@@ -87,12 +93,16 @@ impl<'a> Certificate<'a> {
     pub(super) fn is_for_clients(&self) -> bool {
         self.extension(EXTENDED_KEY_USAGE).is_none_or(|usages| {
             let usages = Element::whole(usages).and_then(Element::sequence);
-            usages.into_iter().flatten().flatten().any(|usage| CLIENTS.contains(&usage.content))
+            usages
+                .into_iter()
+                .flatten()
+                .flatten()
+                .any(|usage| CLIENT_USAGES.contains(&usage.content))
         })
     }
 
     /// Returns the most specific common name, which is the last one.
-    fn common_name(&self) -> Result<Option<&'a [u8]>, Fault> {
+    fn common_name(&self) -> Result<Option<&'a [u8]>, StoreError> {
         let mut name = None;
         for set in self.subject.sequence()? {
             for attribute in set?.fields()? {
@@ -106,7 +116,7 @@ impl<'a> Certificate<'a> {
     }
 
     fn extension(&self, id: &[u8]) -> Option<&'a [u8]> {
-        self.extensions.iter().find_map(|(found, value)| (*found == id).then_some(*value))
+        self.extensions.iter().find(|(found, _)| *found == id).map(|(_, value)| *value)
     }
 }
 
@@ -116,34 +126,35 @@ pub(crate) fn has_common_name(
     intermediates: &[CertificateDer<'_>],
     name: &ServerName<'_>,
 ) -> bool {
-    let (Ok(own), ServerName::DnsName(name)) = (Certificate::parse(certificate), name) else {
-        return false;
-    };
+    let ServerName::DnsName(name) = name else { return false };
+    let Ok(own) = Certificate::parse(certificate) else { return false };
     // rustls applies the constraints of a CA to alternative names only.
-    let is_free = |ca: &CertificateDer<'_>| {
+    let is_unconstrained = |ca: &CertificateDer<'_>| {
         Certificate::parse(ca).is_ok_and(|ca| ca.extension(NAME_CONSTRAINTS).is_none())
     };
     let name = name.as_ref().as_bytes();
     own.extension(ALTERNATIVE_NAMES).is_none()
-        && intermediates.iter().all(is_free)
+        && intermediates.iter().all(is_unconstrained)
         && matches!(own.common_name(), Ok(Some(found)) if found.eq_ignore_ascii_case(name))
 }
 
 /// Adds the certificate's public key to an EC key that lacks it. Java leaves it out, and *ring*
 /// requires it. *ring* then checks that it belongs to the private key.
-pub(crate) fn with_public_key(mut entry: Entry) -> Entry {
-    let (PrivateKeyDer::Pkcs8(key), Some(own)) = (&entry.key, entry.chain.first()) else {
-        return entry;
-    };
-    if let Ok(Some(mut complete)) = completed(key.secret_pkcs8_der(), own) {
+pub(crate) fn with_public_key(mut entry: KeyEntry) -> KeyEntry {
+    let PrivateKeyDer::Pkcs8(key) = &entry.key else { return entry };
+    let Some(own) = entry.chain.first() else { return entry };
+    if let Ok(Some(mut complete)) = add_public_key(key.secret_pkcs8_der(), own) {
         entry.key.zeroize();
         entry.key = PrivateKeyDer::Pkcs8(std::mem::take(&mut *complete).into());
     }
     entry
 }
 
+/// Returns the key with the certificate's public key added. Returns `None` if it is no EC key, or
+/// already has a public key.
+///
 /// Source: RFC 5915, `ECPrivateKey`.
-fn completed(key: &[u8], certificate: &[u8]) -> Result<Option<Bytes>, Fault> {
+fn add_public_key(key: &[u8], certificate: &[u8]) -> Result<Option<SecretBytes>, StoreError> {
     let mut outer = Element::whole(key)?.sequence()?;
     let version = outer.field()?;
     let algorithm = outer.field()?;
@@ -157,7 +168,7 @@ fn completed(key: &[u8], certificate: &[u8]) -> Result<Option<Bytes>, Fault> {
     let mut public = Certificate::parse(certificate)?.public_key.sequence()?;
     let _algorithm = public.field()?;
     let point = public.field()?;
-    let encode = |tag, parts: &[&[u8]]| -> Result<Bytes, Fault> {
+    let encode = |tag, parts: &[&[u8]]| -> Result<SecretBytes, StoreError> {
         Ok(AnyRef::new(tag, &Zeroizing::new(parts.concat()))?.to_der()?.into())
     };
     let tag = Tag::ContextSpecific { constructed: true, number: TagNumber(1) };
@@ -166,10 +177,11 @@ fn completed(key: &[u8], certificate: &[u8]) -> Result<Option<Bytes>, Fault> {
     encode(Tag::Sequence, &[version.encoded, algorithm.encoded, &inner]).map(Some)
 }
 
-/// Java's servers accept no longer one.
+/// Java's servers accept no longer chain.
 const MAX_CHAIN: usize = 10;
 
-// Object identifiers, as they are encoded. Those of other extensions may be too long for `der`.
+// Object identifiers, compared in encoded form, because `der` cannot decode the long identifiers of
+// some other extensions.
 const COMMON_NAME: &[u8] = &[0x55, 4, 3];
 const SUBJECT_KEY_ID: &[u8] = &[0x55, 29, 14];
 const ALTERNATIVE_NAMES: &[u8] = &[0x55, 29, 17];
@@ -177,4 +189,4 @@ const NAME_CONSTRAINTS: &[u8] = &[0x55, 29, 30];
 const AUTHORITY_KEY_ID: &[u8] = &[0x55, 29, 35];
 const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 29, 37];
 /// `clientAuth` and `anyExtendedKeyUsage`.
-const CLIENTS: [&[u8]; 2] = [&[0x2b, 6, 1, 5, 5, 7, 3, 2], &[0x55, 29, 37, 0]];
+const CLIENT_USAGES: [&[u8]; 2] = [&[0x2b, 6, 1, 5, 5, 7, 3, 2], &[0x55, 29, 37, 0]];

@@ -25,10 +25,11 @@ pub(crate) fn resolver(
 struct Keys(Vec<Arc<CertifiedKey>>);
 
 impl ResolvesClientCert for Keys {
-    /// If none fits, the server still gets one, so that it reports why.
+    /// If no key fits, the server still gets a certificate, so that it reports why it refuses the
+    /// client.
     fn resolve(&self, cas: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         let now = Duration::from_secs(UnixTime::now().as_secs());
-        // Of equals, this returns the first.
+        // Of equally good keys, `min_by_key` returns the first.
         let best = self.0.iter().min_by_key(|key| {
             let chain: Vec<_> =
                 key.cert.iter().map_while(|bytes| Certificate::parse(bytes).ok()).collect();

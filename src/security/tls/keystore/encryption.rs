@@ -19,27 +19,32 @@ use ring::{digest, hmac, pbkdf2};
 use zeroize::Zeroizing;
 
 use super::asn1::{Element, Fields};
-use super::error::{Fault, MAX_ITERATIONS};
-use super::store::Bytes;
+use super::error::{MAX_ITERATIONS, StoreError};
+use super::store::SecretBytes;
 use crate::secret::Secret;
 
-/// The iterations that a file may still ask for. Without a limit, a damaged count could take hours.
-pub(super) struct Budget(u32);
+/// The key derivation iterations that a file may still ask for. Without a limit, a damaged count
+/// could take hours.
+pub(super) struct IterationBudget(u32);
 
-impl Budget {
+impl IterationBudget {
     pub(super) fn new() -> Self {
         Self(MAX_ITERATIONS)
     }
 
-    fn spend(&mut self, count: u64) -> Result<NonZeroU32, Fault> {
-        let count = u32::try_from(count).map_err(|_| Fault::Iterations)?;
-        self.0 = self.0.checked_sub(count).ok_or(Fault::Iterations)?;
-        NonZeroU32::new(count).ok_or(Fault::Damaged)
+    fn spend(&mut self, count: u64) -> Result<NonZeroU32, StoreError> {
+        let count = u32::try_from(count).map_err(|_| StoreError::Iterations)?;
+        self.0 = self.0.checked_sub(count).ok_or(StoreError::Iterations)?;
+        NonZeroU32::new(count).ok_or(StoreError::Damaged)
     }
 }
 
 /// Decrypts an `EncryptedPrivateKeyInfo`.
-pub(super) fn pkcs8(bytes: &[u8], password: &Secret, budget: &mut Budget) -> Result<Bytes, Fault> {
+pub(super) fn pkcs8(
+    bytes: &[u8],
+    password: &Secret,
+    budget: &mut IterationBudget,
+) -> Result<SecretBytes, StoreError> {
     let mut fields = Element::whole(bytes)?.sequence()?;
     let algorithm = fields.field()?;
     let encrypted = fields.field()?.octets()?;
@@ -48,10 +53,10 @@ pub(super) fn pkcs8(bytes: &[u8], password: &Secret, budget: &mut Budget) -> Res
 
 pub(super) fn decrypt(
     algorithm: Element<'_>,
-    data: Bytes,
+    data: SecretBytes,
     password: &Secret,
-    budget: &mut Budget,
-) -> Result<Bytes, Fault> {
+    budget: &mut IterationBudget,
+) -> Result<SecretBytes, StoreError> {
     let (scheme, mut rest) = algorithm.identified()?;
     let cipher = match scheme.as_str() {
         "1.2.840.113549.1.5.13" => return pbes2(rest.field()?.sequence()?, data, password, budget),
@@ -60,7 +65,7 @@ pub(super) fn decrypt(
         "1.2.840.113549.1.12.1.3" => Cipher::TripleDes,
         "1.2.840.113549.1.12.1.5" => Cipher::Rc2(16),
         "1.2.840.113549.1.12.1.6" => Cipher::Rc2(5),
-        _ => return Err(Fault::Unsupported(format!("the cipher {scheme}"))),
+        _ => return Err(StoreError::Unsupported(format!("the cipher {scheme}"))),
     };
     let mut parameters = rest.field()?.sequence()?;
     let salt = parameters.field()?.content;
@@ -73,21 +78,21 @@ pub(super) fn decrypt(
     }
     let hash = &digest::SHA1_FOR_LEGACY_USE_ONLY;
     let derive = |purpose, len| pkcs12_key(hash, password, salt, count, purpose, len);
-    cipher.decrypt(&derive(FOR_KEY, cipher.key_len()), &derive(FOR_IV, 8), data)
+    cipher.decrypt(&derive(PURPOSE_KEY, cipher.key_len()), &derive(PURPOSE_IV, 8), data)
 }
 
 /// Decrypts what follows `DEK-Info:`: the cipher, a comma, the IV in hex, and the key in base64.
-pub(super) fn traditional(text: &str, password: &Secret) -> Result<Bytes, Fault> {
-    let (name, rest) = text.split_once(',').ok_or(Fault::Damaged)?;
+pub(super) fn traditional(text: &str, password: &Secret) -> Result<SecretBytes, StoreError> {
+    let (name, rest) = text.split_once(',').ok_or(StoreError::Damaged)?;
     let (cipher, iv_len) = match name {
         "AES-128-CBC" => (Cipher::Aes128, 16),
         "AES-192-CBC" => (Cipher::Aes192, 16),
         "AES-256-CBC" => (Cipher::Aes256, 16),
         "DES-EDE3-CBC" => (Cipher::TripleDes, 8),
-        _ => return Err(Fault::Unsupported(format!("the cipher {name:.30}"))),
+        _ => return Err(StoreError::Unsupported(format!("the cipher {name:.30}"))),
     };
-    let (iv, data) = rest.split_at_checked(2 * iv_len).ok_or(Fault::Damaged)?;
-    let iv = u128::from_str_radix(iv, 16).map_err(|_| Fault::Damaged)?.to_be_bytes();
+    let (iv, data) = rest.split_at_checked(2 * iv_len).ok_or(StoreError::Damaged)?;
+    let iv = u128::from_str_radix(iv, 16).map_err(|_| StoreError::Damaged)?.to_be_bytes();
     let (_, iv) = iv.split_at(16 - iv_len);
     let (salt, _) = iv.split_at(8);
     let first = md5(&[password.expose(), salt]);
@@ -102,8 +107,8 @@ pub(super) fn verify_mac(
     mac: Element<'_>,
     data: &[u8],
     password: &Secret,
-    budget: &mut Budget,
-) -> Result<(), Fault> {
+    budget: &mut IterationBudget,
+) -> Result<(), StoreError> {
     let mut fields = mac.sequence()?;
     let mut result = fields.field()?.sequence()?;
     let algorithm = match result.field()?.identified()?.0.as_str() {
@@ -111,25 +116,25 @@ pub(super) fn verify_mac(
         "2.16.840.1.101.3.4.2.1" => hmac::HMAC_SHA256,
         "2.16.840.1.101.3.4.2.2" => hmac::HMAC_SHA384,
         "2.16.840.1.101.3.4.2.3" => hmac::HMAC_SHA512,
-        other => return Err(Fault::Unsupported(format!("the MAC {other}"))),
+        other => return Err(StoreError::Unsupported(format!("the MAC {other}"))),
     };
     let salt = fields.field()?.content;
     let count = budget.spend(fields.next().map_or(Ok(1), |count| count?.number())?)?;
     let hash = algorithm.digest_algorithm();
-    let key = pkcs12_key(hash, password, salt, count, FOR_MAC, hash.output_len());
+    let key = pkcs12_key(hash, password, salt, count, PURPOSE_MAC, hash.output_len());
     hmac::verify(&hmac::Key::new(algorithm, &key), data, result.field()?.content)
-        .map_err(|_| Fault::Password)
+        .map_err(|_| StoreError::Password)
 }
 
 fn pbes2(
     mut parameters: Fields<'_>,
-    data: Bytes,
+    data: SecretBytes,
     password: &Secret,
-    budget: &mut Budget,
-) -> Result<Bytes, Fault> {
+    budget: &mut IterationBudget,
+) -> Result<SecretBytes, StoreError> {
     let mut derivation = match parameters.field()?.identified()? {
         (kind, mut rest) if kind == "1.2.840.113549.1.5.12" => rest.field()?.sequence()?,
-        (kind, _) => return Err(Fault::Unsupported(format!("the key derivation {kind}"))),
+        (kind, _) => return Err(StoreError::Unsupported(format!("the key derivation {kind}"))),
     };
     let (kind, mut iv) = parameters.field()?.identified()?;
     let cipher = match kind.as_str() {
@@ -137,7 +142,7 @@ fn pbes2(
         "2.16.840.1.101.3.4.1.22" => Cipher::Aes192,
         "2.16.840.1.101.3.4.1.42" => Cipher::Aes256,
         "1.2.840.113549.3.7" => Cipher::TripleDes,
-        _ => return Err(Fault::Unsupported(format!("the cipher {kind}"))),
+        _ => return Err(StoreError::Unsupported(format!("the cipher {kind}"))),
     };
     let salt = derivation.field()?.content;
     let count = budget.spend(derivation.field()?.number()?)?;
@@ -148,7 +153,7 @@ fn pbes2(
         Some("1.2.840.113549.2.9") => pbkdf2::PBKDF2_HMAC_SHA256,
         Some("1.2.840.113549.2.10") => pbkdf2::PBKDF2_HMAC_SHA384,
         Some("1.2.840.113549.2.11") => pbkdf2::PBKDF2_HMAC_SHA512,
-        Some(other) => return Err(Fault::Unsupported(format!("the hash {other}"))),
+        Some(other) => return Err(StoreError::Unsupported(format!("the hash {other}"))),
     };
     let mut key = Zeroizing::new(vec![0; cipher.key_len()]);
     pbkdf2::derive(hash, count, salt, password.expose(), &mut key);
@@ -156,13 +161,13 @@ fn pbes2(
 }
 
 /// `data` is a salt, the encrypted key, and a checksum.
-fn jks(data: &[u8], password: &Secret) -> Result<Bytes, Fault> {
+fn jks(data: &[u8], password: &Secret) -> Result<SecretBytes, StoreError> {
     // Each block hashes the password. An RSA key of 16,384 bits has 10 KiB.
     if data.len() > 32 << 10 {
-        return Err(Fault::Damaged);
+        return Err(StoreError::Damaged);
     }
-    let (salt, rest) = data.split_first_chunk::<20>().ok_or(Fault::Damaged)?;
-    let (encrypted, checksum) = rest.split_last_chunk::<20>().ok_or(Fault::Damaged)?;
+    let (salt, rest) = data.split_first_chunk::<20>().ok_or(StoreError::Damaged)?;
+    let (encrypted, checksum) = rest.split_last_chunk::<20>().ok_or(StoreError::Damaged)?;
     let password = utf16(password);
     let mut stream = Zeroizing::new(*salt);
     let mut plain = Zeroizing::new(encrypted.to_vec());
@@ -170,12 +175,13 @@ fn jks(data: &[u8], password: &Secret) -> Result<Bytes, Fault> {
         *stream = sha1(&[&password, &*stream]);
         block.iter_mut().zip(stream.iter()).for_each(|(byte, mask)| *byte ^= mask);
     }
-    (sha1(&[&password, &plain]) == *checksum).then_some(plain).ok_or(Fault::Password)
+    if sha1(&[&password, &plain]) == *checksum { Ok(plain) } else { Err(StoreError::Password) }
 }
 
-const FOR_KEY: u8 = 1;
-const FOR_IV: u8 = 2;
-const FOR_MAC: u8 = 3;
+// The purposes of a PKCS12 key derivation.
+const PURPOSE_KEY: u8 = 1;
+const PURPOSE_IV: u8 = 2;
+const PURPOSE_MAC: u8 = 3;
 
 /// Derives `len` bytes, by RFC 7292, appendix B.2.
 fn pkcs12_key(
@@ -185,7 +191,7 @@ fn pkcs12_key(
     count: NonZeroU32,
     purpose: u8,
     len: usize,
-) -> Bytes {
+) -> SecretBytes {
     let block_len = hash.block_len();
     let password = Zeroizing::new([utf16(password).as_slice(), &[0, 0]].concat());
     let parts = [salt, &password].map(|part| (part, part.len().next_multiple_of(block_len)));
@@ -200,7 +206,7 @@ fn pkcs12_key(
             (1..count.get()).fold(first.finish(), |last, _| digest::digest(hash, last.as_ref()));
         key.extend_from_slice(last.as_ref());
         // Adds the repeated hash and 1 to each block, as big-endian numbers.
-        let addend: Bytes =
+        let addend: SecretBytes =
             Zeroizing::new(last.as_ref().iter().cycle().take(block_len).copied().collect());
         for block in input.chunks_mut(block_len) {
             let mut carry = 1;
@@ -237,7 +243,7 @@ impl Cipher {
         }
     }
 
-    fn decrypt(self, key: &[u8], iv: &[u8], data: Bytes) -> Result<Bytes, Fault> {
+    fn decrypt(self, key: &[u8], iv: &[u8], data: SecretBytes) -> Result<SecretBytes, StoreError> {
         match self {
             Self::Aes128 => cbc::<aes::Aes128>(key, iv, data),
             Self::Aes192 => cbc::<aes::Aes192>(key, iv, data),
@@ -252,22 +258,22 @@ impl Cipher {
 fn cbc<C: BlockCipherDecrypt + KeyInit>(
     key: &[u8],
     iv: &[u8],
-    mut data: Bytes,
-) -> Result<Bytes, Fault> {
-    let cipher = C::new_from_slice(key).map_err(|_| Fault::Damaged)?;
-    let mode = cbc::Decryptor::inner_iv_slice_init(cipher, iv).map_err(|_| Fault::Damaged)?;
+    mut data: SecretBytes,
+) -> Result<SecretBytes, StoreError> {
+    let cipher = C::new_from_slice(key).map_err(|_| StoreError::Damaged)?;
+    let mode = cbc::Decryptor::inner_iv_slice_init(cipher, iv).map_err(|_| StoreError::Damaged)?;
     if data.len() % iv.len() != 0 {
-        return Err(Fault::Damaged);
+        return Err(StoreError::Damaged);
     }
-    let len = mode.decrypt_padded::<Pkcs7>(&mut data).map_err(|_| Fault::Password)?.len();
+    let len = mode.decrypt_padded::<Pkcs7>(&mut data).map_err(|_| StoreError::Password)?.len();
     data.truncate(len);
     Ok(data)
 }
 
 /// Returns the password in big-endian UTF-16. Bytes that are not UTF-8 count as ISO 8859-1.
-pub(super) fn utf16(password: &Secret) -> Bytes {
+pub(super) fn utf16(password: &Secret) -> SecretBytes {
     let bytes = password.expose();
-    // Large enough, so that it leaves no copy by growing.
+    // Allocate enough at once, because a reallocation would leave a copy of the password.
     let mut encoded = Zeroizing::new(Vec::with_capacity(2 * bytes.len()));
     match std::str::from_utf8(bytes) {
         Ok(text) => encoded.extend(text.encode_utf16().flat_map(u16::to_be_bytes)),
@@ -286,8 +292,8 @@ fn md5(parts: &[&[u8]]) -> Zeroizing<[u8; 16]> {
     Zeroizing::new(md5::compute(Zeroizing::new(parts.concat())).0)
 }
 
-pub(super) fn base64(text: &str) -> Result<Vec<u8>, Fault> {
-    STANDARD.decode(text).map_err(|_| Fault::Damaged)
+pub(super) fn base64(text: &str) -> Result<Vec<u8>, StoreError> {
+    STANDARD.decode(text).map_err(|_| StoreError::Damaged)
 }
 
 #[cfg(test)]
@@ -296,10 +302,10 @@ mod tests {
 
     #[test]
     fn counts_of_one_file_share_the_limit() {
-        let mut budget = Budget::new();
-        assert!(matches!(budget.spend(0), Err(Fault::Damaged)));
-        assert!(matches!(budget.spend(1 << 32), Err(Fault::Iterations)));
+        let mut budget = IterationBudget::new();
+        assert!(matches!(budget.spend(0), Err(StoreError::Damaged)));
+        assert!(matches!(budget.spend(1 << 32), Err(StoreError::Iterations)));
         assert!(budget.spend(3_000_000).is_ok() && budget.spend(2_000_000).is_ok());
-        assert!(matches!(budget.spend(1), Err(Fault::Iterations)));
+        assert!(matches!(budget.spend(1), Err(StoreError::Iterations)));
     }
 }

@@ -1,8 +1,8 @@
 //! The errors of reading a key store, and the limits that they name.
 
-/// Why bytes cannot be read. No message quotes a password.
+/// Why a store or a key cannot be read. No message quotes a password.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Fault {
+pub(super) enum StoreError {
     #[error("the file is damaged or cut off")]
     Damaged,
     #[error("the file asks for more than {MAX_ITERATIONS} iterations in all")]
@@ -15,13 +15,13 @@ pub(super) enum Fault {
     Unsupported(String),
 }
 
-impl From<der::Error> for Fault {
+impl From<der::Error> for StoreError {
     fn from(_: der::Error) -> Self {
         Self::Damaged
     }
 }
 
-/// Each key is decrypted, and its chain is looked up.
+/// The maximum number of keys in a store. Each key costs a decryption and a search for its chain.
 pub(super) const MAX_KEYS: usize = 100;
 
 /// The limit for the iterations of all key derivations in one file. Java has this limit for each

@@ -8,9 +8,9 @@
 //! | [`choice`] | which of several keys a server gets |
 //! | [`store`], [`error`] | the result of reading a store |
 //!
-//! The ciphers are those of RustCrypto, and the hashes those of *ring*. The crates that read whole
-//! stores do not fit: `p12-keystore` has one password for the store and its keys, and depends on a
-//! crate that needs Rust 1.87; `jks` allocates whatever length a file states.
+//! The ciphers come from RustCrypto, and the hashes from *ring*. The crates that read whole stores
+//! do not fit: `p12-keystore` has one password for the store and its keys, and depends on a crate
+//! that needs Rust 1.87; `jks` allocates whatever length a file states.
 
 mod asn1;
 mod certificate;
@@ -27,40 +27,41 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 pub(super) use certificate::{has_common_name, with_public_key};
 pub(super) use choice::resolver;
-use encryption::{Budget, base64};
-use error::Fault;
-use store::{Bytes, Store, StoredKey};
+use encryption::{IterationBudget, base64};
+use error::StoreError;
+use store::{KeyStore, SecretBytes, StoredKey};
 
 use crate::secret::Secret;
 use crate::security::tls::password::TlsPassword;
-use crate::security::tls::settings::Unlock;
-use crate::security::tls::store_types::{Entry, Format};
+use crate::security::tls::settings::KeySelector;
+use crate::security::tls::store_types::{KeyEntry, StoreFormat};
 
 /// Returns the trusted certificates of a store, at least one.
 pub(super) fn authorities(
-    format: Format,
+    format: StoreFormat,
     bytes: &[u8],
     password: &Secret,
     always_verifies: bool,
 ) -> Result<Vec<CertificateDer<'static>>, String> {
-    let Store { trusted, .. } = open(format, bytes, password, always_verifies, &mut Budget::new())?;
+    let KeyStore { trusted, .. } =
+        open(format, bytes, password, always_verifies, &mut IterationBudget::new())?;
     if trusted.is_empty() {
         return Err("the store has no trusted certificate; `keytool -importcert` adds one".into());
     }
     Ok(trusted.into_iter().map(Into::into).collect())
 }
 
-/// Returns the keys of the store in the file `name`, or why each cannot be read.
+/// Returns the keys of the store in the file `name`, or for each unreadable key the reason.
 pub(super) fn entries(
-    format: Format,
+    format: StoreFormat,
     bytes: &[u8],
     name: &str,
-    unlock: &Unlock,
-) -> Result<Vec<Result<Entry, String>>, String> {
-    let passwords = Passwords::read(unlock)?;
-    let mut budget = Budget::new();
-    let Store { mut keys, .. } = open(format, bytes, &passwords.store, false, &mut budget)?;
-    if let Some(alias) = &unlock.alias {
+    key_selector: &KeySelector,
+) -> Result<Vec<Result<KeyEntry, String>>, String> {
+    let passwords = Passwords::read(key_selector)?;
+    let mut budget = IterationBudget::new();
+    let KeyStore { mut keys, .. } = open(format, bytes, &passwords.store, false, &mut budget)?;
+    if let Some(alias) = &key_selector.alias {
         let known: Vec<_> = keys.iter().map(|key| key.alias.clone()).collect();
         // Java ignores the case, and writes aliases in lower case.
         keys.retain(|key| key.alias.to_lowercase() == alias.to_lowercase());
@@ -70,22 +71,27 @@ pub(super) fn entries(
     }
     let entry = |StoredKey { alias, chain, bytes, is_encrypted }| {
         let name = if alias.is_empty() { name.into() } else { format!("{name}: alias {alias:?}") };
-        let key = match is_encrypted {
-            _ if chain.is_empty() => Err("the private key has no certificate".into()),
-            true => passwords.decrypt(|password| encryption::pkcs8(&bytes, password, &mut budget)),
-            false => private_key(bytes).map_err(|fault| fault.to_string()),
+        let key = if chain.is_empty() {
+            Err("the private key has no certificate".into())
+        } else if is_encrypted {
+            passwords.decrypt(|password| encryption::pkcs8(&bytes, password, &mut budget))
+        } else {
+            private_key(bytes).map_err(|error| error.to_string())
         };
         let key = key.map_err(|why| format!("{name}: {why}"))?;
-        Ok(Entry { name, chain: chain.into_iter().map(Into::into).collect(), key })
+        Ok(KeyEntry { name, chain: chain.into_iter().map(Into::into).collect(), key })
     };
     Ok(keys.into_iter().map(entry).collect())
 }
 
 /// Decrypts the body of a PEM section, which has no white space. It is PKCS #8, or OpenSSL's
 /// traditional form with its two headers.
-pub(super) fn pem_key(body: &str, unlock: &Unlock) -> Result<PrivateKeyDer<'static>, String> {
-    let mut budget = Budget::new();
-    Passwords::read(unlock)?.decrypt(|password| {
+pub(super) fn pem_key(
+    body: &str,
+    key_selector: &KeySelector,
+) -> Result<PrivateKeyDer<'static>, String> {
+    let mut budget = IterationBudget::new();
+    Passwords::read(key_selector)?.decrypt(|password| {
         match body.strip_prefix("Proc-Type:4,ENCRYPTEDDEK-Info:") {
             Some(rest) => encryption::traditional(rest, password),
             None => encryption::pkcs8(&base64(body)?, password, &mut budget),
@@ -93,24 +99,24 @@ pub(super) fn pem_key(body: &str, unlock: &Unlock) -> Result<PrivateKeyDer<'stat
     })
 }
 
-/// The checksum is verified if there is a password, or with `always_verifies`.
+/// Reads a store. Its checksum is verified if there is a password, or with `always_verifies`.
 fn open(
-    format: Format,
+    format: StoreFormat,
     bytes: &[u8],
     password: &Secret,
     always_verifies: bool,
-    budget: &mut Budget,
-) -> Result<Store, String> {
+    budget: &mut IterationBudget,
+) -> Result<KeyStore, String> {
     let verifies = always_verifies || !password.expose().is_empty();
     let store = match format {
-        Format::Jks => jks::read(bytes, password, verifies),
-        Format::Pkcs12 => pkcs12::read(bytes, password, verifies, budget),
+        StoreFormat::Jks => jks::read(bytes, password, verifies),
+        StoreFormat::Pkcs12 => pkcs12::read(bytes, password, verifies, budget),
     };
-    store.map_err(|fault| match fault {
-        Fault::Password if password.expose().is_empty() => {
+    store.map_err(|error| match error {
+        StoreError::Password if password.expose().is_empty() => {
             "the store is protected, and no password is given".into()
         }
-        fault => fault.to_string(),
+        error => error.to_string(),
     })
 }
 
@@ -120,34 +126,39 @@ struct Passwords {
 }
 
 impl Passwords {
-    fn read(unlock: &Unlock) -> Result<Self, String> {
-        let store = TlsPassword::read(unlock.password.as_ref())?;
-        Ok(Self { store, key: TlsPassword::read(unlock.key_password.as_ref())? })
+    fn read(key_selector: &KeySelector) -> Result<Self, String> {
+        let store = TlsPassword::read(key_selector.password.as_ref())?;
+        Ok(Self { store, key: TlsPassword::read(key_selector.key_password.as_ref())? })
     }
 
-    /// Tries the password for keys, then that of the store. Each key of a store can have its own.
+    /// Tries the key password, then the store password. Each key of a store can have its own
+    /// password.
     fn decrypt(
         &self,
-        mut with: impl FnMut(&Secret) -> Result<Bytes, Fault>,
+        mut with: impl FnMut(&Secret) -> Result<SecretBytes, StoreError>,
     ) -> Result<PrivateKeyDer<'static>, String> {
         // One of 256 wrong passwords leaves valid padding.
-        let mut attempt = |password| private_key(with(password)?).map_err(|_| Fault::Password);
-        let has_own = !self.key.expose().is_empty();
-        let key = match has_own.then(|| attempt(&self.key)) {
-            None | Some(Err(Fault::Password)) => attempt(&self.store),
-            Some(key) => key,
+        let mut attempt = |password| private_key(with(password)?).map_err(|_| StoreError::Password);
+        let has_key_password = !self.key.expose().is_empty();
+        let key = if has_key_password {
+            match attempt(&self.key) {
+                Err(StoreError::Password) => attempt(&self.store),
+                key => key,
+            }
+        } else {
+            attempt(&self.store)
         };
-        key.map_err(|fault| match fault {
-            Fault::Password if !has_own && self.store.expose().is_empty() => {
+        key.map_err(|error| match error {
+            StoreError::Password if !has_key_password && self.store.expose().is_empty() => {
                 "the private key is encrypted, and no password is given".into()
             }
-            Fault::Password => "the password of the private key is wrong".into(),
-            fault => fault.to_string(),
+            StoreError::Password => "the password of the private key is wrong".into(),
+            error => error.to_string(),
         })
     }
 }
 
-fn private_key(mut bytes: Bytes) -> Result<PrivateKeyDer<'static>, Fault> {
+fn private_key(mut bytes: SecretBytes) -> Result<PrivateKeyDer<'static>, StoreError> {
     asn1::Element::whole(&bytes)?.sequence()?;
-    PrivateKeyDer::try_from(mem::take(&mut *bytes)).map_err(|_| Fault::Damaged)
+    PrivateKeyDer::try_from(mem::take(&mut *bytes)).map_err(|_| StoreError::Damaged)
 }

@@ -7,25 +7,27 @@
 
 use super::asn1::Element;
 use super::certificate::Certificate;
-use super::encryption::{self, Budget};
-use super::error::{Fault, MAX_KEYS};
-use super::store::{Bytes, Store, StoredKey};
+use super::encryption::{self, IterationBudget};
+use super::error::{MAX_KEYS, StoreError};
+use super::store::{KeyStore, SecretBytes, StoredKey};
 use crate::secret::Secret;
 
 pub(super) fn read(
     bytes: &[u8],
     password: &Secret,
     verifies: bool,
-    budget: &mut Budget,
-) -> Result<Store, Fault> {
+    budget: &mut IterationBudget,
+) -> Result<KeyStore, StoreError> {
     let mut fields = Element::first(bytes)?.sequence()?;
     let _version = fields.field()?;
     let parts = match fields.field()?.identified()? {
         (kind, mut content) if kind == DATA => content.field()?.inner()?.octets()?,
-        (kind, _) => return Err(Fault::Unsupported(format!("the content type {kind}"))),
+        (kind, _) => return Err(StoreError::Unsupported(format!("the content type {kind}"))),
     };
-    if let Some(mac) = fields.next().transpose()?.filter(|_| verifies) {
-        encryption::verify_mac(mac, &parts, password, budget)?;
+    if let Some(mac) = fields.next().transpose()? {
+        if verifies {
+            encryption::verify_mac(mac, &parts, password, budget)?;
+        }
     }
     let mut bags = Bags::default();
     for part in Element::whole(&parts)?.sequence()? {
@@ -34,13 +36,17 @@ pub(super) fn read(
         match kind.as_str() {
             DATA => bags.add_all(&content.octets()?)?,
             ENCRYPTED_DATA => bags.add_all(&decrypt(content, password, budget)?)?,
-            _ => return Err(Fault::Unsupported(format!("the content type {kind}"))),
+            _ => return Err(StoreError::Unsupported(format!("the content type {kind}"))),
         }
     }
     bags.into_store()
 }
 
-fn decrypt(part: Element<'_>, password: &Secret, budget: &mut Budget) -> Result<Bytes, Fault> {
+fn decrypt(
+    part: Element<'_>,
+    password: &Secret,
+    budget: &mut IterationBudget,
+) -> Result<SecretBytes, StoreError> {
     let mut fields = part.sequence()?;
     let _version = fields.field()?;
     let (_, mut fields) = fields.field()?.identified()?;
@@ -48,33 +54,33 @@ fn decrypt(part: Element<'_>, password: &Secret, budget: &mut Budget) -> Result<
     let encrypted = fields.field()?.octets()?;
     let plain = encryption::decrypt(algorithm, encrypted, password, budget)?;
     // One of 256 wrong passwords leaves valid padding.
-    Element::whole(&plain).and_then(Element::sequence).map_err(|_| Fault::Password)?;
+    Element::whole(&plain).and_then(Element::sequence).map_err(|_| StoreError::Password)?;
     Ok(plain)
 }
 
 #[derive(Default)]
 struct Bags {
-    /// With whether they are encrypted.
+    /// Each key, and whether it is encrypted.
     keys: Vec<(Bag, bool)>,
     certificates: Vec<Bag>,
 }
 
 #[derive(Default)]
 struct Bag {
-    bytes: Bytes,
+    bytes: SecretBytes,
     alias: String,
     key_id: Vec<u8>,
     is_trusted: bool,
 }
 
 impl Bags {
-    fn add_all(&mut self, part: &[u8]) -> Result<(), Fault> {
+    fn add_all(&mut self, part: &[u8]) -> Result<(), StoreError> {
         for bag in Element::whole(part)?.sequence()? {
             let (kind, mut fields) = bag?.identified()?;
             let value = fields.field()?.inner()?;
             let attributes = fields.next().transpose()?;
             match kind.as_str() {
-                KEY | ENCRYPTED_KEY if self.keys.len() == MAX_KEYS => return Err(Fault::Keys),
+                KEY | ENCRYPTED_KEY if self.keys.len() == MAX_KEYS => return Err(StoreError::Keys),
                 KEY | ENCRYPTED_KEY => {
                     let bag = Bag::new(value.encoded.to_vec().into(), attributes)?;
                     self.keys.push((bag, kind == ENCRYPTED_KEY));
@@ -83,27 +89,26 @@ impl Bags {
                     let bytes = value.identified()?.1.field()?.inner()?.octets()?;
                     self.certificates.push(Bag::new(bytes, attributes)?);
                 }
-                // Such as secret keys.
+                // Other bags, such as secret keys, are skipped.
                 _ => {}
             }
         }
         Ok(())
     }
 
-    fn into_store(self) -> Result<Store, Fault> {
-        // OpenSSL marks no certificate as trusted. Without a key, they can have no other purpose.
+    fn into_store(self) -> Result<KeyStore, StoreError> {
+        // OpenSSL marks no certificate as trusted. In a store without a key, the certificates can
+        // have no other purpose.
         let takes_all = self.keys.is_empty() && !self.certificates.iter().any(|bag| bag.is_trusted);
         let trusted = self.certificates.iter().filter(|bag| bag.is_trusted || takes_all);
         let mut store =
-            Store { trusted: trusted.map(|bag| bag.bytes.to_vec()).collect(), keys: Vec::new() };
+            KeyStore { trusted: trusted.map(|bag| bag.bytes.to_vec()).collect(), keys: Vec::new() };
         let parsed = self.certificates.iter().map(|bag| Certificate::parse(&bag.bytes));
         let all: Vec<_> = parsed.collect::<Result<_, _>>()?;
         for (key, is_encrypted) in self.keys {
             let find = |fits: &dyn Fn(&Bag) -> bool| self.certificates.iter().position(fits);
-            let own = match key.key_id.is_empty() {
-                false => find(&|bag| bag.key_id == key.key_id),
-                true => None,
-            };
+            let own =
+                if key.key_id.is_empty() { None } else { find(&|bag| bag.key_id == key.key_id) };
             let own = own.or_else(|| find(&|bag| !bag.is_trusted && bag.alias == key.alias));
             let chain = own.and_then(|own| all.get(own)).map(|own| own.chain(&all));
             let Bag { alias, bytes, .. } = key;
@@ -115,7 +120,7 @@ impl Bags {
 }
 
 impl Bag {
-    fn new(bytes: Bytes, attributes: Option<Element<'_>>) -> Result<Self, Fault> {
+    fn new(bytes: SecretBytes, attributes: Option<Element<'_>>) -> Result<Self, StoreError> {
         let mut bag = Self { bytes, ..Self::default() };
         for attribute in attributes.map(Element::fields).transpose()?.into_iter().flatten() {
             let (kind, mut values) = attribute?.identified()?;

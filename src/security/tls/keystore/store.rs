@@ -2,9 +2,9 @@
 
 use zeroize::Zeroizing;
 
-/// What a store contains.
+/// The certificates and keys of a store.
 #[derive(Default)]
-pub(super) struct Store {
+pub(super) struct KeyStore {
     pub(super) trusted: Vec<Vec<u8>>,
     pub(super) keys: Vec<StoredKey>,
 }
@@ -13,8 +13,8 @@ pub(super) struct StoredKey {
     pub(super) alias: String,
     pub(super) chain: Vec<Vec<u8>>,
     /// PKCS #8: `EncryptedPrivateKeyInfo`, or `PrivateKeyInfo`.
-    pub(super) bytes: Bytes,
+    pub(super) bytes: SecretBytes,
     pub(super) is_encrypted: bool,
 }
 
-pub(super) type Bytes = Zeroizing<Vec<u8>>;
+pub(super) type SecretBytes = Zeroizing<Vec<u8>>;

@@ -21,7 +21,7 @@ pub(crate) fn client(socket: TcpStream) -> Stream {
     Stream::new(socket, source.session(&Host::default(), UnbufferedClientConnection::new).unwrap())
 }
 
-/// A client and a server that have shaken hands.
+/// A client and a server that have completed their handshake.
 pub(crate) fn connected() -> (Stream, Server) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let socket = Blocking::connect(listener.local_addr().unwrap()).unwrap();
@@ -75,7 +75,7 @@ fn short_read_leaves_nothing_even_of_what_came_since_the_last_one() {
     assert_eq!(&all[..1 + n], b"firstlater");
 }
 
-/// Sends data and its end in one piece: a goodbye, or a record that the session has not encrypted.
+/// Sends data and the stream's end in one write. The end is a `close_notify`, or a forged record.
 fn send_last(server: &mut Server, is_forged: bool) {
     server.conn.writer().write_all(b"last").unwrap();
     if !is_forged {
@@ -90,7 +90,7 @@ fn send_last(server: &mut Server, is_forged: bool) {
 }
 
 #[test]
-fn data_comes_before_the_goodbye_or_the_error_behind_it() {
+fn data_comes_before_close_notify_or_the_error_behind_it() {
     for (is_forged, end) in [(false, Ok(0)), (true, Err(ErrorKind::InvalidData))] {
         let (mut client, mut server) = connected();
         send_last(&mut server, is_forged);
@@ -116,7 +116,7 @@ fn alert_of_the_server_is_the_result_of_every_later_read() {
 fn server_that_always_has_more_but_no_data_does_not_keep_the_thread() {
     use std::os::fd::AsFd;
     let (mut client, mut server) = connected();
-    // So each read from the socket brings something: a byte of a record of 16 KiB.
+    // With a blocking socket, each read yields something: one byte of a record of 16 KiB.
     Blocking::from(client.socket.as_fd().try_clone_to_owned().unwrap())
         .set_nonblocking(false)
         .unwrap();
@@ -138,7 +138,7 @@ fn server_that_always_has_more_but_no_data_does_not_keep_the_thread() {
 fn reset_ends_the_handshake_at_once() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let socket = Blocking::connect(listener.local_addr().unwrap()).unwrap();
-    // The server has not read the whole greeting, so the system resets the connection.
+    // The server has not read the whole ClientHello, so the system resets the connection.
     let server = thread::spawn(move || listener.accept().unwrap().0.read_exact(&mut [0]).unwrap());
     // The socket blocks, so one call sees the reset.
     let error = client(TcpStream::from_std(socket)).handshake().unwrap_err();
@@ -165,7 +165,7 @@ fn full_socket_takes_only_a_part_and_a_closed_one_fails() {
     let mut taken = 0;
     client.write(&bytes, &mut taken).unwrap();
     assert!(client.has_unflushed() && taken < bytes.len());
-    assert!(client.records >= (taken / RECORD) as u64);
+    assert!(client.records >= (taken / MAX_RECORD_DATA) as u64);
     client.socket.shutdown(std::net::Shutdown::Write).unwrap();
     assert_eq!(client.write(&[], &mut 0).unwrap_err().kind(), ErrorKind::BrokenPipe);
     let transport = Transport::Tls(Box::new(client));
@@ -175,18 +175,18 @@ fn full_socket_takes_only_a_part_and_a_closed_one_fails() {
 #[test]
 fn read_takes_everything_that_the_socket_has() {
     let (mut client, mut server) = connected();
-    let mut all = vec![0; 2 * MIN_READ];
-    server.conn.writer().write_all(&all[..MIN_READ + 1]).unwrap();
+    let mut all = vec![0; 2 * MIN_READ_SPACE];
+    server.conn.writer().write_all(&all[..MIN_READ_SPACE + 1]).unwrap();
     let sent = server.conn.write_tls(&mut server.sock).unwrap();
     while client.socket.peek(&mut all).unwrap_or(0) < sent {
         thread::yield_now();
     }
-    assert_eq!(client.read(&mut all).unwrap(), MIN_READ + 1);
+    assert_eq!(client.read(&mut all).unwrap(), MIN_READ_SPACE + 1);
 }
 
 #[test]
 fn queue_that_is_never_empty_keeps_its_order_and_its_size() {
-    let mut queue = Queue::default();
+    let mut queue = ByteQueue::default();
     let mut first = [0; 10];
     queue.push(&[0; 10]);
     for n in 1..100 {

@@ -9,7 +9,7 @@ use super::*;
 
 /// What `gss_init_sec_context` reports for the server's token.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Verdict {
+pub(crate) enum ScriptedResult {
     Proved,
     NotProved,
     NeedsMore,
@@ -19,7 +19,7 @@ pub(crate) enum Verdict {
 }
 
 thread_local! {
-    pub(crate) static VERDICT: Cell<Verdict> = const { Cell::new(Verdict::Proved) };
+    pub(crate) static NEXT_RESULT: Cell<ScriptedResult> = const { Cell::new(ScriptedResult::Proved) };
     /// The number of objects and buffers that have not been released.
     pub(crate) static UNRELEASED: Cell<i32> = const { Cell::new(0) };
 }
@@ -50,13 +50,13 @@ pub(crate) fn api() -> &'static Api {
 
 // SAFETY, for all of these: `library.rs` passes valid pointers, as the real library requires too.
 
-unsafe fn hand_out(handle: *mut Handle) -> Status {
+unsafe fn hand_out(handle: *mut GssHandle) -> Status {
     UNRELEASED.set(UNRELEASED.get() + 1);
     unsafe { *handle = std::ptr::dangling_mut() };
     0
 }
 
-unsafe fn fill(buffer: *mut Buffer, bytes: &[u8]) -> Status {
+unsafe fn fill(buffer: *mut GssBuffer, bytes: &[u8]) -> Status {
     UNRELEASED.set(UNRELEASED.get() + 1);
     unsafe { *buffer = borrowed(Box::leak(bytes.into())) };
     0
@@ -64,30 +64,30 @@ unsafe fn fill(buffer: *mut Buffer, bytes: &[u8]) -> Status {
 
 unsafe extern "C" fn import_name(
     _: *mut Status,
-    _: *mut Buffer,
+    _: *mut GssBuffer,
     _: *const Oid,
-    name: *mut Handle,
+    name: *mut GssHandle,
 ) -> Status {
     unsafe { hand_out(name) }
 }
 
 unsafe extern "C" fn canonicalize_name(
     _: *mut Status,
-    _: Handle,
+    _: GssHandle,
     _: *const Oid,
-    name: *mut Handle,
+    name: *mut GssHandle,
 ) -> Status {
     unsafe { hand_out(name) }
 }
 
 unsafe extern "C" fn acquire_cred_from(
     _: *mut Status,
-    _: Handle,
+    _: GssHandle,
     _: u32,
     _: *const OidSet,
     _: c_int,
     _: *const KeyValueSet,
-    credentials: *mut Handle,
+    credentials: *mut GssHandle,
     _: *mut c_void,
     _: *mut u32,
 ) -> Status {
@@ -96,8 +96,8 @@ unsafe extern "C" fn acquire_cred_from(
 
 unsafe extern "C" fn inquire_cred(
     _: *mut Status,
-    _: Handle,
-    name: *mut Handle,
+    _: GssHandle,
+    name: *mut GssHandle,
     _: *mut u32,
     _: *mut c_int,
     _: *mut c_void,
@@ -107,16 +107,16 @@ unsafe extern "C" fn inquire_cred(
 
 unsafe extern "C" fn init_sec_context(
     minor: *mut Status,
-    _: Handle,
-    context: *mut Handle,
-    _: Handle,
+    _: GssHandle,
+    context: *mut GssHandle,
+    _: GssHandle,
     _: *const Oid,
     wanted: u32,
     _: u32,
     _: *const c_void,
-    _: *mut Buffer,
+    _: *mut GssBuffer,
     _: *mut *const Oid,
-    output: *mut Buffer,
+    output: *mut GssBuffer,
     flags: *mut u32,
     _: *mut u32,
 ) -> Status {
@@ -127,11 +127,11 @@ unsafe extern "C" fn init_sec_context(
             return CONTINUE;
         }
         fill(output, b"answer");
-        match VERDICT.get() {
-            Verdict::Proved => *flags = wanted,
-            Verdict::NotProved => *flags = wanted & !MUTUAL,
-            Verdict::NeedsMore => return CONTINUE,
-            Verdict::Fails(code) => {
+        match NEXT_RESULT.get() {
+            ScriptedResult::Proved => *flags = wanted,
+            ScriptedResult::NotProved => *flags = wanted & !MUTUAL,
+            ScriptedResult::NeedsMore => return CONTINUE,
+            ScriptedResult::Fails(code) => {
                 *minor = code;
                 return FAILURE;
             }
@@ -142,21 +142,21 @@ unsafe extern "C" fn init_sec_context(
 
 unsafe extern "C" fn wrap(
     minor: *mut Status,
-    context: Handle,
+    context: GssHandle,
     _: c_int,
     _: u32,
-    input: *mut Buffer,
+    input: *mut GssBuffer,
     private: *mut c_int,
-    output: *mut Buffer,
+    output: *mut GssBuffer,
 ) -> Status {
     unsafe { unwrap(minor, context, input, output, private, null_mut()) }
 }
 
 unsafe extern "C" fn unwrap(
     _: *mut Status,
-    _: Handle,
-    input: *mut Buffer,
-    output: *mut Buffer,
+    _: GssHandle,
+    input: *mut GssBuffer,
+    output: *mut GssBuffer,
     _: *mut c_int,
     _: *mut u32,
 ) -> Status {
@@ -169,7 +169,7 @@ unsafe extern "C" fn display_status(
     kind: c_int,
     _: *const Oid,
     _: *mut u32,
-    text: *mut Buffer,
+    text: *mut GssBuffer,
 ) -> Status {
     let words = match (kind, code) {
         (GSS_CODE, _) => "general text",
@@ -182,38 +182,42 @@ unsafe extern "C" fn display_status(
     unsafe { fill(text, words.as_bytes()) }
 }
 
-unsafe extern "C" fn release_buffer(_: *mut Status, _: *mut Buffer) -> Status {
+unsafe extern "C" fn release_buffer(_: *mut Status, _: *mut GssBuffer) -> Status {
     UNRELEASED.set(UNRELEASED.get() - 1);
     0
 }
 
-unsafe extern "C" fn release(_: *mut Status, handle: *mut Handle) -> Status {
+unsafe extern "C" fn release(_: *mut Status, handle: *mut GssHandle) -> Status {
     UNRELEASED.set(UNRELEASED.get() - i32::from(unsafe { !(*handle).is_null() }));
     0
 }
 
 unsafe extern "C" fn delete_sec_context(
     minor: *mut Status,
-    context: *mut Handle,
-    _: *mut Buffer,
+    context: *mut GssHandle,
+    _: *mut GssBuffer,
 ) -> Status {
     unsafe { release(minor, context) }
 }
 
-unsafe extern "C" fn init_context(context: *mut Handle) -> Status {
+unsafe extern "C" fn init_context(context: *mut GssHandle) -> Status {
     unsafe { hand_out(context) }
 }
 
-unsafe extern "C" fn free_context(mut context: Handle) {
+unsafe extern "C" fn free_context(mut context: GssHandle) {
     unsafe { release(null_mut(), &mut context) };
 }
 
 /// The cache counts as handed out from the start: destroying it makes the number negative.
-unsafe extern "C" fn resolve_cache(_: Handle, _: *const c_char, cache: *mut Handle) -> Status {
+unsafe extern "C" fn resolve_cache(
+    _: GssHandle,
+    _: *const c_char,
+    cache: *mut GssHandle,
+) -> Status {
     unsafe { *cache = std::ptr::dangling_mut() };
     0
 }
 
-unsafe extern "C" fn destroy_cache(_: Handle, mut cache: Handle) -> Status {
+unsafe extern "C" fn destroy_cache(_: GssHandle, mut cache: GssHandle) -> Status {
     unsafe { release(null_mut(), &mut cache) }
 }
