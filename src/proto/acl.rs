@@ -88,7 +88,8 @@ impl FromStr for Permissions {
     fn from_str(text: &str) -> Result<Self, ParseAclError> {
         let (letters, unnamed) = text.split_once("+0x").unwrap_or((text, "0"));
         let mut all = i32::from_str_radix(unnamed, 16).map(Self).map_err(|_| ParseAclError(()))?;
-        for letter in letters.chars().filter(|_| letters != "-") {
+        let letters = if letters == "-" { "" } else { letters };
+        for letter in letters.chars() {
             let is_letter = |(_, known): &&(Self, &str)| known.starts_with(letter);
             let (permission, _) = LETTERS.iter().find(is_letter).ok_or(ParseAclError(()))?;
             all |= *permission;
@@ -186,8 +187,8 @@ impl Acl {
     }
 
     /// Grants `permissions` to clients whose certificate has this subject, in the form of RFC 2253:
-    /// `CN=app,O=Example`. [`Client::who_am_i`](crate::Client::who_am_i) returns that of your own
-    /// client.
+    /// `CN=app,O=Example`. [`Client::who_am_i`](crate::Client::who_am_i) returns the subject of
+    /// your own client.
     pub fn x509(subject: impl Into<String>, permissions: Permissions) -> Self {
         Self::new(permissions, "x509", subject)
     }
@@ -242,7 +243,7 @@ impl FromStr for Acl {
     type Err = ParseAclError;
 
     fn from_str(text: &str) -> Result<Self, ParseAclError> {
-        // Ids may contain colons: those of `digest`, and IPv6 addresses.
+        // Ids may contain colons, as `digest` ids and IPv6 addresses do.
         let parts =
             text.split_once(':').and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once(':')?)));
         let (scheme, (id, permissions)) = parts.ok_or(ParseAclError(()))?;

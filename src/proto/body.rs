@@ -15,29 +15,29 @@ use super::stat::Stat;
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(crate) struct Body<'a>(Bytes<'a>);
+pub(crate) struct Body<'a>(Storage<'a>);
 
 #[derive(Debug)]
-enum Bytes<'a> {
-    /// As received.
-    Own(Buffer),
-    /// As received, in a buffer with other replies.
-    Shared(&'a [u8]),
-    /// With the first four bytes, the length of the data, moved to the end.
+enum Storage<'a> {
+    /// The bytes as received, in a buffer of their own.
+    Owned(Buffer),
+    /// The bytes as received, in a buffer with other replies.
+    Borrowed(&'a [u8]),
+    /// The bytes with the first four, the length of the data, moved to the end.
     DataFirst(Box<[u8]>),
 }
 
 impl Body<'static> {
     /// Copies the reply to `op`.
     pub(crate) fn copy_of(op: OpCode, bytes: &[u8]) -> Self {
-        match bytes.split_at_checked(LENGTH) {
+        match bytes.split_at_checked(LENGTH_FIELD_LEN) {
             Some((length, rest)) if op == OpCode::GetData && Buffer::is_large(bytes) => {
                 let mut rotated = Vec::with_capacity(bytes.len());
                 rotated.extend_from_slice(rest);
                 rotated.extend_from_slice(length);
-                Self(Bytes::DataFirst(rotated.into()))
+                Self(Storage::DataFirst(rotated.into()))
             }
-            _ => Self(Bytes::Own(Buffer::copy_of(bytes))),
+            _ => Self(Storage::Owned(Buffer::copy_of(bytes))),
         }
     }
 }
@@ -45,7 +45,7 @@ impl Body<'static> {
 impl<'a> Body<'a> {
     /// Refers to a reply within `bytes`.
     pub(crate) fn borrowed(bytes: &'a [u8]) -> Self {
-        Self(Bytes::Shared(bytes))
+        Self(Storage::Borrowed(bytes))
     }
 
     /// Decodes a record of any kind.
@@ -59,11 +59,11 @@ impl<'a> Body<'a> {
     /// Returns the bytes in the order in which they were received.
     pub(crate) fn as_written(&self) -> Cow<'_, [u8]> {
         match &self.0 {
-            Bytes::Own(buffer) => Cow::Borrowed(buffer),
-            Bytes::Shared(bytes) => Cow::Borrowed(bytes),
-            Bytes::DataFirst(rotated) => {
+            Storage::Owned(buffer) => Cow::Borrowed(buffer),
+            Storage::Borrowed(bytes) => Cow::Borrowed(bytes),
+            Storage::DataFirst(rotated) => {
                 let mut bytes = rotated.to_vec();
-                bytes.rotate_right(LENGTH.min(rotated.len()));
+                bytes.rotate_right(LENGTH_FIELD_LEN.min(rotated.len()));
                 Cow::Owned(bytes)
             }
         }
@@ -72,7 +72,7 @@ impl<'a> Body<'a> {
     /// Returns the bytes as received. A large reply is not copied.
     pub(crate) fn into_bytes(self) -> Vec<u8> {
         match self.0 {
-            Bytes::Own(mut buffer) if Buffer::is_large(&buffer) => std::mem::take(&mut *buffer),
+            Storage::Owned(mut buffer) if Buffer::is_large(&buffer) => std::mem::take(&mut *buffer),
             _ => self.as_written().into_owned(),
         }
     }
@@ -80,14 +80,14 @@ impl<'a> Body<'a> {
     /// Decodes the data and [`Stat`] of a node, from a reply to get_data or reconfig. The data of a
     /// node that was created with null data is `None`.
     pub(crate) fn into_data(self) -> Result<(Option<Vec<u8>>, Stat), DecodeError> {
-        let Bytes::DataFirst(rotated) = self.0 else {
+        let Storage::DataFirst(rotated) = self.0 else {
             let data = |bytes: &[u8]| {
                 let (data, stat) = reply::data(bytes)?;
                 Ok((data.map(<[u8]>::to_vec), stat))
             };
             return self.read(data);
         };
-        let (front, length) = rotated.split_at(rotated.len().saturating_sub(LENGTH));
+        let (front, length) = rotated.split_at(rotated.len().saturating_sub(LENGTH_FIELD_LEN));
         let length = Reader::new(length).length()?;
         let mut reader = Reader::new(front);
         reader.bytes(length.unwrap_or(0))?;
@@ -102,7 +102,7 @@ impl<'a> Body<'a> {
 }
 
 /// The size of the length field before a buffer.
-const LENGTH: usize = 4;
+const LENGTH_FIELD_LEN: usize = 4;
 
 #[cfg(test)]
 mod tests {
@@ -112,7 +112,7 @@ mod tests {
     use super::super::stat::tests::any_stat;
     use super::*;
 
-    /// Lengths around the limit from which the memory is passed on, and others.
+    /// Lengths around the limit from which a buffer is handed to the caller, and other lengths.
     fn any_length() -> impl Strategy<Value = usize> {
         prop_oneof![0..100usize, 1_900..2_200usize, Just(200_000)]
     }
@@ -127,7 +127,7 @@ mod tests {
             tail: Vec<u8>,
         ) {
             let data: Vec<u8> = first.into_iter().cycle().take(length).collect();
-            let data = (!is_null).then_some(data);
+            let data = if is_null { None } else { Some(data) };
             let mut bytes = Vec::new();
             let mut writer = Writer::new(&mut bytes);
             writer.buffer(data.as_deref());
@@ -158,7 +158,7 @@ mod tests {
         writer.buffer(Some(&[7; 5_000]));
         Stat::default().encode(&mut writer);
         let body = Body::copy_of(OpCode::GetData, &bytes);
-        let Bytes::DataFirst(memory) = &body.0 else { panic!("{body:?}") };
+        let Storage::DataFirst(memory) = &body.0 else { panic!("{body:?}") };
         let memory = memory.as_ptr();
         let data = body.into_data().unwrap().0.unwrap();
         assert_eq!((data.len(), data.as_ptr()), (5_000, memory));

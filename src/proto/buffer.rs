@@ -2,11 +2,11 @@
 //!
 //! A request is encoded by its caller and copied into the outgoing stream by the IO thread, which
 //! then drops the buffer. A reply takes the opposite way. So in the long run each thread gets as
-//! many buffers as it passes on: it keeps the buffers that it drops, and uses them for its next
-//! messages. After the start, neither requests nor replies allocate.
+//! many buffers as it passes on. Each thread keeps the buffers that it drops in a pool, and uses
+//! them for its next messages. Once the pools are filled, neither requests nor replies allocate.
 //!
-//! What a thread keeps is limited by size, not by number: a thousand small replies in flight need a
-//! thousand buffers, a large reply needs none.
+//! A pool is limited by size, not by number: a thousand small replies in flight need a thousand
+//! buffers, and a large reply needs none.
 
 use std::cell::RefCell;
 use std::ops::{Deref, DerefMut};
@@ -18,8 +18,8 @@ pub struct Buffer(Vec<u8>);
 impl Buffer {
     /// Returns an empty buffer with a capacity of at least `room` bytes.
     pub(crate) fn with_room(room: usize) -> Self {
-        // A large buffer gets its exact size, since it will not be kept.
-        let mut bytes = if room <= LARGEST { kept() } else { Vec::new() };
+        // A large buffer gets its exact size, since it will not be pooled.
+        let mut bytes = if room <= MAX_POOLED_CAPACITY { take_pooled() } else { Vec::new() };
         bytes.reserve_exact(room);
         Self(bytes)
     }
@@ -40,9 +40,10 @@ impl Buffer {
         buffer
     }
 
-    /// Whether the memory is passed on to the user and not kept.
+    /// Whether a buffer with these bytes is too large for the pool, so that it is handed to the
+    /// caller.
     pub(crate) fn is_large(bytes: &[u8]) -> bool {
-        bytes.len() > LARGEST
+        bytes.len() > MAX_POOLED_CAPACITY
     }
 }
 
@@ -76,59 +77,59 @@ impl std::fmt::Debug for Buffer {
 impl Drop for Buffer {
     fn drop(&mut self) {
         let capacity = self.0.capacity();
-        if capacity == 0 || capacity > LARGEST {
+        if capacity == 0 || capacity > MAX_POOLED_CAPACITY {
             return;
         }
         let mut bytes = std::mem::take(&mut self.0);
-        // While the thread is ending, it keeps nothing.
-        let _ = KEPT.try_with(|kept| {
-            let mut kept = kept.borrow_mut();
-            if kept.bytes + capacity <= MAX_KEPT {
+        // This fails while the thread is exiting. Then the buffer is freed.
+        let _ = POOL.try_with(|pool| {
+            let mut pool = pool.borrow_mut();
+            if pool.bytes + capacity <= MAX_POOL_BYTES {
                 bytes.clear();
-                kept.bytes += capacity;
-                kept.buffers.push(bytes);
+                pool.bytes += capacity;
+                pool.buffers.push(bytes);
             }
         });
     }
 }
 
-fn kept() -> Vec<u8> {
-    let kept = KEPT.try_with(|kept| {
-        let mut kept = kept.borrow_mut();
-        let bytes = kept.buffers.pop()?;
-        kept.bytes = kept.bytes.saturating_sub(bytes.capacity());
+fn take_pooled() -> Vec<u8> {
+    let pool = POOL.try_with(|pool| {
+        let mut pool = pool.borrow_mut();
+        let bytes = pool.buffers.pop()?;
+        pool.bytes = pool.bytes.saturating_sub(bytes.capacity());
         Some(bytes)
     });
-    kept.ok().flatten().unwrap_or_default()
+    pool.ok().flatten().unwrap_or_default()
 }
 
-/// The buffers that a thread keeps, and their total size.
-struct Kept {
+/// The buffers that a thread keeps for reuse, and their total capacity.
+struct Pool {
     buffers: Vec<Vec<u8>>,
     bytes: usize,
 }
 
 thread_local! {
-    static KEPT: RefCell<Kept> = const { RefCell::new(Kept { buffers: Vec::new(), bytes: 0 }) };
+    static POOL: RefCell<Pool> = const { RefCell::new(Pool { buffers: Vec::new(), bytes: 0 }) };
 }
 
-/// The largest capacity in bytes of a buffer that is kept. A larger reply is returned to the user
-/// in its own buffer, which saves a copy; a smaller one is copied, which saves an allocation.
-const LARGEST: usize = 2 * 1024;
+/// The largest capacity in bytes of a pooled buffer. A larger reply is returned to the caller in
+/// its own buffer, which saves a copy. A smaller reply is copied, which saves an allocation.
+const MAX_POOLED_CAPACITY: usize = 2 * 1024;
 
-/// The most that a thread keeps, as a total capacity in bytes: enough for a thousand replies of 100
+/// The maximum total capacity in bytes of a thread's pool: enough for a thousand replies of 100
 /// bytes.
-const MAX_KEPT: usize = 256 * 1024;
+const MAX_POOL_BYTES: usize = 256 * 1024;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn bytes_kept() -> (usize, usize) {
-        KEPT.with(|kept| {
-            let kept = kept.borrow();
-            assert_eq!(kept.bytes, kept.buffers.iter().map(Vec::capacity).sum::<usize>());
-            (kept.buffers.len(), kept.bytes)
+    fn pool_size() -> (usize, usize) {
+        POOL.with(|pool| {
+            let pool = pool.borrow();
+            assert_eq!(pool.bytes, pool.buffers.iter().map(Vec::capacity).sum::<usize>());
+            (pool.buffers.len(), pool.bytes)
         })
     }
 
@@ -146,15 +147,15 @@ mod tests {
     fn a_thread_keeps_a_bounded_number_of_bytes() {
         let many: Vec<_> = (0..3_000).map(|_| Buffer::with_room(200)).collect();
         drop(many);
-        let (count, bytes) = bytes_kept();
-        assert!(bytes <= MAX_KEPT, "{bytes}");
+        let (count, bytes) = pool_size();
+        assert!(bytes <= MAX_POOL_BYTES, "{bytes}");
         assert!(count >= 1_000, "{count}");
-        drop(Buffer::with_room(LARGEST + 1));
-        assert_eq!(bytes_kept(), (count, bytes), "a large one is not kept");
-        while KEPT.with(|kept| !kept.borrow().buffers.is_empty()) {
+        drop(Buffer::with_room(MAX_POOLED_CAPACITY + 1));
+        assert_eq!(pool_size(), (count, bytes), "a large one is not kept");
+        while POOL.with(|pool| !pool.borrow().buffers.is_empty()) {
             std::mem::forget(Buffer::with_room(1));
         }
-        assert_eq!(bytes_kept(), (0, 0));
+        assert_eq!(pool_size(), (0, 0));
     }
 
     #[test]
@@ -179,21 +180,22 @@ mod tests {
 
     #[test]
     fn the_largest_that_is_kept_is_taken_again_and_one_above_it_is_given_back() {
-        // Dropped by a thread that does not keep any buffers yet.
-        let kept = std::thread::spawn(|| {
+        // Use a new thread, whose pool is still empty.
+        let pool = std::thread::spawn(|| {
             drop(Buffer::default());
-            drop(Buffer::with_room(LARGEST + 1));
-            assert_eq!(bytes_kept(), (0, 0));
-            let first = Buffer::with_room(LARGEST);
+            drop(Buffer::with_room(MAX_POOLED_CAPACITY + 1));
+            assert_eq!(pool_size(), (0, 0));
+            let first = Buffer::with_room(MAX_POOLED_CAPACITY);
             let memory = first.as_ptr() as usize;
             drop(first);
-            assert_eq!(Buffer::with_room(LARGEST).as_ptr() as usize, memory);
-            let many: Vec<_> =
-                (0..2 * MAX_KEPT / LARGEST).map(|_| Buffer::with_room(LARGEST)).collect();
+            assert_eq!(Buffer::with_room(MAX_POOLED_CAPACITY).as_ptr() as usize, memory);
+            let many: Vec<_> = (0..2 * MAX_POOL_BYTES / MAX_POOLED_CAPACITY)
+                .map(|_| Buffer::with_room(MAX_POOLED_CAPACITY))
+                .collect();
             drop(many);
-            bytes_kept()
+            pool_size()
         });
-        assert_eq!(kept.join().unwrap(), (MAX_KEPT / LARGEST, MAX_KEPT));
+        assert_eq!(pool.join().unwrap(), (MAX_POOL_BYTES / MAX_POOLED_CAPACITY, MAX_POOL_BYTES));
     }
 
     #[test]

@@ -24,19 +24,19 @@ use super::jute::{DecodeError, Reader, text};
 /// ```
 #[derive(Clone, Default)]
 pub struct ChildNames {
-    /// The names, each after the bytes of its length, which are 0.
+    /// The names. Each follows its four-byte length field, which is zeroed.
     text: String,
-    places: Vec<Place>,
+    spans: Vec<Span>,
 }
 
 /// The position of a name in the text. No reply is larger than 2 GiB.
 #[derive(Clone, Copy)]
-struct Place {
+struct Span {
     start: u32,
     end: u32,
 }
 
-impl Place {
+impl Span {
     fn new(start: usize, len: usize) -> Option<Self> {
         let end = start.checked_add(len)?;
         Some(Self { start: u32::try_from(start).ok()?, end: u32::try_from(end).ok()? })
@@ -46,7 +46,7 @@ impl Place {
         text.get(self.start as usize..self.end as usize).unwrap_or_default()
     }
 
-    /// The first bytes of the name. A name that is shorter has zeros after it.
+    /// The first 16 bytes of the name as a sort key. A shorter name is padded with zeros.
     fn first(self, text: &str) -> u128 {
         let mut first = [0; 16];
         first.iter_mut().zip(self.of(text).bytes()).for_each(|(to, from)| *to = from);
@@ -55,36 +55,36 @@ impl Place {
 }
 
 impl ChildNames {
-    /// Decodes a reply that begins with the names, and what follows them with `rest`.
+    /// Decodes a reply that begins with the names. `rest` decodes the bytes after the names.
     pub(crate) fn decode<T>(
         mut bytes: Vec<u8>,
         rest: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
     ) -> Result<(Self, T), DecodeError> {
         let mut reader = Reader::new(&bytes);
-        let places = reader.vector(LENGTH, |reader| {
+        let spans = reader.vector(LENGTH_FIELD_LEN, |reader| {
             let len = reader.length()?.unwrap_or(0);
             let start = bytes.len() - reader.remaining();
             reader.bytes(len)?;
-            Place::new(start, len).ok_or_else(|| reader.error("reply of more than 4 GiB"))
+            Span::new(start, len).ok_or_else(|| reader.error("reply of more than 4 GiB"))
         })?;
         let end = bytes.len() - reader.remaining();
         let rest = rest(&mut reader)?;
         bytes.truncate(end);
-        // Without the lengths, everything is text, and can be validated in one pass. The count is
-        // treated as the first length.
-        let starts = places.iter().map(|place| place.start as usize);
-        for start in std::iter::once(LENGTH).chain(starts) {
-            if let Some(length) = bytes.get_mut(start - LENGTH..start) {
+        // With the length fields zeroed, the whole buffer is text, and can be validated in one
+        // pass. The count is zeroed like a length field.
+        let starts = spans.iter().map(|span| span.start as usize);
+        for start in std::iter::once(LENGTH_FIELD_LEN).chain(starts) {
+            if let Some(length) = bytes.get_mut(start - LENGTH_FIELD_LEN..start) {
                 length.fill(0);
             }
         }
         let names = match String::from_utf8(bytes) {
-            Ok(text) => Self { text, places },
-            // See `text`.
+            Ok(text) => Self { text, spans },
+            // Java servers may send text that is not valid UTF-8; see `jute::text`.
             Err(error) => {
                 let bytes = error.as_bytes();
-                let name = |place: &Place| bytes.get(place.start as usize..place.end as usize);
-                places.iter().map(|place| text(name(place).unwrap_or_default())).collect()
+                let name = |span: &Span| bytes.get(span.start as usize..span.end as usize);
+                spans.iter().map(|span| text(name(span).unwrap_or_default())).collect()
             }
         };
         Ok((names, rest))
@@ -92,7 +92,7 @@ impl ChildNames {
 
     /// Returns the number of names.
     pub fn len(&self) -> usize {
-        self.places.len()
+        self.spans.len()
     }
 
     /// Returns the size of the names in memory, in bytes.
@@ -102,12 +102,12 @@ impl ChildNames {
 
     /// Whether there are no names.
     pub fn is_empty(&self) -> bool {
-        self.places.is_empty()
+        self.spans.is_empty()
     }
 
     /// Returns the name at `index`, or `None` if there are fewer names.
     pub fn get(&self, index: usize) -> Option<&str> {
-        self.places.get(index).map(|place| place.of(&self.text))
+        self.spans.get(index).map(|span| span.of(&self.text))
     }
 
     /// Returns the first name.
@@ -127,24 +127,24 @@ impl ChildNames {
 
     /// Returns an iterator over the names, as `&str`.
     pub fn iter(&self) -> ChildNamesIter<'_> {
-        ChildNamesIter { text: &self.text, places: self.places.iter() }
+        ChildNamesIter { text: &self.text, spans: self.spans.iter() }
     }
 
     /// Sorts the names. The server returns them in no particular order.
     pub fn sort(&mut self) {
-        let Self { text, places } = self;
+        let Self { text, spans } = self;
         // Most names differ in their first bytes, which are compared as a number.
-        let mut sorted: Vec<_> = places.iter().map(|place| (place.first(text), *place)).collect();
+        let mut sorted: Vec<_> = spans.iter().map(|span| (span.first(text), *span)).collect();
         sorted.sort_unstable_by(|(a, one), (b, other)| {
             a.cmp(b).then_with(|| one.of(text).cmp(other.of(text)))
         });
-        places.iter_mut().zip(sorted).for_each(|(place, (_, sorted))| *place = sorted);
+        spans.iter_mut().zip(sorted).for_each(|(span, (_, sorted))| *span = sorted);
     }
 
     /// Keeps only the names for which `keep` returns true.
     pub fn retain(&mut self, mut keep: impl FnMut(&str) -> bool) {
-        let Self { text, places } = self;
-        places.retain(|place| keep(place.of(text)));
+        let Self { text, spans } = self;
+        spans.retain(|span| keep(span.of(text)));
     }
 }
 
@@ -153,10 +153,10 @@ impl Index<usize> for ChildNames {
 
     /// # Panics
     /// If there is no name at `index`, as for a `Vec`.
-    // Only the program's own index can be wrong here.
+    // Only the caller's index can be wrong here.
     #[allow(clippy::indexing_slicing)]
     fn index(&self, index: usize) -> &str {
-        self.places[index].of(&self.text)
+        self.spans[index].of(&self.text)
     }
 }
 
@@ -165,9 +165,9 @@ impl<S: AsRef<str>> FromIterator<S> for ChildNames {
         let mut all = Self::default();
         for name in names {
             let name = name.as_ref();
-            let place = Place::new(all.text.len(), name.len());
+            let span = Span::new(all.text.len(), name.len());
             all.text.push_str(name);
-            all.places.extend(place);
+            all.spans.extend(span);
         }
         all
     }
@@ -218,24 +218,24 @@ impl fmt::Debug for ChildNames {
 #[derive(Clone)]
 pub struct ChildNamesIter<'a> {
     text: &'a str,
-    places: std::slice::Iter<'a, Place>,
+    spans: std::slice::Iter<'a, Span>,
 }
 
 impl<'a> Iterator for ChildNamesIter<'a> {
     type Item = &'a str;
 
     fn next(&mut self) -> Option<&'a str> {
-        self.places.next().map(|place| place.of(self.text))
+        self.spans.next().map(|span| span.of(self.text))
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        self.places.size_hint()
+        self.spans.size_hint()
     }
 }
 
 impl DoubleEndedIterator for ChildNamesIter<'_> {
     fn next_back(&mut self) -> Option<Self::Item> {
-        self.places.next_back().map(|place| place.of(self.text))
+        self.spans.next_back().map(|span| span.of(self.text))
     }
 }
 
@@ -247,8 +247,8 @@ impl fmt::Debug for ChildNamesIter<'_> {
     }
 }
 
-/// The size in bytes of the length before a name, and of the count before all.
-const LENGTH: usize = 4;
+/// The size in bytes of the length field before each name, and of the count before the list.
+const LENGTH_FIELD_LEN: usize = 4;
 
 #[cfg(test)]
 mod tests {

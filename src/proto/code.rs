@@ -7,8 +7,8 @@ macro_rules! codes {
     ($($(#[doc = $doc:literal])+ $name:ident = $raw:literal, $sentence:literal;)+) => {
         /// An error code from the server.
         ///
-        /// The names and numbers are those of the server. Prints as a short message in lower case:
-        /// `no node`, `bad version`.
+        /// The names and numbers are the server's. Prints as a short message in lower case: `no
+        /// node`, `bad version`.
         ///
         /// Two values are equal if [`Code::from_raw`] created them from the same number.
         ///

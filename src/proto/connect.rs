@@ -1,5 +1,5 @@
-//! The handshake: the client requests a session, and the server replies with the one that it has
-//! granted.
+//! The handshake: the client requests a session, and the server replies with the session that it
+//! has granted.
 //!
 //! Neither frame has a header. Both end with a read-only byte, which servers before 3.4.0 omit.
 //!

@@ -79,12 +79,12 @@ impl<'a> WatcherEvent<'a> {
 /// three lists only, and then the reply.
 #[derive(Debug, Default)]
 pub(crate) struct SetWatches {
-    lists: [Paths; 5],
+    lists: [EncodedPaths; 5],
 }
 
 /// One list, with its paths in their encoded form.
 #[derive(Debug, Default)]
-struct Paths {
+struct EncodedPaths {
     count: usize,
     bytes: Vec<u8>,
 }
@@ -113,7 +113,7 @@ impl SetWatches {
         }
     }
 
-    /// Returns the size of the larger request body, including `path`.
+    /// Returns the size that the body would have with `path` added, as set_watches2.
     pub(crate) fn len_with(&self, path: &str) -> usize {
         8 + self.lists.iter().map(|list| 4 + list.bytes.len()).sum::<usize>() + 4 + path.len()
     }

@@ -49,17 +49,25 @@ pub(crate) struct FrameBuffer {
     /// The number of bytes of an oversized frame that are still to be received.
     skip: usize,
     max_frame: usize,
-    /// The number of reads since the last one that needed more than `INITIAL`.
-    idle: u32,
-    /// Whether a read did not fit into `FIRST`.
-    wide: bool,
+    /// The number of reads since the last read that needed more than `NORMAL_CAPACITY`.
+    small_reads: u32,
+    /// Whether a read has ever needed more than `INITIAL_CAPACITY`.
+    has_outgrown_initial: bool,
 }
 
 impl FrameBuffer {
     /// Creates an empty buffer for frames of up to `max_frame` bytes, not counting their length
     /// field.
     pub(crate) fn new(max_frame: usize) -> Self {
-        Self { buf: Vec::new(), start: 0, end: 0, skip: 0, max_frame, idle: 0, wide: false }
+        Self {
+            buf: Vec::new(),
+            start: 0,
+            end: 0,
+            skip: 0,
+            max_frame,
+            small_reads: 0,
+            has_outgrown_initial: false,
+        }
     }
 
     /// Sets the limit for the next frame, because replies to several requests may be larger.
@@ -77,17 +85,24 @@ impl FrameBuffer {
     /// plus 32 KiB, plus one page.
     pub(crate) fn space(&mut self) -> &mut [u8] {
         let held = self.end - self.start;
-        self.wide |= held > 0;
+        self.has_outgrown_initial |= held > 0;
         let doubled = (held + MIN_SPACE).next_power_of_two();
         let room = match self.front_len() {
             front if front > held => doubled.min(front + MIN_SPACE),
             _ => doubled,
         };
 
-        self.idle = if room > INITIAL { 0 } else { self.idle.saturating_add(1) };
-        let most = if self.idle < SHRINK_AFTER_READS { KEPT_BUSY } else { KEPT };
-        let len = if self.wide { room.max(INITIAL) } else { FIRST } + PAGE;
-        let too_large = self.buf.len() > most + PAGE && room <= INITIAL;
+        self.small_reads =
+            if room > NORMAL_CAPACITY { 0 } else { self.small_reads.saturating_add(1) };
+        let max_capacity = if self.small_reads < SHRINK_AFTER_READS {
+            MAX_BUSY_CAPACITY
+        } else {
+            MAX_IDLE_CAPACITY
+        };
+        let capacity =
+            if self.has_outgrown_initial { room.max(NORMAL_CAPACITY) } else { INITIAL_CAPACITY };
+        let len = capacity + PAGE_SIZE;
+        let too_large = self.buf.len() > max_capacity + PAGE_SIZE && room <= NORMAL_CAPACITY;
         let too_small = self.buf.len() < len;
         if too_large {
             self.buf.copy_within(self.start..self.end, 0);
@@ -100,7 +115,7 @@ impl FrameBuffer {
             self.buf.resize(len, 0);
         }
         if held == 0 || too_large || too_small || self.buf.len() - self.start < room {
-            let front = self.buf.as_ptr().align_offset(PAGE) % PAGE;
+            let front = self.buf.as_ptr().align_offset(PAGE_SIZE) % PAGE_SIZE;
             self.buf.copy_within(self.start..self.end, front);
             self.start = front;
             self.end = front + held;
@@ -111,11 +126,11 @@ impl FrameBuffer {
     /// Adds the first `n` bytes of the slice that [`FrameBuffer::space`] returned.
     pub(crate) fn filled(&mut self, n: usize) {
         self.end = self.end.saturating_add(n).min(self.buf.len());
-        self.wide |= self.end == self.buf.len();
-        // If the buffer is already large, it receives in one read what another buffer would have to
-        // grow for.
-        if self.end - self.start > INITIAL {
-            self.idle = 0;
+        self.has_outgrown_initial |= self.end == self.buf.len();
+        // A large buffer can receive this much in one read, without growing. That also counts as a
+        // read that needed the space.
+        if self.end - self.start > NORMAL_CAPACITY {
+            self.small_reads = 0;
         }
         self.discard();
     }
@@ -128,12 +143,12 @@ impl FrameBuffer {
             return Ok(None);
         };
         let oversize = len > self.max_frame;
-        let wanted = if oversize { len.min(HEAD) } else { len };
-        if self.end - self.start - PREFIX < wanted {
+        let wanted = if oversize { len.min(OVERSIZE_HEAD_LEN) } else { len };
+        if self.end - self.start - PREFIX_LEN < wanted {
             return Ok(None);
         }
 
-        let from = self.start + PREFIX;
+        let from = self.start + PREFIX_LEN;
         let to = from + wanted;
         self.start = to;
         self.skip = len - wanted;
@@ -152,7 +167,7 @@ impl FrameBuffer {
         self.start == self.end && self.skip == 0
     }
 
-    /// Whether what has arrived is the start of a TLS alert: the server does not speak plain text.
+    /// Whether the received bytes start with a TLS alert, which means that the port requires TLS.
     pub(crate) fn is_tls_alert(&self) -> bool {
         self.buf.get(self.start..self.end).is_some_and(|held| held.starts_with(&[0x15, 3]))
     }
@@ -173,17 +188,17 @@ impl FrameBuffer {
     /// field.
     fn front_len(&self) -> usize {
         match self.front() {
-            Ok(Some(len)) if len > self.max_frame => PREFIX + HEAD,
-            Ok(Some(len)) => PREFIX + len,
-            _ => PREFIX,
+            Ok(Some(len)) if len > self.max_frame => PREFIX_LEN + OVERSIZE_HEAD_LEN,
+            Ok(Some(len)) => PREFIX_LEN + len,
+            _ => PREFIX_LEN,
         }
     }
 
     /// Discards the received bytes of an oversized frame.
     fn discard(&mut self) {
-        let gone = self.skip.min(self.end - self.start);
-        self.start += gone;
-        self.skip -= gone;
+        let skipped = self.skip.min(self.end - self.start);
+        self.start += skipped;
+        self.skip -= skipped;
     }
 }
 
@@ -208,46 +223,46 @@ pub(crate) fn request(out: &mut Vec<u8>, op: OpCode, body: impl FnOnce(&mut Vec<
 
 /// Changes the opcode of an encoded request to another one with the same body.
 pub(crate) fn set_op(request: &mut [u8], op: OpCode) {
-    patch_i32(request, PREFIX + 4, op.raw());
+    patch_i32(request, PREFIX_LEN + 4, op.raw());
 }
 
 /// Starts a frame: reserves the space for its length, and returns the position for [`end_frame`].
 pub(crate) fn begin_frame(out: &mut Vec<u8>) -> usize {
     let start = out.len();
-    out.extend_from_slice(&[0; PREFIX]);
+    out.extend_from_slice(&[0; PREFIX_LEN]);
     start
 }
 
 /// Ends the frame that [`begin_frame`] started at `start`, and fills in its length.
 pub(crate) fn end_frame(out: &mut [u8], start: usize) {
-    let len = out.len().saturating_sub(start).saturating_sub(PREFIX);
+    let len = out.len().saturating_sub(start).saturating_sub(PREFIX_LEN);
     patch_i32(out, start, length(len));
 }
 
 /// The size of the length field before each frame.
-const PREFIX: usize = 4;
+const PREFIX_LEN: usize = 4;
 /// The size of the length field and the request header before the body of a request.
-pub(crate) const HEADER: usize = PREFIX + 8;
+pub(crate) const HEADER: usize = PREFIX_LEN + 8;
 /// The part of an oversized frame that is returned: a reply header.
-const HEAD: usize = super::header::ReplyHeader::LEN;
+const OVERSIZE_HEAD_LEN: usize = super::header::ReplyHeader::LEN;
 /// The minimum space for a read. With less, there would be more system calls.
 const MIN_SPACE: usize = 16 * 1024;
 /// The received bytes are moved to the start of a page. Some CPUs (including AMD's Zen 3) copy
 /// several times more slowly from the kernel to memory that starts 16 bytes after a page boundary,
 /// where large allocations start. For a reply of 512 KiB, the copy then takes 240 µs instead of 50.
-const PAGE: usize = 4096;
+const PAGE_SIZE: usize = 4096;
 /// The initial size. Many clients never read more at once, and memory that is never touched costs
 /// nothing.
-const FIRST: usize = 4 * 1024;
+const INITIAL_CAPACITY: usize = 4 * 1024;
 /// The size after the first larger read, enough for thousands of ordinary replies at once.
-const INITIAL: usize = 64 * 1024;
-/// The size that the buffer may keep permanently. A larger buffer shrinks to `INITIAL` some time
-/// after the frame that needed it.
-const KEPT: usize = 4 * INITIAL;
-/// The size that it may keep during that time, because a client that reads one large node often
+const NORMAL_CAPACITY: usize = 64 * 1024;
+/// The size that the buffer may keep permanently. A larger buffer shrinks to `NORMAL_CAPACITY` after
+/// `SHRINK_AFTER_READS` small reads.
+const MAX_IDLE_CAPACITY: usize = 4 * NORMAL_CAPACITY;
+/// The size that the buffer may keep until then, because a client that reads one large node often
 /// reads several.
-const KEPT_BUSY: usize = 32 * INITIAL;
-/// That time, as a number of reads.
+const MAX_BUSY_CAPACITY: usize = 32 * NORMAL_CAPACITY;
+/// The number of small reads after which a large buffer shrinks.
 const SHRINK_AFTER_READS: u32 = 64;
 
 #[cfg(test)]

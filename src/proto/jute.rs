@@ -146,10 +146,10 @@ impl<'a> Reader<'a> {
         if count > self.remaining() / min_len_of_element.max(1) {
             return Err(DecodeError { what: "vector count larger than its bytes", at });
         }
-        // The capacity is a power of two, like that of a growing vector. glibc decides how much
-        // memory it returns to the system by the largest block that it has mapped. With an exact
-        // capacity, the memory of 10,000 names would be returned and faulted in again with every
-        // call, which takes a third of its time.
+        // The capacity is a power of two, as in a growing vector. glibc decides how much memory it
+        // returns to the system by the largest block that it has mapped. With an exact capacity,
+        // the memory of 10,000 names would be returned and faulted in again with every call, which
+        // takes a third of the call's time.
         let room = count.min(self.remaining() * 3 / size_of::<T>().max(1));
         let mut elements = Vec::with_capacity(room.next_power_of_two());
         for _ in 0..count {
@@ -182,21 +182,21 @@ impl<'a> Reader<'a> {
         DecodeError { what, at: self.at }
     }
 
-    /// Reads a length or count; `None` means null. `negative` is the error for values below -1.
-    fn count(&mut self, negative: &'static str) -> Result<Option<usize>, DecodeError> {
+    /// Reads a length or count; `None` means null. `negative_error` is the error for values below -1.
+    fn count(&mut self, negative_error: &'static str) -> Result<Option<usize>, DecodeError> {
         let at = self.at;
         match self.i32()? {
             NULL => Ok(None),
             count => match usize::try_from(count) {
                 Ok(count) => Ok(Some(count)),
-                Err(_) => Err(DecodeError { what: negative, at }),
+                Err(_) => Err(DecodeError { what: negative_error, at }),
             },
         }
     }
 
-    fn take(&mut self, len: usize, short: &'static str) -> Result<&'a [u8], DecodeError> {
+    fn take(&mut self, len: usize, short_error: &'static str) -> Result<&'a [u8], DecodeError> {
         let Some((taken, rest)) = self.rest.split_at_checked(len) else {
-            return Err(self.error(short));
+            return Err(self.error(short_error));
         };
         self.rest = rest;
         self.at += len;

@@ -6,8 +6,8 @@
 //! its reply    header     { 4 false  0 [data stat] }  { -1 false code [code] }    end
 //! ```
 //!
-//! A read has the same record alone and in a multi_read, and so has its result. So reads are
-//! merged, and the reply is split, without decoding them.
+//! A read has the same record alone and in a multi_read, and so does its result. So reads are
+//! merged, and the reply is split, without decoding the records.
 //!
 //! Source: `MultiOperationRecord.java`, `MultiResponse.java`; `FinalRequestProcessor.java` answers
 //! each read as if it were alone.
@@ -40,16 +40,19 @@ pub(crate) fn merge(out: &mut Vec<u8>, start: usize, read: &[u8]) {
     end_frame(out, start);
 }
 
-/// Whether the last of the reads that were merged into the last frame of `out` is the same as
-/// `read`. False if the frame has only one read.
+/// Whether `read` equals the last read of the merged frame that starts at `start` in `out`. False
+/// if the frame has only one read.
 #[inline]
 pub(crate) fn ends_with(out: &[u8], start: usize, read: &[u8]) -> bool {
     let frame = out.get(start..).unwrap_or_default();
-    let (Some(OpCode::MultiRead), Some(op)) = (op_of(frame), op_of(read)) else { return false };
+    if op_of(frame) != Some(OpCode::MultiRead) {
+        return false;
+    }
+    let Some(op) = op_of(read) else { return false };
     let record = read.get(HEADER..).unwrap_or_default();
     let before = frame.strip_suffix(EMPTY).and_then(|records| records.strip_suffix(record));
-    // The header before each record in a multi_read. It cannot be part of a longer path, which is
-    // UTF-8 and has no byte 0xff.
+    // Check for the header that precedes each record in a multi_read. That header cannot be part of
+    // a longer path, because a path is UTF-8 and has no byte 0xff.
     let before = before.and_then(|before| before.strip_suffix(&[0, 0xff, 0xff, 0xff, 0xff]));
     before.is_some_and(|before| before.ends_with(&op.raw().to_be_bytes()))
 }
@@ -89,7 +92,7 @@ fn op_of(frame: &[u8]) -> Option<OpCode> {
 pub(crate) struct Results<'a>(Reader<'a>);
 
 impl<'a> Results<'a> {
-    /// Checks that `body` consists of `count` results, so that none is used from a broken reply.
+    /// Checks that `body` consists of `count` results, so that no result of a broken reply is used.
     pub(crate) fn new(body: &'a [u8], count: usize) -> Result<Self, DecodeError> {
         let mut rest = Self(Reader::new(body));
         for _ in 0..count {
@@ -97,10 +100,11 @@ impl<'a> Results<'a> {
         }
         let header = rest.0.clone();
         rest.0.i32()?;
-        match rest.0.bool()? {
-            true => Ok(Self(Reader::new(body))),
-            false => Err(header.error("more results than reads")),
+        let is_end = rest.0.bool()?;
+        if !is_end {
+            return Err(header.error("more results than reads"));
         }
+        Ok(Self(Reader::new(body)))
     }
 
     /// Returns the error code and the body of the next result, which belongs to a read of the kind
@@ -118,7 +122,7 @@ impl<'a> Results<'a> {
         let body = r.rest();
         match OpCode::from_raw(kind).filter(|op| !done && fits(*op)) {
             None if kind == NO_OP && !done => return Ok((r.i32()?, &[])),
-            // As ClickHouse Keeper reports a failed read.
+            // ClickHouse Keeper reports a failed read this way.
             Some(OpCode::GetData | OpCode::GetChildren) if err != 0 => return Ok((err, &[])),
             Some(OpCode::GetData) => {
                 r.buffer()?;

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! The reply to a failed transaction has a header without an error, and one error code per
-//! operation: 0 before the failed one, then its code, and -2 after it. Replies to batches of reads
-//! have the same form, but there each operation succeeds or fails independently. ClickHouse
+//! operation: 0 before the failed operation, then its code, and -2 after it. Replies to batches of
+//! reads have the same form, but there each operation succeeds or fails independently. ClickHouse
 //! Keeper reports a failed read in another way: the header keeps the opcode and has the code, and
 //! no result follows.
 //!
@@ -19,7 +19,8 @@ use super::opcode::OpCode;
 use super::reply;
 use super::stat::Stat;
 
-/// The body of a request without operations, and that of its reply: only the end of the list.
+/// The end marker of the list. It is the whole body of a request without operations, and of its
+/// reply.
 pub(crate) const EMPTY: &[u8] = &[0xff, 0xff, 0xff, 0xff, 1, 0xff, 0xff, 0xff, 0xff];
 
 /// Encodes the body of a multi request.
@@ -96,8 +97,9 @@ pub(crate) fn results(body: &[u8]) -> Result<Vec<MultiResult>, DecodeError> {
     }
 }
 
-/// Returns the operation that was refused. Operations before it have the code 0, those after it -2.
-/// If all codes are -2, the first one was refused.
+/// Returns the index and the code of the operation that was refused. The operations before it have
+/// the code 0, and the operations after it -2. If all codes are -2, the first operation was
+/// refused.
 pub(crate) fn culprit(results: &[MultiResult]) -> Option<(usize, Code)> {
     let errors = results.iter().enumerate().filter_map(|(index, result)| match result {
         MultiResult::Error(raw) => Some((index, Code::from_raw(*raw))),
@@ -124,8 +126,10 @@ pub(crate) fn refusal(body: &[u8]) -> Option<Code> {
     // enough.
     let mut r = Reader::new(body);
     let is_refused = r.i32() == Ok(NO_OP) && r.bool() == Ok(false);
-    let results = if is_refused { results(body).ok()? } else { return None };
-    culprit(&results).map(|(_, code)| code)
+    if !is_refused {
+        return None;
+    }
+    culprit(&results(body).ok()?).map(|(_, code)| code)
 }
 
 fn write_header(w: &mut Writer<'_>, op: i32, done: bool) {

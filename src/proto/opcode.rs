@@ -8,7 +8,8 @@ macro_rules! opcodes {
         /// Source: ZooKeeper `ZooDefs.java`, interface `OpCode`, without the operations that only
         /// servers use among themselves.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-        // All values fit, and each request in flight stores one.
+        // All values fit into 16 bits, which matters because each request in flight stores an
+        // opcode.
         #[repr(i16)]
         pub(crate) enum OpCode {
             $(#[doc = concat!("Since ", $since, ".")] $variant = $raw,)+
@@ -64,14 +65,15 @@ opcodes! {
 }
 
 impl OpCode {
-    /// Whether a server passes the request to the leader, and replies only after the leader has.
+    /// Whether a server passes the request to the leader, and replies only after the leader has
+    /// answered.
     pub(crate) const fn reaches_leader(self) -> bool {
         use OpCode::*;
         let creates = matches!(self, Create | Create2 | CreateContainer | CreateTtl);
         creates || matches!(self, Delete | SetData | SetAcl | Multi | Reconfig | Sync)
     }
 
-    /// Whether servers before 3.5 lack it.
+    /// Whether servers before 3.5 lack this operation.
     pub(crate) const fn is_after_3_4(self) -> bool {
         matches!(self.raw(), 15..=22 | 103..)
     }

@@ -1,7 +1,7 @@
 //! The bodies of replies, which follow a reply header without an error.
 //!
 //! Each function decodes one kind of body and is named after its content. Several operations share
-//! one. Bytes after the record are ignored, because newer servers may add fields.
+//! a function. Bytes after the record are ignored, because newer servers may add fields.
 //!
 //! Source: the `…Response` records in `zookeeper.jute`.
 
@@ -29,50 +29,51 @@ impl AuthInfo {
     }
 }
 
-/// create, sync.
+/// Decodes the reply to create or sync.
 pub(crate) fn path(body: &[u8]) -> Result<String, DecodeError> {
     Reader::new(body).string()
 }
 
-/// create2, create_container, create_ttl.
+/// Decodes the reply to create2, create_container or create_ttl.
 pub(crate) fn path_and_stat(body: &[u8]) -> Result<(String, Stat), DecodeError> {
     let mut r = Reader::new(body);
     Ok((r.string()?, Stat::decode(&mut r)?))
 }
 
-/// exists, set_data, set_acl.
+/// Decodes the reply to exists, set_data or set_acl.
 pub(crate) fn stat(body: &[u8]) -> Result<Stat, DecodeError> {
     Stat::decode(&mut Reader::new(body))
 }
 
-/// get_data, reconfig. The data of a node that was created with null data is `None`.
+/// Decodes the reply to get_data or reconfig. The data of a node that was created with null data is
+/// `None`.
 pub(crate) fn data(body: &[u8]) -> Result<(Option<&[u8]>, Stat), DecodeError> {
     let mut r = Reader::new(body);
     Ok((r.buffer()?, Stat::decode(&mut r)?))
 }
 
-/// get_acl.
+/// Decodes the reply to get_acl.
 pub(crate) fn acl(body: &[u8]) -> Result<(Vec<Acl>, Stat), DecodeError> {
     let mut r = Reader::new(body);
     Ok((Acl::decode_all(&mut r)?, Stat::decode(&mut r)?))
 }
 
-/// get_ephemerals, and get_children as a list of strings.
+/// Decodes the reply to get_ephemerals or get_children, as a list of strings.
 pub(crate) fn children(body: &[u8]) -> Result<Vec<String>, DecodeError> {
     strings(&mut Reader::new(body))
 }
 
-/// get_all_children_number.
+/// Decodes the reply to get_all_children_number.
 pub(crate) fn count(body: &[u8]) -> Result<i32, DecodeError> {
     Reader::new(body).i32()
 }
 
-/// who_am_i.
+/// Decodes the reply to who_am_i.
 pub(crate) fn client_infos(body: &[u8]) -> Result<Vec<AuthInfo>, DecodeError> {
     Reader::new(body).vector(AuthInfo::MIN_LEN, AuthInfo::decode)
 }
 
-/// add_watch, whose reply contains its error code again in the body. An empty body means 0.
+/// Decodes the reply to add_watch, which has an error code in its body. An empty body means 0.
 pub(crate) fn error_body(body: &[u8]) -> Result<i32, DecodeError> {
     if body.is_empty() {
         return Ok(0);

@@ -1,7 +1,7 @@
 //! The bodies of requests, which follow the request header, smallest first.
 //!
-//! The paths are those of the server, with the chroot already added. Nothing is validated here,
-//! because callers do so before.
+//! The paths are server paths, with the chroot already added. Nothing is validated here, because
+//! callers validate first.
 //!
 //! Source: the records of the same names in `zookeeper.jute`.
 
@@ -50,7 +50,7 @@ impl WatchedRead<'_> {
     }
 }
 
-/// delete. Version -1 means any.
+/// The body of delete. Version -1 means any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DeleteRequest<'a> {
     pub(crate) path: &'a str,
@@ -69,7 +69,7 @@ impl DeleteRequest<'_> {
     }
 }
 
-/// check, an operation of transactions. Version -1 means any.
+/// The body of check, an operation of transactions. Version -1 means any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CheckRequest<'a> {
     pub(crate) path: &'a str,
@@ -88,7 +88,7 @@ impl CheckRequest<'_> {
     }
 }
 
-/// add_watch. Mode 0 is persistent, 1 is persistent and recursive.
+/// The body of add_watch. Mode 0 is persistent, 1 is persistent and recursive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AddWatchRequest<'a> {
     pub(crate) path: &'a str,
@@ -107,8 +107,8 @@ impl AddWatchRequest<'_> {
     }
 }
 
-/// remove_watches and check_watches. Kind 1 is children, 2 data, 3 any; since 3.9.0 also 4
-/// persistent, and 5 persistent and recursive.
+/// The body of remove_watches and check_watches. Kind 1 is children, 2 data, 3 any; since 3.9.0
+/// also 4 persistent, and 5 persistent and recursive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RemoveWatchesRequest<'a> {
     pub(crate) path: &'a str,
@@ -127,7 +127,7 @@ impl RemoveWatchesRequest<'_> {
     }
 }
 
-/// set_data. Version -1 means any.
+/// The body of set_data. Version -1 means any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SetDataRequest<'a> {
     pub(crate) path: &'a str,
@@ -150,7 +150,7 @@ impl SetDataRequest<'_> {
     }
 }
 
-/// set_acl. The version is that of the ACL; -1 means any.
+/// The body of set_acl. `version` is the ACL's version; -1 means any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SetAclRequest<'a> {
     pub(crate) path: &'a str,
@@ -171,7 +171,7 @@ impl SetAclRequest<'_> {
     }
 }
 
-/// create in its three plain forms: create, create2, create_container.
+/// The body of create, create2 and create_container.
 ///
 /// Flags: 0 persistent, 1 ephemeral, 2 persistent sequential, 3 ephemeral sequential, 4 container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -211,8 +211,8 @@ pub(crate) struct DecodedCreate {
     pub(crate) flags: i32,
 }
 
-/// create with a TTL. The server deletes the node once it has no children and has not been changed
-/// for `ttl_ms`.
+/// The body of a create with a TTL. The server deletes the node once it has no children and has not
+/// been changed for `ttl_ms`.
 ///
 /// Flags: 5 persistent, 6 persistent sequential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -240,7 +240,8 @@ impl CreateTtlRequest<'_> {
     }
 }
 
-/// reconfig, with either the joining and leaving servers or all members. Version -1 means any.
+/// The body of reconfig, with either the joining and leaving servers or all members. Version -1
+/// means any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReconfigRequest<'a> {
     pub(crate) joining: Option<&'a str>,
@@ -263,7 +264,7 @@ impl ReconfigRequest<'_> {
     }
 }
 
-/// auth, which is sent with [`XID_AUTH`](super::header::XID_AUTH).
+/// The body of auth, which is sent with [`XID_AUTH`](super::header::XID_AUTH).
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct AuthRequest<'a> {
     pub(crate) scheme: &'a str,

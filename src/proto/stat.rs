@@ -75,7 +75,7 @@ impl Stat {
     pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         match r.fixed::<{ Self::LEN }>() {
             Some(bytes) => Self::fields(&mut Reader::new(bytes)),
-            // Reports where the bytes end.
+            // Too short. Decoding field by field reports where the bytes end.
             None => Self::fields(r),
         }
     }

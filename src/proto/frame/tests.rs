@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[derive(Debug, PartialEq)]
-enum Seen {
+enum OwnedPiece {
     Frame(Vec<u8>),
     Oversize(Vec<u8>, usize),
 }
@@ -20,38 +20,38 @@ fn stream(frames: &[Vec<u8>]) -> Vec<u8> {
     out
 }
 
-fn expected(frames: &[Vec<u8>], max_frame: usize) -> Vec<Seen> {
+fn expected(frames: &[Vec<u8>], max_frame: usize) -> Vec<OwnedPiece> {
     let seen = |frame: &Vec<u8>| {
         if frame.len() > max_frame {
-            Seen::Oversize(frame[..frame.len().min(16)].to_vec(), frame.len())
+            OwnedPiece::Oversize(frame[..frame.len().min(16)].to_vec(), frame.len())
         } else {
-            Seen::Frame(frame.clone())
+            OwnedPiece::Frame(frame.clone())
         }
     };
     frames.iter().map(seen).collect()
 }
 
-fn drain(buffer: &mut FrameBuffer, seen: &mut Vec<Seen>) {
+fn drain(buffer: &mut FrameBuffer, seen: &mut Vec<OwnedPiece>) {
     while let Some(piece) = buffer.next().unwrap() {
         seen.push(match piece {
-            Piece::Frame(bytes) => Seen::Frame(bytes.to_vec()),
-            Piece::Oversize { head, len } => Seen::Oversize(head.to_vec(), len),
+            Piece::Frame(bytes) => OwnedPiece::Frame(bytes.to_vec()),
+            Piece::Oversize { head, len } => OwnedPiece::Oversize(head.to_vec(), len),
         });
     }
 }
 
-/// Passes up to `most` bytes to the buffer, as a read from a socket does.
-fn read(buffer: &mut FrameBuffer, bytes: &mut &[u8], most: usize) {
-    let least = if buffer.wide { MIN_SPACE } else { FIRST };
+/// Passes up to `max_len` bytes to the buffer, as a read from a socket does.
+fn read(buffer: &mut FrameBuffer, bytes: &mut &[u8], max_len: usize) {
+    let least = if buffer.has_outgrown_initial { MIN_SPACE } else { INITIAL_CAPACITY };
     let space = buffer.space();
     assert!(space.len() >= least);
-    let (now, later) = bytes.split_at(bytes.len().min(most).min(space.len()));
+    let (now, later) = bytes.split_at(bytes.len().min(max_len).min(space.len()));
     space[..now.len()].copy_from_slice(now);
     *bytes = later;
     buffer.filled(now.len());
 }
 
-fn feed(buffer: &mut FrameBuffer, mut bytes: &[u8], chunk: usize) -> Vec<Seen> {
+fn feed(buffer: &mut FrameBuffer, mut bytes: &[u8], chunk: usize) -> Vec<OwnedPiece> {
     let mut seen = Vec::new();
     while !bytes.is_empty() {
         read(buffer, &mut bytes, chunk);
@@ -85,24 +85,24 @@ fn stream_is_between_frames_only_when_nothing_is_left() {
 }
 
 #[test]
-fn oversize_frame_is_said_once_and_its_neighbours_come_out() {
+fn oversize_frame_is_reported_once_and_its_neighbours_come_out() {
     let frames = [vec![1; 10], vec![2; 300_000], vec![3; 10]];
     for chunk in [1, 7, 5_000, usize::MAX] {
         let mut buffer = FrameBuffer::new(100);
         let seen = feed(&mut buffer, &stream(&frames), chunk);
         assert_eq!(seen, expected(&frames, 100));
         assert!(buffer.is_empty());
-        assert!(buffer.buf.capacity() <= INITIAL + PAGE, "{chunk}");
+        assert!(buffer.buf.capacity() <= NORMAL_CAPACITY + PAGE_SIZE, "{chunk}");
     }
 }
 
 #[test]
-fn oversize_frame_is_said_as_soon_as_its_header_is_there() {
+fn oversize_frame_is_reported_as_soon_as_its_header_is_there() {
     let mut buffer = FrameBuffer::new(100);
     let bytes = stream(&[(0..200).collect()]);
     assert_eq!(feed(&mut buffer, &bytes[..19], 19), []);
     let head = (0..16).collect();
-    assert_eq!(feed(&mut buffer, &bytes[19..20], 1), [Seen::Oversize(head, 200)]);
+    assert_eq!(feed(&mut buffer, &bytes[19..20], 1), [OwnedPiece::Oversize(head, 200)]);
     assert!(!buffer.is_empty(), "184 bytes are still to come");
     assert_eq!(feed(&mut buffer, &bytes[20..], 184), []);
     assert!(buffer.is_empty());
@@ -136,7 +136,7 @@ fn memory_follows_what_arrived_and_not_what_was_claimed() {
     let mut arrived = 4;
     while arrived < 3 << 20 {
         let space = buffer.space().len();
-        let bound = INITIAL.max(2 * arrived + 2 * MIN_SPACE) + PAGE;
+        let bound = NORMAL_CAPACITY.max(2 * arrived + 2 * MIN_SPACE) + PAGE_SIZE;
         assert!(buffer.buf.capacity() <= bound, "{arrived} bytes arrived");
         let n = space.min(1_400);
         buffer.filled(n);
@@ -149,7 +149,7 @@ fn memory_follows_what_arrived_and_not_what_was_claimed() {
 fn buffer_for_a_large_frame_ends_just_past_it() {
     let mut buffer = FrameBuffer::new(usize::MAX);
     feed(&mut buffer, &stream(&[vec![1; 5_000_000]]), usize::MAX);
-    assert_eq!(buffer.buf.len(), 5_000_004 + MIN_SPACE + PAGE);
+    assert_eq!(buffer.buf.len(), 5_000_004 + MIN_SPACE + PAGE_SIZE);
 }
 
 #[test]
@@ -158,11 +158,11 @@ fn buffer_shrinks_once_a_huge_frame_is_gone() {
     let huge = vec![1; 5_000_000];
     let mut bytes = stream(&[huge.clone(), b"next".to_vec()]);
     let last = bytes.split_off(bytes.len() - 2);
-    assert_eq!(feed(&mut buffer, &bytes, usize::MAX), [Seen::Frame(huge)]);
+    assert_eq!(feed(&mut buffer, &bytes, usize::MAX), [OwnedPiece::Frame(huge)]);
     // A part of the next frame followed the very large one and has to be moved.
     let next = feed(&mut buffer, &last, usize::MAX);
-    assert_eq!(next, [Seen::Frame(b"next".to_vec())]);
-    assert_eq!(buffer.buf.capacity(), INITIAL + PAGE);
+    assert_eq!(next, [OwnedPiece::Frame(b"next".to_vec())]);
+    assert_eq!(buffer.buf.capacity(), NORMAL_CAPACITY + PAGE_SIZE);
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn buffer_stays_large_while_large_frames_come() {
     for _ in 0..2 * SHRINK_AFTER_READS {
         feed(&mut buffer, &stream(&[vec![1; 10]]), usize::MAX);
     }
-    assert_eq!(buffer.buf.capacity(), INITIAL + PAGE);
+    assert_eq!(buffer.buf.capacity(), NORMAL_CAPACITY + PAGE_SIZE);
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn frame_that_outgrows_the_buffer_begins_a_page() {
         read(&mut buffer, &mut rest, usize::MAX);
         if buffer.buf.len() > len {
             len = buffer.buf.len();
-            assert_eq!((buffer.buf.as_ptr() as usize + buffer.start) % PAGE, 0, "{len}");
+            assert_eq!((buffer.buf.as_ptr() as usize + buffer.start) % PAGE_SIZE, 0, "{len}");
         }
     }
 }
@@ -216,10 +216,10 @@ fn read_that_fills_all_its_space_is_followed_by_a_larger_one() {
     let mut buffer = FrameBuffer::new(usize::MAX);
     let len = buffer.space().len();
     // These are complete frames, so that nothing remains.
-    let bytes = stream(&[vec![1; len - 2 * PREFIX - 10], vec![1; 10]]);
+    let bytes = stream(&[vec![1; len - 2 * PREFIX_LEN - 10], vec![1; 10]]);
     feed(&mut buffer, &bytes, len);
     assert!(buffer.is_empty());
-    assert!(buffer.space().len() >= INITIAL);
+    assert!(buffer.space().len() >= NORMAL_CAPACITY);
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn small_frames_are_not_moved_while_the_tail_has_room() {
         feed(&mut buffer, chunk, usize::MAX);
         starts.push(buffer.start);
     }
-    assert!(bytes.len() < INITIAL - 2 * MIN_SPACE);
+    assert!(bytes.len() < NORMAL_CAPACITY - 2 * MIN_SPACE);
     let back = starts.windows(2).filter(|pair| pair[1] < pair[0]).count();
     let empty = bytes.len() / 1_600 + 1; // Every 32 frames, a chunk ends with a frame.
     assert!(back <= empty, "moved {back} times");
@@ -288,7 +288,7 @@ fn more_than_the_space_cannot_be_filled() {
     let mut buffer = FrameBuffer::new(20);
     buffer.space();
     buffer.filled(usize::MAX);
-    assert_eq!(buffer.end, FIRST + PAGE);
+    assert_eq!(buffer.end, INITIAL_CAPACITY + PAGE_SIZE);
 }
 
 #[test]
@@ -298,9 +298,9 @@ fn small_answers_never_need_more_than_the_first_buffer() {
     for _ in 0..1_000 {
         feed(&mut buffer, &stream(std::slice::from_ref(&frame)), usize::MAX);
     }
-    assert_eq!(buffer.buf.capacity(), FIRST + PAGE);
+    assert_eq!(buffer.buf.capacity(), INITIAL_CAPACITY + PAGE_SIZE);
     feed(&mut buffer, &stream(&vec![frame; 100]), usize::MAX);
-    assert_eq!(buffer.buf.capacity(), INITIAL + PAGE);
+    assert_eq!(buffer.buf.capacity(), NORMAL_CAPACITY + PAGE_SIZE);
 }
 
 #[test]
@@ -311,8 +311,8 @@ fn end_of_a_frame_that_was_not_begun_changes_nothing() {
     assert_eq!(out, [1, 2]);
 }
 
-fn sizes(most: usize) -> impl Strategy<Value = Vec<usize>> {
-    prop::collection::vec(0..=most, 0..12)
+fn sizes(max_len: usize) -> impl Strategy<Value = Vec<usize>> {
+    prop::collection::vec(0..=max_len, 0..12)
 }
 
 /// Creates frames of these sizes, in which nearby bytes always differ.
@@ -351,7 +351,7 @@ proptest! {
             read(&mut buffer, &mut rest, chunk);
             while let Ok(Some(_)) = buffer.next() {}
         }
-        prop_assert!(buffer.buf.capacity() <= INITIAL + PAGE);
+        prop_assert!(buffer.buf.capacity() <= NORMAL_CAPACITY + PAGE_SIZE);
     }
 }
 
@@ -384,12 +384,12 @@ proptest! {
         for _ in 0..=SHRINK_AFTER_READS {
             buffer.space();
         }
-        prop_assert!(buffer.buf.capacity() <= KEPT + PAGE);
+        prop_assert!(buffer.buf.capacity() <= MAX_IDLE_CAPACITY + PAGE_SIZE);
     }
 }
 
 #[test]
-fn tls_alert_is_told_from_the_start_of_a_frame() {
+fn tls_alert_is_distinguished_from_the_start_of_a_frame() {
     for (bytes, is_alert) in [([0x15, 3, 3, 0], true), ([0, 0, 0x15, 3], false)] {
         let mut buffer = FrameBuffer::new(100);
         read(&mut buffer, &mut &bytes[..], usize::MAX);
