@@ -52,7 +52,7 @@ use std::time::{Duration, Instant};
 use crate::client::handle::{Handle, deadline_after};
 use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
-use crate::io::command::{Command, Question, Unanswered};
+use crate::io::command::{Command, Question, QuestionError};
 use crate::io::logging::Label;
 use crate::io::shared::Shared;
 use crate::session::hosts::ConnectString;
@@ -224,7 +224,7 @@ impl Client {
     /// Returns the number of requests that wait to be sent or for their replies, which
     /// [`max_in_flight`](crate::ClientBuilder::max_in_flight) limits.
     pub fn in_flight(&self) -> usize {
-        self.shared().in_flight_limit.inside()
+        self.shared().in_flight_limit.in_flight()
     }
 
     /// Returns the number of watches that are set.
@@ -281,9 +281,9 @@ impl Client {
         self.shared().query(deadline.0, |question| command(pin, question)).map_err(|why| {
             let at = || At::new(op, path);
             match (why, self.check_session(op, path)) {
-                (Unanswered::TakenBack, _) => Error::Timeout { sent: false, at: at() },
-                (Unanswered::Refused, Err(error)) => error,
-                (Unanswered::Refused, Ok(_)) => Error::SessionExpired { sent: false, at: at() },
+                (QuestionError::Withdrawn, _) => Error::Timeout { sent: false, at: at() },
+                (QuestionError::Refused, Err(error)) => error,
+                (QuestionError::Refused, Ok(_)) => Error::SessionExpired { sent: false, at: at() },
             }
         })
     }

@@ -9,7 +9,7 @@ use crate::client::builder::ClientBuilder;
 use crate::client::handle::deadline_after;
 use crate::error::{At, Error, FailedHost, Reason, Result};
 use crate::io::net::{four_letter, transport};
-use crate::io::shared::Server;
+use crate::io::shared::ConnectedServer;
 use crate::security::Security;
 use crate::session::hosts::ConnectString;
 
@@ -121,7 +121,7 @@ impl Client {
     /// Up to the call timeout.
     #[doc(alias("command"))]
     pub fn four_letter_word(&self, word: &str) -> Result<String> {
-        let Some(Server { host, address }) = self.shared().server() else {
+        let Some(ConnectedServer { host, address }) = self.shared().server() else {
             let at = At::new("four_letter_word", "");
             return Err(Error::ConnectionLoss { sent: false, at });
         };

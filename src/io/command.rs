@@ -55,9 +55,9 @@ pub(crate) enum Command {
     Subscribe(SubscriberId, Sender<SessionState>, Sender<()>),
     Unsubscribe(SubscriberId),
     /// A caller abandoned a request that had not been sent.
-    GivenUp,
+    Abandoned,
     /// Return each host that has failed, with its last failure.
-    Tried(Sender<Vec<FailedHost>>),
+    FailedHosts(Sender<Vec<FailedHost>>),
     Resolved(Host, Result<Vec<SocketAddr>, String>),
     /// The certificates and tickets for a connection attempt are ready, or have failed.
     Prepared {
@@ -146,11 +146,11 @@ pub(crate) struct Question<T> {
 
 /// Why a [`Question`] got no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unanswered {
+pub(crate) enum QuestionError {
     /// The IO thread refused the question, or has ended.
     Refused,
     /// The caller withdrew the question at the deadline.
-    TakenBack,
+    Withdrawn,
 }
 
 impl<T> Question<T> {
@@ -158,20 +158,21 @@ impl<T> Question<T> {
     pub(crate) fn round_trip<E>(
         deadline: Option<Instant>,
         send: impl FnOnce(Self) -> Result<(), E>,
-    ) -> Result<T, Unanswered> {
+    ) -> Result<T, QuestionError> {
         let (answer, answered) = bounded(1);
         let is_claimed = Arc::new(AtomicBool::new(false));
-        send(Self { is_claimed: is_claimed.clone(), answer }).map_err(|_| Unanswered::Refused)?;
+        send(Self { is_claimed: is_claimed.clone(), answer })
+            .map_err(|_| QuestionError::Refused)?;
         if let Some(deadline) = deadline {
             match answered.recv_deadline(deadline) {
                 Err(RecvTimeoutError::Timeout) if !is_claimed.swap(true, Ordering::AcqRel) => {
-                    return Err(Unanswered::TakenBack);
+                    return Err(QuestionError::Withdrawn);
                 }
                 Err(RecvTimeoutError::Timeout) => {}
-                answer => return answer.map_err(|_| Unanswered::Refused),
+                answer => return answer.map_err(|_| QuestionError::Refused),
             }
         }
-        answered.recv().map_err(|_| Unanswered::Refused)
+        answered.recv().map_err(|_| QuestionError::Refused)
     }
 
     /// Makes the change and sends the answer, unless the question was withdrawn. Returns whether
@@ -208,10 +209,10 @@ mod tests {
             Command::Postpone(at, _) => assert!(at >= from + pause && at <= Instant::now() + pause),
             other => panic!("{other:?}"),
         }
-        assert_eq!(in_flight_limit.inside(), 0, "it may wait for long");
+        assert_eq!(in_flight_limit.in_flight(), 0, "it may wait for long");
         let now = submit().after(Duration::ZERO, &in_flight_limit);
         assert!(matches!(now, Command::Submit(_)));
-        assert_eq!(in_flight_limit.inside(), 1);
+        assert_eq!(in_flight_limit.in_flight(), 1);
     }
 
     #[test]

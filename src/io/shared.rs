@@ -14,7 +14,7 @@ use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
 
 use crate::io::clean_ups::CleanUps;
-use crate::io::command::{Command, Question, Submit, Unanswered};
+use crate::io::command::{Command, Question, QuestionError, Submit};
 use crate::io::connect_hooks::ConnectHooks;
 use crate::io::handoff::event::Event;
 use crate::io::handoff::group_wait::GroupWait;
@@ -80,7 +80,7 @@ pub(crate) struct Shared {
     session_ended: AtomicBool,
     /// The sequence number of the last established connection.
     connection: AtomicU64,
-    server: Mutex<Option<Server>>,
+    server: Mutex<Option<ConnectedServer>>,
     /// Why there is no connection, for the errors of calls. `None` if no host has failed.
     outage: Mutex<Option<Arc<str>>>,
     /// Why the client last lost a connection or a session.
@@ -96,7 +96,7 @@ pub(crate) struct Shared {
 
 /// The server that the client is connected to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Server {
+pub(crate) struct ConnectedServer {
     /// As written in the connect string.
     pub(crate) host: String,
     /// `None` if the connection was lost before its address could be read.
@@ -180,7 +180,7 @@ impl Shared {
         &self,
         deadline: Option<Instant>,
         command: impl FnOnce(Question<T>) -> Command,
-    ) -> Result<T, Unanswered> {
+    ) -> Result<T, QuestionError> {
         Question::round_trip(deadline, |question| self.command(command(question)))
     }
 
@@ -271,11 +271,11 @@ impl Shared {
         self.connection.load(Ordering::Acquire)
     }
 
-    pub(crate) fn publish_server(&self, server: Option<Server>) {
+    pub(crate) fn publish_server(&self, server: Option<ConnectedServer>) {
         *self.server.lock() = server;
     }
 
-    pub(crate) fn server(&self) -> Option<Server> {
+    pub(crate) fn server(&self) -> Option<ConnectedServer> {
         self.server.lock().clone()
     }
 

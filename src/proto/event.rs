@@ -119,13 +119,13 @@ impl SetWatches {
     }
 
     /// Whether the lists require set_watches2, which servers before 3.6 do not know.
-    pub(crate) fn needs_two(&self) -> bool {
+    pub(crate) fn needs_set_watches2(&self) -> bool {
         self.lists.iter().skip(3).any(|list| list.count > 0)
     }
 
     /// Appends the body of whichever request is needed.
     pub(crate) fn encode(&self, out: &mut Vec<u8>, relative_zxid: i64) {
-        let sent = if self.needs_two() { 5 } else { 3 };
+        let sent = if self.needs_set_watches2() { 5 } else { 3 };
         out.reserve(self.len_with(""));
         Writer::new(out).i64(relative_zxid);
         for list in self.lists.iter().take(sent) {
@@ -182,10 +182,10 @@ mod tests {
         let mut one = Vec::new();
         let mut two = Vec::new();
         let batch = set_watches(&[(0, "/a")]);
-        assert!(!batch.needs_two());
+        assert!(!batch.needs_set_watches2());
         batch.encode(&mut one, 7);
         let batch = set_watches(&[(4, "/r"), (0, "/a"), (3, "/p")]);
-        assert!(batch.needs_two());
+        assert!(batch.needs_set_watches2());
         batch.encode(&mut two, 7);
         assert!(two.starts_with(&one));
         assert_eq!(two[one.len()..], unhex("00000001000000022f7000000001000000022f72"));
@@ -195,7 +195,7 @@ mod tests {
     fn set_watches_that_was_cleared_is_as_good_as_new() {
         let mut batch = set_watches(&[(0, "/a"), (1, "/b"), (4, "/c")]);
         batch.clear();
-        assert!(batch.is_empty() && !batch.needs_two());
+        assert!(batch.is_empty() && !batch.needs_set_watches2());
         let mut used = Vec::new();
         let mut fresh = Vec::new();
         batch.push(2, "/d");

@@ -1,6 +1,6 @@
 //! The counters behind [`Client::stats`](crate::Client::stats).
 //!
-//! Only the IO thread writes a [`Counter`], with a plain load and store. Any thread reads it at any
+//! Only the IO thread writes a [`IoCounter`], with a plain load and store. Any thread reads it at any
 //! time. A request is counted before its outcome is delivered, so its caller always sees the new
 //! count.
 
@@ -76,9 +76,9 @@ impl std::fmt::Display for RequestOutcome {
 
 /// A number that only the IO thread changes.
 #[derive(Debug, Default)]
-pub(crate) struct Counter(AtomicU64);
+pub(crate) struct IoCounter(AtomicU64);
 
-impl Counter {
+impl IoCounter {
     #[inline]
     pub(crate) fn add(&self, n: u64) {
         self.0.store(self.get().wrapping_add(n), Relaxed);
@@ -110,13 +110,13 @@ impl CallerCounter {
 pub(crate) struct Counters {
     /// In the order of [`OPERATIONS`].
     pub(crate) operations: [OperationCounters; OPERATIONS.len()],
-    pub(crate) connects: Counter,
-    pub(crate) disconnects: Counter,
-    pub(crate) expiries: Counter,
-    pub(crate) losses: Counter,
-    pub(crate) events: Counter,
-    pub(crate) bytes_sent: Counter,
-    pub(crate) bytes_received: Counter,
+    pub(crate) connects: IoCounter,
+    pub(crate) disconnects: IoCounter,
+    pub(crate) expiries: IoCounter,
+    pub(crate) losses: IoCounter,
+    pub(crate) events: IoCounter,
+    pub(crate) bytes_sent: IoCounter,
+    pub(crate) bytes_received: IoCounter,
     pub(crate) timeouts: CallerCounter,
     pub(crate) busy: CallerCounter,
     pub(crate) retries: CallerCounter,
@@ -124,15 +124,15 @@ pub(crate) struct Counters {
 
 #[derive(Default)]
 pub(crate) struct OperationCounters {
-    outcomes: [Counter; RequestOutcome::Unsent as usize + 1],
+    outcomes: [IoCounter; RequestOutcome::Unsent as usize + 1],
     /// See [`bucket_end_us`].
-    pub(crate) buckets: [Counter; BUCKETS],
-    pub(crate) sum_us: Counter,
+    pub(crate) buckets: [IoCounter; BUCKETS],
+    pub(crate) sum_us: IoCounter,
 }
 
 impl OperationCounters {
     pub(crate) fn get(&self, outcome: RequestOutcome) -> u64 {
-        self.outcomes.get(outcome as usize).map_or(0, Counter::get)
+        self.outcomes.get(outcome as usize).map_or(0, IoCounter::get)
     }
 
     #[inline]

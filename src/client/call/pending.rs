@@ -132,7 +132,7 @@ pub(crate) fn give_up(slot: &Slot, shared: &Shared) -> Result<bool, Outcome> {
     let sent = slot.abandon()?;
     if !sent {
         // If the IO thread has ended, it no longer has the request.
-        let _ = shared.command(Command::GivenUp);
+        let _ = shared.command(Command::Abandoned);
     }
     Ok(sent)
 }
@@ -305,7 +305,7 @@ impl<T> Drop for Pending<T> {
         if !slot.stays {
             let _ = give_up(slot, &scope.shared);
         } else if !scope.shared.is_forked() && slot.abandon_unsent() {
-            let _ = scope.shared.command(Command::GivenUp);
+            let _ = scope.shared.command(Command::Abandoned);
         }
     }
 }

@@ -201,7 +201,7 @@ impl Client {
     /// tried. The list is empty if the IO thread does not respond.
     pub(in crate::client) fn not_connected(&self) -> Error {
         let (answer, tried) = bounded(1);
-        let tried = match self.shared().command(Command::Tried(answer)) {
+        let tried = match self.shared().command(Command::FailedHosts(answer)) {
             Ok(()) => tried.recv_timeout(Duration::from_secs(1)).unwrap_or_default(),
             Err(_) => Vec::new(),
         };

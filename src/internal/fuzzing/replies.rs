@@ -140,7 +140,7 @@ fn set_watches(message: ServerMessage<'_>) {
     }
     let mut out = Vec::new();
     batch.encode(&mut out, 7);
-    let sent = if batch.needs_two() { 5 } else { 3 };
+    let sent = if batch.needs_set_watches2() { 5 } else { 3 };
     assert_eq!(out.len(), predicted - (5 - sent) * 4);
     let mut reader = Reader::new(&out);
     assert_eq!(reader.i64(), Ok(7));

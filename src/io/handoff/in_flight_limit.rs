@@ -57,7 +57,7 @@ impl InFlightLimit {
     }
 
     /// Returns the current number of requests in flight.
-    pub(crate) fn inside(&self) -> usize {
+    pub(crate) fn in_flight(&self) -> usize {
         requests(self.word.load(Ordering::Relaxed))
     }
 
@@ -132,7 +132,7 @@ impl InFlightLimit {
     }
 
     /// Counts `bytes` bytes as unsent again, for a request that still holds its permit.
-    pub(crate) fn put_back(&self, bytes: usize) {
+    pub(crate) fn add_unsent_bytes(&self, bytes: usize) {
         self.word.fetch_add(pack(0, bytes), Ordering::AcqRel);
     }
 
@@ -223,7 +223,7 @@ mod tests {
         ));
         in_flight_limit.leave(1, 0);
         assert!(in_flight_limit.enter(1, 0, Some(Instant::now()), || false));
-        assert_eq!(in_flight_limit.inside(), 1);
+        assert_eq!(in_flight_limit.in_flight(), 1);
     }
 
     #[test]
@@ -233,10 +233,10 @@ mod tests {
         assert!(in_flight_limit.try_enter(1, 5_000_000_000));
         assert!(!in_flight_limit.try_enter(1, 0), "full of bytes");
         in_flight_limit.force(7);
-        assert_eq!(in_flight_limit.inside(), 3);
+        assert_eq!(in_flight_limit.in_flight(), 3);
         // Sent, but not answered yet.
         in_flight_limit.leave(0, 5_000_000_000 + 7);
-        assert_eq!(in_flight_limit.inside(), 3);
+        assert_eq!(in_flight_limit.in_flight(), 3);
         assert!(in_flight_limit.try_enter(7, 1));
         assert!(!in_flight_limit.try_enter(1, 0), "full of requests");
         in_flight_limit.leave(10, 1_000);
@@ -267,7 +267,7 @@ mod tests {
                 })
             })
             .collect();
-        while in_flight_limit.inside() < 2 {
+        while in_flight_limit.in_flight() < 2 {
             thread::yield_now();
         }
         let entered =
@@ -278,7 +278,7 @@ mod tests {
             thread.join().unwrap();
         }
         assert!(entered);
-        assert_eq!(in_flight_limit.inside(), 0);
+        assert_eq!(in_flight_limit.in_flight(), 0);
     }
 
     #[test]

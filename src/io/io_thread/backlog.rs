@@ -102,7 +102,7 @@ impl IoThread {
 
     /// Takes back a request that the lost connection has not sent.
     pub(super) fn on_unsent(&mut self, request: Request<Completion, Sink>) {
-        self.shared.in_flight_limit.put_back(request.frame.len());
+        self.shared.in_flight_limit.add_unsent_bytes(request.frame.len());
         let submit = Submit { request, epoch: self.machine.epoch(), pipeline: None };
         if submit.request.token.unclaim() {
             self.unsent.push(submit);

@@ -62,8 +62,8 @@ impl IoThread {
                 let _ = started.send(());
             }
             Command::Unsubscribe(id) => drop(self.subscribers.remove(&id)),
-            Command::GivenUp => self.on_abandoned(),
-            Command::Tried(answer) => {
+            Command::Abandoned => self.on_abandoned(),
+            Command::FailedHosts(answer) => {
                 let _ = answer.send(self.dialer.search.failed_hosts());
             }
             Command::Resolved(host, answer) => self.dialer.search.resolved(&host, answer, now),

@@ -126,7 +126,7 @@ impl Deliveries {
         }
         let callers = std::mem::take(&mut self.callers);
         if callers > 0 {
-            self.shared.group.record_read(callers, limit.inside() + done);
+            self.shared.group.record_read(callers, limit.in_flight() + done);
         }
         self.has_woken_threads |= callers > 0 || !self.readers.is_empty();
         if std::mem::take(&mut self.wakes_group) {
@@ -210,6 +210,6 @@ mod tests {
         });
         assert!(Instant::now() < deadline, "they were not woken");
         assert!(deliveries.take_woken_flag() && !deliveries.take_woken_flag());
-        assert_eq!(shared.in_flight_limit.inside(), 0);
+        assert_eq!(shared.in_flight_limit.in_flight(), 0);
     }
 }

@@ -9,7 +9,7 @@ use crate::io::handoff::slot::Abandoned;
 use crate::io::log_targets::{ADVICE, OUTAGE};
 use crate::io::logging::client_log;
 use crate::io::session_lease::Loss;
-use crate::io::shared::Server;
+use crate::io::shared::ConnectedServer;
 use crate::proto::event::EventKind;
 use crate::session::event::WatchedEvent;
 use crate::session::state::SessionState;
@@ -119,9 +119,11 @@ impl IoThread {
             self.shared.publish_session(id, granted);
             self.have_all_hosts_failed = false;
             self.shared.publish_connection(self.connection_number);
-            self.shared.publish_server(self.connection.as_ref().map(|connection| Server {
-                host: connection.host.to_string(),
-                address: connection.transport.peer(),
+            self.shared.publish_server(self.connection.as_ref().map(|connection| {
+                ConnectedServer {
+                    host: connection.host.to_string(),
+                    address: connection.transport.peer(),
+                }
             }));
         }
         self.publish_progress();

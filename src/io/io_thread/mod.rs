@@ -317,7 +317,7 @@ impl IoThread {
         if self.deliveries.take_woken_flag() {
             // A caller that got a reply will probably send its next request at once. Let it do so
             // before this thread sleeps and has to be woken.
-            self.yielding.after_wakes(|| self.shared.in_flight_limit.inside());
+            self.yielding.after_wakes(|| self.shared.in_flight_limit.in_flight());
         }
         arrived
     }
@@ -329,7 +329,7 @@ impl IoThread {
         if connection.readable || !expects_reply || !self.yielding.is_read_due() {
             return ReadResult::Nothing;
         }
-        self.yielding.before_read(|| self.shared.in_flight_limit.inside());
+        self.yielding.before_read(|| self.shared.in_flight_limit.in_flight());
         // Assume that there is something to read.
         connection.readable = true;
         let arrived = self.receive(Instant::now());

@@ -226,7 +226,7 @@ impl Fixture {
 
     fn give_up(&self, slot: &Slot) {
         assert!(!slot.abandon().unwrap(), "it was not sent");
-        self.shared.command(Command::GivenUp).unwrap();
+        self.shared.command(Command::Abandoned).unwrap();
     }
 
     /// The watches whose callbacks were dropped without an event.
@@ -267,13 +267,13 @@ fn permit_of_a_call_that_was_abandoned_before_it_was_sent_is_released() {
         fixture.give_up(&late);
         fixture.turn();
         fixture.connect(7, false);
-        assert_eq!(fixture.shared.in_flight_limit.inside(), others, "only those that wait");
+        assert_eq!(fixture.shared.in_flight_limit.in_flight(), others, "only those that wait");
         assert_eq!(fixture.wrote().len(), 1 + others, "the handshake and their requests");
         for (slot, xid) in waiting.iter().zip(1..) {
             fixture.reply(xid, 0, &[]);
             assert!(matches!(slot.try_take(), Some(Outcome::Reply(_))));
         }
-        assert_eq!(fixture.shared.in_flight_limit.inside(), 0);
+        assert_eq!(fixture.shared.in_flight_limit.in_flight(), 0);
     }
 }
 
@@ -283,7 +283,7 @@ fn permit_of_a_request_is_free_when_its_reply_is_there() {
     let (sender, inside) = unbounded();
     let shared = fixture.shared.clone();
     let token = Completion::on_io_thread(move |_| {
-        let _ = sender.send(shared.in_flight_limit.inside());
+        let _ = sender.send(shared.in_flight_limit.in_flight());
     });
     let submit = fixture.submit_of(token, 5, None);
     fixture.shared.command(Command::Submit(submit)).unwrap();
@@ -449,7 +449,7 @@ fn postponed_request_is_sent_at_its_time() {
     let _sooner = postpone(&fixture, ms(200));
     fixture.turn();
     assert_eq!(fixture.io.next_deadline(), Some(fixture.now + ms(200)), "the thread wakes for it");
-    assert_eq!(fixture.shared.in_flight_limit.inside(), 0);
+    assert_eq!(fixture.shared.in_flight_limit.in_flight(), 0);
     assert!(fixture.wrote().is_empty());
     fixture.pass(ms(199));
     assert!(fixture.wrote().is_empty());
@@ -457,7 +457,7 @@ fn postponed_request_is_sent_at_its_time() {
         fixture.pass(ms(delay));
         assert_eq!(fixture.wrote(), [OpCode::GetData.raw()]);
     }
-    assert_eq!(fixture.shared.in_flight_limit.inside(), 2);
+    assert_eq!(fixture.shared.in_flight_limit.in_flight(), 2);
 }
 
 #[test]

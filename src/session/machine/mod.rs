@@ -494,7 +494,7 @@ impl<T, W: Clone> Machine<T, W> {
         let mut bytes = Vec::new();
         let max = SET_WATCHES_MAX_LEN.min(self.options.max_request);
         self.watches.batches(max, |batch| {
-            let needs_version_2 = batch.needs_two();
+            let needs_version_2 = batch.needs_set_watches2();
             let op = if needs_version_2 { OpCode::SetWatches2 } else { OpCode::SetWatches };
             bytes.clear();
             frame::request(&mut bytes, op, |out| batch.encode(out, self.last_zxid));

@@ -66,7 +66,7 @@ fn batches(table: &mut Watches<()>, max: usize) -> Vec<(usize, Vec<Vec<String>>)
         let mut reader = Reader::new(&body);
         assert_eq!(reader.i64(), Ok(7));
         let mut lists = Vec::new();
-        for _ in 0..if batch.needs_two() { 5 } else { 3 } {
+        for _ in 0..if batch.needs_set_watches2() { 5 } else { 3 } {
             lists.push(reader.vector(4, Reader::string).unwrap());
         }
         assert_eq!(reader.remaining(), 0);

@@ -32,7 +32,7 @@ fn every_caller_acquires() {
     let others = [thread::spawn(acquire_and_release(2)), thread::spawn(acquire_and_release(1))];
     acquire_and_release(1)();
     others.into_iter().for_each(|other| other.join().unwrap());
-    assert_eq!(in_flight_limit.inside(), 0);
+    assert_eq!(in_flight_limit.in_flight(), 0);
     assert!(in_flight_limit.try_enter(2, 0), "no caller waits");
 }
 
@@ -52,7 +52,7 @@ fn timeout_wakes_next_waiter() {
     clock::tick();
     large.join().unwrap();
     small.join().unwrap();
-    assert_eq!(in_flight_limit.inside(), 2);
+    assert_eq!(in_flight_limit.in_flight(), 2);
     in_flight_limit.leave(1, 0);
     assert!(in_flight_limit.try_enter(1, 0), "no caller waits");
 }
@@ -66,5 +66,5 @@ fn refused_batch_blocks_nobody() {
     };
     assert!(in_flight_limit.try_enter(1, 0), "there is room");
     batch.join().unwrap();
-    assert_eq!(in_flight_limit.inside(), 2);
+    assert_eq!(in_flight_limit.in_flight(), 2);
 }

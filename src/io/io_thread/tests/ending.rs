@@ -27,7 +27,7 @@ fn whatever_waits_when_the_client_ends_is_told_why() {
         for (number, slot) in waiting.iter().enumerate() {
             assert_eq!(failure(slot), Some(end), "{number}");
         }
-        assert_eq!(fixture.shared.in_flight_limit.inside(), 0);
+        assert_eq!(fixture.shared.in_flight_limit.in_flight(), 0);
     }
 }
 

@@ -1,7 +1,7 @@
 //! What the IO thread and the callers learn of each other without a request.
 
 use super::*;
-use crate::io::command::{Question, Unanswered};
+use crate::io::command::{Question, QuestionError};
 
 #[test]
 fn thread_sleeps_unless_a_command_is_queued() {
@@ -47,10 +47,10 @@ fn question_is_either_withdrawn_or_answered_even_after_its_deadline() {
     let ask = || {
         fixture.shared.query(Some(Instant::now() + ms(10)), |question| {
             sender.send(question).unwrap();
-            Command::GivenUp
+            Command::Abandoned
         })
     };
-    assert_eq!(ask(), Err(Unanswered::TakenBack));
+    assert_eq!(ask(), Err(QuestionError::Withdrawn));
     assert!(!questions.recv().unwrap().answer(|| panic!("it was withdrawn")));
 
     std::thread::scope(|scope| {
@@ -62,7 +62,7 @@ fn question_is_either_withdrawn_or_answered_even_after_its_deadline() {
         // On a busy machine, the deadline may come before the question is taken.
         let answer = ask();
         let is_answered = is_answered.join().unwrap();
-        assert_eq!(answer, if is_answered { Ok(7) } else { Err(Unanswered::TakenBack) });
+        assert_eq!(answer, if is_answered { Ok(7) } else { Err(QuestionError::Withdrawn) });
     });
 }
 
