@@ -65,7 +65,7 @@ struct Net {
     names: NameServer,
     addresses: BTreeMap<String, Vec<SocketAddr>>,
     events: BTreeMap<(Instant, usize), NetEvent>,
-    greeting_until: Option<Instant>,
+    handshake_until: Option<Instant>,
     greeted: Option<SocketAddr>,
     /// The addresses that were tried, and when.
     dialed: Vec<(Duration, SocketAddr)>,
@@ -126,7 +126,7 @@ impl Net {
             names: NameServer::Answers(ms(1)),
             addresses: all().map(|(n, _)| (format!("zk{n}"), vec![at(n)])).collect(),
             events: BTreeMap::new(),
-            greeting_until: None,
+            handshake_until: None,
             greeted: None,
             dialed: Vec::new(),
             asked: Vec::new(),
@@ -228,7 +228,7 @@ impl Net {
                 }
                 let left = self.session_until.map(|at| at.saturating_duration_since(self.now));
                 let patience = self.search.handshake_timeout(left, self.timeout);
-                self.greeting_until = Some(self.now + patience);
+                self.handshake_until = Some(self.now + patience);
                 self.greeted = address;
                 match address.and_then(|address| self.peers.get(&address)) {
                     Some(Peer::Serves | Peer::ServesAfter(_)) => {
@@ -244,7 +244,7 @@ impl Net {
                 self.fail_handshake(DisconnectCause::Unusable, Reason::new(why, "rejected"))
             }
             NetEvent::Established => {
-                self.greeting_until = None;
+                self.handshake_until = None;
                 self.search.established(false, self.now);
             }
             NetEvent::ProbeResult => {
@@ -263,7 +263,7 @@ impl Net {
     }
 
     fn fail_handshake(&mut self, cause: DisconnectCause, why: Reason) {
-        self.greeting_until = None;
+        self.handshake_until = None;
         self.search.lost(cause, why, self.timeout, self.now);
     }
 
@@ -277,7 +277,7 @@ impl Net {
                 return self.greeted;
             }
             let event = self.events.keys().next().map(|(at, _)| *at);
-            let next = [event, self.search.deadline(), self.greeting_until];
+            let next = [event, self.search.deadline(), self.handshake_until];
             let next = next.into_iter().flatten().min();
             // Only the name server can wake a search that waits for nothing else.
             let next = next.filter(|next| *next <= end);
@@ -289,7 +289,7 @@ impl Net {
             left = if next > self.now { MAX_STEPS_AT_ONCE } else { left - 1 };
             assert!(left > 0, "the search waits for something that is to come");
             self.now = next.max(self.now);
-            if self.greeting_until.is_some_and(|until| self.now >= until) {
+            if self.handshake_until.is_some_and(|until| self.now >= until) {
                 self.fail_handshake(DisconnectCause::Unusable, "turned away".into());
             }
             while let Some(entry) = self.events.first_entry().filter(|e| e.key().0 <= self.now) {

@@ -70,7 +70,7 @@ fn batches(table: &mut Watches<()>, max: usize) -> Vec<(usize, Vec<Vec<String>>)
             lists.push(reader.vector(4, Reader::string).unwrap());
         }
         assert_eq!(reader.remaining(), 0);
-        batches.push((REQUEST_HEADER + body.len(), lists));
+        batches.push((REQUEST_HEADER_LEN + body.len(), lists));
     });
     batches
 }

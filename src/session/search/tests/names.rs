@@ -371,7 +371,7 @@ fn address_of_the_lost_connection_is_remembered_until_a_lookup_returns_it() {
     net.fail_handshake(DisconnectCause::Unusable, "does not know the session".into());
     net.run_until_connected(ms(700));
     assert_eq!(net.dialed.len(), 2, "{:?}", net.dialed);
-    assert!(net.greeting_until.is_some() && !net.search.is_at_remembered_address());
+    assert!(net.handshake_until.is_some() && !net.search.is_at_remembered_address());
 }
 
 #[test]

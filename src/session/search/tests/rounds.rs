@@ -356,7 +356,7 @@ fn loss_after_the_last_tick_does_not_leave_the_search_asleep() {
     let mut net = Net::new(by_address(1), &[Peer::Hangs], ms(10_000));
     net.run_until_connected(ms(10));
     // The IO thread writes after its tick, and may find that the connection is lost.
-    net.end_handshake(DisconnectCause::Closed, "turned away".into());
+    net.fail_handshake(DisconnectCause::Closed, "turned away".into());
     let wakes = net.search.deadline().expect("a search goes on");
     assert!(wakes <= net.now + ms(100), "{:?}", wakes - net.now);
 }
@@ -622,7 +622,7 @@ fn preparations_that_hang_for_all_hosts_are_begun_again_while_the_session_lasts(
 fn server_that_needs_other_options_is_tried_again_at_once() {
     let mut net = Net::new(by_address(2), &[Peer::Hangs, Peer::Serves], ms(30_000));
     net.run_until_connected(ms(5));
-    net.end_handshake(DisconnectCause::Retry, "too old".into());
+    net.fail_handshake(DisconnectCause::Retry, "too old".into());
     net.steps();
     assert_eq!(net.dialed, [(ms(0), at(1)), (ms(5), at(1))]);
 }
@@ -632,7 +632,7 @@ fn each_host_has_to_fail_anew_after_the_session_has_expired() {
     let mut net = Net::new(by_address(2), &[Peer::Refuses, Peer::Hangs], ms(30_000));
     net.run_until_connected(ms(5));
     net.search.session_expired();
-    net.end_handshake(DisconnectCause::Closed, "expired".into());
+    net.fail_handshake(DisconnectCause::Closed, "expired".into());
     net.steps();
     assert_eq!(net.each_failed, []);
 }

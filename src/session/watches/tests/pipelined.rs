@@ -123,7 +123,7 @@ impl Server {
         }
         let recursive = |at: &str| self.tables[table].get(at).is_some_and(|held| held.recursive);
         if event != EventKind::ChildrenChanged {
-            told |= std::iter::once(path).chain(above(path)).any(recursive);
+            told |= std::iter::once(path).chain(ancestors(path)).any(recursive);
         }
         told
     }
@@ -258,7 +258,7 @@ impl Watch {
     /// Records a write that the server performed after it had set the watch.
     fn owe(&mut self, event: EventKind, path: &str) {
         let same = self.path == path;
-        let below = above(path).any(|at| at == self.path);
+        let below = ancestors(path).any(|at| at == self.path);
         let hears = same && self.kind.receives(event, true)
             || self.kind == Recursive && below && self.kind.receives(event, false);
         if hears && (self.due.is_empty() || !self.kind.is_one_shot()) {
