@@ -1,11 +1,12 @@
 //! The part of the session that survives a reconnect.
 //!
-//! [`Machine::tick`] sends the pings that are due. `receive.rs` handles the server's frames,
-//! `authenticate.rs` the steps before the first request of a connection, and `ending.rs` the end of
-//! a connection or of the session.
+//! [`Machine::tick`] sends the pings that are due. `handshake.rs` handles the server's first frame,
+//! and `receive.rs` the later frames. `authenticate.rs` has the steps before the first request of a
+//! connection, and `ending.rs` the end of a connection or of the session.
 
 mod authenticate;
 mod ending;
+mod handshake;
 mod internal_requests;
 mod receive;
 
