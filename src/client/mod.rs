@@ -3,9 +3,11 @@
 //! | question | file |
 //! |---|---|
 //! | which operations are there, and how is one added? | [`op`]; several in one: [`transaction`] |
-//! | how does a request reach the IO thread, when is it repeated, and when does it time out? | [`call`]; the program's rules: [`retry`] |
+//! | how does a request reach the IO thread, and when does it time out? | [`call`] |
+//! | when is a request retried, a node read again, a parent created? | [`rules`]; the caller's policy: [`retry`] |
+//! | how do recipes work in the background? | [`task`] |
 //! | what if the reply to a create or delete is lost? | [`protected`] |
-//! | how are many nodes read or written, and missing parents created? | [`bulk`] |
+//! | how are many nodes read or written? | [`bulk`] |
 //! | how do events reach the program? | [`watch`] |
 //! | what do the handles of a client share, and what ends it? | [`handle`]; what may differ: [`scope`], [`chroot`] |
 //! | how does a program log in, and which handle serves one session only? | [`auth`], [`identities`]; [`session`] |

@@ -3,11 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::backoff::jittered;
 use crate::client::Client;
 use crate::client::chroot::Chroot;
 use crate::client::identities::Identities;
 use crate::client::op::CreateMode;
 use crate::client::retry::RetryPolicy;
+use crate::client::rules::reread::{Coverage, Reread, RereadReason, SessionConnection};
+use crate::client::rules::retry::{Binding, RefusalBackoff, RetryPacer};
 use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::io::pipeline::Pipeline;
@@ -70,24 +73,40 @@ impl Scope {
         }
     }
 
-    /// Whether the same call can succeed after `error`. A handle for one session has no next
-    /// session, and a pipeline no next connection.
-    pub(super) fn may_recover(&self, error: &Error) -> bool {
-        match error {
-            Error::SessionExpired { .. } => self.pin.is_none(),
-            Error::ConnectionLoss { .. } => self.pipeline.is_none(),
-            _ => true,
-        }
+    pub(crate) fn binding(&self) -> Binding {
+        Binding { is_pinned: self.pin.is_some(), is_pipeline: self.pipeline.is_some() }
     }
 
-    /// Whether a patient call or a background task continues after `error`.
+    /// See [`Binding::is_retryable`].
     pub(crate) fn is_retryable(&self, error: &Error) -> bool {
-        error.is_transient() || self.is_renewed_after(error)
+        self.binding().is_retryable(error)
     }
 
-    /// Whether `error` is the end of a session, and this handle continues in the next one.
+    /// See [`Binding::is_renewed_after`].
     pub(crate) fn is_renewed_after(&self, error: &Error) -> bool {
-        matches!(error, Error::SessionExpired { .. }) && self.pin.is_none()
+        self.binding().is_renewed_after(error)
+    }
+
+    /// Asks `pacer` for the backoff before the next request, and adds jitter to it.
+    pub(crate) fn take_backoff(&self, pacer: &mut RetryPacer) -> Option<RefusalBackoff> {
+        let backoff = pacer.before_request(&self.shared.counters.retries)?;
+        Some(RefusalBackoff { delay: jittered(backoff.delay, fastrand::f64()), ..backoff })
+    }
+
+    /// Returns this handle's session and the client's latest connection.
+    pub(crate) fn connection(&self) -> SessionConnection {
+        let epoch = self.pin.unwrap_or_else(|| self.shared.epoch_and_state().0);
+        SessionConnection { epoch, number: self.shared.connection() }
+    }
+
+    /// Schedules the next read of a node that was read just now.
+    pub(crate) fn schedule_reread(&self, coverage: Coverage) -> Reread {
+        Reread::after_read(coverage, self.connection(), Instant::now())
+    }
+
+    /// Asks `reread` whether its node has to be read now.
+    pub(crate) fn reread_reason(&self, reread: &Reread, has_event: bool) -> Option<RereadReason> {
+        reread.reason(has_event, self.connection(), Instant::now())
     }
 
     /// Returns the ACL of the parents that a call or a recipe with the ACL `own` creates.

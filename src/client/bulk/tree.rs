@@ -7,6 +7,7 @@ use crate::client::bulk::write::BulkWrite;
 use crate::client::call::Call;
 use crate::client::call::ensure_path::EnsurePath;
 use crate::client::op::{self, CreateMode};
+use crate::client::rules::reread::must_confirm;
 use crate::client::rules::retry::Repeat;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
@@ -14,6 +15,7 @@ use crate::path;
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
+#[cfg(doc)]
 use crate::session::state::SessionState;
 
 impl Client {
@@ -249,7 +251,7 @@ impl Client {
 
     /// Calls `read` behind a `sync`. A server without a quorum is used as it is.
     fn latest<T>(&self, call: &Call<'_>, mut read: impl FnMut() -> Result<T>) -> Result<T> {
-        if self.state() == SessionState::ReadOnly { read() } else { call.up_to_date(self, read) }
+        if must_confirm(false, self.state()) { call.up_to_date(self, read) } else { read() }
     }
 
     /// Returns a handle without a chroot.

@@ -6,7 +6,7 @@
 //! | question | file |
 //! |---|---|
 //! | how does a request reach the IO thread? | [`submit`] |
-//! | which requests are repeated, and after which pause? | [`repeat`] |
+//! | how does a call retry a request? | [`repeat`] |
 //! | how does a call read, and when is "nothing there" believed? | [`read`] |
 //! | when does a wait end? | [`wait`]; by another thread: [`cancel`] |
 //! | how does a program wait for a submitted request? | [`pending`] |
@@ -31,9 +31,9 @@ use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use self::cancel::{Cancel, Cancellable};
-use self::repeat::RefusalPause;
 use self::wait::Signal;
 use crate::client::Client;
+use crate::client::rules::retry::RetryPacer;
 use crate::deadline::Deadline;
 use crate::error::{Applied, At, Error, RecipeError, Result};
 use crate::io::handoff::slot::Waits;
@@ -76,7 +76,7 @@ pub(crate) struct Progress {
     has_applied: Cell<bool>,
     /// The error of the last write whose reply was lost.
     lost_write: Cell<Option<Error>>,
-    refusal_pause: RefusalPause,
+    pacer: Cell<RetryPacer>,
     replies: Replies,
 }
 
@@ -279,7 +279,7 @@ impl<'a> Call<'a> {
 
     /// Converts the error of a step to that of the call.
     #[cold]
-    fn finish(&self, error: Error) -> Error {
+    pub(in crate::client) fn finish(&self, error: Error) -> Error {
         let error = match (self.progress.lost_write.take(), error.with_unsure(false)) {
             // These errors do not say what became of a request.
             (

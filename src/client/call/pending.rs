@@ -275,6 +275,12 @@ impl<T> Pending<T> {
         self.rest.iter().all(|rest| rest.slot.is_done_for(task))
     }
 
+    /// Abandons the request. Returns whether it was sent, and has no reply yet.
+    pub(in crate::client) fn abandon(mut self) -> bool {
+        let Some(rest) = self.rest.take() else { return false };
+        matches!(give_up(&rest.slot, &rest.scope.shared), Ok(true))
+    }
+
     /// Lets a call wait for the reply by its own rules. If `wait` fails, it has abandoned the
     /// request.
     pub(super) fn wait_by(

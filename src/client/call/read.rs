@@ -11,6 +11,7 @@ use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::pending::Pending;
 use crate::client::op::{self, Operation};
+use crate::client::rules::reread::{caught_up, must_confirm};
 use crate::client::rules::retry::Repeat;
 use crate::client::watch::queue::WatchQueue;
 use crate::client::watch::{ArmedWatch, Watch, Watcher};
@@ -18,7 +19,6 @@ use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::session::state::SessionState;
 
 /// An operation that changes no node, so that it can always be repeated.
 pub(crate) trait Read: Operation {}
@@ -198,11 +198,7 @@ impl Call<'_> {
     /// as it is.
     pub(crate) fn catch_up(&self, client: &Client) -> Result<()> {
         self.repeat(client, Repeat::Read, |client| {
-            match self.wait(self.submit_auxiliary(client, op::Sync::new("/"))?) {
-                Err(error) if error.code() == Some(Code::NotReadOnly) => Ok(()),
-                Err(error @ Error::Refused { .. }) if !error.is_transient() => Ok(()),
-                synced => synced.map(drop),
-            }
+            caught_up(self.wait(self.submit_auxiliary(client, op::Sync::new("/"))?))
         })
     }
 
@@ -257,11 +253,9 @@ impl Call<'_> {
         mut read: impl FnMut() -> Result<T>,
     ) -> Result<T> {
         let found = read();
-        // A server without a quorum cannot confirm anything, and is used as it is.
         let is_doubtful = self.retries_until_deadline()
             && is_absent(&found)
-            && !self.is_synced(client)
-            && client.state() != SessionState::ReadOnly;
+            && must_confirm(self.is_synced(client), client.state());
         if is_doubtful { self.up_to_date(client, read) } else { found }
     }
 }

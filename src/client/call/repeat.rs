@@ -1,24 +1,23 @@
-//! Which requests are repeated, and after which pause.
+//! Sends a request of a call, waits for its reply, and retries it.
 //!
-//! A call of the client repeats them as its handle's [`RetryPolicy`](crate::RetryPolicy) says. A
-//! [patient](super::CallBuilder::retry_until_deadline) call repeats them until it ends. After a lost connection
-//! it needs no pause, because the request waits for the next one. But a server that is overloaded,
-//! or has lost its quorum, refuses at once: then the call's next request waits for a pause.
+//! A plain call retries as its handle's [`RetryPolicy`](crate::RetryPolicy) says. A recipe's call
+//! retries [until its deadline](super::CallBuilder::retry_until_deadline). The decisions are in
+//! [`rules::retry`](crate::client::rules::retry).
 
-use std::cell::Cell;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use crate::backoff::{Backoff, jittered};
 use crate::client::call::Call;
 use crate::client::call::pending::{Pending, decode_waited};
 use crate::client::call::submit::with_size;
 use crate::client::op::Operation;
-use crate::client::rules::retry::Repeat;
+use crate::client::rules::retry::{
+    AfterFailure, Attempts, RefusalBackoff, Repeat, RetryLimit, RetryPacer,
+};
 use crate::client::watch::ArmedWatch;
 use crate::client::{Armed, Client};
 use crate::deadline::Deadline;
-use crate::error::{Applied, At, Error, Result};
+use crate::error::{At, Error, Result};
 use crate::io::handoff::completion::Completion;
 use crate::io::handoff::slot::Slot;
 use crate::proto::buffer::Buffer;
@@ -84,58 +83,45 @@ impl Call<'_> {
         mut attempt: impl FnMut(&Client) -> Result<T>,
     ) -> Result<T> {
         let (epoch, _) = client.shared().epoch_and_state();
-        let (mut bound, mut lost, mut tries) = (None, None, 0_u32);
-        let error = loop {
-            let error = match attempt(bound.as_ref().unwrap_or(client)) {
+        let scope = client.scope();
+        let mut pinned = None;
+        let mut attempts = Attempts::default();
+        loop {
+            let error = match attempt(pinned.as_ref().unwrap_or(client)) {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
-            tries = tries.saturating_add(1);
-            let Some(pause) = self.pause_before_next(client, repeat, tries, &error) else {
-                break error;
-            };
-            if error.applied() == Applied::Unknown {
-                lost = Some(error);
+            let delay =
+                match attempts.after(error, repeat, scope.binding(), self.retry_limit(client)) {
+                    AfterFailure::Retry { delay } => delay,
+                    AfterFailure::Fail(error) => return Err(error),
+                };
+            if self.retries_until_deadline() {
+                // The next request waits for its backoff in `throttle`.
+                self.check().map_err(|ended| attempts.give_up(ended, repeat))?;
+                continue;
             }
-            let scope = client.scope();
-            let waited = if self.retries_until_deadline() {
-                self.check()
-            } else {
-                // The session may expire during the pause, when no request would notice it.
-                if scope.pin.is_none() && scope.retry.ends_with_session() {
-                    bound = Some(client.scoped(|scope| scope.pin = Some(epoch)));
-                }
-                self.pause(pause).or(Ok(()))
-            };
-            if let Err(over) = waited {
-                break over;
+            // The session may expire during the delay, when no request would notice it.
+            if scope.pin.is_none() && scope.retry.ends_with_session() {
+                pinned = Some(client.scoped(|scope| scope.pin = Some(epoch)));
             }
-            scope.shared.counters.retries.increment();
-        };
-        Err(match repeat {
-            Repeat::Read if !self.retries_until_deadline() => error.after(lost),
-            Repeat::Idempotent | Repeat::IfNotApplied if lost.is_some() => error.unsure(),
-            _ => error,
-        })
+            // If the call ends meanwhile, the next attempt reports why.
+            let _ = self.pause(delay);
+            self.with_pacer(|pacer| pacer.count_retry(&scope.shared.counters.retries));
+        }
     }
 
-    /// Returns the pause before the next attempt, or `None` if there must be none.
-    fn pause_before_next(
-        &self,
-        client: &Client,
-        repeat: Repeat,
-        tries: u32,
-        error: &Error,
-    ) -> Option<Duration> {
-        let scope = client.scope();
+    fn retry_limit<'c>(&self, client: &'c Client) -> RetryLimit<'c> {
         if self.retries_until_deadline() {
-            return repeat.permits(scope, error).then_some(Duration::ZERO);
+            return RetryLimit::Unlimited;
         }
-        let (now, rng) = (Instant::now(), &mut fastrand::Rng::new());
-        let policy = scope.retry.for_reads(repeat != Repeat::IfNotApplied);
-        let pause = policy.decide(tries, self.settings.started, now, error, rng)?;
-        let fits = |deadline| now.checked_add(pause).is_some_and(|end| end < deadline);
-        (scope.may_recover(error) && self.deadline().0.is_none_or(fits)).then_some(pause)
+        RetryLimit::Policy {
+            policy: &client.scope().retry,
+            started: self.settings.started,
+            now: Instant::now(),
+            deadline: self.deadline(),
+            rng: fastrand::Rng::new(),
+        }
     }
 
     /// Sends `op` once and waits for the reply. Also returns the watch that it has set.
@@ -189,7 +175,7 @@ impl Call<'_> {
     /// Records whether the servers reply, and whether the next request has to wait for a pause.
     pub(in crate::client) fn note_reply<T>(&self, result: &Result<T>, sent: Instant) {
         let is_final = !result.as_ref().is_err_and(Error::is_transient);
-        self.progress.refusal_pause.note(result);
+        self.with_pacer(|pacer| pacer.note_reply(result));
         self.progress.replies.note(sent.elapsed(), is_final);
         if !is_final {
             self.progress.synced_in.set(None);
@@ -205,85 +191,29 @@ impl Call<'_> {
             self.progress.replies.is_silent.set(true);
             self.wait_until(&[&shared.waiters], || has_caught_up().then_some(()))?;
         }
-        if let Some((pause, code)) = self.progress.refusal_pause.next_pause() {
+        if let Some(RefusalBackoff { delay, code }) = self.take_backoff(client) {
             // A server with a quorum accepts what the last one refused.
             let is_over = || code == Code::NotReadOnly && self.has_quorum() || self.has_ended();
-            self.sleep(&[&shared.waiters], Deadline::after(pause), || is_over().then_some(()))?;
+            self.sleep(&[&shared.waiters], Deadline::after(delay), || is_over().then_some(()))?;
         }
         if self.retries_until_deadline() { self.check() } else { Ok(()) }
     }
-}
 
-/// What the last replies to a call imply for its next request.
-#[derive(Debug, Default)]
-pub(super) struct RefusalPause {
-    /// The code of the last reply, if it was a temporary refusal.
-    refused: Cell<Option<Code>>,
-    /// The last pause. It grows until a request succeeds.
-    pause: Cell<Duration>,
-}
-
-impl RefusalPause {
-    fn note<T>(&self, reply: &Result<T>) {
-        match reply {
-            Err(error) if error.is_transient() => self.refused.set(error.code()),
-            _ => self.pause.set(Duration::ZERO),
-        }
+    /// Returns the backoff that has to pass before the next request. The caller waits it out.
+    pub(in crate::client) fn take_backoff(&self, client: &Client) -> Option<RefusalBackoff> {
+        self.with_pacer(|pacer| client.scope().take_backoff(pacer))
     }
 
-    /// Returns the pause that is due, and its reason. Several refusals since the last pause count
-    /// as one.
-    fn next_pause(&self) -> Option<(Duration, Code)> {
-        let code = self.refused.take()?;
-        self.pause.set(REFUSED.after(self.pause.get()));
-        Some((jittered(self.pause.get(), fastrand::f64()), code))
+    fn with_pacer<T>(&self, change: impl FnOnce(&mut RetryPacer) -> T) -> T {
+        let mut pacer = self.progress.pacer.get();
+        let result = change(&mut pacer);
+        self.progress.pacer.set(pacer);
+        result
     }
 }
-
-/// Returns the pause before the next request of a background task that paused for `pause` before
-/// the last one. It is zero unless the last request was refused temporarily.
-pub(crate) fn pause_after<T>(reply: &Result<T>, pause: Duration) -> Duration {
-    match reply {
-        Err(error) if error.is_transient() && !error.is_connection() => REFUSED.after(pause),
-        _ => Duration::ZERO,
-    }
-}
-
-/// The pauses after temporary refusals.
-const REFUSED: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1));
 
 /// How many abandoned requests of one client a server may have before its recipes send more.
 ///
 /// Callers that try again and again for less than a round trip never wait for a reply. Without a
 /// limit they would send more and more requests, each to a server that is further behind.
 const MOST_LEFT_BEHIND: usize = 16;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn refused(code: Code) -> Result<()> {
-        Err(Error::Refused { code, at: At::new("delete", "/a") })
-    }
-
-    #[test]
-    fn pause_grows_with_each_refusal_that_passes_until_an_answer_comes() {
-        let refusal_pause = RefusalPause::default();
-        assert!(refusal_pause.next_pause().is_none());
-        let mut last = Duration::ZERO;
-        for _ in 0..12 {
-            // Refusals of one burst count once.
-            (0..100).for_each(|_| refusal_pause.note(&refused(Code::ThrottledOp)));
-            assert!(refusal_pause.next_pause().is_some());
-            assert!(refusal_pause.next_pause().is_none(), "waited out already");
-            assert!(refusal_pause.pause.get() > last || last == REFUSED.longest);
-            last = refusal_pause.pause.get();
-        }
-        assert_eq!(last, REFUSED.longest);
-        refusal_pause.note(&refused(Code::NoNode));
-        assert!(refusal_pause.next_pause().is_none(), "a final answer asks for no pause");
-        refusal_pause.note(&refused(Code::ThrottledOp));
-        refusal_pause.next_pause();
-        assert_eq!(refusal_pause.pause.get(), REFUSED.first);
-    }
-}

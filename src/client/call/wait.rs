@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::client::call::Call;
 use crate::client::call::pending::{self, Pending, Waited, give_up};
-use crate::client::rules::reread::REREAD_INTERVAL;
+use crate::client::rules::reread::{Coverage, Reread, RereadReason};
 use crate::client::session::Session;
 use crate::client::task::background::Background;
 use crate::client::watch::Watch;
@@ -22,7 +22,14 @@ use crate::session::{Failure, Outcome};
 
 /// Something that happens once, and that a call can wait for.
 pub(crate) trait Signal {
+    /// Whether it has happened. This sends no request.
     fn is_set(&self) -> bool;
+
+    /// Starts the reads that are due, if the signal depends on a node. Does not wait for them.
+    /// Returns when to call this again.
+    fn refresh(&self) -> Deadline {
+        Deadline::NEVER
+    }
 
     /// Returns the list that is woken when it happens.
     fn waiters(&self) -> &Waiters;
@@ -57,11 +64,7 @@ pub(crate) enum WakeReason {
     Event,
     /// The given time has come.
     Time,
-    /// There was no event for [`REREAD_INTERVAL`], or the client has reconnected. The caller must read
-    /// the nodes again.
-    ///
-    /// After a reconnect, the server reports only what is newer than the client's last transaction.
-    /// If it was restored from a copy, the nodes have changed to an older state.
+    /// There was no event, but a [`Reread`] is due. The caller must read the nodes again.
     Check,
 }
 
@@ -82,20 +85,29 @@ impl Call<'_> {
         watches: &[&impl Signal],
         until: Deadline,
     ) -> Result<WakeReason> {
-        let shared = self.settings.client.shared();
-        let connection = shared.connection();
+        let reread = self.client().scope().schedule_reread(Coverage::Changes);
+        self.wait_for_reread(watches, reread, until)
+    }
+
+    /// Like [`wait_for_signals`](Self::wait_for_signals), for watches that were set earlier, when
+    /// `reread` was scheduled.
+    pub(crate) fn wait_for_reread(
+        &self,
+        watches: &[&impl Signal],
+        reread: Reread,
+        until: Deadline,
+    ) -> Result<WakeReason> {
+        let scope = self.client().scope();
         let lists = watches.iter().map(|watch| watch.waiters());
-        let lists: Vec<_> = lists.chain([&shared.waiters]).collect();
-        let has_event = || watches.is_empty() || watches.iter().any(|watch| watch.is_set());
-        let end = until.min(Deadline::after(REREAD_INTERVAL));
-        let woken = || match has_event() {
-            true => Some(WakeReason::Event),
-            false => (shared.connection() != connection).then_some(WakeReason::Check),
+        let lists: Vec<_> = lists.chain([&scope.shared.waiters]).collect();
+        let reason = || {
+            let has_event = watches.is_empty() || watches.iter().any(|watch| watch.is_set());
+            scope.reread_reason(&reread, has_event)
         };
-        Ok(match self.sleep(&lists, end, woken)? {
-            Some(woken) => woken,
-            None if until.is_over() => WakeReason::Time,
-            None => WakeReason::Check,
+        Ok(match self.sleep(&lists, until.min(reread.deadline()), reason)? {
+            Some(RereadReason::Event) => WakeReason::Event,
+            Some(RereadReason::Interval) | None if until.is_over() => WakeReason::Time,
+            Some(RereadReason::Interval | RereadReason::Reconnect) | None => WakeReason::Check,
         })
     }
 
@@ -220,7 +232,7 @@ impl Call<'_> {
             Err(outcome) => return Ok(Waited::Outcome(outcome)),
         };
         if was_sent {
-            Background::of_scope(scope.clone()).count_left_behind();
+            Background::of_scope(scope.clone()).count_abandoned();
         }
         // The silence decides which error the deadline is.
         self.progress.replies.note_none(sent.elapsed());
@@ -257,6 +269,10 @@ impl Call<'_> {
         }
         // In a forked child, nobody would wake this thread.
         self.settings.client.check_fork(self.settings.task.op, self.settings.path)?;
+        // A wait for other clients returns here after each reconnect and each reread interval.
+        if let Some(interrupt) = self.interrupt {
+            interrupt.refresh();
+        }
         let lists = lists.iter().copied().chain(self.cancel_sources());
         let ready = || ready().map(Some).or_else(|| self.is_cancelled().then_some(None));
         match waiters::sleep(lists, until.min(self.deadline()).0, ready) {

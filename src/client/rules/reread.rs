@@ -1,23 +1,235 @@
-//! When a watched node is read again.
+//! When a watched node is read again, and when a `sync` has to go first.
+//!
+//! A watch alone does not keep a copy up to date:
+//!
+//! | what happens | why the watch misses it | remedy |
+//! |---|---|---|
+//! | the servers are restored from a backup | after a reconnect, a server reports only changes that are newer than the client's last transaction | read after each reconnect |
+//! | the node changes while this client may not read it | servers since 3.8.4 and 3.9.2 send no event, and forget the watch (CVE-2024-23944) | read at intervals |
+//! | the session expires | the server of the next session may lag behind, and show an older state | `sync` before the read |
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::backoff::Backoff;
+use crate::deadline::Deadline;
+use crate::error::{Error, Result};
+use crate::proto::code::Code;
+use crate::session::state::SessionState;
 
-/// After how long a node that this client may not read is checked again.
-///
-/// Servers since 3.8.4 and 3.9.2 do not report what happens to such a node, not even that it was
-/// created or deleted (CVE-2024-23944).
-pub(crate) const UNREADABLE_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Identifies a session and its connection. Both are counted over the life of the client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SessionConnection {
+    pub(crate) epoch: u64,
+    pub(crate) number: u64,
+}
 
-/// After how long a node is read again although its watch has reported nothing.
+/// What a reader learns between two reads, from its watches or in other ways.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Coverage {
+    /// Changes, but only on the connection of the read.
+    Changes,
+    /// Changes and reconnects. The reader treats a reconnect as an event.
+    ChangesAndReconnects,
+    /// The changes of a tree with this number of `nodes`. A persistent watch `reports_reconnects`.
+    Tree { nodes: usize, reports_reconnects: bool },
+    /// The deletion of the node, which is all that the reader needs. Servers report a missing node
+    /// after a reconnect too.
+    Deletion,
+    /// Like `Deletion`, for a reader that has to visit the node at this interval anyway.
+    DeletionEvery(Duration),
+    /// Nothing, because this client may not read the node.
+    Nothing,
+}
+
+impl Coverage {
+    fn interval(self) -> Duration {
+        match self {
+            Self::Changes | Self::ChangesAndReconnects | Self::Deletion => REREAD_INTERVAL,
+            Self::Tree { nodes, .. } => {
+                let nodes = u32::try_from(nodes).unwrap_or(u32::MAX);
+                REREAD_INTERVAL.max(REREAD_INTERVAL_PER_NODE.saturating_mul(nodes))
+            }
+            Self::DeletionEvery(interval) => interval,
+            Self::Nothing => UNREADABLE_POLL_INTERVAL,
+        }
+    }
+
+    fn ends_with_connection(self) -> bool {
+        matches!(self, Self::Changes | Self::Tree { reports_reconnects: false, .. })
+    }
+}
+
+/// Why a node has to be read again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RereadReason {
+    Event,
+    Reconnect,
+    Interval,
+}
+
+/// When the next read of a node is due.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Reread {
+    coverage: Coverage,
+    /// The connection of the last read.
+    connection: SessionConnection,
+    deadline: Deadline,
+}
+
+impl Reread {
+    /// Schedules the read that follows a read on `connection` at the time `now`.
+    pub(crate) fn after_read(
+        coverage: Coverage,
+        connection: SessionConnection,
+        now: Instant,
+    ) -> Self {
+        Self { coverage, connection, deadline: Deadline(now.checked_add(coverage.interval())) }
+    }
+
+    /// Restarts the interval at the time `now`.
+    pub(crate) fn postpone(&mut self, now: Instant) {
+        *self = Self::after_read(self.coverage, self.connection, now);
+    }
+
+    /// Returns why the node has to be read now, or `None` if the last read is still good.
+    pub(crate) fn reason(
+        &self,
+        has_event: bool,
+        connection: SessionConnection,
+        now: Instant,
+    ) -> Option<RereadReason> {
+        if has_event {
+            Some(RereadReason::Event)
+        } else if connection.number != self.connection.number
+            && self.coverage.ends_with_connection()
+        {
+            Some(RereadReason::Reconnect)
+        } else if self.deadline.0.is_some_and(|deadline| deadline <= now) {
+            Some(RereadReason::Interval)
+        } else {
+            None
+        }
+    }
+
+    /// Returns when the read is due if there is no event and no reconnect.
+    pub(crate) fn deadline(&self) -> Deadline {
+        self.deadline
+    }
+
+    /// Whether a read on `connection` needs a `sync` first, or it might show an older state than
+    /// the last read.
+    pub(crate) fn needs_sync(&self, connection: SessionConnection) -> bool {
+        connection.epoch != self.connection.epoch
+    }
+}
+
+/// Whether a call has to read behind a `sync` before it reports that a node is missing. A lagging
+/// server may not have the node yet. A call `is_synced` after its own `sync` or write.
 ///
-/// Those servers report nothing of a node that this client may not read at that moment, and forget
-/// the watch all the same. If the node may be read again later, its watch would stay silent for
-/// ever.
+/// A read-only server cannot reach the leader, so the call has to believe that server.
+pub(crate) fn must_confirm(is_synced: bool, state: SessionState) -> bool {
+    !is_synced && state != SessionState::ReadOnly
+}
+
+/// Interprets the reply to the `sync` that begins a session. If the server has no quorum, or refuses
+/// for good, the reader continues with the data that this server has.
+pub(crate) fn caught_up<T>(reply: Result<T>) -> Result<()> {
+    match reply {
+        Err(error) if error.code() == Some(Code::NotReadOnly) => Ok(()),
+        Err(error @ Error::Refused { .. }) if !error.is_transient() => Ok(()),
+        reply => reply.map(drop),
+    }
+}
+
+/// The longest time between two reads of a watched node.
 pub(crate) const REREAD_INTERVAL: Duration = Duration::from_secs(20);
 
-/// The pauses between attempts to read a node that this client may not read. No event reports a new
-/// ACL.
+/// The interval of a large tree, for each of its nodes. This limits a cache to 100 reads per second
+/// on average.
+const REREAD_INTERVAL_PER_NODE: Duration = Duration::from_millis(10);
+
+/// How often a waiter checks a node that this client may not read.
+pub(crate) const UNREADABLE_POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The backoff between attempts to read a node that this client may not read. No event reports a
+/// new ACL.
 pub(crate) const UNREADABLE_BACKOFF: Backoff =
     Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+
+/// The backoff of a waiter that polls for a change which no event reports.
+pub(crate) const POLL_BACKOFF: Backoff = Backoff::new(UNREADABLE_POLL_INTERVAL, REREAD_INTERVAL);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::error::At;
+
+    const FIRST: SessionConnection = SessionConnection { epoch: 1, number: 1 };
+    const RECONNECTED: SessionConnection = SessionConnection { epoch: 1, number: 2 };
+    const NEXT_SESSION: SessionConnection = SessionConnection { epoch: 2, number: 2 };
+
+    #[test]
+    fn read_is_due_after_an_event_an_unreported_reconnect_or_the_interval() {
+        let tree = |nodes, reports_reconnects| Coverage::Tree { nodes, reports_reconnects };
+        let start = Instant::now();
+        for (coverage, seconds, after_reconnect) in [
+            (Coverage::Changes, 20, Some(RereadReason::Reconnect)),
+            (Coverage::ChangesAndReconnects, 20, None),
+            (tree(1, false), 20, Some(RereadReason::Reconnect)),
+            (tree(2_000, true), 20, None),
+            (tree(10_000, true), 100, None),
+            (Coverage::Deletion, 20, None),
+            (Coverage::DeletionEvery(Duration::from_secs(45)), 45, None),
+            (Coverage::Nothing, 2, None),
+        ] {
+            let reread = Reread::after_read(coverage, FIRST, start);
+            let end = start + Duration::from_secs(seconds);
+            let reasons = [
+                reread.reason(false, FIRST, end - Duration::from_nanos(1)),
+                reread.reason(false, FIRST, end),
+                reread.reason(true, RECONNECTED, end),
+                reread.reason(false, RECONNECTED, start),
+            ];
+            let expected =
+                [None, Some(RereadReason::Interval), Some(RereadReason::Event), after_reconnect];
+            assert_eq!(reasons, expected, "{coverage:?}");
+            assert_eq!(reread.deadline(), Deadline(Some(end)), "{coverage:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_new_session_needs_a_sync_however_long_the_read_is_postponed() {
+        let start = Instant::now();
+        let mut reread = Reread::after_read(Coverage::Changes, FIRST, start);
+        reread.postpone(start + REREAD_INTERVAL);
+        assert_eq!(reread.deadline(), Deadline(Some(start + 2 * REREAD_INTERVAL)));
+        let needs_sync = [FIRST, RECONNECTED, NEXT_SESSION].map(|now| reread.needs_sync(now));
+        assert_eq!(needs_sync, [false, false, true]);
+    }
+
+    #[test]
+    fn missing_node_is_confirmed_unless_the_call_is_synced_or_the_server_is_read_only() {
+        for (is_synced, state, expected) in [
+            (false, SessionState::Connected, true),
+            (false, SessionState::Disconnected, true),
+            (false, SessionState::ReadOnly, false),
+            (true, SessionState::Connected, false),
+        ] {
+            assert_eq!(must_confirm(is_synced, state), expected, "{is_synced}, {state}");
+        }
+    }
+
+    #[test]
+    fn reader_continues_with_a_server_that_will_not_sync() {
+        let at = || At::new("sync", "/");
+        for (error, continues) in [
+            (Error::Refused { code: Code::NotReadOnly, at: at() }, true),
+            (Error::Refused { code: Code::Unimplemented, at: at() }, true),
+            (Error::Refused { code: Code::ThrottledOp, at: at() }, false),
+            (Error::ConnectionLoss { sent: true, at: at() }, false),
+            (Error::SessionExpired { sent: true, at: at() }, false),
+        ] {
+            assert_eq!(caught_up::<()>(Err(error.clone())).is_ok(), continues, "{error}");
+        }
+    }
+}

@@ -46,7 +46,8 @@ pub struct Stats {
     pub timeouts: u64,
     /// How often a call was refused with [`Error::Busy`](crate::Error::Busy).
     pub busy: u64,
-    /// How often a call repeated a failed request, for a [policy](crate::RetryPolicy) or a recipe.
+    /// How often a failed request was repeated, for a [policy](crate::RetryPolicy) or a recipe.
+    /// Requests that were sent together and failed together count once.
     pub retries: u64,
     /// The watch events that servers have sent.
     pub events: u64,

@@ -18,10 +18,9 @@ use std::time::Duration;
 
 use crate::backoff::{Backoff, jittered};
 use crate::client::call::read::{Existence, Read};
-use crate::client::call::repeat::pause_after;
 use crate::client::call::submit::{Entry, decoding};
 use crate::client::op::{self, Operation, Version};
-use crate::client::rules::retry::Repeat;
+use crate::client::rules::retry::{AfterFailure, Attempts, Repeat, RetryLimit, RetryPacer};
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::ArmedWatch;
 use crate::client::{Client, Scope};
@@ -42,6 +41,13 @@ pub(crate) struct Background {
     pause: Duration,
 }
 
+/// What a background request remembers between its attempts.
+struct RetryState {
+    repeat: Repeat,
+    attempts: Attempts,
+    pacer: RetryPacer,
+}
+
 /// Decides from the data and the stat of a node whether it is the one to delete.
 pub(crate) type IsOwn = Box<dyn Fn(&[u8], &Stat) -> bool + Send>;
 
@@ -52,6 +58,10 @@ impl Background {
 
     pub(in crate::client) fn of_scope(scope: Arc<Scope>) -> Self {
         Self { scope, pause: Duration::ZERO }
+    }
+
+    pub(crate) fn scope(&self) -> &Scope {
+        &self.scope
     }
 
     /// Deletes `node`, whose name nobody uses again.
@@ -138,7 +148,10 @@ impl Background {
             Repeat::IfNotApplied,
             Duration::ZERO,
             |background, deleted| match deleted {
-                Err(error) if error.applied() == Applied::Unknown => again(background),
+                Err(error) if error.applied() == Applied::Unknown => {
+                    background.count_retry();
+                    again(background);
+                }
                 deleted => background.continue_after(deleted, again),
             },
         );
@@ -199,9 +212,9 @@ impl Background {
         self.send(transaction, Repeat::Idempotent, Duration::ZERO, then);
     }
 
-    /// Sends a read that sets a watch, once. `then` gets the reply, and must not block. Dropping
-    /// the returned value removes the watch. `None` if the session has ended: then `then` is not
-    /// called.
+    /// Sends a read that sets a watch, once. After a temporary failure, the caller has to send it
+    /// again. `then` gets the reply, and must not block. Dropping the returned value removes the
+    /// watch. `None` if the session has ended: then `then` is not called.
     pub(crate) fn watch<O: Read + 'static>(
         &self,
         mut op: O,
@@ -210,8 +223,15 @@ impl Background {
         let (scope, mut frame) = (&self.scope, Buffer::default());
         let (encoded, decode_state) = op.encode(&scope.chroot, &mut frame).ok()?;
         let epoch = scope.check_session(O::NAME, op.path()).ok()?;
-        let run = decoding::<O>(scope.clone(), op.path(), decode_state, then);
-        let (token, entry) = (Completion::on_io_thread(run), Entry::Background(Duration::ZERO));
+        let background = self.clone();
+        let run = decoding::<O>(scope.clone(), op.path(), decode_state, move |reply| {
+            if reply.as_ref().is_err_and(|error| background.scope.is_retryable(error)) {
+                background.count_retry();
+            }
+            then(reply);
+        });
+        let token = Completion::on_io_thread(run);
+        let entry = Entry::Background(Duration::ZERO);
         let (path, id) = scope.queue(frame, 1, encoded, token, epoch, entry).ok()??;
         Some(ArmedWatch::new(path, id, scope.shared.clone()))
     }
@@ -237,7 +257,7 @@ impl Background {
 
     /// Counts a request that was abandoned after it was sent. Requests are answered in order, so
     /// the server has caught up with it once it answers this read.
-    pub(in crate::client) fn count_left_behind(&self) {
+    pub(in crate::client) fn count_abandoned(&self) {
         self.scope.shared.left_behind.fetch_add(1, Ordering::Relaxed);
         self.send(op::Exists::new("/"), Repeat::Read, Duration::ZERO, |background, _| {
             background.scope.shared.left_behind.fetch_sub(1, Ordering::Relaxed);
@@ -245,40 +265,64 @@ impl Background {
         });
     }
 
-    /// Sends a request after `pause`, and repeats it as a patient call does. `then` gets the final
+    /// Sends a request after `delay`, and retries it as a recipe's call does. `then` gets the final
     /// reply, or an error if there will be none: the client was closed, or the session that the
     /// handle is bound to has expired. `then` must not block.
     fn send<O: Operation + 'static>(
         &self,
-        mut op: O,
+        op: O,
         repeat: Repeat,
-        pause: Duration,
+        delay: Duration,
         then: impl FnOnce(&Self, Result<O::Reply>) + Send + 'static,
     ) {
-        let (scope, mut frame) = (&self.scope, Buffer::default());
-        let encoded = op.encode(&scope.chroot, &mut frame);
-        let ((encoded, decode_state), epoch) =
-            match (encoded, scope.check_session(O::NAME, op.path())) {
-                (Ok(encoded), Ok(epoch)) => (encoded, epoch),
-                (Err(error), _) | (_, Err(error)) => return then(self, Err(error)),
-            };
+        let retry =
+            RetryState { repeat, attempts: Attempts::default(), pacer: RetryPacer::default() };
+        self.send_attempt(op, retry, jittered(delay, fastrand::f64()), then);
+    }
+
+    fn send_attempt<O: Operation + 'static>(
+        &self,
+        mut op: O,
+        mut retry: RetryState,
+        delay: Duration,
+        then: impl FnOnce(&Self, Result<O::Reply>) + Send + 'static,
+    ) {
+        let scope = &self.scope;
+        let mut frame = Buffer::default();
+        let (encoded, decode_state) = match op.encode(&scope.chroot, &mut frame) {
+            Ok(encoded) => encoded,
+            Err(error) => return then(self, Err(error)),
+        };
+        let epoch = match scope.check_session(O::NAME, op.path()) {
+            Ok(epoch) => epoch,
+            Err(error) => return then(self, Err(error)),
+        };
         // A detach does not wait for a clean-up that was refused.
-        let clean_up = self.pause.is_zero().then(|| scope.shared.clean_ups.begin());
+        let clean_up =
+            if self.pause.is_zero() { Some(scope.shared.clean_ups.begin()) } else { None };
         let background = self.clone();
         let path = op.path().to_owned();
         let run = decoding::<O>(scope.clone(), &path, decode_state, move |reply| {
-            if reply.as_ref().is_err_and(|error| repeat.permits(&background.scope, error)) {
-                background.send(op, repeat, pause_after(&reply, pause), then);
-            } else {
-                then(&background, reply);
+            let scope = &background.scope;
+            retry.pacer.note_reply(&reply);
+            let next = reply.map_err(|error| {
+                retry.attempts.after(error, retry.repeat, scope.binding(), RetryLimit::Unlimited)
+            });
+            match next {
+                Ok(reply) => then(&background, Ok(reply)),
+                Err(AfterFailure::Fail(error)) => then(&background, Err(error)),
+                Err(AfterFailure::Retry { .. }) => {
+                    let backoff = scope.take_backoff(&mut retry.pacer);
+                    let delay = backoff.map_or(Duration::ZERO, |backoff| backoff.delay);
+                    background.send_attempt(op, retry, delay, then);
+                }
             }
-            // Only now, when the next request of the same task is under way.
+            // The clean-up ends only now, when its next request is under way.
             drop(clean_up);
         });
         let token = Completion::on_io_thread(run);
         // If the IO thread has ended, there is nothing left to do.
-        let entry = Entry::Background(jittered(pause, fastrand::f64()));
-        let _ = scope.queue(frame, 1, encoded, token, epoch, entry);
+        let _ = scope.queue(frame, 1, encoded, token, epoch, Entry::Background(delay));
     }
 
     /// Starts a clean-up `again`, after a pause, if its `result` is a refusal that may pass.
@@ -292,6 +336,11 @@ impl Background {
             }
             result => self.warn_of_refusal(result),
         }
+    }
+
+    /// Counts the retry of a request that its sender builds anew, and that needs no backoff here.
+    fn count_retry(&self) {
+        RetryPacer::default().count_retry(&self.scope.shared.counters.retries);
     }
 
     /// Logs a warning if a node stays because a server refused a request.

@@ -1,27 +1,36 @@
 //! Tasks: background work that runs none of the program's code, on the
 //! [thread](crate::io::task_thread) that all tasks of a client share.
 //!
-//! A task must not wait, or all others would. So it remembers its step, and asks its [`Turn`] for
-//! what that step needs: a session, a reply, the end of a pause. If that is not there yet, the turn
-//! returns [`Stop::Wait`]. The task passes that on with `?`, and asks again in its next turn.
+//! A task must not block, because all other tasks would wait too. So it keeps its current step, with
+//! the pending [request] of that step. It asks its [`Turn`] for what the step needs: a session, a
+//! reply, the end of a backoff. If that is not there yet, the turn returns [`Suspend::Wait`]. The
+//! task passes that on with `?`, and asks again in its next turn.
 //!
 //! A turn blocks only while the client may send no request at all, because too many are in flight.
+//!
+//! | question | file |
+//! |---|---|
+//! | how does a task wait? | [`turn`] |
+//! | how does a task send a request, and retry it? | [`request`] |
+//! | how does a task create missing parents? | [`parents`] |
+//! | which requests continue without a task, on the IO thread? | [`background`] |
 
 pub(crate) mod background;
 pub(crate) mod parents;
+pub(crate) mod request;
 mod turn;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::client::Client;
+use crate::client::call::Progress;
 use crate::client::call::wait::Signal;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::io::handoff::waiters::Waiters;
 use crate::io::shared::Shared;
 use crate::io::task_thread::{Entry, TaskThread, Turns};
-use turn::Requests;
+use turn::RunningBackoff;
 
 pub(crate) use turn::Turn;
 
@@ -36,20 +45,20 @@ pub(crate) trait Task: Send + 'static {
 }
 
 /// Why a task cannot go on in this turn.
-pub(crate) enum Stop {
+pub(crate) enum Suspend {
     /// It waits for something that will schedule it, at most until this time.
     Wait(Deadline),
     Failed(Error),
 }
 
-impl From<Error> for Stop {
+impl From<Error> for Suspend {
     fn from(error: Error) -> Self {
         Self::Failed(error)
     }
 }
 
 /// The result of a step, once it is done.
-pub(crate) type Polled<T> = std::result::Result<T, Stop>;
+pub(crate) type Polled<T> = std::result::Result<T, Suspend>;
 
 /// Dropping it closes the task.
 pub(crate) struct TaskHandle {
@@ -67,8 +76,16 @@ impl TaskHandle {
     ) -> Result<Self> {
         client.check_fork(op, path)?;
         client.check_session(op, path)?;
-        let (shared, client, path) = (client.shared().clone(), client.non_owning(), path.clone());
-        let running = Running { task, client, op, path, requests: Requests::default(), end: None };
+        let shared = client.shared().clone();
+        let running = Running {
+            task,
+            client: client.non_owning(),
+            op,
+            path: path.clone(),
+            progress: Progress::default(),
+            backoff: None,
+            end: None,
+        };
         let entry = TaskThread::add(&shared, Box::new(running))
             .map_err(|source| Error::Start { source: Arc::new(source) })?;
         Ok(Self { entry, shared })
@@ -112,7 +129,9 @@ struct Running<T: Task> {
     client: Client,
     op: &'static str,
     path: Arc<str>,
-    requests: Requests,
+    /// All turns belong to one call, so its backoff grows from turn to turn.
+    progress: Progress,
+    backoff: Option<RunningBackoff>,
     /// `None` between turns, unless one has failed.
     end: Option<End>,
 }
@@ -128,21 +147,19 @@ impl<T: Task> Turns for Running<T> {
         self.end = Some(End::Panicked);
         let call =
             self.client.new_call(self.op, &self.path).until(Deadline::NEVER).retry_until_deadline();
-        let next = call.run(|call| {
-            self.task.run(&mut Turn::new(call.interrupted_by(&**own), own, &mut self.requests))
-        });
-        self.end = next.as_ref().err().filter(|_| !own.is_closed()).cloned().map(End::Failed);
+        let call = call.resume(&self.progress);
+        let mut turn = Turn::new(call.interrupted_by(&**own), own, &mut self.backoff);
+        let next = self.task.run(&mut turn).map_err(|error| call.finish(error));
+        self.end = match &next {
+            Err(error) if !own.is_closed() => Some(End::Failed(error.clone())),
+            _ => None,
+        };
         next.ok()
     }
 }
 
 impl<T: Task> Drop for Running<T> {
     fn drop(&mut self) {
-        let call = self.client.new_call(self.op, &self.path).retry_until_deadline();
-        let _ = call.until(Deadline::after(Duration::ZERO)).run(|call| {
-            self.requests.abandon(call);
-            Ok(())
-        });
         self.task.end(self.end.take().map(|end| match end {
             End::Failed(error) => error,
             End::Panicked => Error::invalid(self.op, &self.path, "its background task panicked"),
@@ -154,6 +171,7 @@ impl<T: Task> Drop for Running<T> {
 mod tests {
     use std::net::TcpListener;
     use std::sync::mpsc::{Receiver, Sender, channel};
+    use std::time::Duration;
 
     use super::*;
     use crate::client::op;

@@ -22,13 +22,12 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::backoff::Backoff;
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::read::{Existence, UNKNOWN_CZXID};
 use crate::client::call::wait::WakeReason;
 use crate::client::op::{self, CreateMode, Version};
-use crate::client::rules::reread::{REREAD_INTERVAL, UNREADABLE_POLL_INTERVAL};
+use crate::client::rules::reread::POLL_BACKOFF;
 use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
 use crate::client::transaction::{OpResult, Transaction};
@@ -221,7 +220,7 @@ impl DoubleBarrier {
     /// if the own node was deleted.
     fn wait_complete(&self, own: &Hold, call: &Call<'_>) -> Result<Option<i64>> {
         let (mut was_absent, mut was_made, mut own_watch) = (false, false, None);
-        let mut pause = UNREADABLE_POLL_INTERVAL;
+        let mut pause = POLL_BACKOFF.first;
         loop {
             let watch = match self.status(own, was_absent, call)? {
                 Status::Pass(ready) => return Ok(Some(ready)),
@@ -250,7 +249,7 @@ impl DoubleBarrier {
             // Another member may have created `ready` for itself alone: no event reports that.
             let watches: Vec<_> = watch.iter().chain([&*own_watch]).collect();
             if call.wait_for_until(&watches, Deadline::after(pause))? != WakeReason::Event {
-                pause = Backoff::new(UNREADABLE_POLL_INTERVAL, REREAD_INTERVAL).after(pause);
+                pause = POLL_BACKOFF.after(pause);
             }
             was_made = watch
                 .iter()

@@ -6,11 +6,13 @@
 //! | when | how |
 //! |---|---|
 //! | after a reconnect | the IO thread sends an `exists` in the background |
-//! | once somebody has waited for the loss | a watch, which every later question looks at |
+//! | once somebody has waited for the loss | a watch, whose events each later poll takes |
 //! | when a request finds the node gone | that request reports the [`Deletion`] |
 //!
-//! The watch is one on the node's children. An ephemeral node has none, so only its deletion fires
-//! the watch, and a write to the node does not.
+//! The watch is on the node's children. An ephemeral node has none, so only its deletion fires the
+//! watch, and a write to the node does not.
+//!
+//! The `poll_` methods also start the background reads that are due. They never wait for a reply.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -22,7 +24,7 @@ use crate::client::call::read::Existence;
 use crate::client::call::wait::Signal;
 use crate::client::deletion::Deletion;
 use crate::client::op;
-use crate::client::rules::reread::{REREAD_INTERVAL, UNREADABLE_POLL_INTERVAL};
+use crate::client::rules::reread::{Coverage, Reread};
 use crate::client::session::Session;
 use crate::client::task::background::Background;
 use crate::client::watch::ArmedWatch;
@@ -38,31 +40,41 @@ use crate::proto::event::EventKind;
 #[derive(Debug)]
 pub(crate) struct HeldNode {
     pub(crate) session: Session,
-    node: Arc<Node>,
-    watcher: OnceLock<Watcher>,
-    stop: OnceLock<Stop>,
+    node: Arc<NodeProbe>,
+    watch: OnceLock<DeletionWatch>,
+    stop: OnceLock<StopSignal>,
 }
 
-/// What asks the holder to stop.
-struct Stop {
+/// The signal that asks the holder to stop.
+struct StopSignal {
     signal: Arc<dyn Signal + Send + Sync>,
-    /// What the guard reports from then on, if it is no longer held.
+    /// The loss that the guard reports once the signal is set. With `None`, the node stays held.
     loss: Option<Loss>,
 }
 
-/// The part that the IO thread uses. It does not keep the client alive.
+/// Checks in the background whether the node exists. The IO thread uses it, so it does not keep the
+/// client alive.
 #[derive(Debug)]
-struct Node {
+struct NodeProbe {
     background: Background,
     path: String,
     czxid: i64,
     deletion: Arc<Deletion>,
-    /// When to set the watch again. `None` while the request for it is under way.
-    renew_at: Mutex<Option<Instant>>,
+    renewal: Mutex<WatchRenewal>,
+}
+
+/// When the watch is set again.
+#[derive(Clone, Copy, Debug)]
+enum WatchRenewal {
+    /// At once, because it was never set.
+    Due,
+    /// The request that sets it has no reply yet.
+    InFlight,
+    Scheduled(Reread),
 }
 
 #[derive(Debug)]
-struct Watcher {
+struct DeletionWatch {
     events: WatchQueue,
     armed: Mutex<Option<ArmedWatch>>,
 }
@@ -70,15 +82,15 @@ struct Watcher {
 impl HeldNode {
     /// `czxid` is the transaction that created the node.
     pub(crate) fn new(session: &Session, path: &str, czxid: i64) -> Self {
-        let node = Arc::new(Node {
+        let node = Arc::new(NodeProbe {
             background: Background::of(session),
             path: path.to_owned(),
             czxid,
             deletion: Arc::default(),
-            renew_at: Mutex::new(Some(Instant::now())),
+            renewal: Mutex::new(WatchRenewal::Due),
         });
         session.shared().connect_hooks.add(&node);
-        Self { session: session.clone(), node, watcher: OnceLock::new(), stop: OnceLock::new() }
+        Self { session: session.clone(), node, watch: OnceLock::new(), stop: OnceLock::new() }
     }
 
     pub(crate) fn czxid(&self) -> i64 {
@@ -89,68 +101,96 @@ impl HeldNode {
         &self.node.deletion
     }
 
-    /// Returns why the node is no longer held. Does not wait.
-    pub(crate) fn loss(&self) -> Option<Loss> {
-        // The end of the session deletes the node too, and is the better explanation.
-        let loss = self.session.loss().or_else(|| {
-            let is_deleted = self.is_deleted();
-            is_deleted.then(|| self.session.loss().unwrap_or(Loss::NodeDeleted))
-        });
-        loss.or_else(|| self.loss_by_stop())
+    /// Returns why the node is no longer held.
+    pub(crate) fn poll_loss(&self) -> Option<Loss> {
+        if let Some(loss) = self.session.loss() {
+            return Some(loss);
+        }
+        self.refresh_watch();
+        if self.deletion().is_known() {
+            // The end of the session deletes the node too, and is the better explanation.
+            return Some(self.session.loss().unwrap_or(Loss::NodeDeleted));
+        }
+        self.loss_by_stop()
+    }
+
+    /// Returns whether the node is lost, or its holder is asked to stop.
+    pub(crate) fn poll_stop(&self) -> bool {
+        if self.poll_loss().is_some() {
+            return true;
+        }
+        let Some(stop) = self.stop.get() else { return false };
+        stop.signal.refresh();
+        stop.signal.is_set()
+    }
+
+    /// Returns the time until which the session is certainly valid, unless the node is lost.
+    pub(crate) fn poll_deadline(&self) -> Option<Instant> {
+        let deadline = self.session.deadline()?;
+        self.refresh_watch();
+        if self.deletion().is_known() || self.loss_by_stop().is_some() {
+            None
+        } else {
+            Some(deadline)
+        }
     }
 
     /// Lets `signal` ask the holder to stop. The node stays held. Only the first signal counts.
     pub(crate) fn stop_at(&self, signal: Arc<dyn Signal + Send + Sync>) {
-        self.stop.get_or_init(|| Stop { signal, loss: None });
+        self.stop.get_or_init(|| StopSignal { signal, loss: None });
     }
 
     /// Like [`stop_at`](Self::stop_at), but the guard also reports `loss` from then on.
     pub(crate) fn lose_at(&self, signal: Arc<dyn Signal + Send + Sync>, loss: Loss) {
-        self.stop.get_or_init(|| Stop { signal, loss: Some(loss) });
+        self.stop.get_or_init(|| StopSignal { signal, loss: Some(loss) });
     }
 
-    /// Whether the node is lost, or its holder is asked to stop. Does not wait.
-    pub(crate) fn should_stop(&self) -> bool {
-        self.loss().is_some() || self.stop.get().is_some_and(|stop| stop.signal.is_set())
-    }
-
-    /// Waits up to `timeout` until the holder [should stop](Self::should_stop).
+    /// Waits up to `timeout` until the holder [should stop](Self::poll_stop).
     pub(crate) fn wait_stop(&self, timeout: Duration) -> bool {
-        let should_stop = || self.should_stop().then_some(());
-        Self::wait(&[self], &[], Deadline::after(timeout), should_stop).is_some()
-    }
-
-    /// Returns the time until which the session is certainly valid, unless the node is lost.
-    pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.session.deadline().filter(|_| !self.is_deleted() && self.loss_by_stop().is_none())
+        let until = Deadline::after(timeout);
+        // A reconnect wakes this list, and may make a refresh of the signal due.
+        let lists = [&self.session.shared().waiters];
+        let should_stop = || if self.poll_stop() { Some(()) } else { None };
+        loop {
+            let next_refresh = match self.stop.get() {
+                Some(stop) if self.session.is_sure() => stop.signal.refresh(),
+                _ => Deadline::NEVER,
+            };
+            if Self::wait(&[self], &lists, until.min(next_refresh), should_stop).is_some() {
+                return true;
+            }
+            if until.is_over() {
+                return false;
+            }
+        }
     }
 
     /// Waits up to `timeout` for the loss.
     pub(crate) fn wait_lost(&self, timeout: Duration) -> Option<Loss> {
-        Self::wait(&[self], &[], Deadline::after(timeout), || self.loss())
+        Self::wait(&[self], &[], Deadline::after(timeout), || self.poll_loss())
     }
 
-    /// Watches the `nodes`, and waits until `ready` returns something. It is called again when one
-    /// of them may be lost, and when one of the `lists` is woken. It has to ask for their loss.
+    /// Watches the `nodes`, and waits until `poll` returns something. `poll` has to poll the loss of
+    /// each node. It is called again when a node may be lost, and when one of the `lists` is woken.
     pub(crate) fn wait<T>(
         nodes: &[&Self],
         lists: &[&Waiters],
         until: Deadline,
-        mut ready: impl FnMut() -> Option<T>,
+        mut poll: impl FnMut() -> Option<T>,
     ) -> Option<T> {
-        // In a forked child, this is the end.
-        if let Some(found) = ready() {
+        // A forked child has lost its session, and returns here.
+        if let Some(found) = poll() {
             return Some(found);
         }
-        let own = nodes.iter().flat_map(|held| {
+        let losses = nodes.iter().flat_map(|held| {
             [held.session.loss_waiters(), &held.deletion().waiters, held.watch().waiters()]
         });
         let stops = nodes.iter().filter_map(|held| Some(held.stop.get()?.signal.waiters()));
-        let lists: Vec<_> = own.chain(stops).chain(lists.iter().copied()).collect();
+        let lists: Vec<_> = losses.chain(stops).chain(lists.iter().copied()).collect();
         loop {
-            let renew_at = |held: &&Self| held.node.renew_at.lock().unwrap_or_else(retry_time);
-            let next = Deadline(nodes.iter().map(renew_at).min());
-            let found = sleep(lists.iter().copied(), until.min(next).0, &mut ready);
+            let renewals = nodes.iter().map(|held| held.node.next_renewal());
+            let found =
+                sleep(lists.iter().copied(), renewals.fold(until, Deadline::min).0, &mut poll);
             if found.is_some() || until.is_over() {
                 return found;
             }
@@ -159,90 +199,105 @@ impl HeldNode {
 
     /// Watches the node from now on. Does not wait.
     pub(crate) fn watch(&self) -> &WatchEvents {
-        let new = || Watcher { events: WatchQueue::new(), armed: Mutex::default() };
-        let watcher = self.watcher.get_or_init(new);
-        self.renew_if_due(watcher);
-        watcher.events.events()
+        let new = || DeletionWatch { events: WatchQueue::new(), armed: Mutex::default() };
+        let watch = self.watch.get_or_init(new);
+        self.renew_if_due(watch);
+        watch.events.events()
     }
 
     fn loss_by_stop(&self) -> Option<Loss> {
         let stop = self.stop.get()?;
-        stop.loss.filter(|_| stop.signal.is_set())
+        let loss = stop.loss?;
+        if stop.signal.is_set() { Some(loss) } else { None }
     }
 
-    fn is_deleted(&self) -> bool {
-        if let Some(watcher) = self.watcher.get().filter(|_| !self.deletion().is_known()) {
-            // Under the lock, or another thread could miss the event that this one has taken.
-            let armed = watcher.armed.lock();
-            while let Some(event) = watcher.events.try_recv() {
-                match event.kind {
-                    EventKind::Deleted => self.deletion().report(),
-                    // After a reconnect, another node with the same name looks like this.
-                    _ => self.node.check(),
-                }
-            }
-            drop(armed);
-            self.renew_if_due(watcher);
+    /// Takes the events of the watch, if there is one, and sets the watch again if that is due.
+    fn refresh_watch(&self) {
+        let Some(watch) = self.watch.get() else { return };
+        if self.deletion().is_known() {
+            return;
         }
-        self.deletion().is_known()
+        // Hold the lock, or another thread could miss the event that this thread has taken.
+        let armed = watch.armed.lock();
+        while let Some(event) = watch.events.try_recv() {
+            match event.kind {
+                EventKind::Deleted => self.deletion().report(),
+                // After a reconnect, another node with the same name causes such an event.
+                _ => self.node.check(),
+            }
+        }
+        drop(armed);
+        self.renew_if_due(watch);
     }
 
-    /// Sets the watch, and does so again from time to time: servers forget it without an event if
-    /// the node is deleted while this client may not read it.
-    fn renew_if_due(&self, watcher: &Watcher) {
-        if self.node.renew_at.lock().take_if(|at| *at <= Instant::now()).is_none() {
+    fn renew_if_due(&self, watch: &DeletionWatch) {
+        if !self.node.begin_renewal() {
             return;
         }
         let node = self.node.clone();
-        let list = op::GetChildrenWithStat::new(node.path.clone());
-        let list = list.watcher(watcher.events.watcher());
-        *watcher.armed.lock() = self.node.background.watch(list, move |listed| {
-            let renew_at = match listed {
-                Ok((_, stat)) => {
-                    if !Existence::Present(stat).may_be(node.czxid) {
-                        node.deletion.report();
-                    }
-                    Instant::now() + REREAD_INTERVAL
-                }
-                Err(error) => {
-                    if error.is_no_node() {
-                        node.deletion.report()
-                    } else {
-                        node.check()
-                    }
-                    retry_time()
-                }
-            };
-            *node.renew_at.lock() = Some(renew_at);
+        let list = op::GetChildrenWithStat::new(node.path.clone()).watcher(watch.events.watcher());
+        *watch.armed.lock() = self.node.background.watch(list, move |listed| {
+            let coverage = if listed.is_ok() { Coverage::Deletion } else { Coverage::Nothing };
+            match listed {
+                Ok((_, stat)) if Existence::Present(stat).may_be(node.czxid) => {}
+                Ok(_) => node.deletion.report(),
+                Err(error) if error.is_no_node() => node.deletion.report(),
+                Err(_) => node.check(),
+            }
+            let reread = node.background.scope().schedule_reread(coverage);
+            *node.renewal.lock() = WatchRenewal::Scheduled(reread);
         });
     }
 }
 
-impl Node {
+impl NodeProbe {
     /// Finds out in the background whether the node exists. This needs no permission.
     fn check(&self) {
-        let (deletion, czxid) = (self.deletion.clone(), self.czxid);
+        let deletion = self.deletion.clone();
+        let czxid = self.czxid;
         self.background.exists(self.path.clone(), move |_, found| {
             if found.is_ok_and(|found| !found.may_be(czxid)) {
                 deletion.report();
             }
         });
     }
-}
 
-impl fmt::Debug for Stop {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Stop").field("loss", &self.loss).finish_non_exhaustive()
+    /// Returns whether the caller has to set the watch now.
+    fn begin_renewal(&self) -> bool {
+        let mut renewal = self.renewal.lock();
+        let is_due = match &*renewal {
+            WatchRenewal::Due => true,
+            WatchRenewal::InFlight => false,
+            WatchRenewal::Scheduled(reread) => {
+                self.background.scope().reread_reason(reread, false).is_some()
+            }
+        };
+        if is_due {
+            *renewal = WatchRenewal::InFlight;
+        }
+        is_due
+    }
+
+    /// Returns when a waiting thread has to poll again.
+    fn next_renewal(&self) -> Deadline {
+        match *self.renewal.lock() {
+            WatchRenewal::Scheduled(reread) => reread.deadline(),
+            // The request may fail, and its reply wakes nobody.
+            WatchRenewal::Due | WatchRenewal::InFlight => {
+                self.background.scope().schedule_reread(Coverage::Nothing).deadline()
+            }
+        }
     }
 }
 
-impl ConnectHook for Node {
+impl fmt::Debug for StopSignal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StopSignal").field("loss", &self.loss).finish_non_exhaustive()
+    }
+}
+
+impl ConnectHook for NodeProbe {
     fn on_connected(&self) {
         self.check();
     }
-}
-
-/// When to try again if the watch could not be set.
-fn retry_time() -> Instant {
-    Instant::now() + UNREADABLE_POLL_INTERVAL
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::client::call::Call;
 use crate::client::op;
-use crate::client::rules::reread::REREAD_INTERVAL;
+use crate::client::rules::reread::{Coverage, Reread};
 use crate::client::session::Session;
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
@@ -54,12 +54,8 @@ struct Memory {
     reported: Option<Option<Contender>>,
     /// Has an event once there may be a change.
     watch: Option<Watch>,
-    /// The session in which the leader was read last.
-    session_id: i64,
-    /// When to read the leader again without an event.
-    check_at: Deadline,
-    /// The connection on which it was read. The watch does not report data that went back.
-    connection: u64,
+    /// `None` before the first read.
+    reread: Option<Reread>,
 }
 
 impl Observer {
@@ -115,33 +111,30 @@ impl Observer {
     }
 
     fn next_leader(&self, memory: &mut Memory, call: &Call<'_>) -> Result<Option<Contender>> {
-        let shared = self.queue.target.client.shared();
+        let scope = self.queue.target.client.scope();
         loop {
-            let is_compared = memory.connection == shared.connection();
-            if let Some(watch) = memory.watch.as_ref().filter(|_| is_compared) {
-                if !watch.has_news() && !memory.check_at.is_over() {
+            if let Some((watch, reread)) = memory.watch.as_ref().zip(memory.reread) {
+                if scope.reread_reason(&reread, watch.has_news()).is_none() {
                     call.check_may_wait()?;
+                    call.wait_for_reread(&[watch], reread, Deadline::NEVER)?;
                 }
-                call.wait_for_until(&[watch], memory.check_at)?;
             }
             // Kept until there is a new one, so that a check without an event leaves it fresh.
             let _last = memory.watch.take();
             let session = call.session(&self.queue.target.client)?;
-            // The server of a new session may lag behind the last one, and show an earlier leader.
-            let caught_up = match &memory.reported {
-                Some(_) if memory.session_id != session.id() => call.catch_up(&session),
-                _ => Ok(()),
-            };
+            let needs_sync =
+                memory.reread.is_some_and(|last| last.needs_sync(session.scope().connection()));
+            let caught_up = if needs_sync { call.catch_up(&session) } else { Ok(()) };
             match caught_up.and_then(|()| watch_leader(&self.queue, &session, call)) {
                 Err(Error::SessionExpired { .. }) => call.check()?,
                 Ok(None) => {}
                 Ok(Some((leader, watch))) => {
-                    let (events, connection) = (watch.events().clone(), shared.connection());
-                    self.freshness.prepare(Some(Reading { events, connection }));
+                    let events = watch.events().clone();
+                    self.freshness
+                        .prepare(Some(Reading { events, connection: scope.connection().number }));
                     self.freshness.publish();
-                    memory.connection = connection;
-                    (memory.watch, memory.session_id) = (Some(watch), session.id());
-                    memory.check_at = Deadline::after(REREAD_INTERVAL);
+                    memory.watch = Some(watch);
+                    memory.reread = Some(session.scope().schedule_reread(Coverage::Changes));
                     if memory.reported.as_ref() != Some(&leader) {
                         memory.reported = Some(leader.clone());
                         return Ok(leader);

@@ -112,12 +112,12 @@ impl Hold {
     /// deadline also holds if the client's server is cut off from the leading server. It does not
     /// cover a deleted node. Returns `None` if the lock is lost.
     pub fn deadline(&self) -> Option<Instant> {
-        self.held.deadline()
+        self.held.poll_deadline()
     }
 
     /// Returns why the lock was lost, or `None` if it is held.
     pub fn lost(&self) -> Option<Loss> {
-        self.held.loss()
+        self.held.poll_loss()
     }
 
     /// Waits up to `timeout` for the loss of the lock. Returns `None` if it is still held.
@@ -141,7 +141,7 @@ impl Hold {
     /// The request releases nothing, so the holder can finish its step, and its
     /// [transactions](Self::transaction) still succeed.
     pub fn should_stop(&self) -> bool {
-        self.held.should_stop()
+        self.held.poll_stop()
     }
 
     /// Waits up to `timeout` until the holder [should stop](Self::should_stop), and returns whether

@@ -10,8 +10,9 @@ use crate::error::Result;
 use crate::recipes::cache::tree_cache::Cache;
 use crate::recipes::common::children;
 use crate::recipes::common::target::Target;
+use crate::recipes::membership::member::Member;
 use crate::recipes::membership::member_cache::MemberCache;
-use crate::recipes::membership::party::{Member, Membership, party_methods};
+use crate::recipes::membership::party::{Membership, party_methods};
 use crate::recipes::membership::persistent_node::PersistentNode;
 
 /// A member of a group, with a unique name and data that others can read. This is Curator's

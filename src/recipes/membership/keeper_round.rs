@@ -1,286 +1,394 @@
 //! One round of a [keeper](super::node_keeper): creates the node if it is missing, writes its data
 //! if that is new, and waits until there is a reason to read it again.
 //!
-//! Each [`Step`] performs one request, and chooses the next step by the reply.
+//! Each [`KeeperStep`] holds one request. Its reply decides which step follows.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::call::read::{Existence, UNKNOWN_CZXID};
-use crate::client::call::wait::Signal;
-use crate::client::op::{self, CreateMode, Operation, Version};
-use crate::client::rules::reread::{REREAD_INTERVAL, UNREADABLE_POLL_INTERVAL};
+use crate::client::op::{self, CreateMode, Created, Version};
+use crate::client::rules::reread::{Coverage, Reread, UNREADABLE_POLL_INTERVAL};
 use crate::client::session::Session;
-use crate::client::task::parents::MissingParents;
-use crate::client::task::{Polled, Stop, Turn};
+use crate::client::task::parents::ParentCreation;
+use crate::client::task::request::{ExistsRequest, TaskRequest, WatchRequest};
+use crate::client::task::{Polled, Suspend, Turn};
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
-use crate::deadline::Deadline;
 use crate::error::{Applied, Error, Result};
 use crate::io::logging::client_log;
 use crate::path;
+use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::event::EventKind;
-use crate::recipes::membership::node_keeper::{Kept, Kind, Node, Plan, is_refusal};
+use crate::proto::stat::Stat;
+use crate::recipes::membership::keeper_state::{Kept, Kind, Node, Plan, is_refusal};
 
-pub(super) struct Round {
+pub(super) struct KeeperRound {
+    step: KeeperStep,
+    state: RoundState,
+}
+
+enum KeeperStep {
+    Begin,
+    /// Looks for a persistent node to take over. If taking over fails, the node must not be deleted.
+    /// So this comes first: after a create without a reply, nobody knows whose node it is.
+    FindExisting(ExistsRequest),
+    Create(TaskRequest<Created>),
+    /// Creates a container together with its child that has the TTL. Servers would keep a container
+    /// that has never had a child.
+    CreateContainer(TaskRequest<Vec<OpResult>>, Duration),
+    CreateParents(Box<ParentCreation>),
+    /// Reads the node's stat, and watches the node.
+    Watch(WatchRequest<Option<Stat>>),
+    /// Watches the parent's children instead, because the node is hidden.
+    WatchParent(WatchRequest<ChildNames>),
+    /// Asks whether the hidden node belongs to this session.
+    FindOwner(TaskRequest<Vec<String>>),
+    /// Watches the node of another session.
+    WatchOther(WatchRequest<(Vec<u8>, Stat)>),
+    /// Writes to the child with the TTL, which keeps the container alive.
+    Touch(TaskRequest<Stat>, Duration),
+    CreateChild(TaskRequest<Created>, Duration),
+    WriteData(TaskRequest<Stat>),
+    Sleep(Reread),
+    Done,
+}
+
+/// What a round has found and done so far.
+struct RoundState {
     kept: Arc<Kept>,
     session: Session,
-    pub(super) plan: Plan,
-    step: Step,
-    /// The [lost write](super::node_keeper::State::lost_write) before this round's create.
-    earlier: Option<Session>,
-    /// While parents have to be created before the node.
-    parents: Option<MissingParents>,
+    plan: Plan,
+    /// The [lost write](super::keeper_state::State::lost_write) before this round's create.
+    earlier_lost_write: Option<Session>,
     /// The transaction in which this round has created the node.
-    created: Option<i64>,
-    /// The node that this round has written to, by its czxid.
+    created_in: Option<i64>,
+    /// The czxid of the node whose data this round has written.
     written_to: Option<i64>,
-    /// What the last look has found, and its watch.
+    /// The result of the last read of the node.
     found: Existence,
     watch: Option<Watch>,
 }
 
-#[derive(Clone, Copy)]
-enum Step {
-    Begin,
-    /// Looks for a persistent node to take over.
-    FindExisting,
-    Create,
-    /// Looks at the node, and watches it.
-    Watch,
-    /// Watches the parent's children instead, because the node is hidden.
-    WatchParent,
-    /// Asks whether the hidden node belongs to this session.
-    FindOwner,
-    /// Watches the node of another session.
-    WatchOther,
-    /// Writes to the child with the TTL, which keeps the container alive.
-    Touch(Duration),
-    CreateChild(Duration),
-    Write,
-    Sleep(Deadline),
-    Done,
-}
-
-impl Round {
+impl KeeperRound {
     pub(super) fn new(kept: &Arc<Kept>, session: Session) -> Self {
-        Self {
+        let state = RoundState {
             plan: kept.plan(),
             kept: kept.clone(),
             session,
-            step: Step::Begin,
-            earlier: None,
-            parents: None,
-            created: None,
+            earlier_lost_write: None,
+            created_in: None,
             written_to: None,
             found: Existence::Absent,
             watch: None,
-        }
+        };
+        Self { step: KeeperStep::Begin, state }
+    }
+
+    pub(super) fn plan(&self) -> &Plan {
+        &self.state.plan
     }
 
     /// Succeeds when the round is over.
     pub(super) fn run(&mut self, turn: &mut Turn<'_>) -> Polled<()> {
+        let state = &mut self.state;
         loop {
-            self.step = match self.step {
-                Step::Begin if self.plan.known.is_some() => Step::Watch,
-                Step::Begin if self.kept.kind == Kind::Persistent => Step::FindExisting,
-                Step::Begin => self.begin_create(turn)?,
-                // If taking over fails, the node must not be deleted. So look first: after a create
-                // without an answer, nobody knows whose node it is.
-                Step::FindExisting => match turn.exists(&self.session, &self.kept.path)?? {
-                    Existence::Absent => self.begin_create(turn)?,
-                    _ => Step::Watch,
-                },
-                Step::Create => self.create(turn)?,
-                Step::Watch => self.watch(turn)?,
-                Step::WatchParent => self.watch_parent(turn)?,
-                Step::FindOwner => {
-                    let path = &*self.kept.path;
-                    let own = turn.request(&self.session, || op::GetEphemerals::new(path))??;
-                    self.after_owner(!own.iter().any(|own| own == path))
+            self.step = match &mut self.step {
+                KeeperStep::Begin => state.begin(turn)?,
+                KeeperStep::FindExisting(request) => state.find_existing(request, turn)?,
+                KeeperStep::Create(request) => state.create(request, turn)?,
+                KeeperStep::CreateContainer(request, ttl) => {
+                    state.create_container(request, *ttl, turn)?
                 }
-                Step::WatchOther => self.watch_other(turn)?,
-                Step::Touch(ttl) => {
-                    let touch = || op::SetData::new(self.child_path(), &b""[..]);
-                    match turn.request(&self.session, touch)? {
-                        Err(error) if error.is_no_node() => Step::CreateChild(ttl),
-                        touched => touched.map(|_| self.after_touch())?,
-                    }
-                }
-                Step::CreateChild(ttl) => match turn.request(&self.session, || self.child(ttl))? {
-                    Err(error) if error.is_node_exists() => Step::Touch(ttl),
-                    // The container has expired: the next round creates it again.
-                    Err(error) if error.is_no_node() => self.after_touch(),
-                    created => created.map(|_| self.after_touch())?,
+                KeeperStep::CreateParents(parents) => match parents.run(&state.session, turn)? {
+                    Ok(()) => state.create_step(),
+                    Err(error) => state.after_failed_create(error)?,
                 },
-                Step::Write => self.write_data(turn)?,
-                Step::Sleep(until) => self.sleep(until)?,
-                Step::Done => return Ok(()),
+                KeeperStep::Watch(request) => state.watch(request, turn)?,
+                KeeperStep::WatchParent(request) => state.watch_parent(request, turn)?,
+                KeeperStep::FindOwner(request) => state.find_owner(request, turn)?,
+                KeeperStep::WatchOther(request) => state.watch_other(request, turn)?,
+                KeeperStep::Touch(request, ttl) => state.touch(request, *ttl, turn)?,
+                KeeperStep::CreateChild(request, ttl) => state.create_child(request, *ttl, turn)?,
+                KeeperStep::WriteData(request) => state.write_data(request, turn)?,
+                KeeperStep::Sleep(reread) => state.sleep(reread)?,
+                KeeperStep::Done => return Ok(()),
             };
         }
     }
+}
 
-    fn begin_create(&mut self, turn: &Turn<'_>) -> Result<Step> {
+impl RoundState {
+    fn begin(&mut self, turn: &Turn<'_>) -> Result<KeeperStep> {
+        if self.plan.known.is_some() {
+            Ok(KeeperStep::Watch(TaskRequest::default()))
+        } else if self.kept.kind == Kind::Persistent {
+            Ok(KeeperStep::FindExisting(TaskRequest::default()))
+        } else {
+            self.begin_create(turn)
+        }
+    }
+
+    fn find_existing(
+        &mut self,
+        request: &mut ExistsRequest,
+        turn: &mut Turn<'_>,
+    ) -> Polled<KeeperStep> {
+        if request.exists(turn, &self.session, &self.kept.path)??.exists() {
+            return Ok(KeeperStep::Watch(TaskRequest::default()));
+        }
+        Ok(self.begin_create(turn)?)
+    }
+
+    fn begin_create(&mut self, turn: &Turn<'_>) -> Result<KeeperStep> {
         // If the keeper is closed here, it has sent nothing.
         turn.call.throttle(&self.session)?;
-        self.earlier = self.kept.state.lock().lost_write.replace(self.session.clone());
-        Ok(Step::Create)
+        self.earlier_lost_write = self.kept.state.lock().lost_write.replace(self.session.clone());
+        Ok(self.create_step())
     }
 
-    fn create(&mut self, turn: &mut Turn<'_>) -> Polled<Step> {
-        let error = loop {
-            if let Some(parents) = &mut self.parents {
-                let created = parents.create(turn)?;
-                self.parents = None;
-                if let Err(error) = created {
-                    break error;
-                }
-            }
-            match self.request_create(turn)? {
-                Err(error) if error.is_no_node() => {
-                    let Kept { path, acl, .. } = &*self.kept;
-                    self.parents = Some(MissingParents::above(&self.session, path, acl));
-                }
-                Err(error) => break error,
-                Ok(created) => {
-                    self.created = created;
-                    return Ok(Step::Watch);
-                }
-            }
+    fn create_step(&self) -> KeeperStep {
+        match self.kept.kind {
+            Kind::Ephemeral | Kind::Persistent => KeeperStep::Create(TaskRequest::default()),
+            Kind::Ttl(ttl) => KeeperStep::CreateContainer(TaskRequest::default(), ttl),
+        }
+    }
+
+    fn create(
+        &mut self,
+        request: &mut TaskRequest<Created>,
+        turn: &mut Turn<'_>,
+    ) -> Polled<KeeperStep> {
+        let is_ephemeral = self.kept.kind == Kind::Ephemeral;
+        let mode = if is_ephemeral { CreateMode::Ephemeral } else { CreateMode::Persistent };
+        let reply = request.write(turn, &self.session, || self.create_node_op(mode))?;
+        Ok(self.after_create(reply.map(|created| Some(created.zxid)))?)
+    }
+
+    fn create_container(
+        &mut self,
+        request: &mut TaskRequest<Vec<OpResult>>,
+        ttl: Duration,
+        turn: &mut Turn<'_>,
+    ) -> Polled<KeeperStep> {
+        let transaction = || {
+            let container = self.create_node_op(CreateMode::Container);
+            Transaction::new().op(container).op(self.create_child_op(ttl))
         };
+        let zxid = match request.write(turn, &self.session, transaction)? {
+            Ok(results) => Ok(results.iter().find_map(OpResult::created).map(|node| node.zxid)),
+            Err(Error::Transaction { code, at, .. }) => Err(Error::Refused { code, at }),
+            Err(error) => Err(error),
+        };
+        Ok(self.after_create(zxid)?)
+    }
+
+    /// `zxid` is the transaction that created the node.
+    fn after_create(&mut self, zxid: Result<Option<i64>>) -> Result<KeeperStep> {
+        self.note_data_sent(&zxid);
+        match zxid {
+            Ok(zxid) => {
+                self.created_in = zxid;
+                Ok(KeeperStep::Watch(TaskRequest::default()))
+            }
+            Err(error) if error.is_no_node() => {
+                let parents = ParentCreation::above(&self.session, &self.kept.path, &self.kept.acl);
+                Ok(KeeperStep::CreateParents(Box::new(parents)))
+            }
+            Err(error) => self.after_failed_create(error),
+        }
+    }
+
+    fn after_failed_create(&mut self, error: Error) -> Result<KeeperStep> {
         // Servers check the ACL first, so a refusal does not say that an earlier create has failed.
-        // An ephemeral node that exists is known by its session.
+        // An ephemeral node that exists may be ours, which its owner will show.
         let may_be_own = error.is_node_exists() && self.kept.kind == Kind::Ephemeral;
         if is_refusal(&error) && error.applied() == Applied::No && !may_be_own {
-            self.kept.state.change(|state| state.lost_write = self.earlier.take());
+            self.kept.state.change(|state| state.lost_write = self.earlier_lost_write.take());
         }
-        if error.is_node_exists() { Ok(Step::Watch) } else { Err(error.into()) }
+        if error.is_node_exists() {
+            Ok(KeeperStep::Watch(TaskRequest::default()))
+        } else {
+            Err(error)
+        }
     }
 
-    /// Returns the transaction that created the node.
-    fn request_create(&self, turn: &mut Turn<'_>) -> Polled<Result<Option<i64>>> {
-        let create = |mode| {
-            let create = op::Create::new(&*self.kept.path).data(&*self.plan.data).mode(mode);
-            create.acl(self.kept.acl.iter().cloned())
-        };
-        let mode = match self.kept.kind {
-            Kind::Ephemeral => CreateMode::Ephemeral,
-            Kind::Persistent => CreateMode::Persistent,
-            Kind::Ttl(ttl) => {
-                // Servers keep a container that has never had a child.
-                let both =
-                    || Transaction::new().op(create(CreateMode::Container)).op(self.child(ttl));
-                return Ok(match self.write(turn, both)? {
-                    Ok(results) => Ok(results.iter().find_map(OpResult::created).map(|it| it.zxid)),
-                    Err(Error::Transaction { code, at, .. }) => Err(Error::Refused { code, at }),
-                    Err(error) => Err(error),
-                });
-            }
-        };
-        Ok(self.write(turn, || create(mode))?.map(|created| Some(created.zxid)))
-    }
-
-    /// Performs a write that carries the data of the plan.
-    fn write<O: Operation>(
-        &self,
-        turn: &mut Turn<'_>,
-        op: impl Fn() -> O,
-    ) -> Polled<Result<O::Reply>> {
-        let written = turn.request(&self.session, op)?;
-        if !written.as_ref().is_err_and(|error| error.applied() == Applied::No) {
+    /// Records that the data of the plan may have reached the node, unless `reply` rules that out.
+    fn note_data_sent<T>(&self, reply: &Result<T>) {
+        if !reply.as_ref().is_err_and(|error| error.applied() == Applied::No) {
             self.kept.state.lock().sent = Some(self.plan.given);
         }
-        Ok(written)
     }
 
-    fn watch(&mut self, turn: &mut Turn<'_>) -> Polled<Step> {
+    fn watch(
+        &mut self,
+        request: &mut WatchRequest<Option<Stat>>,
+        turn: &mut Turn<'_>,
+    ) -> Polled<KeeperStep> {
         let exists = |watcher| op::Exists::new(&*self.kept.path).watcher(watcher);
-        (self.found, self.watch) = match turn.watch(&self.session, exists)? {
-            Ok((stat, watch)) => (Existence::of(Ok(stat))?, Some(watch)),
-            Err(error) => (Existence::of(Err(error))?, None),
-        };
-        Ok(if self.found == Existence::Hidden { Step::WatchParent } else { self.after_look() })
+        match request.watch(turn, &self.session, exists)? {
+            Ok((stat, watch)) => {
+                self.found = Existence::of(Ok(stat))?;
+                self.watch = Some(watch);
+                Ok(self.after_read())
+            }
+            Err(error) => {
+                // This fails unless the node is hidden.
+                self.found = Existence::of(Err(error))?;
+                self.watch = None;
+                Ok(KeeperStep::WatchParent(TaskRequest::default()))
+            }
+        }
     }
 
-    fn watch_parent(&mut self, turn: &mut Turn<'_>) -> Polled<Step> {
-        let (parent, name) = (path::parent(&self.kept.path), path::name(&self.kept.path));
-        let list = |watcher| op::GetChildren::new(parent.unwrap_or("/")).watcher(watcher);
-        match turn.watch(&self.session, list)? {
+    fn watch_parent(
+        &mut self,
+        request: &mut WatchRequest<ChildNames>,
+        turn: &mut Turn<'_>,
+    ) -> Polled<KeeperStep> {
+        let parent = path::parent(&self.kept.path).unwrap_or("/");
+        let name = path::name(&self.kept.path);
+        let list = |watcher| op::GetChildren::new(parent).watcher(watcher);
+        match request.watch(turn, &self.session, list)? {
             Ok((names, watch)) if names.contains(name) => self.watch = Some(watch),
             Err(error) if error.code() == Some(Code::NoAuth) => {}
             Err(error) if !error.is_no_node() => return Err(error.into()),
-            // It was deleted in between.
-            _ => return Ok(Step::Watch),
+            // The node was deleted between the two reads.
+            _ => return Ok(KeeperStep::Watch(TaskRequest::default())),
         }
-        Ok(self.after_look())
+        Ok(self.after_read())
     }
 
-    fn after_look(&mut self) -> Step {
+    fn after_read(&mut self) -> KeeperStep {
         if let Some(czxid) = self.written_to {
-            return if self.found.may_be(czxid) { self.report_present() } else { Step::Done };
+            return if self.found.may_be(czxid) { self.report_present() } else { KeeperStep::Done };
         }
-        match (self.found, self.kept.kind) {
+        let is_taken = match (self.found, self.kept.kind) {
             (Existence::Absent, _) => {
-                self.kept.state.change(|state| (state.node, state.lost_write) = (None, None));
-                Step::Done
+                self.kept.state.change(|state| {
+                    state.node = None;
+                    state.lost_write = None;
+                });
+                return KeeperStep::Done;
             }
-            (Existence::Hidden, Kind::Ephemeral) => Step::FindOwner,
+            (Existence::Hidden, Kind::Ephemeral) => {
+                return KeeperStep::FindOwner(TaskRequest::default());
+            }
+            (Existence::Hidden, _) => false,
             (Existence::Present(stat), Kind::Ephemeral) => {
-                self.after_owner(stat.ephemeral_owner != self.session.id())
+                stat.ephemeral_owner != self.session.id()
             }
-            (found, _) => self.after_owner(found.stat().is_some_and(|stat| stat.is_ephemeral())),
-        }
+            (Existence::Present(stat), _) => stat.is_ephemeral(),
+        };
+        self.after_owner(is_taken)
     }
 
-    fn after_owner(&mut self, is_taken: bool) -> Step {
+    fn find_owner(
+        &mut self,
+        request: &mut TaskRequest<Vec<String>>,
+        turn: &mut Turn<'_>,
+    ) -> Polled<KeeperStep> {
+        let path = &*self.kept.path;
+        let ephemerals = request.read(turn, &self.session, || op::GetEphemerals::new(path))??;
+        let is_own = ephemerals.iter().any(|ephemeral| ephemeral == path);
+        Ok(self.after_owner(!is_own))
+    }
+
+    /// The node exists. It `is_taken` if another session owns it.
+    fn after_owner(&mut self, is_taken: bool) -> KeeperStep {
         if is_taken {
             self.kept.state.change(|state| state.node = None);
-            return Step::WatchOther;
+            return KeeperStep::WatchOther(TaskRequest::default());
         }
-        match (self.kept.kind, self.created) {
-            (Kind::Ttl(ttl), None) => Step::Touch(ttl),
-            _ => self.after_touch(),
+        match (self.kept.kind, self.created_in) {
+            (Kind::Ttl(ttl), None) => KeeperStep::Touch(TaskRequest::default(), ttl),
+            _ => self.write_data_if_new(),
         }
     }
 
-    fn after_touch(&mut self) -> Step {
-        if self.plan.is_written || self.created.is_some() {
+    fn touch(
+        &mut self,
+        request: &mut TaskRequest<Stat>,
+        ttl: Duration,
+        turn: &mut Turn<'_>,
+    ) -> Polled<KeeperStep> {
+        let touch = || op::SetData::new(self.child_path(), &b""[..]);
+        match request.write(turn, &self.session, touch)? {
+            Ok(_) => Ok(self.write_data_if_new()),
+            Err(error) if error.is_no_node() => {
+                Ok(KeeperStep::CreateChild(TaskRequest::default(), ttl))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn create_child(
+        &mut self,
+        request: &mut TaskRequest<Created>,
+        ttl: Duration,
+        turn: &mut Turn<'_>,
+    ) -> Polled<KeeperStep> {
+        match request.write(turn, &self.session, || self.create_child_op(ttl))? {
+            Ok(_) => Ok(self.write_data_if_new()),
+            Err(error) if error.is_node_exists() => {
+                Ok(KeeperStep::Touch(TaskRequest::default(), ttl))
+            }
+            // The container has expired: the next round creates it again.
+            Err(error) if error.is_no_node() => Ok(self.write_data_if_new()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn write_data_if_new(&mut self) -> KeeperStep {
+        if self.plan.is_written || self.created_in.is_some() {
             return self.report_present();
         }
         self.watch = None;
-        Step::Write
+        KeeperStep::WriteData(TaskRequest::default())
     }
 
-    fn watch_other(&mut self, turn: &mut Turn<'_>) -> Polled<Step> {
+    fn watch_other(
+        &mut self,
+        request: &mut WatchRequest<(Vec<u8>, Stat)>,
+        turn: &mut Turn<'_>,
+    ) -> Polled<KeeperStep> {
         let read = |watcher| op::GetData::new(&*self.kept.path).watcher(watcher);
-        let pause = match turn.watch(&self.session, read)? {
+        let coverage = match request.watch(turn, &self.session, read)? {
             Ok((_, watch)) => {
                 self.watch = Some(watch);
-                REREAD_INTERVAL
+                Coverage::Deletion
             }
-            Err(error) if error.is_no_node() => return Ok(Step::Done),
-            // The watch may not report when the name is free.
-            Err(error) if error.code() == Some(Code::NoAuth) => UNREADABLE_POLL_INTERVAL,
+            Err(error) if error.is_no_node() => return Ok(KeeperStep::Done),
+            // The earlier watch may not report when the name is free.
+            Err(error) if error.code() == Some(Code::NoAuth) => Coverage::Nothing,
             Err(error) => return Err(error.into()),
         };
         self.kept.state.change(|state| {
-            (state.is_taken, state.lost_write, state.failed) = (true, None, None);
+            state.is_taken = true;
+            state.lost_write = None;
+            state.failed = None;
         });
-        Ok(Step::Sleep(Deadline::after(pause)))
+        Ok(KeeperStep::Sleep(self.session.scope().schedule_reread(coverage)))
     }
 
-    fn write_data(&mut self, turn: &mut Turn<'_>) -> Polled<Step> {
-        // The version keeps a request that is late from replacing newer data.
+    fn write_data(
+        &mut self,
+        request: &mut TaskRequest<Stat>,
+        turn: &mut Turn<'_>,
+    ) -> Polled<KeeperStep> {
+        // The version keeps a late request from replacing newer data.
         let version = self.found.stat().map_or(Version::Any, |stat| stat.version.into());
         let set = || op::SetData::new(&*self.kept.path, &*self.plan.data).version(version);
-        let written = match self.write(turn, set)? {
+        let reply = request.write(turn, &self.session, set)?;
+        self.note_data_sent(&reply);
+        let written = match reply {
             Err(error) if error.is_no_node() || error.code() == Some(Code::BadVersion) => {
-                return Ok(Step::Done);
+                return Ok(KeeperStep::Done);
             }
-            set => set?,
+            reply => reply?,
         };
-        // No condition of a write can check whose node it is.
+        // A write cannot be made conditional on the owner of the node.
         if written.is_ephemeral() && written.ephemeral_owner != self.session.id() {
             client_log!(
                 Warn,
@@ -292,56 +400,74 @@ impl Round {
             );
         }
         self.written_to = Some(self.found.stat().map_or(UNKNOWN_CZXID, |stat| stat.czxid));
-        Ok(Step::Watch)
+        Ok(KeeperStep::Watch(TaskRequest::default()))
     }
 
     /// Reports that the node exists, with the data of the plan.
-    fn report_present(&self) -> Step {
+    fn report_present(&self) -> KeeperStep {
         let Self { kept, plan, found, .. } = self;
         kept.state.change(|state| {
-            // A create whose reply was lost may have replaced the last one.
-            let is_new = kept.kind == Kind::Persistent && state.lost_write.is_some();
-            let last = self.created.or_else(|| state.last_made.filter(|_| !is_new));
-            let czxid = found.stat().map(|stat| stat.czxid).or(last).unwrap_or(UNKNOWN_CZXID);
+            // A create whose reply was lost may have replaced the node that was created last.
+            let may_be_replaced = kept.kind == Kind::Persistent && state.lost_write.is_some();
+            let last_czxid = if may_be_replaced { None } else { state.last_made };
+            let czxid = found.stat().map(|stat| stat.czxid);
+            let czxid = czxid.or(self.created_in).or(last_czxid).unwrap_or(UNKNOWN_CZXID);
             // A persistent node is still the same in the next session.
-            state.made += u64::from(state.last_made.replace(czxid) != Some(czxid));
+            if state.last_made != Some(czxid) {
+                state.last_made = Some(czxid);
+                state.made += 1;
+            }
             state.is_hidden = *found == Existence::Hidden;
             state.is_own |= state.lost_write.is_some() || !kept.is_awaited;
             state.node = Some(Node { session: self.session.clone(), czxid });
-            (state.lost_write, state.outlives) = (None, true);
-            (state.is_taken, state.failed) = (false, None);
-            (state.written, state.before) = (Some(plan.given), plan.data.clone());
+            state.lost_write = None;
+            state.outlives = true;
+            state.is_taken = false;
+            state.failed = None;
+            state.written = Some(plan.given);
+            state.before = plan.data.clone();
         });
-        let pause = if let Kind::Ttl(ttl) = kept.kind { ttl / 2 } else { REREAD_INTERVAL };
-        Step::Sleep(Deadline::after(if self.watch.is_some() {
-            pause
-        } else {
-            pause.min(UNREADABLE_POLL_INTERVAL)
-        }))
+        KeeperStep::Sleep(self.session.scope().schedule_reread(self.coverage()))
     }
 
-    fn sleep(&self, until: Deadline) -> Polled<Step> {
+    fn coverage(&self) -> Coverage {
+        let is_watched = self.watch.is_some();
+        match self.kept.kind {
+            Kind::Ttl(ttl) if is_watched || ttl / 2 < UNREADABLE_POLL_INTERVAL => {
+                Coverage::DeletionEvery(ttl / 2)
+            }
+            _ if is_watched => Coverage::Deletion,
+            _ => Coverage::Nothing,
+        }
+    }
+
+    fn sleep(&self, reread: &Reread) -> Polled<KeeperStep> {
         let has_new_data = self.kept.state.lock().given != self.plan.given;
-        if !self.watch.iter().any(Watch::is_set) && !has_new_data && !until.is_over() {
-            return Err(Stop::Wait(until));
+        let has_event = self.watch.as_ref().is_some_and(Watch::has_news);
+        if !has_new_data && self.session.scope().reread_reason(reread, has_event).is_none() {
+            return Err(Suspend::Wait(reread.deadline()));
         }
         // The watch of a hidden node is on its parent's children.
         let may_remain = |kind| matches!(kind, EventKind::DataChanged | EventKind::ChildrenChanged);
         if !self.watch.iter().flat_map(Watch::try_iter).all(|event| may_remain(event.kind)) {
             self.kept.state.change(|state| state.node = None);
         }
-        Ok(Step::Done)
+        Ok(KeeperStep::Done)
+    }
+
+    fn create_node_op(&self, mode: CreateMode) -> op::Create<'_> {
+        let create = op::Create::new(&*self.kept.path).data(&*self.plan.data).mode(mode);
+        create.acl(self.kept.acl.iter().cloned())
+    }
+
+    fn create_child_op(&self, ttl: Duration) -> op::Create<'static> {
+        op::Create::new(self.child_path()).ttl(ttl).acl(self.kept.acl.iter().cloned())
     }
 
     fn child_path(&self) -> String {
-        path::join(&self.kept.path, TOUCHED)
-    }
-
-    /// Describes the child with the TTL.
-    fn child(&self, ttl: Duration) -> op::Create<'static> {
-        op::Create::new(self.child_path()).ttl(ttl).acl(self.kept.acl.iter().cloned())
+        path::join(&self.kept.path, TTL_CHILD_NAME)
     }
 }
 
 /// The name that Curator's `PersistentTtlNode` uses.
-const TOUCHED: &str = "touch";
+const TTL_CHILD_NAME: &str = "touch";

@@ -12,7 +12,7 @@ use crate::error::Result;
 use crate::path;
 use crate::recipes::cache::sync::CacheEvent;
 use crate::recipes::cache::tree_cache::{Cache, CacheEvents};
-use crate::recipes::membership::party::Member;
+use crate::recipes::membership::member::{Identify, Member};
 use crate::recipes::watch::snapshot::NodeData;
 
 /// The members of a [`Party`](super::Party), a [`ShallowParty`](super::ShallowParty) or a
@@ -46,10 +46,6 @@ pub struct MemberCache {
     cache: Cache,
     identify: Identify,
 }
-
-/// Returns the identifier of a member from the name and the data of its node, or `None` if that
-/// node is not a member.
-pub(super) type Identify = fn(&str, &[u8]) -> Option<Vec<u8>>;
 
 /// A change of the members in a [`MemberCache`].
 #[derive(Clone, Debug, PartialEq, Eq)]

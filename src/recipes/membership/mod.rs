@@ -48,7 +48,9 @@
 
 pub(crate) mod group;
 mod keeper_round;
+mod keeper_state;
 mod leftover;
+mod member;
 mod member_cache;
 pub(crate) mod node_keeper;
 pub(crate) mod partition;
@@ -58,8 +60,9 @@ mod party_watch;
 pub(crate) mod persistent_node;
 
 pub use group::GroupMember;
+pub use member::Member;
 pub use member_cache::{MemberCache, MemberEvent, MemberEvents};
 pub use partition::{Partition, PartitionState};
 pub use partitioner::{PartitionMember, Partitioner};
-pub use party::{Member, Membership, Party, ShallowParty};
+pub use party::{Membership, Party, ShallowParty};
 pub use persistent_node::{KeptNode, PersistentNode, Presence};

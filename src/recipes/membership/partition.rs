@@ -51,15 +51,13 @@ impl<T> Partition<T> {
     /// either to [`Failure`](PartitionState::Failure), but never back.
     ///
     /// Servers do not report every change. So while the caller polls or waits, the partition lists
-    /// the members in the background every 20 s.
+    /// the members in the background every 20 s, and after each reconnect.
     pub fn state(&self) -> PartitionState {
         if !self.is_held() {
-            PartitionState::Failure
-        } else if self.party.is_set() {
-            PartitionState::Release
-        } else {
-            PartitionState::Acquired
+            return PartitionState::Failure;
         }
+        self.party.refresh();
+        if self.party.is_set() { PartitionState::Release } else { PartitionState::Acquired }
     }
 
     /// Waits up to `timeout` until the [`state`](Self::state) differs from `known`, and returns it.
@@ -74,7 +72,7 @@ impl<T> Partition<T> {
         };
         let until = Deadline::after(timeout);
         loop {
-            let found = self.wait(until.min(self.party.check_at()), changed);
+            let found = self.wait(until.min(self.party.next_refresh()), changed);
             if found.is_some() || until.is_over() {
                 return found.flatten();
             }
@@ -83,7 +81,9 @@ impl<T> Partition<T> {
 
     fn wait<U>(&self, until: Deadline, ready: impl FnMut() -> Option<U>) -> Option<U> {
         let nodes: Vec<_> = self.held.iter().map(|(_, hold)| hold.held()).collect();
-        let lists = [self.session.loss_waiters(), self.party.waiters()];
+        // A reconnect wakes the client's list, and makes a refresh of the party due.
+        let lists =
+            [self.session.loss_waiters(), self.party.waiters(), &self.session.shared().waiters];
         HeldNode::wait(&nodes, &lists, until, ready)
     }
 

@@ -1,18 +1,16 @@
 //! Whether a party has changed since its items were divided.
 //!
-//! A watch alone is not enough: if the party changes while this client may not read it, servers
-//! forget the watch without an event. So each question also starts a comparison in the background,
-//! at most once in [`REREAD_INTERVAL`].
+//! A watch alone misses some changes; see [`reread`](crate::client::rules::reread). So a
+//! [refresh](Signal::refresh) lists the members again in the background whenever that is due.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
 
 use parking_lot::Mutex;
 
 use crate::client::call::wait::Signal;
 use crate::client::op;
-use crate::client::rules::reread::REREAD_INTERVAL;
+use crate::client::rules::reread::{Coverage, Reread};
 use crate::client::session::Session;
 use crate::client::task::background::Background;
 use crate::client::watch::Watch;
@@ -20,60 +18,54 @@ use crate::deadline::Deadline;
 use crate::io::handoff::waiters::Waiters;
 use crate::proto::child_names::ChildNames;
 
-/// Is set once the party has changed.
+/// A signal that is set once the party has changed.
 pub(crate) struct PartyWatch {
     background: Background,
-    listed: Arc<Listed>,
-    check_at: Mutex<Instant>,
+    list: Arc<MemberList>,
+    reread: Mutex<Reread>,
 }
 
-struct Listed {
-    /// Sorted.
-    members: ChildNames,
-    /// Its event is left inside.
+/// The members among whom the items were divided.
+struct MemberList {
+    /// The names of their nodes, sorted.
+    names: ChildNames,
+    /// Nobody takes its event, so the signal stays set.
     watch: Watch,
+    /// Whether a later list has differed.
     is_outdated: AtomicBool,
 }
 
 impl PartyWatch {
-    /// `watch` was set by the request that listed the `members`.
-    pub(crate) fn new(session: &Session, mut members: ChildNames, watch: Watch) -> Self {
-        members.sort();
+    /// `watch` was set by the request that listed the `names`.
+    pub(crate) fn new(session: &Session, mut names: ChildNames, watch: Watch) -> Self {
+        names.sort();
         Self {
             background: Background::of(session),
-            listed: Arc::new(Listed { members, watch, is_outdated: AtomicBool::new(false) }),
-            check_at: Mutex::new(Instant::now() + REREAD_INTERVAL),
+            list: Arc::new(MemberList { names, watch, is_outdated: AtomicBool::new(false) }),
+            reread: Mutex::new(session.scope().schedule_reread(Coverage::Changes)),
         }
     }
 
-    /// Returns when a waiting thread has to ask again although it was not woken.
-    pub(crate) fn check_at(&self) -> Deadline {
-        Deadline(Some(*self.check_at.lock()))
+    /// Returns when the next refresh is due.
+    pub(crate) fn next_refresh(&self) -> Deadline {
+        self.reread.lock().deadline()
     }
 
-    fn take_due_check(&self) -> bool {
-        let (mut check_at, now) = (self.check_at.lock(), Instant::now());
-        let is_due = *check_at <= now;
-        if is_due {
-            *check_at = now + REREAD_INTERVAL;
-        }
-        is_due
-    }
-
-    fn check(&self) {
-        let listed = Arc::downgrade(&self.listed);
-        self.background.read(op::GetChildren::new(self.listed.watch.path()), move |_, members| {
-            let Some(listed) = listed.upgrade() else { return };
-            let is_outdated = match members {
-                Ok(mut members) => {
-                    members.sort();
-                    members != listed.members
+    /// Lists the members in the background, and sets the signal if they have changed.
+    fn compare(&self) {
+        let list = Arc::downgrade(&self.list);
+        self.background.read(op::GetChildren::new(self.list.watch.path()), move |_, names| {
+            let Some(list) = list.upgrade() else { return };
+            let is_outdated = match names {
+                Ok(mut names) => {
+                    names.sort();
+                    names != list.names
                 }
                 Err(error) => error.is_no_node(),
             };
             if is_outdated {
-                listed.is_outdated.store(true, Ordering::SeqCst);
-                listed.watch.waiters().wake_all();
+                list.is_outdated.store(true, Ordering::SeqCst);
+                list.watch.waiters().wake_all();
             }
         });
     }
@@ -81,14 +73,23 @@ impl PartyWatch {
 
 impl Signal for PartyWatch {
     fn is_set(&self) -> bool {
-        let is_set = self.listed.watch.is_set() || self.listed.is_outdated.load(Ordering::SeqCst);
-        if self.take_due_check() && !is_set {
-            self.check();
+        self.list.watch.is_set() || self.list.is_outdated.load(Ordering::SeqCst)
+    }
+
+    fn refresh(&self) -> Deadline {
+        let scope = self.background.scope();
+        let mut reread = self.reread.lock();
+        // An event sets the signal, and needs no read.
+        if scope.reread_reason(&reread, false).is_some() {
+            *reread = scope.schedule_reread(Coverage::Changes);
+            if !self.is_set() {
+                self.compare();
+            }
         }
-        is_set
+        reread.deadline()
     }
 
     fn waiters(&self) -> &Waiters {
-        self.listed.watch.waiters()
+        self.list.watch.waiters()
     }
 }

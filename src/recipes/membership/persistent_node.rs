@@ -13,7 +13,8 @@ use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::proto::acl::Acl;
 use crate::recipes::common::target::Target;
-use crate::recipes::membership::node_keeper::{self, Kept, Kind, State, is_refusal};
+use crate::recipes::membership::keeper_state::{Kept, Kind, State, is_refusal};
+use crate::recipes::membership::node_keeper;
 
 /// A node that exists until its handle is dropped: whenever it is missing, it is created again.
 /// This is Curator's `PersistentNode`.

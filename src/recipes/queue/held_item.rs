@@ -93,12 +93,12 @@ impl HeldItem {
     /// Returns the time until which the item is certainly held, even if no server replies any more.
     /// Each reply extends it. Returns `None` if the hold is lost.
     pub fn deadline(&self) -> Option<Instant> {
-        self.held.deadline()
+        self.held.poll_deadline()
     }
 
     /// Returns why the hold was lost, or `None` if the item is held.
     pub fn lost(&self) -> Option<Loss> {
-        self.held.loss()
+        self.held.poll_loss()
     }
 
     /// Waits up to `timeout` for the loss of the hold. Returns `None` if the item is still held.
@@ -114,7 +114,7 @@ impl HeldItem {
     /// consumed. So a handler that leaves its work unfinished must return an error, and then
     /// [`ErrorMode`](super::ErrorMode) decides.
     pub fn should_stop(&self) -> bool {
-        self.held.should_stop()
+        self.held.poll_stop()
     }
 
     /// Waits up to `timeout` until the work [should stop](Self::should_stop), and returns whether

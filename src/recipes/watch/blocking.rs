@@ -12,7 +12,7 @@ use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::read::Existence;
 use crate::client::call::wait::WakeReason;
-use crate::client::rules::reread::REREAD_INTERVAL;
+use crate::client::rules::reread::{Coverage, Reread};
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::error::Result;
@@ -36,13 +36,8 @@ pub(crate) struct BlockingWatch<S: Snapshot> {
 struct Memory {
     /// Reports that the state has changed. `None` if the node has to be read first.
     watch: Option<Watch>,
-    /// When the watch was set.
-    since: Option<Instant>,
-    /// The connection on which it was set. After a reconnect it does not report data that went
-    /// back.
-    connection: u64,
-    /// The session in which the state was read last, counted over the life of the client.
-    epoch: Option<u64>,
+    /// `None` before the first read.
+    reread: Option<Reread>,
     /// The state returned last: none yet, no node, or a node.
     delivered: Option<Option<Mark>>,
     /// The state read with the watch was not returned: the call ended before, while it settled.
@@ -70,7 +65,7 @@ impl<S: Snapshot> BlockingWatch<S> {
         self.target.run(deadline, ("recv", "a change"), |call| {
             self.memory.lend(call, |memory| {
                 loop {
-                    memory.await_event(&self.target.client, call)?;
+                    memory.await_change(call)?;
                     let (state, mark) = self.read(memory, call)?;
                     if self.deliver(memory, mark) {
                         return Ok(state);
@@ -86,7 +81,7 @@ impl<S: Snapshot> BlockingWatch<S> {
         // A thread that is waiting has the memory, and gets the next state.
         let tried = self.target.try_run("try_recv", |call| {
             self.memory.lend(call, |memory| {
-                if memory.has_no_event(&self.target.client) {
+                if memory.is_unchanged(&self.target.client) {
                     return Ok(None);
                 }
                 let (state, mark) = self.read(memory, call)?;
@@ -107,7 +102,7 @@ impl<S: Snapshot> BlockingWatch<S> {
         self.target.run(deadline, ("wait_settled", "a change that lasts"), |call| {
             self.memory.lend(call, |memory| {
                 loop {
-                    memory.await_event(&self.target.client, call)?;
+                    memory.await_change(call)?;
                     let (mut state, mut mark) = self.read(memory, call)?;
                     let mut settled = Deadline::after(quiet);
                     loop {
@@ -167,18 +162,20 @@ impl<S: Snapshot> BlockingWatch<S> {
     ) -> Result<(Option<S::State>, Option<Mark>)> {
         let client = &self.target.client;
         loop {
-            let epoch = client.shared().epoch_and_state().0;
-            // The server of a new session may lag behind the last one, and show an older state.
-            if memory.epoch.is_some_and(|last| last != epoch) {
+            let before = client.scope().connection();
+            if memory.reread.is_some_and(|reread| reread.needs_sync(before)) {
                 call.catch_up(client)?;
             }
             let (state, watch) = self.read_as_it_is(call)?;
-            if client.shared().epoch_and_state().0 == epoch {
+            let connection = client.scope().connection();
+            if connection.epoch == before.epoch {
                 let mark = state.as_ref().map(S::mark);
-                let (events, connection) = (watch.events().clone(), client.shared().connection());
-                self.freshness.prepare(Some(Reading { events, connection }));
-                memory.note_read(watch, &mark);
-                (memory.epoch, memory.connection) = (Some(epoch), connection);
+                let events = watch.events().clone();
+                self.freshness.prepare(Some(Reading { events, connection: connection.number }));
+                memory.watch = Some(watch);
+                memory.reread =
+                    Some(Reread::after_read(Coverage::Changes, connection, Instant::now()));
+                memory.is_undelivered = memory.delivered.as_ref() != Some(&mark);
                 return Ok((state, mark));
             }
         }
@@ -202,29 +199,22 @@ impl<S: Snapshot> BlockingWatch<S> {
 }
 
 impl Memory {
-    fn note_read(&mut self, watch: Watch, mark: &Option<Mark>) {
-        (self.watch, self.since) = (Some(watch), Some(Instant::now()));
-        self.is_undelivered = self.delivered.as_ref() != Some(mark);
+    /// Returns the watch and the schedule of the state that was returned last. `None` if the node
+    /// has to be read first.
+    fn watched(&self) -> Option<(&Watch, Reread)> {
+        if self.is_undelivered { None } else { self.watch.as_ref().zip(self.reread) }
     }
 
-    /// When to read the state again although the watch has reported nothing.
-    fn check_at(&self) -> Option<Instant> {
-        self.since?.checked_add(REREAD_INTERVAL)
+    /// Whether the state that was returned last needs no new read.
+    fn is_unchanged(&self, client: &Client) -> bool {
+        let Some((watch, reread)) = self.watched() else { return false };
+        client.scope().reread_reason(&reread, watch.has_news()).is_none()
     }
 
-    /// Whether the state is still the one returned last, as far as the watch has reported.
-    fn has_no_event(&self, client: &Client) -> bool {
-        let has_reconnected = client.shared().connection() != self.connection;
-        if has_reconnected || self.check_at().is_some_and(|at| at <= Instant::now()) {
-            return false;
-        }
-        !self.is_undelivered && self.watch.as_ref().is_some_and(|watch| !watch.has_news())
-    }
-
-    /// Waits for the event of the watch, if one is set.
-    fn await_event(&self, client: &Client, call: &Call<'_>) -> Result<()> {
-        while self.has_no_event(client) {
-            call.wait_for_until(self.watch.as_ref().as_slice(), Deadline(self.check_at()))?;
+    /// Waits until the node has to be read.
+    fn await_change(&self, call: &Call<'_>) -> Result<()> {
+        if let Some((watch, reread)) = self.watched() {
+            call.wait_for_reread(&[watch], reread, Deadline::NEVER)?;
         }
         Ok(())
     }

@@ -20,9 +20,11 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::client::Client;
-use crate::client::call::repeat::pause_after;
 use crate::client::op::{self, Operation};
-use crate::client::rules::reread::{REREAD_INTERVAL, UNREADABLE_BACKOFF};
+use crate::client::rules::reread::{
+    Coverage, Reread, SessionConnection, UNREADABLE_BACKOFF, caught_up,
+};
+use crate::client::rules::retry::RetryPacer;
 use crate::client::task::background::Background;
 use crate::client::watch::states::StateListener;
 use crate::client::watch::{ArmedWatch, Watcher};
@@ -63,14 +65,12 @@ struct Progress<S: Snapshot> {
     listener: Option<StateListener>,
     /// The request that sets the watch, or the `sync` before it, has not been answered yet.
     is_reading: bool,
-    /// Before the next request, after a server refused the last one for now; grows until one
-    /// answers.
-    pause: Duration,
+    pacer: RetryPacer,
+    /// The backoff before the next read, while the node is unreadable. Otherwise zero.
+    unreadable_backoff: Duration,
     delivered: Option<Delivered>,
-    /// When the state was read or compared with the servers last.
-    checked: Instant,
-    /// The session in which the state is read, counted over the life of the client.
-    epoch: u64,
+    /// When to compare the state with the servers, and in which session it was read.
+    reread: Reread,
     /// The connection that the event thread was notified of last. Its replies come after that.
     connection: u64,
     /// `None` while it runs.
@@ -107,10 +107,10 @@ impl<S: Snapshot> CallbackWatch<S> {
                 armed: None,
                 listener: None,
                 is_reading: true,
-                pause: Duration::ZERO,
+                pacer: RetryPacer::default(),
+                unreadable_backoff: Duration::ZERO,
                 delivered: None,
-                checked: Instant::now(),
-                epoch: client.shared().epoch_and_state().0,
+                reread: client.scope().schedule_reread(Coverage::ChangesAndReconnects),
                 callback: Some(callback),
             }),
         });
@@ -150,10 +150,11 @@ impl<S: Snapshot> CallbackWatch<S> {
         drop(garbage);
     }
 
-    /// Compares the state with the servers if that was not done for [`REREAD_INTERVAL`]. Does not wait.
-    /// Returns false once the watch has ended.
+    /// Compares the state with the servers if that is due. Does not wait. Returns false once the
+    /// watch has ended.
     fn check(self: &Arc<Self>) -> bool {
-        let is_due = self.progress.lock().checked.elapsed() >= REREAD_INTERVAL;
+        let is_due =
+            self.client.scope().reread_reason(&self.progress.lock().reread, false).is_some();
         if is_due && self.client.state().is_connected() {
             self.compare();
         }
@@ -177,7 +178,7 @@ impl<S: Snapshot> CallbackWatch<S> {
         if progress.is_reading || self.is_stopped() {
             return;
         }
-        progress.checked = Instant::now();
+        progress.reread.postpone(Instant::now());
         drop(progress);
         let again = self.clone();
         let exists = op::Exists::new(self.path.to_string());
@@ -222,37 +223,47 @@ impl<S: Snapshot> CallbackWatch<S> {
         if self.is_stopped() || self.progress.lock().is_reading {
             return;
         }
-        let epoch = self.client.shared().epoch_and_state().0;
-        let last = std::mem::replace(&mut self.progress.lock().epoch, epoch);
-        let submitted = if last == epoch { self.submit_read() } else { self.submit_sync(last) };
+        let connection = self.client.scope().connection();
+        let needs_sync = self.progress.lock().reread.needs_sync(connection);
+        let submitted = if needs_sync { self.submit_sync(connection) } else { self.submit_read() };
         if let Err(error) = submitted {
             self.end(error);
         }
     }
 
-    /// Reads once the server has applied all earlier transactions. The server of a new session may
-    /// lag behind that of the `last` one, and show an older state. A server without a quorum
-    /// refuses, and is used as it is.
-    fn submit_sync(self: &Arc<Self>, last: u64) -> Result<()> {
-        let again = self.clone();
-        let synced = move |synced: Result<String>| {
-            let mut progress = again.progress.lock();
+    /// Sends a `sync` in the new session of `connection`, and reads the node after its reply.
+    fn submit_sync(self: &Arc<Self>, connection: SessionConnection) -> Result<()> {
+        let watch = self.clone();
+        let on_reply = move |reply: Result<String>| {
+            let reply = caught_up(reply);
+            let mut progress = watch.progress.lock();
             progress.is_reading = false;
-            progress.pause = pause_after(&synced, progress.pause);
-            let may_lag =
-                |error: Error| error.is_transient() && error.code() != Some(Code::NotReadOnly);
-            if synced.is_err_and(may_lag) {
-                progress.epoch = last;
+            progress.pacer.note_reply(&reply);
+            progress.unreadable_backoff = Duration::ZERO;
+            if reply.is_ok() {
+                let coverage = Coverage::ChangesAndReconnects;
+                progress.reread = Reread::after_read(coverage, connection, Instant::now());
             }
             drop(progress);
-            again.read();
+            match reply {
+                Ok(()) => watch.read(),
+                Err(error) => watch.on_error(error),
+            }
         };
         let sync = op::Sync::new(self.path.to_string());
         let mut progress = self.progress.lock();
         progress.is_reading = true;
-        let pause = progress.pause;
+        let delay = self.next_delay(&mut progress);
         drop(progress);
-        Background::submit_with(&self.client, pause, sync, synced).map(drop)
+        Background::submit_with(&self.client, delay, sync, on_reply).map(drop)
+    }
+
+    /// Returns the delay before the request that is about to be sent.
+    fn next_delay(&self, progress: &mut Progress<S>) -> Duration {
+        match self.client.scope().take_backoff(&mut progress.pacer) {
+            Some(backoff) => backoff.delay,
+            None => progress.unreadable_backoff,
+        }
     }
 
     fn submit_read(self: &Arc<Self>) -> Result<()> {
@@ -273,7 +284,8 @@ impl<S: Snapshot> CallbackWatch<S> {
             return Ok(());
         }
         let before = progress.armed.take();
-        progress.armed = Background::submit_with(&self.client, progress.pause, read, done)?;
+        let delay = self.next_delay(&mut progress);
+        progress.armed = Background::submit_with(&self.client, delay, read, done)?;
         progress.is_reading = true;
         drop(progress);
         drop(before);
@@ -319,12 +331,8 @@ impl<S: Snapshot> CallbackWatch<S> {
 
     fn on_error(self: &Arc<Self>, error: Error) {
         match error {
-            // Goes on in the next session; a handle that is pinned to this one is refused.
-            Error::SessionExpired { .. } => self.read(),
-            // After a pause, if a server refused for now.
-            error if error.is_transient() => self.read(),
-            // After a pause too: it may be allowed later. Asked first, because a callback that
-            // panics ends this step.
+            error if self.client.scope().is_retryable(&error) => self.read(),
+            // Send the next read first, because a callback that panics ends this step.
             error if self.may_pass(&error) => {
                 self.read();
                 self.deliver(Err(error), Delivered::Refused, None);
@@ -372,10 +380,14 @@ impl<S: Snapshot> CallbackWatch<S> {
     /// watch all the same, which is removed here.
     fn note_answer<T>(&self, answer: &Result<T>) {
         let mut progress = self.progress.lock();
-        (progress.is_reading, progress.checked) = (false, Instant::now());
-        progress.pause = match answer {
-            Err(error) if self.may_pass(error) => UNREADABLE_BACKOFF.after(progress.pause),
-            answer => pause_after(answer, progress.pause),
+        progress.is_reading = false;
+        progress.reread.postpone(Instant::now());
+        progress.pacer.note_reply(answer);
+        progress.unreadable_backoff = match answer {
+            Err(error) if self.may_pass(error) => {
+                UNREADABLE_BACKOFF.after(progress.unreadable_backoff)
+            }
+            _ => Duration::ZERO,
         };
         let armed = if self.is_stopped() { progress.armed.take() } else { None };
         drop(progress);

@@ -8,22 +8,21 @@ use std::time::Instant;
 use super::one_shot_watches::OneShotWatches;
 use super::persistent_watch::PersistentWatch;
 use super::{Tree, TreeSync};
-use crate::client::Client;
-use crate::client::op::{self, WatchMode};
+use crate::client::rules::reread::{Coverage, Reread, RereadReason};
 use crate::client::session::Session;
-use crate::client::task::{Polled, Stop, Turn};
+use crate::client::task::{Polled, Suspend, Turn};
+use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::io::handoff::watch_events::WatchEvents;
-use crate::proto::code::Code;
 use crate::proto::event::EventKind;
-use crate::session::features::ServerFeature;
 
 pub(super) struct Follower {
     watches: Watches,
     state: State,
     /// Whether the nodes of an earlier report were read.
     has_read: bool,
-    check_at: Deadline,
+    /// When to compare every node with the server.
+    reread: Reread,
 }
 
 enum State {
@@ -60,21 +59,20 @@ impl Report {
 }
 
 impl Follower {
-    /// Sets the recursive watch, if the servers have such watches.
-    pub(super) fn begin(sync: &TreeSync, session: &Session, turn: &mut Turn<'_>) -> Polled<Self> {
-        let add = |watcher| op::AddWatch::with(&*sync.root, WatchMode::Recursive, watcher);
-        // Once the request is sent, its reply has to be taken.
-        let asks = turn.has_request() || session.knows(ServerFeature::PersistentWatches);
-        let mut watches = match asks.then(|| turn.watch(session, add)).transpose()? {
-            Some(Ok(((), watch))) => Watches::Persistent(PersistentWatch::new(watch)),
-            Some(Err(error)) if error.code() != Some(Code::Unimplemented) => {
-                return Err(error.into());
-            }
-            _ => Watches::OneShot(OneShotWatches::new(session, turn)),
-        };
+    /// Follows the tree with the recursive `watch` on its root.
+    pub(super) fn persistent(sync: &TreeSync, session: &Session, watch: Watch) -> Self {
+        Self::new(sync, session, Watches::Persistent(PersistentWatch::new(watch)))
+    }
+
+    /// Follows the tree with two one-shot watches for each node.
+    pub(super) fn one_shot(sync: &TreeSync, session: &Session, turn: &Turn<'_>) -> Self {
+        Self::new(sync, session, Watches::OneShot(OneShotWatches::new(session, turn)))
+    }
+
+    fn new(sync: &TreeSync, session: &Session, mut watches: Watches) -> Self {
         watches.compare_all(sync);
-        let state = State::Filling(session.clone());
-        Ok(Self { watches, state, has_read: false, check_at: Deadline::NEVER })
+        let reread = watches.schedule_reread(sync);
+        Self { watches, state: State::Filling(session.clone()), has_read: false, reread }
     }
 
     /// Succeeds when the session has ended.
@@ -84,13 +82,13 @@ impl Follower {
                 State::Filling(session) => {
                     self.watches.run(sync, session, turn)?;
                     sync.tree.change(|tree| tree.queue = Some(self.watches.events().clone()));
-                    self.check_at = sync.next_check();
+                    self.reread = self.watches.schedule_reread(sync);
                 }
                 State::Reporting => {}
                 &State::Reading { ref session, seen, compares_all } => {
                     self.watches.run(sync, session, turn)?;
                     if compares_all {
-                        self.check_at = sync.next_check();
+                        self.reread = self.watches.schedule_reread(sync);
                     }
                     sync.tree.change(|tree| tree.complete_up_to(seen));
                     // Only the second pass settles what the first one has read.
@@ -100,10 +98,10 @@ impl Follower {
                     }
                 }
                 State::Waiting(until) => {
-                    let has_news = self.watches.events().has_news()
-                        || self.watches.is_incomplete(&sync.client);
-                    if !has_news && !until.is_over() {
-                        return Err(Stop::Wait(*until));
+                    let has_event = self.watches.events().has_news();
+                    let reason = sync.client.scope().reread_reason(&self.reread, has_event);
+                    if reason.is_none() && !until.is_over() {
+                        return Err(Suspend::Wait(*until));
                     }
                 }
             }
@@ -120,9 +118,11 @@ impl Follower {
         // The events of all transactions up to this one are in the queue already.
         let seen = sync.seen.get();
         let connection = sync.client.shared().connection();
+        let reason = sync.client.scope().reread_reason(&self.reread, false);
         // Under one lock: a change that was announced is in the queue, or the tree is not fresh.
         let mut report = sync.tree.change(|tree| {
-            let report = self.watches.report(&sync.client);
+            let mut report = self.watches.report();
+            report.is_incomplete |= reason == Some(RereadReason::Reconnect);
             tree.is_fresh &= report.is_empty();
             report
         });
@@ -132,12 +132,12 @@ impl Follower {
             return Ok(None);
         }
         let skipped = sync.unreadable.borrow_mut().due(Instant::now());
-        let compares_all = report.is_incomplete || self.check_at.is_over();
+        let compares_all = report.is_incomplete || reason.is_some();
         if report.is_empty() && skipped.is_empty() && !compares_all {
             sync.tree.change(|tree| tree.fresh(seen, connection));
             sync.refused.set(Some(false));
             let again = Deadline(sync.unreadable.borrow().at);
-            return Ok(Some(State::Waiting(again.min(self.check_at))));
+            return Ok(Some(State::Waiting(again.min(self.reread.deadline()))));
         }
         report.changed.extend(skipped);
         let session = sync.client.session()?;
@@ -153,10 +153,17 @@ impl Follower {
 }
 
 impl Watches {
-    /// Whether changes may be missing, although no event says so. A persistent watch gets an event
-    /// after each reconnect.
-    fn is_incomplete(&self, client: &Client) -> bool {
-        matches!(self, Self::OneShot(watches) if watches.has_reconnected(client))
+    /// Schedules the next comparison of all nodes, after one has ended.
+    fn schedule_reread(&self, sync: &TreeSync) -> Reread {
+        let nodes = sync.tree.lock().nodes.len();
+        let current = sync.client.scope().connection();
+        let connection = match self {
+            // The client may have reconnected during the comparison.
+            Self::OneShot(watches) => watches.compared_on().unwrap_or(current),
+            Self::Persistent(_) => current,
+        };
+        let reports_reconnects = matches!(self, Self::Persistent(_));
+        Reread::after_read(Coverage::Tree { nodes, reports_reconnects }, connection, Instant::now())
     }
 
     fn compare_all(&mut self, sync: &TreeSync) {
@@ -182,8 +189,8 @@ impl Watches {
     }
 
     /// Takes out the events that have arrived.
-    fn report(&mut self, client: &Client) -> Report {
-        let mut report = Report { is_incomplete: self.is_incomplete(client), ..Report::default() };
+    fn report(&mut self) -> Report {
+        let mut report = Report::default();
         loop {
             let event = match self {
                 Self::Persistent(watch) => watch.try_recv(),

@@ -31,9 +31,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::Client;
-use crate::client::rules::reread::{REREAD_INTERVAL, UNREADABLE_POLL_INTERVAL};
+use crate::client::op::{self, WatchMode};
+use crate::client::rules::reread::UNREADABLE_POLL_INTERVAL;
 use crate::client::session::Session;
-use crate::client::task::{Polled, Stop, Task, TaskHandle, Turn};
+use crate::client::task::request::{TaskRequest, WatchRequest};
+use crate::client::task::{Polled, Suspend, Task, TaskHandle, Turn};
 use crate::deadline::Deadline;
 use crate::error::{At, Error, RecipeError, Result};
 use crate::io::logging::client_log;
@@ -44,6 +46,7 @@ use crate::proto::stat::Stat;
 use crate::recipes::cache::nodes::Known;
 use crate::recipes::cache::pattern::Pattern;
 use crate::recipes::common::waitable::Waitable;
+use crate::session::features::ServerFeature;
 use crate::session::state::SessionState;
 use follow::Follower;
 use unreadable::Unreadable;
@@ -75,8 +78,10 @@ enum Phase {
     /// Waits for this time, and then for a session.
     Idle(Deadline),
     /// Waits until the server has caught up.
-    CatchUp(Session),
-    SetWatch(Session),
+    CatchUp(Session, TaskRequest<String>),
+    /// Watches the nodes with a persistent watch if the servers may have such watches.
+    ChooseWatches(Session),
+    AddWatch(Session, WatchRequest<()>),
     /// Keeps the tree up to date until the session ends.
     Follow(Box<Follower>),
 }
@@ -86,8 +91,8 @@ impl Task for SyncTask {
         loop {
             let pause = match self.follow_session(turn) {
                 Ok(()) => Duration::ZERO,
-                Err(Stop::Wait(until)) => return Ok(until),
-                Err(Stop::Failed(error)) => self.sync.pause_after(error)?,
+                Err(Suspend::Wait(until)) => return Ok(until),
+                Err(Suspend::Failed(error)) => self.sync.pause_after(error)?,
             };
             self.phase = Phase::Idle(Deadline::after(pause));
             self.sync.tree.change(Tree::session_ended);
@@ -114,22 +119,41 @@ impl SyncTask {
         loop {
             self.phase = match &mut self.phase {
                 Phase::Idle(until) => {
-                    turn.pause(*until)?;
+                    turn.sleep_until(*until)?;
                     sync.seen.set(0);
                     // Or nodes that the server does not have yet would be reported as deleted.
                     let catches_up = sync.pattern.is_some() || sync.tree.lock().nodes.len() > 0;
                     let session = turn.session()?;
-                    if catches_up { Phase::CatchUp(session) } else { Phase::SetWatch(session) }
+                    if catches_up {
+                        Phase::CatchUp(session, TaskRequest::default())
+                    } else {
+                        Phase::ChooseWatches(session)
+                    }
                 }
-                Phase::CatchUp(session) => {
-                    turn.catch_up(session)??;
+                Phase::CatchUp(session, request) => {
+                    request.catch_up(turn, session)??;
                     if let Some(zxid) = latest_zxid(session) {
                         sync.tree.change(|tree| tree.servers_are_at(zxid));
                     }
-                    Phase::SetWatch(session.clone())
+                    Phase::ChooseWatches(session.clone())
                 }
-                Phase::SetWatch(session) => {
-                    Phase::Follow(Box::new(Follower::begin(sync, session, turn)?))
+                Phase::ChooseWatches(session) => {
+                    if session.knows(ServerFeature::PersistentWatches) {
+                        Phase::AddWatch(session.clone(), TaskRequest::default())
+                    } else {
+                        Phase::Follow(Box::new(Follower::one_shot(sync, session, turn)))
+                    }
+                }
+                Phase::AddWatch(session, request) => {
+                    let add =
+                        |watcher| op::AddWatch::with(&*sync.root, WatchMode::Recursive, watcher);
+                    Phase::Follow(Box::new(match request.watch(turn, session, add)? {
+                        Ok(((), watch)) => Follower::persistent(sync, session, watch),
+                        Err(error) if error.code() == Some(Code::Unimplemented) => {
+                            Follower::one_shot(sync, session, turn)
+                        }
+                        Err(error) => return Err(error.into()),
+                    }))
                 }
                 Phase::Follow(follower) => return follower.run(sync, turn),
             };
@@ -262,12 +286,6 @@ impl TreeSync {
         self.seen.set(self.seen.get().max(zxid));
     }
 
-    /// Returns when to compare every node with the server, if nothing else makes that necessary.
-    fn next_check(&self) -> Deadline {
-        let nodes = u32::try_from(self.tree.lock().nodes.len()).unwrap_or(u32::MAX);
-        Deadline::after(REREAD_INTERVAL.max(CHECK_PER_NODE.saturating_mul(nodes)))
-    }
-
     /// Those of the nodes that a `Glob` which is being opened has not read.
     fn unread_by_glob(&self, paths: &[Arc<str>]) -> Vec<Arc<str>> {
         let tree = self.tree.lock();
@@ -287,10 +305,6 @@ pub(super) fn latest_zxid(client: &Client) -> Option<i64> {
 
 /// The number of nodes that are read at a time.
 const WINDOW: usize = 1024;
-
-/// The time between two comparisons of all nodes, for each node. This limits a large cache to 100
-/// reads per second on average.
-const CHECK_PER_NODE: Duration = Duration::from_millis(10);
 
 /// The size in bytes from which data is not read again to find out whether it has changed.
 const LARGE: i32 = 1024;

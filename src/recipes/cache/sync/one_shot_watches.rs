@@ -15,14 +15,15 @@ use std::mem::take;
 use std::sync::Arc;
 
 use super::{TreeSync, WINDOW};
+use crate::client::Pending;
 use crate::client::call::Call;
 use crate::client::chroot::Chroot;
 use crate::client::op;
+use crate::client::rules::reread::SessionConnection;
 use crate::client::session::Session;
 use crate::client::task::{Polled, Turn};
 use crate::client::watch::ArmedWatch;
 use crate::client::watch::queue::WatchQueue;
-use crate::client::{Client, Pending};
 use crate::error::{Error, Result};
 use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::child_names::ChildNames;
@@ -37,7 +38,7 @@ pub(super) struct OneShotWatches {
     /// By path: those of the nodes that exist, and of the root.
     armed: HashMap<Arc<str>, Armed>,
     /// The connection on which the last visit of all nodes got its first answer.
-    connection: Option<u64>,
+    connection: Option<SessionConnection>,
     /// Whether all nodes were visited once.
     is_filled: bool,
     pass: Pass,
@@ -120,9 +121,9 @@ impl OneShotWatches {
         self.watch_queue.events()
     }
 
-    /// Whether the client has reconnected since all nodes were visited.
-    pub(super) fn has_reconnected(&self, client: &Client) -> bool {
-        self.connection != Some(client.shared().connection())
+    /// Returns the connection on which the last comparison of all nodes began.
+    pub(super) fn compared_on(&self) -> Option<SessionConnection> {
+        self.connection
     }
 
     /// Plans to compare every node with the server, by one request each, and to read what has
@@ -198,7 +199,7 @@ impl OneShotWatches {
             }
             let lost = matches!(data, Found::Unknown) || matches!(children, Found::Unknown);
             if !lost {
-                self.connection.get_or_insert_with(|| session.shared().connection());
+                self.connection.get_or_insert_with(|| session.scope().connection());
             }
             // Created again between the two reads: read it again. If it was deleted between them,
             // the event of the first read's watch names it.
@@ -297,16 +298,14 @@ impl OneShotWatches {
 /// Takes an answer that has arrived. Returns the watch if the server has set it.
 fn answer<T>(
     submitted: Option<Submitted<T>>,
-    turn: &mut Turn<'_>,
+    turn: &Turn<'_>,
 ) -> Result<(Found<T>, Option<ArmedWatch>)> {
     let Some((pending, watch)) = submitted else { return Ok((Found::Watched, None)) };
-    let reply = turn.call.wait(pending);
-    turn.note_reply(&reply);
-    match reply {
+    match turn.call.wait(pending) {
         Ok(reply) => Ok((Found::Answer(reply), watch)),
         Err(error) if error.is_no_node() => Ok((Found::NoNode, None)),
         Err(error) if error.code() == Some(Code::NoAuth) => Ok((Found::Refused(error), None)),
-        Err(error) if error.is_transient() => Ok((Found::Unknown, None)),
+        Err(error) if turn.is_retryable(&error) => Ok((Found::Unknown, None)),
         Err(error) => Err::<_, Error>(error),
     }
 }

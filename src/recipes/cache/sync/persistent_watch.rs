@@ -305,11 +305,6 @@ impl<R> Reads<R> {
             let Some((batch, pending)) = self.in_flight.pop_front() else { return Ok(()) };
             let mut answers = Vec::with_capacity(batch.len());
             let replies = turn.call.wait_all(pending)?;
-            let refused = replies.iter().find(|it| it.as_ref().is_err_and(|it| it.is_transient()));
-            refused
-                .or_else(|| replies.first())
-                .into_iter()
-                .for_each(|reply| turn.note_reply(reply));
             for (path, reply) in batch.into_iter().zip(replies) {
                 match reply {
                     Ok(reply) => answers.push((path, Some(reply))),
@@ -321,7 +316,7 @@ impl<R> Reads<R> {
                         sync.skip(&path, error)?;
                         answers.push((path, None));
                     }
-                    Err(error) if error.is_transient() => self.waiting.push_back(path),
+                    Err(error) if turn.is_retryable(&error) => self.waiting.push_back(path),
                     Err(error) => return Err(error.into()),
                 }
             }
