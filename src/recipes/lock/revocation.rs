@@ -14,10 +14,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::client::call::Call;
-use crate::client::call::wait::{Signal, WakeReason};
+use crate::client::call::wait::Signal;
 use crate::client::deletion::Deletion;
 use crate::client::op;
-use crate::client::rules::reread::REREAD_INTERVAL;
+use crate::client::rules::reread::{Coverage, Reread};
 use crate::client::session::Session;
 use crate::client::task::background::Background;
 use crate::client::watch::queue::WatchQueue;
@@ -43,7 +43,7 @@ pub struct Revocation {
     watch: Watch,
     requested: bool,
     /// When to read the node again without an event.
-    check_at: Deadline,
+    reread: Reread,
 }
 
 impl Revocation {
@@ -55,14 +55,14 @@ impl Revocation {
             .retry_until_deadline()
             .run(|call| read(session, path, &deletion, call))?;
         held.stop_at(Arc::new(RevokeSignal::new(session, path, requested)));
-        let check_at = Deadline::after(REREAD_INTERVAL);
+        let reread = session.scope().schedule_reread(Coverage::Changes);
         Ok(Self {
             session: session.clone(),
             path: path.to_owned(),
             deletion,
             watch,
             requested,
-            check_at,
+            reread,
         })
     }
 
@@ -84,17 +84,16 @@ impl Revocation {
     }
 
     fn wait(&mut self, op: &'static str, timeout: Duration) -> Result<bool> {
-        let Self { session, path, deletion, watch, requested, check_at } = self;
+        let Self { session, path, deletion, watch, requested, reread } = self;
         // Fails if the session has ended, even if there is no time to wait.
         session.session()?;
         let until = Deadline::after(timeout);
         session.new_call(op, path).retry_until_deadline().until(Deadline::NEVER).run(|call| {
             while !*requested {
                 let while_sure = call.interrupted_by(session);
-                let waited = while_sure.wait_for_until(&[watch], until.min(*check_at));
+                let waited = while_sure.wait_for_reread(&[&*watch], *reread, until);
                 let has_event = watch.has_news();
-                let is_due =
-                    has_event || check_at.is_over() || matches!(waited, Ok(WakeReason::Check));
+                let is_due = session.scope().reread_reason(reread, has_event).is_some();
                 // After an event, the read has the time of a call, however little is left of the
                 // wait.
                 let limit =
@@ -112,7 +111,7 @@ impl Revocation {
                     Err(Error::Timeout { .. }) if !has_event => {}
                     Err(error) => return Err(error),
                 }
-                *check_at = Deadline::after(REREAD_INTERVAL);
+                *reread = session.scope().schedule_reread(Coverage::Changes);
             }
             Ok(true)
         })
@@ -142,7 +141,7 @@ struct RevokeSignal {
     path: String,
     events: WatchQueue,
     /// The watch, and when to read the node again without an event.
-    armed: Mutex<(Option<ArmedWatch>, Deadline)>,
+    armed: Mutex<(Option<ArmedWatch>, Reread)>,
     replies: Arc<Replies>,
 }
 
@@ -159,7 +158,7 @@ impl RevokeSignal {
             background: Background::of(session),
             path: path.to_owned(),
             events: WatchQueue::new(),
-            armed: Mutex::new((None, Deadline::NEVER)),
+            armed: Mutex::new((None, session.scope().schedule_reread(Coverage::Changes))),
             replies: Arc::new(Replies {
                 is_requested: is_requested.into(),
                 is_unread: true.into(),
@@ -188,15 +187,22 @@ impl RevokeSignal {
 
 impl Signal for RevokeSignal {
     fn is_set(&self) -> bool {
-        if self.replies.is_requested.load(Ordering::SeqCst) {
-            return true;
+        self.replies.is_requested.load(Ordering::SeqCst)
+    }
+
+    fn refresh(&self) -> Deadline {
+        if self.is_set() {
+            return Deadline::NEVER;
         }
-        let mut armed = self.armed.lock();
+        let scope = self.background.scope();
+        let (watch, reread) = &mut *self.armed.lock();
         let has_event = std::iter::from_fn(|| self.events.try_recv()).count() > 0;
-        if self.replies.is_unread.swap(false, Ordering::SeqCst) || has_event || armed.1.is_over() {
-            *armed = (self.read(), Deadline::after(REREAD_INTERVAL));
+        let is_unread = self.replies.is_unread.swap(false, Ordering::SeqCst);
+        if is_unread || scope.reread_reason(reread, has_event).is_some() {
+            *reread = scope.schedule_reread(Coverage::Changes);
+            *watch = self.read();
         }
-        false
+        reread.deadline()
     }
 
     fn waiters(&self) -> &Waiters {
