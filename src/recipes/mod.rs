@@ -174,6 +174,7 @@
 // | how does a guard learn that its node is gone? | `common/held_node.rs` |
 // | what is the fence of a holder? | `common/protected_node.rs`: the czxid of its node |
 // | after a lost reply, is the node that is found this session's? | `common/protected_node.rs`; the search is `client/protected.rs` |
+// | when is a request retried, a node read again, a parent created? | `client/rules` |
 // | what ends a call of a recipe: deadline, cancel, close? | `client/call/wait.rs` |
 // | what does a cache read again after a reconnect? | `ToDo` in `cache/sync/persistent_watch.rs` |
 

@@ -8,6 +8,8 @@ mod locks;
 mod members;
 mod queues;
 mod refusals;
+mod restores;
+mod retries;
 mod round_trips;
 mod silence;
 mod values;
