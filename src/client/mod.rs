@@ -56,7 +56,7 @@ use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::io::command::{Command, Question, QuestionError};
 use crate::io::logging::Label;
-use crate::io::shared::Shared;
+use crate::io::shared::{ConnectedServer, Shared};
 use crate::session::hosts::ConnectString;
 use crate::session::state::SessionState;
 use crate::session::watches::WatchId;
@@ -154,13 +154,9 @@ impl Client {
         self.scope.ended(op, path)
     }
 
-    /// Refuses a call that would never complete in a forked child, which has no IO thread. Calls
-    /// that wait for a reply notice the fork while they wait.
+    /// See [`Scope::check_fork`].
     pub(crate) fn check_fork(&self, op: &'static str, path: &str) -> Result<()> {
-        if self.shared().is_forked() {
-            return Err(Error::Forked { at: At::new(op, path) });
-        }
-        Ok(())
+        self.scope.check_fork(op, path)
     }
 
     /// Returns the deadline of a call that begins now.
@@ -198,9 +194,15 @@ impl Client {
     }
 
     /// Returns the current state as this process knows it. It may already be out of date when you
-    /// read it.
+    /// read it. In a forked child, the state is [`SessionState::Closed`].
     #[doc(alias("zoo_state", "getState", "client_state"))]
     pub fn state(&self) -> SessionState {
+        if self.shared().is_forked() { SessionState::Closed } else { self.published_state() }
+    }
+
+    /// Returns the state that the IO thread has published last. Unlike [`state`](Self::state), this
+    /// needs no system call. It is for calls, which check for a fork when they wait.
+    fn published_state(&self) -> SessionState {
         self.shared().epoch_and_state().1
     }
 
@@ -237,7 +239,7 @@ impl Client {
     /// Returns the server that the client is connected to, as written in the connect string, or
     /// `None` if there is no connection.
     pub fn connected_host(&self) -> Option<String> {
-        self.shared().server().map(|server| server.host)
+        self.connected_server().map(|server| server.host)
     }
 
     /// Returns the IP address and port of the server that the client is connected to, or `None` if
@@ -245,7 +247,11 @@ impl Client {
     /// is.
     #[doc(alias("zookeeper_get_connected_host", "zoo_get_current_server"))]
     pub fn connected_address(&self) -> Option<SocketAddr> {
-        self.shared().server()?.address
+        self.connected_server()?.address
+    }
+
+    fn connected_server(&self) -> Option<ConnectedServer> {
+        if self.shared().is_forked() { None } else { self.shared().server() }
     }
 
     /// Replaces the list of servers. `hosts` is a connect string; its chroot is ignored.

@@ -64,6 +64,15 @@ impl Scope {
         if state.is_terminal() { Err(self.ended(op, path)) } else { Ok(epoch) }
     }
 
+    /// Fails in a forked child, which has none of the client's threads. Nothing there would wake a
+    /// waiter, or update a copy of a node. Call this before taking a lock that those threads use.
+    pub(crate) fn check_fork(&self, op: &'static str, path: &str) -> Result<()> {
+        if self.shared.is_forked() {
+            return Err(Error::Forked { at: At::new(op, path) });
+        }
+        Ok(())
+    }
+
     /// Returns why no more requests are accepted.
     pub(super) fn ended(&self, op: &'static str, path: &str) -> Error {
         let at = At::new(op, path);

@@ -30,7 +30,7 @@ impl Client {
     /// * [`Error::Closed`] or [`Error::AuthFailed`] if the client has ended.
     pub fn session(&self) -> Result<Session> {
         let epoch = self.check_session("session", "")?;
-        let state = self.state();
+        let state = self.published_state();
         let id = self.shared().session_id();
         if matches!(state, SessionState::Connecting | SessionState::Expired) {
             return Err(Error::SessionExpired { sent: false, at: At::new("session", "") });
@@ -128,7 +128,7 @@ impl Session {
             0 => {
                 let id = self.client.shared().session_id();
                 // Checked after reading the id, which may be that of the next session.
-                if self.is_alive() { id } else { 0 }
+                if self.is_current() { id } else { 0 }
             }
             id => id,
         }
@@ -140,6 +140,11 @@ impl Session {
     /// The session may nevertheless have expired. For a reliable answer, use
     /// [`is_sure`](Self::is_sure).
     pub fn is_alive(&self) -> bool {
+        self.is_current() && !self.client.shared().is_forked()
+    }
+
+    /// Whether this is the client's current session, in the state that was published last.
+    fn is_current(&self) -> bool {
         let (epoch, state) = self.client.shared().epoch_and_state();
         Some(epoch) == self.client.scope().pin
             && !state.is_terminal()
@@ -158,13 +163,13 @@ impl Session {
     /// told the leader that the client is alive. It is sufficient for session timeouts of at least
     /// two ticks, which is the servers' default minimum.
     pub fn deadline(&self) -> Option<Instant> {
-        if self.loss_so_far().is_some() || !self.is_alive() {
+        if self.loss_so_far().is_some() || !self.is_current() {
             return None;
         }
         let shared = self.client.shared();
         let until = shared.lease_until()?.checked_sub(session_lease::margin(shared.timeout()));
         // Checked again: the values may have been those of the next session.
-        if self.is_alive() { until } else { None }
+        if self.is_current() { until } else { None }
     }
 
     /// Whether this process can rely on the session now: no loss has been detected, and the
@@ -236,7 +241,7 @@ impl Session {
     pub(crate) fn refreshed(&self) -> Self {
         let mut lease = self.client.shared().lease();
         // Checked after reading the lease, which may be that of the next session.
-        if !self.is_alive() {
+        if !self.is_current() {
             lease = Arc::new(SessionLease::over(Loss::Expired));
         }
         Self::new(self.client.clone(), self.id, lease)

@@ -251,7 +251,11 @@ impl Client {
 
     /// Calls `read` behind a `sync`. A server without a quorum is used as it is.
     fn latest<T>(&self, call: &Call<'_>, mut read: impl FnMut() -> Result<T>) -> Result<T> {
-        if must_confirm(false, self.state()) { call.up_to_date(self, read) } else { read() }
+        if must_confirm(false, self.published_state()) {
+            call.up_to_date(self, read)
+        } else {
+            read()
+        }
     }
 
     /// Returns a handle without a chroot.

@@ -153,6 +153,10 @@ impl<'a> CallBuilder<'a> {
         cancel: &Cancel,
         work: impl FnOnce(&Call<'_>) -> Result<T>,
     ) -> Result<T> {
+        // A recipe may answer from memory, without a wait that would notice the fork.
+        if self.client.shared().is_forked_at(self.started) {
+            return Err(Error::Forked { at: At::new(self.task.op, self.path) });
+        }
         let cancellable = cancel.register(&self.client.shared().clean_ups);
         let progress = Progress::default();
         let call = CallBuilder { cancel: Some(&cancellable), ..self.retry_until_deadline() }
@@ -302,7 +306,7 @@ impl<'a> Call<'a> {
     }
 
     fn has_quorum(&self) -> bool {
-        self.settings.client.state() == SessionState::Connected
+        self.client().published_state() == SessionState::Connected
     }
 
     fn is_cancelled(&self) -> bool {

@@ -255,7 +255,7 @@ impl Call<'_> {
         let found = read();
         let is_doubtful = self.retries_until_deadline()
             && is_absent(&found)
-            && must_confirm(self.is_synced(client), client.state());
+            && must_confirm(self.is_synced(client), client.published_state());
         if is_doubtful { self.up_to_date(client, read) } else { found }
     }
 }

@@ -288,7 +288,7 @@ impl Call<'_> {
     }
 
     pub(in crate::client) fn has_ended(&self) -> bool {
-        self.settings.client.state().is_terminal()
+        self.client().published_state().is_terminal()
     }
 }
 

@@ -122,7 +122,10 @@ impl Watch {
     /// # Errors
     /// [`WatchWait::Empty`] if there is no event yet, [`WatchWait::Over`] if there will be no more.
     pub fn try_recv(&self) -> Result<WatchedEvent, WatchWait> {
-        self.given(self.events.try_take())
+        match self.given(self.events.try_take()) {
+            Err(WatchWait::Empty) if self.shared.is_forked() => Err(WatchWait::Over),
+            received => received,
+        }
     }
 
     /// Waits up to `timeout` for the next event.
@@ -144,8 +147,6 @@ impl Watch {
 
     fn wait(&self, deadline: Option<Instant>) -> Result<WatchedEvent, WatchWait> {
         match self.try_recv() {
-            // Check before sleeping: in a forked child nobody would wake this thread.
-            Err(WatchWait::Empty) if self.shared.is_forked() => Err(WatchWait::Over),
             Err(WatchWait::Empty) => self.given(self.events.take(deadline)),
             received => received,
         }
@@ -153,7 +154,7 @@ impl Watch {
 
     /// Returns an iterator over the events that have already arrived. It does not block.
     pub fn try_iter(&self) -> impl Iterator<Item = WatchedEvent> + '_ {
-        std::iter::from_fn(|| self.try_recv().ok())
+        std::iter::from_fn(|| self.given(self.events.try_take()).ok())
     }
 
     /// Returns the queue of the events.

@@ -174,7 +174,7 @@ impl Client {
     pub fn wait_connected(&self, timeout: Duration) -> Result<()> {
         const OP: &str = "wait_connected";
         self.check_session(OP, "")?;
-        if self.state().is_connected() && !self.shared().is_forked() {
+        if self.state().is_connected() {
             return Ok(());
         }
         let deadline = Instant::now().checked_add(timeout);

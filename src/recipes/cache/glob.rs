@@ -8,7 +8,7 @@ use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::task::TaskHandle;
 use crate::deadline::Deadline;
-use crate::error::{At, Error, Result};
+use crate::error::{Error, Result};
 use crate::recipes::cache::history::{GlobNews, History};
 use crate::recipes::cache::pattern::Pattern;
 use crate::recipes::cache::sync::{Tree, TreeSync, latest_zxid};
@@ -147,7 +147,7 @@ impl Glob {
     /// Whether the client is connected and has read every change announced so far; see
     /// [`Cache::is_fresh`](super::Cache::is_fresh).
     pub fn is_fresh(&self) -> bool {
-        self.tree.lock().is_fresh_for(&self.target.client)
+        self.tree.is_fresh(&self.target.client)
     }
 
     /// Returns the pattern.
@@ -195,13 +195,7 @@ impl Glob {
                 return Ok(Some(news));
             }
         }
-        let mut tree = self.tree.lock();
-        match (next(&mut tree, from), &tree.ended) {
-            (None, Some(error)) => {
-                Err(error.clone().moved_to(At::new("try_wait", &*self.target.path)))
-            }
-            (news, _) => Ok(news),
-        }
+        self.tree.try_find(&self.target, "try_wait", |tree| next(tree, from))
     }
 
     /// Ends all current waits on this handle and its clones.
@@ -234,7 +228,7 @@ impl Glob {
     /// Whether the client is connected, and has not seen that the servers have reached `zxid`.
     fn is_unseen(&self, zxid: i64) -> bool {
         let client = &self.target.client;
-        zxid > self.zxid().max(client.last_zxid()) && client.state().is_connected()
+        client.state().is_connected() && zxid > self.zxid().max(client.last_zxid())
     }
 
     /// Asks the servers whether they have reached `from`. If not, the caller has to begin again.

@@ -9,11 +9,12 @@ use crossbeam_channel::{Receiver, unbounded};
 use crate::client::Client;
 use crate::client::task::TaskHandle;
 use crate::deadline::Deadline;
-use crate::error::{At, Error, Result};
+use crate::error::{Error, Result};
 use crate::path;
 use crate::recipes::cache::nodes::CachedNode;
 use crate::recipes::cache::sync::tree::ChangedNode;
 use crate::recipes::cache::sync::{CacheEvent, Tree, TreeSync};
+use crate::recipes::common::freshness::is_current;
 use crate::recipes::common::target::Target;
 use crate::recipes::common::waitable::Waitable;
 use crate::recipes::watch::snapshot::NodeData;
@@ -174,7 +175,7 @@ impl Cache {
     /// [`sync`](Client::sync). So after a write or a `sync` of this client, a fresh cache shows it.
     /// Servers do not announce a change of a node that this client may not read at that moment.
     pub fn is_fresh(&self) -> bool {
-        self.tree.lock().is_fresh_for(&self.target.client)
+        self.tree.is_fresh(&self.target.client)
     }
 
     /// Waits up to `timeout` until the cache [is fresh](Self::is_fresh). That needs a round trip
@@ -188,7 +189,9 @@ impl Cache {
         self.target.run(Deadline::after(timeout), "wait_fresh", |call| {
             let client = &self.target.client;
             call.wait_until(&[&self.tree.waiters, &client.shared().waiters], || {
-                self.tree.lock().result(call, |tree| tree.is_fresh_for(client).then_some(()))
+                self.tree.lock().result(call, |tree| {
+                    if is_current(client, || tree.fresh_on()) { Some(()) } else { None }
+                })
             })?
         })
     }
@@ -305,13 +308,7 @@ impl CacheEvents {
 
     /// Like [`find`](Self::find), but does not wait.
     pub(crate) fn try_find<T>(&self, next: impl Fn() -> Option<T>) -> Result<Option<T>> {
-        let tree = self.tree.lock();
-        match (next(), &tree.ended) {
-            (None, Some(error)) => {
-                Err(error.clone().moved_to(At::new("try_recv", &*self.target.path)))
-            }
-            (found, _) => Ok(found),
-        }
+        self.tree.try_find(&self.target, "try_recv", |_| next())
     }
 }
 

@@ -6,11 +6,14 @@ use parking_lot::Mutex;
 use crate::client::Client;
 use crate::io::handoff::watch_events::WatchEvents;
 
-/// Whether `client` is connected, and has not reconnected since `connection`. After a reconnect a
-/// recipe has to compare its state: the servers may have been restored from a copy.
-pub(crate) fn is_current(client: &Client, connection: u64) -> bool {
-    // In this order, since a connection is counted before it is reported.
-    client.state().is_connected() && connection >= client.shared().connection()
+/// Whether `client` is connected, and has not reconnected since the connection that `last_read`
+/// returns. After a reconnect, a recipe has to compare its state, because the servers may have been
+/// restored from a backup. `last_read` returns `None` if the state is known to be out of date.
+pub(crate) fn is_current(client: &Client, last_read: impl FnOnce() -> Option<u64>) -> bool {
+    // The state comes first. A connection is counted before it is reported, and a forked child must
+    // not take the locks of `last_read`.
+    client.state().is_connected()
+        && last_read().is_some_and(|connection| connection >= client.shared().connection())
 }
 
 /// The read of a state.
@@ -36,13 +39,16 @@ struct Readings {
 
 impl Freshness {
     pub(crate) fn is_fresh(&self, client: &Client) -> bool {
-        let is_fresh = |it: &Reading| !it.events.has_news() && is_current(client, it.connection);
-        self.0.lock().published.as_ref().is_some_and(is_fresh)
+        is_current(client, || {
+            let readings = self.0.lock();
+            let reading = readings.published.as_ref()?;
+            if reading.events.has_news() { None } else { Some(reading.connection) }
+        })
     }
 
     /// Like [`is_fresh`](Self::is_fresh), but also true while an announced change is being read.
     pub(crate) fn is_current(&self, client: &Client) -> bool {
-        self.0.lock().published.as_ref().is_some_and(|it| is_current(client, it.connection))
+        is_current(client, || Some(self.0.lock().published.as_ref()?.connection))
     }
 
     /// Notes the read of a state that the program does not have yet.

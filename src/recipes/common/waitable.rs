@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
+use crate::client::Client;
 use crate::client::call::Call;
 use crate::deadline::Deadline;
 use crate::error::Result;
@@ -42,12 +43,15 @@ impl<T> Waitable<T> {
         call.wait_until(&[&self.waiters], || find(&mut self.lock()))
     }
 
-    /// Waits up to `timeout` until `find` returns something.
+    /// Waits up to `timeout` until `find` returns something. In a forked child of the process that
+    /// has created `client`, returns `None` at once.
     pub(crate) fn wait_timeout<U>(
         &self,
+        client: &Client,
         timeout: Duration,
         mut find: impl FnMut(&mut T) -> Option<U>,
     ) -> Option<U> {
+        client.check_fork("wait", "").ok()?;
         sleep([&self.waiters], Deadline::after(timeout).0, || find(&mut self.lock()))
     }
 }

@@ -12,12 +12,12 @@ use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 use crate::backoff::Backoff;
-use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::cancel::Cancel;
+use crate::client::{Client, Scope};
 use crate::deadline::Deadline;
 use crate::error::{At, Error, RecipeError, Result};
-use crate::io::clean_ups::{CleanUp, CleanUps};
+use crate::io::clean_ups::CleanUp;
 use crate::io::handoff::waiters::{Waiters, sleep};
 use crate::recipes::common::waitable::Waitable;
 
@@ -25,8 +25,8 @@ use crate::recipes::common::waitable::Waitable;
 pub(crate) struct Worker {
     work: Arc<WorkerContext>,
     thread: ThreadId,
-    /// Those of its client.
-    clean_ups: Arc<CleanUps>,
+    name: &'static str,
+    scope: Arc<Scope>,
 }
 
 /// The thread's side.
@@ -52,10 +52,10 @@ struct Progress {
 }
 
 impl Worker {
-    /// Starts a thread that runs `run`. `clean_ups` are those of the client.
+    /// Starts a thread that runs `run` for a recipe of `client`.
     pub(crate) fn start(
-        name: &str,
-        clean_ups: &Arc<CleanUps>,
+        name: &'static str,
+        client: &Client,
         run: impl FnOnce(&WorkerContext) -> Result<()> + Send + 'static,
     ) -> Result<Self> {
         let work = Arc::new(WorkerContext::default());
@@ -72,11 +72,14 @@ impl Worker {
             .name(name.into())
             .spawn(run)
             .map_err(|source| Error::Start { source: Arc::new(source) })?;
-        Ok(Self { work, thread: thread.thread().id(), clean_ups: clean_ups.clone() })
+        Ok(Self { work, thread: thread.thread().id(), name, scope: client.scope().clone() })
     }
 
     /// Returns why the last round failed, until the next one begins; or why the thread ended.
     pub(crate) fn failure(&self) -> Option<Error> {
+        if let Err(forked) = self.scope.check_fork(self.name, "") {
+            return Some(forked);
+        }
         let progress = self.work.progress.lock();
         let ended = progress.ended.clone().and_then(Result::err);
         ended.or_else(|| progress.failed.clone())
@@ -88,14 +91,20 @@ impl Worker {
     }
 
     pub(crate) fn is_running(&self) -> bool {
-        self.work.progress.lock().ended.is_none()
+        !self.scope.shared.is_forked() && self.work.progress.lock().ended.is_none()
     }
 
     /// Ends the thread after the current round, and ends the waits of that round.
     pub(crate) fn close(&self) {
+        // In a forked child, the thread and its locks belong to the parent.
+        if self.scope.shared.is_forked() {
+            return;
+        }
         self.work.progress.change(|progress| {
             progress.is_closed = true;
-            progress.clean_up = progress.ended.is_none().then(|| self.clean_ups.begin());
+            if progress.ended.is_none() {
+                progress.clean_up = Some(self.scope.shared.clean_ups.begin());
+            }
         });
         self.work.cancel.cancel();
     }
@@ -108,6 +117,7 @@ impl Worker {
         awaited: &'static str,
         path: &str,
     ) -> Result<()> {
+        self.scope.check_fork("close", path)?;
         if thread::current().id() == self.thread {
             return Ok(());
         }
@@ -177,7 +187,8 @@ impl WorkerContext {
             (progress.failed, progress.pause) = (Some(error), FAILED.after(progress.pause));
             progress.pause
         });
-        self.progress.wait_timeout(pause, |progress| progress.is_closed.then_some(()));
+        let closed = || if self.is_closed() { Some(()) } else { None };
+        sleep([&self.progress.waiters], Deadline::after(pause).0, closed);
         self.progress.lock().failed = None;
         Ok(())
     }
@@ -189,9 +200,17 @@ pub(crate) const FAILED: Backoff =
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
     use std::sync::mpsc::channel;
 
     use super::*;
+
+    /// Returns a client and its server, which never answers.
+    fn unanswered() -> (Client, TcpListener) {
+        let server = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let address = server.local_addr().expect("bound").to_string();
+        (Client::builder(&address).start().expect("threads"), server)
+    }
 
     fn refused() -> Error {
         Error::invalid("campaign", "/leader", "not today")
@@ -199,8 +218,9 @@ mod tests {
 
     #[test]
     fn round_that_fails_is_followed_by_another_after_a_pause_that_grows() {
+        let (client, _server) = unanswered();
         let (sender, receiver) = channel();
-        let worker = Worker::start("zk-test", &Arc::default(), move |work| {
+        let worker = Worker::start("zk-test", &client, move |work| {
             for round in [Err(refused()), Err(refused()), Ok(())] {
                 work.after_round(round, true)?;
                 sender.send(work.progress.lock().pause).expect("the test waits");
@@ -216,8 +236,9 @@ mod tests {
 
     #[test]
     fn close_ends_a_pause_and_the_end_of_the_client_ends_the_thread() {
+        let (client, _server) = unanswered();
         let (sender, receiver) = channel();
-        let worker = Worker::start("zk-test", &Arc::default(), move |work| {
+        let worker = Worker::start("zk-test", &client, move |work| {
             work.progress.lock().pause = FAILED.longest;
             sender.send(()).expect("the test waits");
             work.after_round(Err(refused()), true)?;

@@ -95,9 +95,8 @@ impl Latch {
         });
         let running = shared.clone();
         let own = LockQueue { target: queue.target.non_owning(), ..queue.clone() };
-        let clean_ups = &queue.target.client.shared().clean_ups;
         let run = move |work: &WorkerContext| running.run(&own, work, listener);
-        let worker = Worker::start("zk-latch", clean_ups, run)?;
+        let worker = Worker::start("zk-latch", &queue.target.client, run)?;
         Ok(Self { queue, shared, worker })
     }
 
@@ -178,6 +177,10 @@ impl Latch {
     }
 
     fn stop(&self) {
+        // In a forked child, the listener and the locks of its signal belong to the parent.
+        if self.queue.target.client.shared().is_forked() {
+            return;
+        }
         // First, or the thread would take the end of the term for a loss, and begin another.
         self.worker.close();
         self.shared.stop.request();

@@ -106,7 +106,7 @@ impl HeldLease {
             self.lease.run(Deadline(Some(self.end)), "release", |call| self.release_by(call))
         };
         // The drop does not end this call. It lets a `detach` wait for it.
-        Worker::start("zk-release", &target.client.shared().clean_ups, release).map(drop)
+        Worker::start("zk-release", &target.client, release).map(drop)
     }
 
     fn release_by(&self, call: &Call<'_>) -> Result<()> {

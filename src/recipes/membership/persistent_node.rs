@@ -250,18 +250,21 @@ impl KeptNode {
     /// this node or another session's node with its name. During an outage that the client has not
     /// noticed yet, this still returns true.
     pub fn is_fresh(&self) -> bool {
+        if !self.target.client.state().is_connected() {
+            return false;
+        }
         let is_taken = {
             let state = self.kept.state.lock();
             state.is_taken && !state.is_ended && state.failed.is_none()
         };
-        (is_taken || self.is_present()) && self.target.client.state().is_connected()
+        is_taken || self.is_present()
     }
 
     /// Waits up to `timeout` until the [`presence`](Self::presence) differs from `known`, and
     /// returns it: the node was lost, or created again. Returns `None` if nothing has changed, or
     /// as soon as the client is closed.
     pub fn wait_change(&self, known: &Presence, timeout: Duration) -> Option<Presence> {
-        let found = self.kept.state.wait_timeout(timeout, |state| {
+        let found = self.kept.state.wait_timeout(&self.target.client, timeout, |state| {
             let presence = state.presence();
             let is_last = state.is_ended;
             (is_last || presence != *known).then_some(presence)
@@ -272,7 +275,8 @@ impl KeptNode {
     /// Returns why the last attempt to create the node failed, if the servers refused it. The
     /// client keeps trying, at least every 30 s.
     pub fn failure(&self) -> Option<Error> {
-        self.kept.state.lock().failed.clone()
+        let forked = self.target.client.check_fork("keep", self.path()).err();
+        forked.or_else(|| self.kept.state.lock().failed.clone())
     }
 
     /// Sets the data of the node, and waits until it is written. If the node has to be created

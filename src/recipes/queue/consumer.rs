@@ -176,10 +176,9 @@ impl<I: 'static> ConsumerBuilder<I> {
         let target = self.supply.target().with_own_cancel();
         let own = target.non_owning();
         self.supply.make_non_owning();
-        let clean_ups = &target.client.shared().clean_ups;
         let stop = Arc::<StopRequest>::default();
         let own_stop = stop.clone();
-        let worker = Worker::start("zk-consumer", clean_ups, move |work| {
+        let worker = Worker::start("zk-consumer", &target.client, move |work| {
             Running { target: own, work, stop: own_stop, builder: self, failed_since: None }.run()
         })?;
         Ok(Consumer { target, worker, stop })

@@ -93,7 +93,7 @@ type Listener<T> = Mutex<Option<Box<dyn FnMut(&Arc<T>) + Send>>>;
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigurationProblem {
-    /// The client was closed, so there will be no more updates.
+    /// The client was closed, or this is a forked child. So there will be no more updates.
     #[error("no more updates: {0}")]
     Ended(Error),
     /// The node does not exist.
@@ -239,6 +239,9 @@ impl<T: Send + Sync + 'static> Configuration<T> {
     /// Returns why [`get`](Self::get) does not return the node's current value, or `None` if it
     /// does. A change that is still being read does not count as a problem.
     pub fn problem(&self) -> Option<ConfigurationProblem> {
+        if let Err(forked) = self.client.check_fork("problem", &self.path) {
+            return Some(ConfigurationProblem::Ended(forked));
+        }
         let state = self.shared.state.lock();
         let stale = || (!self.following.0.is_current()).then_some(ConfigurationProblem::Stale);
         state.problem.clone().or_else(stale)
@@ -259,7 +262,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
     /// [`problem`](Self::problem) shows which. Do not call this on the event thread, because that
     /// thread updates the value.
     pub fn wait_change(&self, known: &Arc<T>, timeout: Duration) -> Option<Arc<T>> {
-        let changed = self.shared.state.wait_timeout(timeout, |state| {
+        let changed = self.shared.state.wait_timeout(&self.client, timeout, |state| {
             if !Arc::ptr_eq(&state.good, known) {
                 return Some(Some(state.good.clone()));
             }

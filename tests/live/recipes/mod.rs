@@ -17,6 +17,7 @@
 //! | its process stands still while it acquires something | `paused.rs` |
 //! | its program stops, with or without a server | `stopping.rs` |
 //! | the state that it holds may be out of date | `freshness.rs` |
+//! | its process forks | `forks.rs` |
 //! | its client has an ACL for parents | `parent_acls.rs` |
 //! | it waits when the client is closed | `waits.rs` |
 //! | it shares a thread with others, or starts without a server | `shared_thread.rs` |
@@ -35,6 +36,7 @@ mod deleted_holders;
 mod discovery;
 mod each_step;
 mod election;
+mod forks;
 mod freshness;
 mod growth;
 mod handles;

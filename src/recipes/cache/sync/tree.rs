@@ -7,13 +7,14 @@ use crossbeam_channel::Sender;
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::error::{Error, Result};
+use crate::error::{At, Error, Result};
 use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::child_names::ChildNames;
 use crate::proto::stat::Stat;
 use crate::recipes::cache::history::History;
 use crate::recipes::cache::nodes::{CachedNode, Nodes};
 use crate::recipes::common::freshness::is_current;
+use crate::recipes::common::target::Target;
 use crate::recipes::common::waitable::Waitable;
 use crate::recipes::watch::snapshot::{NodeData, is_same_data, is_same_node};
 
@@ -224,11 +225,10 @@ impl Tree {
         found.or_else(|| self.ended.clone().map(|error| Err(error.moved_to(call.at()))))
     }
 
-    /// Whether every change announced so far has been read, and `client` is connected.
-    pub(crate) fn is_fresh_for(&self, client: &Client) -> bool {
-        self.is_fresh
-            && self.queue.as_ref().is_some_and(|queue| !queue.has_news())
-            && is_current(client, self.connection)
+    /// Returns the last connection whose events were read, unless an announced change is unread.
+    pub(crate) fn fresh_on(&self) -> Option<u64> {
+        let has_no_event = self.queue.as_ref().is_some_and(|queue| !queue.has_news());
+        if self.is_fresh && has_no_event { Some(self.connection) } else { None }
     }
 
     /// Notes that every node was read that an event has named, up to those of this connection.
@@ -240,6 +240,26 @@ impl Tree {
 }
 
 impl Waitable<Tree> {
+    /// Whether every change announced so far has been read, and `client` is connected.
+    pub(crate) fn is_fresh(&self, client: &Client) -> bool {
+        is_current(client, || self.lock().fresh_on())
+    }
+
+    /// Returns what `find` returns now. Fails instead of `None` if the tree gets no more updates.
+    pub(crate) fn try_find<T>(
+        &self,
+        target: &Target,
+        op: &'static str,
+        find: impl FnOnce(&mut Tree) -> Option<T>,
+    ) -> Result<Option<T>> {
+        target.client.check_fork(op, &target.path)?;
+        let mut tree = self.lock();
+        match (find(&mut tree), &tree.ended) {
+            (None, Some(error)) => Err(error.clone().moved_to(At::new(op, &*target.path))),
+            (found, _) => Ok(found),
+        }
+    }
+
     /// Waits until everything was read once.
     pub(crate) fn wait_filled(&self, call: &Call<'_>) -> Result<()> {
         self.find(call, |tree| tree.is_filled.then_some(()))
