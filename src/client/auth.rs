@@ -1,9 +1,9 @@
-//! The credentials that a program adds to a running client.
+//! Adds credentials to a running client.
 
 use std::time::Instant;
 
 use crate::client::Client;
-use crate::client::call::pending::{self, Waited, wait};
+use crate::client::call::pending::{self, WaitOutcome, wait};
 use crate::client::call::submit::check_len;
 use crate::error::{At, Error, Result, refused_scheme_words};
 use crate::io::command::Command;
@@ -32,8 +32,8 @@ impl Client {
         let scheme = scheme.into();
         let deadline = self.queue_auth(scheme.clone(), credential.into(), false, completion)?;
         match wait(&slot, deadline, Instant::now(), self.shared()) {
-            Waited::Outcome(outcome) => auth_result(outcome, &scheme, self.shared()),
-            Waited::Forked => Err(Error::Forked { at: At::new(ADD_AUTH, "") }),
+            WaitOutcome::Outcome(outcome) => auth_result(outcome, &scheme, self.shared()),
+            WaitOutcome::Forked => Err(Error::Forked { at: At::new(ADD_AUTH, "") }),
         }
     }
 
@@ -85,7 +85,8 @@ impl Client {
     ) -> Result<()> {
         self.check_fork(ADD_AUTH, "")?;
         let events = self.shared().events.clone();
-        let (name, shared) = (scheme.clone(), self.shared().clone());
+        let name = scheme.clone();
+        let shared = self.shared().clone();
         let run = move |outcome| done(auth_result(outcome, &name, &shared));
         let completion = |deadline| Completion::callback(run, deadline, events);
         self.queue_auth(scheme, credential, is_kept, completion).map(drop)
@@ -109,12 +110,12 @@ impl Client {
         })?;
         self.scope.identities.add_auth(&scheme, &credential);
         let command = Command::AddAuth { scheme, credential, is_kept, token: completion(deadline) };
-        self.shared().command(command).map_err(|_| self.ended(ADD_AUTH, ""))?;
+        self.shared().command(command).map_err(|_| self.ended_error(ADD_AUTH, ""))?;
         Ok(deadline)
     }
 }
 
-/// Converts the outcome of added credentials.
+/// Converts the outcome of an `add_auth` request to its result.
 fn auth_result(outcome: Outcome, scheme: &str, shared: &Shared) -> Result<()> {
     match outcome {
         Outcome::Reply(_) | Outcome::Batch(_) => Ok(()),
@@ -122,7 +123,9 @@ fn auth_result(outcome: Outcome, scheme: &str, shared: &Shared) -> Result<()> {
             let error = Error::auth_failed(true, At::new(ADD_AUTH, ""));
             Err(error.because(refused_scheme_words(&[scheme])))
         }
-        Outcome::Failed(failure) => Err(pending::failed(failure, At::new(ADD_AUTH, ""), shared)),
+        Outcome::Failed(failure) => {
+            Err(pending::failure_to_error(failure, At::new(ADD_AUTH, ""), shared))
+        }
     }
 }
 

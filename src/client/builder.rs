@@ -11,7 +11,7 @@ use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 
 use crate::client::call::submit::{DEFAULT_MAX_REQUEST, check_len};
 use crate::client::chroot::Chroot;
-use crate::client::handle::Handle;
+use crate::client::handle::ClientCore;
 use crate::client::identities::Identities;
 use crate::client::op::CreateMode;
 use crate::client::retry::RetryPolicy;
@@ -173,7 +173,7 @@ impl ClientBuilder {
     /// [metrics](crate::Stats::prometheus) have it as a label. The client's threads are named
     /// `zk-io NAME` and `zk-event NAME`, of which Linux shows the first 15 bytes.
     pub fn name(mut self, name: &str) -> Self {
-        // The system ends names at this character.
+        // A thread's name cannot contain a NUL.
         self.name = Some(name.replace('\0', ""));
         self
     }
@@ -432,7 +432,7 @@ impl ClientBuilder {
     /// Up to the connect timeout.
     pub fn connect(self) -> Result<Client> {
         let limit = self.connect_timeout;
-        let is_borrowed = self.attach.is_some();
+        let is_attached = self.attach.is_some();
         let schemes: Vec<_> = self.auths.iter().map(|(scheme, _)| scheme.as_str()).collect();
         let refused_scheme = refused_scheme_words(&schemes);
         let (first, connected) = bounded(1);
@@ -449,11 +449,11 @@ impl ClientBuilder {
             }
             Ok(Err(FirstFailure::Unrecoverable(tried))) => Error::Connect { tried: tried.into() },
             Ok(Err(FirstFailure::SessionExpired)) => Error::SessionExpired { sent: true, at: at() },
-            Err(RecvTimeoutError::Timeout) => client.not_connected(),
+            Err(RecvTimeoutError::Timeout) => client.connect_error(),
             Err(RecvTimeoutError::Disconnected) => Error::Closed { sent: false, at: at() },
         };
         // The connect timeout has passed, so do not wait for the client to end.
-        client.abandon(is_borrowed);
+        client.abandon(is_attached);
         Err(error)
     }
 
@@ -520,7 +520,7 @@ impl ClientBuilder {
         }
         let chroot = Chroot::new(&parsed.chroot).forbid_writes(self.forbid_writes);
         let identities = Identities::default();
-        self.name_identities(&identities);
+        self.record_identities(&identities);
         let label = self.label();
         let security = self.security(parsed.is_secure, &label).map_err(invalid)?;
         let shuffle = self.shuffle && self.prefer_first.is_none();
@@ -567,7 +567,7 @@ impl ClientBuilder {
             parents: CreateMode::Persistent,
             parent_acl: None,
         };
-        let handle = Handle::new(shared, threads, self.close_timeout);
+        let handle = ClientCore::new(shared, threads, self.close_timeout);
         Ok(Client::new(Arc::new(handle), scope))
     }
 }

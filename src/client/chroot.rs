@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use crate::client::system_nodes::{self, Write};
+use crate::client::system_nodes::{self, WriteKind};
 use crate::error::{Error, Result};
 use crate::path;
 
@@ -27,10 +27,10 @@ impl Chroot {
 
     /// Fails if this handle may not write.
     pub(crate) fn check_writable(&self, op: &'static str, path: &str) -> Result<()> {
-        match self.forbids_writes {
-            true => Err(Error::invalid(op, path, "writes are forbidden for this client")),
-            false => Ok(()),
+        if self.forbids_writes {
+            return Err(Error::invalid(op, path, "writes are forbidden for this client"));
         }
+        Ok(())
     }
 
     /// Converts the path of a write to the server's path, if the write may be sent.
@@ -39,18 +39,18 @@ impl Chroot {
         &self,
         op: &'static str,
         path: &'a str,
-        write: Write,
+        write: WriteKind,
         data: Option<&[u8]>,
     ) -> Result<Cow<'a, str>> {
         let invalid = |why| Error::invalid(op, path, why);
-        let server_path = if write == Write::CreateSequential {
+        let server_path = if write == WriteKind::CreateSequential {
             path::validate_sequential(path).map_err(invalid)?;
-            self.down_numbered(path)
+            self.down_sequential(path)
         } else {
             path::validate(path).map_err(invalid)?;
             self.down(path)
         };
-        if self.forbids_writes || system_nodes::may_be_one(&server_path) {
+        if self.forbids_writes || system_nodes::may_be_system_node(&server_path) {
             system_nodes::check(write, &server_path, data).map_err(invalid)?;
             self.check_writable(op, path)?;
         }
@@ -61,7 +61,7 @@ impl Chroot {
         &self.prefix
     }
 
-    /// Returns the same without a prefix.
+    /// Returns this chroot without its prefix.
     pub(crate) fn root(&self) -> Self {
         Self::new("").forbid_writes(self.forbids_writes)
     }
@@ -76,13 +76,13 @@ impl Chroot {
         if path == "/" && !self.prefix.is_empty() {
             Cow::Owned(self.prefix.to_string())
         } else {
-            self.down_numbered(path)
+            self.down_sequential(path)
         }
     }
 
     /// Converts a path to which the server will append a number. "/" is then the prefix of a
     /// child's name, and must not become a sibling of the chroot.
-    fn down_numbered<'a>(&self, path: &'a str) -> Cow<'a, str> {
+    fn down_sequential<'a>(&self, path: &'a str) -> Cow<'a, str> {
         if self.prefix.is_empty() {
             Cow::Borrowed(path)
         } else {
@@ -91,7 +91,7 @@ impl Chroot {
     }
 
     /// Whether a server path is inside the chroot.
-    pub(crate) fn holds(&self, path: &str) -> bool {
+    pub(crate) fn contains(&self, path: &str) -> bool {
         path.strip_prefix(&*self.prefix)
             .is_some_and(|rest| self.prefix.is_empty() || rest.is_empty() || rest.starts_with('/'))
     }
@@ -143,9 +143,9 @@ mod tests {
     #[test]
     fn a_chroot_holds_no_path_that_merely_begins_alike() {
         let chroot = Chroot::new("/app");
-        assert!(chroot.holds("/app") && chroot.holds("/app/a"));
-        assert!(!chroot.holds("/application") && !chroot.holds("/"));
-        assert!(Chroot::new("").holds("/a"));
+        assert!(chroot.contains("/app") && chroot.contains("/app/a"));
+        assert!(!chroot.contains("/application") && !chroot.contains("/"));
+        assert!(Chroot::new("").contains("/a"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The knowledge that the node of a guard is gone.
+//! Records that the node of a guard is gone.
 
 use std::panic::RefUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,7 +23,7 @@ impl Deletion {
         self.waiters.wake_all();
     }
 
-    /// Lets the deletion end this holding.
+    /// Reports the deletion to the monitors of `holding`, now or when it becomes known.
     pub(super) fn report_to(&self, holding: &Arc<Holding>) {
         let _ = self.holding.set(Arc::downgrade(holding));
         if self.is_known() {
@@ -42,5 +42,6 @@ impl Deletion {
     }
 }
 
-/// No panic can leave it half changed. Public types that contain it need this to be unwind safe.
+/// No panic can leave a `Deletion` half changed. Public types that contain it need this to be
+/// unwind safe.
 impl RefUnwindSafe for Deletion {}

@@ -12,7 +12,7 @@ use crate::io::shared::Shared;
 use crate::io::threads::Threads;
 
 #[derive(Debug)]
-pub(crate) struct Handle {
+pub(crate) struct ClientCore {
     pub(crate) shared: Arc<Shared>,
     /// The threads. The call that ends the client takes them out and joins them.
     threads: Mutex<Option<Threads>>,
@@ -20,14 +20,14 @@ pub(crate) struct Handle {
     pub(crate) close_timeout: Duration,
 }
 
-impl Handle {
+impl ClientCore {
     pub(crate) fn new(shared: Arc<Shared>, threads: Threads, close_timeout: Duration) -> Self {
         let event_thread = threads.event.thread().id();
         Self { shared, threads: Mutex::new(Some(threads)), event_thread, close_timeout }
     }
 
     /// Ends the client: sends the requests submitted before, closes the session and ends both
-    /// threads. At `deadline`, all of that is aborted.
+    /// threads. Aborts whatever is unfinished at `deadline`.
     pub(crate) fn close(&self, deadline: Instant) -> Result<()> {
         let at = || At::new("close", "");
         if self.shared.is_forked() {
@@ -47,11 +47,11 @@ impl Handle {
 
     /// Ends the client without waiting. This takes microseconds while there is no session.
     /// Otherwise it continues in the background, and dropping the last handle will not wait for it.
-    /// If the session `is_borrowed`, it stays alive: a server may have granted it after the client
-    /// stopped waiting for it.
-    pub(crate) fn abandon(&self, is_borrowed: bool) {
-        let deadline = Instant::now() + self.close_timeout.min(DROP_AT_MOST);
-        let end = if is_borrowed { Command::Leave } else { Command::Close { deadline } };
+    /// If the client `is_attached` to an existing session, that session stays alive. A server may
+    /// have accepted the client after it stopped waiting.
+    pub(crate) fn abandon(&self, is_attached: bool) {
+        let deadline = Instant::now() + self.close_timeout.min(MAX_DROP_WAIT);
+        let end = if is_attached { Command::Leave } else { Command::Close { deadline } };
         let _ = self.shared.command(end);
         if !self.wait_ended(Instant::now()) {
             drop(self.threads.lock().take());
@@ -63,8 +63,8 @@ impl Handle {
     pub(crate) fn wait_ended(&self, deadline: Instant) -> bool {
         let on_event_thread = thread::current().id() == self.event_thread;
         // The IO thread observes the deadline. Leave it a little time to report the result.
-        let patience = deadline + Duration::from_millis(100);
-        if !self.shared.wait_ended(patience, !on_event_thread) {
+        let join_deadline = deadline + Duration::from_millis(100);
+        if !self.shared.wait_ended(join_deadline, !on_event_thread) {
             return false;
         }
         if let Some(threads) = self.threads.lock().take() {
@@ -78,9 +78,9 @@ impl Handle {
     }
 }
 
-impl Drop for Handle {
-    /// Closes the session, and waits a little for that. If the program ends right after, its
-    /// ephemeral nodes should not remain until the session times out.
+impl Drop for ClientCore {
+    /// Closes the session, and waits briefly for the confirmation. If the process exits right
+    /// afterwards, its ephemeral nodes should not remain until the session times out.
     fn drop(&mut self) {
         if self.shared.is_forked() {
             // The threads belong to the parent process, and their handles are meaningless here.
@@ -90,7 +90,7 @@ impl Drop for Handle {
         if self.threads.lock().is_none() {
             return;
         }
-        let deadline = Instant::now() + self.close_timeout.min(DROP_AT_MOST);
+        let deadline = Instant::now() + self.close_timeout.min(MAX_DROP_WAIT);
         if self.shared.command(Command::Close { deadline }).is_err() {
             // The client has already ended. Join its threads if that has not been done yet.
             self.wait_ended(Instant::now());
@@ -106,4 +106,5 @@ pub(crate) fn deadline_after(timeout: Duration) -> Instant {
     Instant::now() + timeout.min(Duration::from_secs(365 * 24 * 3600))
 }
 
-const DROP_AT_MOST: Duration = Duration::from_secs(1);
+/// How long the drop of the last handle waits for the session to close.
+const MAX_DROP_WAIT: Duration = Duration::from_secs(1);

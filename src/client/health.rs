@@ -48,7 +48,7 @@ impl Client {
     /// ```
     pub fn health(&self) -> Health {
         let shared = self.shared();
-        // In a forked child, nobody would release the locks of these values.
+        // In a forked child, the mutexes of these values may be locked for ever.
         if shared.is_forked() {
             return Health {
                 state: SessionState::Closed,
@@ -61,15 +61,17 @@ impl Client {
         }
         let (state, since) = shared.state_and_since();
         let margin = session_lease::margin(shared.timeout());
-        let until = shared.lease_until().filter(|_| shared.lease().loss().is_none());
+        let until = shared.lease_until();
+        let until = if shared.lease().loss().is_none() { until } else { None };
         let left = until.map(|until| until.saturating_duration_since(Instant::now()));
         let is_searching = matches!(state, SessionState::Connecting | SessionState::Disconnected);
-        let outage = shared.outage().filter(|_| is_searching);
+        let outage = if is_searching { shared.outage() } else { None };
+        let server = if state.is_connected() { shared.server() } else { None };
         Health {
             state,
             since,
             session_id: shared.label.session_id(),
-            server: shared.server().filter(|_| state.is_connected()).map(|server| server.host),
+            server: server.map(|server| server.host),
             sure_for: left.unwrap_or_default().saturating_sub(margin),
             last_failure: outage.or_else(|| shared.failure()).map(|why| why.to_string()),
         }

@@ -1,7 +1,7 @@
 //! How recipes report to the [monitors](crate::Monitor) that a lock is awaited, held and released.
 //!
-//! A [`WaitReport`] lives as long as the wait, and makes a [`HoldReport`] for each guard. Both report
-//! their end when they are dropped. Without a monitor both are empty.
+//! A [`WaitReport`] lives as long as the wait, and makes a [`HoldReport`] for each guard. Both
+//! report their end when they are dropped. Without a monitor both are empty.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
@@ -34,12 +34,12 @@ impl WaitReport {
         let wait = client.shared().monitor.clone().map(|dispatcher| {
             let subject =
                 Subject { dispatcher, recipe, path: path.into(), session_id: 0, fence: None };
-            (subject, call.begin_wait())
+            (subject, call.begin_lock_wait())
         });
         Self { wait, has_acquired: false }
     }
 
-    /// Reports that a guard holds. `deletion` is that of its node.
+    /// Reports that a guard has acquired the lock. `deletion` belongs to the guard's node.
     pub(crate) fn acquired(
         &mut self,
         session: &Session,
@@ -60,19 +60,23 @@ impl WaitReport {
 
 impl Drop for WaitReport {
     fn drop(&mut self) {
-        if let Some((subject, since)) = self.wait.as_mut().filter(|_| !self.has_acquired) {
+        if self.has_acquired {
+            return;
+        }
+        if let Some((subject, since)) = &mut self.wait {
             subject.session_id = subject.dispatcher.label.session_id();
             subject.report(RecipeChange::NotAcquired, since.elapsed());
         }
     }
 }
 
-/// The time for which a guard holds.
+/// Reports how long a guard has held its lock, and how that ended.
 #[derive(Debug, Default)]
 pub(crate) struct HoldReport(Option<Arc<Holding>>);
 
 impl HoldReport {
-    /// Ends the hold now, and runs `release`. Its error may show that the hold was lost before.
+    /// Ends the hold now, and runs `release`. The error of `release` may show that the hold was
+    /// lost before.
     pub(crate) fn release(&self, release: impl FnOnce() -> Result<()>) -> Result<()> {
         let ended = self.0.as_ref().and_then(|it| Some((it, it.end()?, it.lease.loss())));
         let released = release();
@@ -94,6 +98,7 @@ impl Drop for HoldReport {
     }
 }
 
-/// No panic can leave it half changed. Public types that contain it need this to be unwind safe.
+/// No panic can leave a `HoldReport` half changed. Public types that contain it need this to be
+/// unwind safe.
 impl UnwindSafe for HoldReport {}
 impl RefUnwindSafe for HoldReport {}

@@ -1,4 +1,4 @@
-//! Who a client is logged in as. The error of a call without permission names these identities.
+//! The identities that a client has logged in with. A `NoAuth` error names them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ impl Identities {
         }
     }
 
-    /// Adds the identity of credentials for `auth`: the scheme, and the user name if it is known to
-    /// be one.
+    /// Adds the identity of credentials for `auth`: the scheme, and for `digest` also the user
+    /// name.
     pub(crate) fn add_auth(&self, scheme: &str, credential: &Secret) {
         let credential = credential.expose();
         let user = credential.iter().position(|b| *b == b':').and_then(|end| credential.get(..end));

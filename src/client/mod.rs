@@ -8,9 +8,9 @@
 //! | how do recipes work in the background? | [`task`] |
 //! | what if the reply to a create or delete is lost? | [`protected`] |
 //! | how are many nodes read or written? | [`bulk`] |
-//! | how do events reach the program? | [`watch`] |
+//! | how do events reach the caller? | [`watch`] |
 //! | what do the handles of a client share, and what ends it? | [`handle`]; what may differ: [`scope`], [`chroot`] |
-//! | how does a program log in, and which handle serves one session only? | [`auth`], [`identities`]; [`session`] |
+//! | how does a client log in, and which handle serves one session only? | [`auth`], [`identities`]; [`session`] |
 //! | which options are there? | [`builder`], [`java_config`] |
 //! | what can an operator see? | [`stats`], [`health`]; of locks: [`hold_report`] |
 //! | what is asked outside the session? | [`server`]: four-letter words and versions |
@@ -51,7 +51,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use crate::client::handle::{Handle, deadline_after};
+use crate::client::handle::{ClientCore, deadline_after};
 use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::io::command::{Command, Question, QuestionError};
@@ -92,27 +92,27 @@ pub struct Client {
 /// Whether a handle keeps the client alive.
 #[derive(Clone)]
 enum Ownership {
-    Owning(Arc<Handle>),
+    Owning(Arc<ClientCore>),
     /// See [`Client::non_owning`].
-    NonOwning(Weak<Handle>),
+    NonOwning(Weak<ClientCore>),
 }
 
 /// A handle that does not keep the client alive, for use in callbacks. See [`Client::downgrade`].
 #[derive(Clone, Debug)]
 pub struct WeakClient {
-    handle: Weak<Handle>,
+    handle: Weak<ClientCore>,
     scope: Arc<Scope>,
 }
 
 impl Ownership {
-    fn get(&self) -> Option<Arc<Handle>> {
+    fn get(&self) -> Option<Arc<ClientCore>> {
         match self {
             Self::Owning(handle) => Some(handle.clone()),
             Self::NonOwning(handle) => handle.upgrade(),
         }
     }
 
-    fn downgrade(&self) -> Weak<Handle> {
+    fn downgrade(&self) -> Weak<ClientCore> {
         match self {
             Self::Owning(handle) => Arc::downgrade(handle),
             Self::NonOwning(handle) => handle.clone(),
@@ -129,18 +129,18 @@ impl WeakClient {
 }
 
 /// The path and id of the watch that a request set.
-pub(crate) type Armed = Option<(Arc<str>, WatchId)>;
+pub(crate) type WatchKey = Option<(Arc<str>, WatchId)>;
 
 impl Client {
-    pub(crate) fn new(handle: Arc<Handle>, scope: Scope) -> Self {
+    pub(crate) fn new(handle: Arc<ClientCore>, scope: Scope) -> Self {
         Self { handle: Ownership::Owning(handle), scope: Arc::new(scope) }
     }
 
-    /// Closes the client, in the background if that takes time. If the session `is_borrowed`, it
-    /// stays alive.
-    fn abandon(&self, is_borrowed: bool) {
+    /// Closes the client, in the background if that takes time. If the client `is_attached` to an
+    /// existing session, that session stays alive.
+    fn abandon(&self, is_attached: bool) {
         if let Some(handle) = self.handle.get() {
-            handle.abandon(is_borrowed);
+            handle.abandon(is_attached);
         }
     }
 
@@ -149,9 +149,9 @@ impl Client {
         self.scope.check_session(op, path)
     }
 
-    /// See [`Scope::ended`].
-    fn ended(&self, op: &'static str, path: &str) -> Error {
-        self.scope.ended(op, path)
+    /// See [`Scope::ended_error`].
+    fn ended_error(&self, op: &'static str, path: &str) -> Error {
+        self.scope.ended_error(op, path)
     }
 
     /// See [`Scope::check_fork`].
@@ -168,7 +168,7 @@ impl Client {
         &self.scope.shared
     }
 
-    /// Returns what log lines about this client begin with.
+    /// Returns the prefix of this client's log lines.
     pub(crate) fn label(&self) -> &Arc<Label> {
         &self.shared().label
     }
@@ -186,8 +186,8 @@ impl Client {
     /// Returns a handle that does not keep the client alive, for the threads and callbacks of
     /// recipes. Its calls fail with [`Error::Closed`] once all other handles have been dropped.
     ///
-    /// If a recipe's thread owned the client, dropping the program's last handle would not close
-    /// the session. The program would exit, and its ephemeral nodes would remain until the session
+    /// If a recipe's thread owned the client, dropping the caller's last handle would not close the
+    /// session. The process would exit, and its ephemeral nodes would remain until the session
     /// times out.
     pub(crate) fn non_owning(&self) -> Self {
         Self { handle: Ownership::NonOwning(self.handle.downgrade()), scope: self.scope.clone() }
@@ -272,11 +272,11 @@ impl Client {
         self.check_fork("set_hosts", "")?;
         self.shared()
             .command(Command::SetHosts(parsed.hosts))
-            .map_err(|_| self.ended("set_hosts", ""))
+            .map_err(|_| self.ended_error("set_hosts", ""))
     }
 
     /// Lets the IO thread act on this handle's session, and waits until `deadline`. After an error,
-    /// it has not acted and will not.
+    /// the IO thread has not run the command, and never will.
     pub(crate) fn query_io_thread<T>(
         &self,
         op: &'static str,
@@ -315,7 +315,7 @@ impl Client {
     /// callbacks that are still queued.
     #[doc(alias("stop", "zookeeper_close"))]
     pub fn close(&self) -> Result<()> {
-        self.close_by(|handle| deadline_after(handle.close_timeout))
+        self.close_until(|handle| deadline_after(handle.close_timeout))
     }
 
     /// Closes the client like [`close`](Self::close), but with the given timeout.
@@ -323,14 +323,14 @@ impl Client {
     /// # Errors
     /// See [`close`](Self::close).
     pub fn close_timeout(&self, timeout: Duration) -> Result<()> {
-        self.close_by(|_| deadline_after(timeout))
+        self.close_until(|_| deadline_after(timeout))
     }
 
-    fn close_by(&self, deadline: impl FnOnce(&Handle) -> Instant) -> Result<()> {
+    fn close_until(&self, deadline: impl FnOnce(&ClientCore) -> Instant) -> Result<()> {
         if let Err(error @ Error::SessionExpired { .. }) = self.check_session("close", "") {
             return Err(error);
         }
-        // Without a handle it is closed already.
+        // If all owning handles were dropped, the client is closed already.
         self.handle.get().map_or(Ok(()), |handle| handle.close(deadline(&handle)))
     }
 }

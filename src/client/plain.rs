@@ -4,7 +4,7 @@ use crate::client::chroot::Chroot;
 use crate::client::op::{self, AuthInfo, CreateMode, Version, WatchMode, WatcherType};
 use crate::client::transaction::ClientTransaction;
 use crate::client::watch::{Watch, Watcher};
-use crate::client::{Armed, Client};
+use crate::client::{Client, WatchKey};
 use crate::error::{Error, Result};
 use crate::io::command::Command;
 use crate::io::handoff::watch_events::WatchEvents;
@@ -202,7 +202,7 @@ impl Client {
     pub fn watch_data(&self, path: &str) -> Result<(Vec<u8>, Stat, Watch)> {
         let (watcher, events) = Watcher::handle();
         let ((data, stat), armed) = self.call_armed(op::GetData::new(path).watcher(watcher))?;
-        Ok((data, stat, self.watch_of("get_data", path, events, armed)?))
+        Ok((data, stat, self.watch_handle("get_data", path, events, armed)?))
     }
 
     /// Does the same as [`exists`](Self::exists), and also sets a one-shot watch that reports the
@@ -214,7 +214,7 @@ impl Client {
     pub fn watch_exists(&self, path: &str) -> Result<(Option<Stat>, Watch)> {
         let (watcher, events) = Watcher::handle();
         let (stat, armed) = self.call_armed(op::Exists::new(path).watcher(watcher))?;
-        Ok((stat, self.watch_of("exists", path, events, armed)?))
+        Ok((stat, self.watch_handle("exists", path, events, armed)?))
     }
 
     /// Does the same as [`get_children`](Self::get_children), and also sets a one-shot watch that
@@ -226,7 +226,7 @@ impl Client {
     pub fn watch_children(&self, path: &str) -> Result<(Vec<String>, Watch)> {
         let (watcher, events) = Watcher::handle();
         let (names, armed) = self.call_armed(op::GetChildren::new(path).watcher(watcher))?;
-        Ok((names.into(), self.watch_of("get_children", path, events, armed)?))
+        Ok((names.into(), self.watch_handle("get_children", path, events, armed)?))
     }
 
     /// Does the same as [`get_config`](Self::get_config), and also sets a one-shot watch that
@@ -254,7 +254,7 @@ impl Client {
     pub fn add_watch(&self, path: &str, mode: WatchMode) -> Result<Watch> {
         let (watcher, events) = Watcher::handle();
         let ((), armed) = self.call_armed(op::AddWatch::with(path, mode, watcher))?;
-        self.watch_of("add_watch", path, events, armed)
+        self.watch_handle("add_watch", path, events, armed)
     }
 
     /// Sets a persistent watch like [`add_watch`](Self::add_watch), and calls `callback` on the
@@ -301,12 +301,12 @@ impl Client {
         })
     }
 
-    pub(super) fn watch_of(
+    pub(super) fn watch_handle(
         &self,
         op: &'static str,
         path: &str,
         events: WatchEvents,
-        armed: Armed,
+        armed: WatchKey,
     ) -> Result<Watch> {
         let Some((server_path, id)) = armed else {
             return Err(Error::invalid(op, path, "no watch was set"));

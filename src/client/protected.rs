@@ -28,7 +28,7 @@ impl Client {
     /// that name (after a `sync`) and creates the node again only if it is missing. So the node is
     /// created once or not at all. (An ephemeral node of an earlier session does not count, because
     /// it is about to be deleted.) If the client finds a node that it may not read, ZooKeeper since
-    /// 3.8.4 and 3.9.2 returns no stat. Then [`Created::zxid`] may be that of a later transaction.
+    /// 3.8.4 and 3.9.2 returns no stat. Then [`Created::zxid`] may belong to a later transaction.
     ///
     /// **Do not use it for nodes that other clients delete**, such as the items of a queue: a node
     /// that was deleted before the search is missing too, and is created a second time. A
@@ -65,15 +65,16 @@ impl Client {
         let (parent, name) = create.path_ref().rsplit_once('/').unwrap_or_default();
         let parent = if parent.is_empty() { "/" } else { parent };
         // Unless the node is ephemeral, it outlives a session that this handle is bound to.
-        let outlives = self.scope().pin.is_some() && !create.is_ephemeral();
-        let unbound = outlives.then(|| self.scoped(|scope| scope.pin = None));
+        let outlives_session = self.scope().pin.is_some() && !create.is_ephemeral();
+        let unbound =
+            if outlives_session { Some(self.scoped(|scope| scope.pin = None)) } else { None };
         self.new_call("create_protected", create.path_ref()).retry_until_deadline().run(|call| {
             loop {
                 let unique = curator_name("");
                 let create = create.clone().at(path::join(parent, &format!("{unique}{name}")));
                 let attempts =
                     UniqueCreate::begin(unbound.as_ref().unwrap_or(self), parent, &unique);
-                if let Some(created) = self.create_as(&create, attempts, call)? {
+                if let Some(created) = self.create_unique(&create, attempts, call)? {
                     return Ok(created);
                 }
                 // A session has ended, and its node is about to be deleted. Use a new name.
@@ -83,7 +84,7 @@ impl Client {
     }
 
     /// Returns `None` if there is a node with that name from another session.
-    fn create_as(
+    fn create_unique(
         &self,
         create: &op::Create<'_>,
         mut attempts: UniqueCreate<'_>,
@@ -102,7 +103,7 @@ impl Client {
                     None => call.owns(self, &path)?,
                 };
                 let zxid = stat.map_or_else(|| self.last_zxid(), |stat| stat.czxid);
-                break is_own.then_some(Created { path, stat, zxid });
+                break if is_own { Some(Created { path, stat, zxid }) } else { None };
             }
         };
         attempts.finish();
@@ -150,7 +151,7 @@ pub(crate) struct UniqueCreate<'a> {
     parent: &'a str,
     unique: &'a str,
     /// The node may exist, or may still be created.
-    is_open: bool,
+    needs_clean_up: bool,
     /// An attempt has lost its reply.
     is_unsure: bool,
 }
@@ -158,16 +159,16 @@ pub(crate) struct UniqueCreate<'a> {
 impl<'a> UniqueCreate<'a> {
     /// `unique` is the prefix of the node's name; no other node has it.
     pub(crate) fn begin(client: &'a Client, parent: &'a str, unique: &'a str) -> Self {
-        Self { client, parent, unique, is_open: true, is_unsure: false }
+        Self { client, parent, unique, needs_clean_up: true, is_unsure: false }
     }
 
     /// Ends the attempts: the node exists, and the caller has it.
     pub(crate) fn finish(mut self) {
-        self.is_open = false;
+        self.needs_clean_up = false;
     }
 
     /// Handles the `error` of an attempt. Returns the node if it was created all the same, and
-    /// `None` if the create has to be sent again. Only a node that `is_own` accepts is found.
+    /// `None` if the create has to be sent again. Ignores nodes that `is_own` rejects.
     pub(crate) fn recover(
         &mut self,
         error: Error,
@@ -175,12 +176,15 @@ impl<'a> UniqueCreate<'a> {
         client: &Client,
         call: &Call<'_>,
     ) -> Result<Option<(String, Existence)>> {
-        // The attempt whose reply was lost has created the node after the search for it.
+        // `NodeExists` after a lost reply means that the lost attempt was applied after our search.
         let exists = self.is_unsure && error.is_node_exists();
         self.is_unsure |= error.applied() == Applied::Unknown;
-        let goes_on =
-            if exists || client.scope().is_retryable(&error) { call.check() } else { Err(error) };
-        goes_on.inspect_err(|_| self.is_open = self.is_unsure)?;
+        let may_continue = exists || client.scope().is_retryable(&error);
+        let ended = if may_continue { call.check().err() } else { Some(error) };
+        if let Some(error) = ended {
+            self.needs_clean_up = self.is_unsure;
+            return Err(error);
+        }
         if !self.is_unsure {
             return Ok(None);
         }
@@ -202,7 +206,7 @@ impl<'a> UniqueCreate<'a> {
 
 impl Drop for UniqueCreate<'_> {
     fn drop(&mut self) {
-        if self.is_open {
+        if self.needs_clean_up {
             Background::of(self.client)
                 .delete_named(self.parent.to_owned(), self.unique.to_owned());
         }
@@ -226,9 +230,8 @@ pub(crate) fn curator_name(mark: &str) -> String {
 /// Returns a unique id of 32 hex digits in five groups.
 pub(crate) fn uuid() -> String {
     let (random, count) = unique_bits();
-    let [a, b, c, d] = [random >> 64, random >> 48, random >> 32, random >> 16];
-    let part = |bits: u128| bits & 0xffff;
-    let first = a & 0xffff_ffff;
-    let (b, c, d, e) = (part(b), part(c), part(d), part(random));
-    format!("{first:08x}-{b:04x}-{c:04x}-{d:04x}-{e:04x}{count:08x}")
+    let group = |shift: u32| (random >> shift) & 0xffff;
+    let first = (random >> 64) & 0xffff_ffff;
+    let [second, third, fourth, fifth] = [48, 32, 16, 0].map(group);
+    format!("{first:08x}-{second:04x}-{third:04x}-{fourth:04x}-{fifth:04x}{count:08x}")
 }

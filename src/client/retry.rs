@@ -1,4 +1,4 @@
-//! Decides when a failed call may be repeated, and after which delay.
+//! The caller's policy for retries: when a failed call may be repeated, and after which delay.
 //!
 //! The decision is a pure function of the policy, the error and the time. It neither sleeps nor
 //! makes calls. Two questions decide, in this order:
@@ -128,7 +128,7 @@ impl RetryPolicy {
         !self.through_expiry
     }
 
-    /// Returns the policy for a call: if it is a read, it may always be repeated.
+    /// Returns the policy for one call. A read counts as idempotent.
     pub(crate) fn for_reads(&self, is_read: bool) -> Self {
         if is_read { self.clone().idempotent() } else { self.clone() }
     }
@@ -160,9 +160,9 @@ impl RetryPolicy {
     }
 
     fn permits(&self, error: &Error) -> bool {
-        let passes = error.is_transient()
+        let is_temporary = error.is_transient()
             || self.through_expiry && error.code() == Some(Code::SessionExpired);
-        passes && (self.idempotent || error.applied() == Applied::No)
+        is_temporary && (self.idempotent || error.applied() == Applied::No)
     }
 
     fn delay(&self, tries_so_far: u32, rng: &mut Rng) -> Duration {

@@ -36,7 +36,7 @@ pub(crate) struct Scope {
     pub(crate) retry: RetryPolicy,
     /// The mode of parents that are created implicitly.
     pub(crate) parents: CreateMode,
-    /// Their ACL, in place of the open one.
+    /// The ACL of such parents, in place of the open ACL.
     pub(crate) parent_acl: Option<Arc<[Acl]>>,
 }
 
@@ -61,7 +61,7 @@ impl Scope {
             // Also if the client ended with its session: `ExpiryPolicy::Close`.
             return Err(Error::SessionExpired { sent: false, at: At::new(op, path) });
         }
-        if state.is_terminal() { Err(self.ended(op, path)) } else { Ok(epoch) }
+        if state.is_terminal() { Err(self.ended_error(op, path)) } else { Ok(epoch) }
     }
 
     /// Fails in a forked child, which has none of the client's threads. Nothing there would wake a
@@ -73,8 +73,8 @@ impl Scope {
         Ok(())
     }
 
-    /// Returns why no more requests are accepted.
-    pub(super) fn ended(&self, op: &'static str, path: &str) -> Error {
+    /// Returns the error for a request after the client has ended.
+    pub(super) fn ended_error(&self, op: &'static str, path: &str) -> Error {
         let at = At::new(op, path);
         match self.shared.epoch_and_state().1 {
             SessionState::AuthFailed => Error::auth_failed(false, at),
@@ -118,9 +118,12 @@ impl Scope {
         reread.reason(has_event, self.connection(), Instant::now())
     }
 
-    /// Returns the ACL of the parents that a call or a recipe with the ACL `own` creates.
-    pub(crate) fn acl_of_parents<'a>(&'a self, own: &'a [Acl]) -> &'a [Acl] {
-        self.parent_acl.as_deref().filter(|_| own == [Acl::open()]).unwrap_or(own)
+    /// Returns the ACL of the parents of a node whose ACL is `node_acl`.
+    pub(crate) fn acl_of_parents<'a>(&'a self, node_acl: &'a [Acl]) -> &'a [Acl] {
+        match &self.parent_acl {
+            Some(parent_acl) if node_acl == [Acl::open()] => parent_acl,
+            _ => node_acl,
+        }
     }
 
     /// Returns the deadline of a call that begins at `now`.

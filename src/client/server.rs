@@ -63,7 +63,7 @@ pub fn four_letter_word(server: &str, word: &str, timeout: Duration) -> Result<S
     Client::builder(server).connect_timeout(timeout).four_letter_word(word)
 }
 
-/// Asks the server, at `address` if its name stands for several.
+/// Sends `word` to the server. If its name resolves to several addresses, `address` selects one.
 fn query(
     server: &str,
     address: Option<SocketAddr>,
@@ -125,7 +125,7 @@ impl Client {
             let at = At::new("four_letter_word", "");
             return Err(Error::ConnectionLoss { sent: false, at });
         };
-        let timeout = self.scope().timeout.unwrap_or(FOR_EVER);
+        let timeout = self.scope().timeout.unwrap_or(UNLIMITED_TIMEOUT);
         query(&host, address, word, timeout, &self.shared().security)
     }
 
@@ -143,7 +143,7 @@ impl Client {
     }
 }
 
-const FOR_EVER: Duration = Duration::from_secs(365 * 24 * 3600);
+const UNLIMITED_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
 
 #[cfg(test)]
 mod tests {

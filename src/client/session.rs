@@ -36,7 +36,7 @@ impl Client {
             return Err(Error::SessionExpired { sent: false, at: At::new("session", "") });
         }
         let pinned = self.scoped(|scope| scope.pin = Some(epoch));
-        // The id and the epoch are read separately: if the epoch has changed, the id may be that of
+        // The id and the epoch are read separately: if the epoch has changed, the id may belong to
         // the next session.
         let lease = self.shared().lease();
         pinned.check_session("session", "")?;
@@ -85,7 +85,7 @@ impl Client {
     /// * [`Error::Closed`] if the client is already closed.
     /// * [`Error::Timeout`] if the client was too busy to reply within the close timeout.
     pub fn detach(&self) -> Result<SessionCredentials> {
-        let handle = self.handle.get().ok_or_else(|| self.ended("detach", ""))?;
+        let handle = self.handle.get().ok_or_else(|| self.ended_error("detach", ""))?;
         self.check_fork("detach", "")?;
         self.shared().clean_ups.wait(deadline_after(handle.close_timeout));
         let deadline = deadline_after(handle.close_timeout);
@@ -109,7 +109,7 @@ pub struct Session {
     client: Client,
     id: i64,
     lease: Arc<SessionLease>,
-    /// While this exists, the lease rests on replies of the leader.
+    /// While this exists, only replies of the leader extend the lease.
     _lease_user: Arc<()>,
 }
 
@@ -127,7 +127,7 @@ impl Session {
         match self.id {
             0 => {
                 let id = self.client.shared().session_id();
-                // Checked after reading the id, which may be that of the next session.
+                // Checked after reading the id, which may belong to the next session.
                 if self.is_current() { id } else { 0 }
             }
             id => id,
@@ -153,7 +153,8 @@ impl Session {
 
     /// Returns the time until which this process may rely on the session if no further reply
     /// arrives: the time at which the last answered request was sent, plus the session timeout,
-    /// minus a margin of a quarter of the timeout. Returns `None` if the session is considered lost.
+    /// minus a margin of a quarter of the timeout. Returns `None` if the session is considered
+    /// lost.
     ///
     /// While a `Session` exists, only the leader's replies extend this time: the replies to writes
     /// and to [heartbeats](crate::ClientBuilder::sync_heartbeats). Before the handle is created,
@@ -163,12 +164,12 @@ impl Session {
     /// told the leader that the client is alive. It is sufficient for session timeouts of at least
     /// two ticks, which is the servers' default minimum.
     pub fn deadline(&self) -> Option<Instant> {
-        if self.loss_so_far().is_some() || !self.is_current() {
+        if self.known_loss().is_some() || !self.is_current() {
             return None;
         }
         let shared = self.client.shared();
         let until = shared.lease_until()?.checked_sub(session_lease::margin(shared.timeout()));
-        // Checked again: the values may have been those of the next session.
+        // Checked again: the values may belong to the next session.
         if self.is_current() { until } else { None }
     }
 
@@ -197,7 +198,7 @@ impl Session {
 
     /// Returns why the session can no longer be relied on, or `None` if it can.
     pub fn loss(&self) -> Option<Loss> {
-        if self.is_sure() { None } else { Some(self.loss_so_far().unwrap_or(Loss::Expired)) }
+        if self.is_sure() { None } else { Some(self.known_loss().unwrap_or(Loss::Expired)) }
     }
 
     /// Waits up to `timeout` for the loss of the session.
@@ -205,11 +206,13 @@ impl Session {
     /// The session counts as lost when a server reports it expired, when the client is closed, or,
     /// if no server can be reached, at the [`deadline`](Self::deadline).
     pub fn wait_lost(&self, timeout: Duration) -> Option<Loss> {
-        if let Some(loss) = self.loss_so_far() {
+        if let Some(loss) = self.known_loss() {
             return Some(loss);
         }
-        let waited = (!timeout.is_zero()).then(|| self.lease.wait(deadline_after(timeout)));
-        waited.flatten().or_else(|| self.loss())
+        if timeout.is_zero() {
+            return self.loss();
+        }
+        self.lease.wait(deadline_after(timeout)).or_else(|| self.loss())
     }
 
     pub(crate) fn lease(&self) -> &Arc<SessionLease> {
@@ -221,9 +224,12 @@ impl Session {
         &self.lease.waiters
     }
 
-    fn loss_so_far(&self) -> Option<Loss> {
-        // A forked child has a copy of its parent's state, in which nothing ever ends.
-        self.lease.loss().or_else(|| self.client.shared().is_forked().then_some(Loss::Forked))
+    fn known_loss(&self) -> Option<Loss> {
+        // In a forked child, no IO thread would ever end the lease.
+        match self.lease.loss() {
+            None if self.client.shared().is_forked() => Some(Loss::Forked),
+            loss => loss,
+        }
     }
 
     /// Whether this feature may be used: no server has answered in this session that it is unknown.
@@ -236,11 +242,11 @@ impl Session {
         self.client.scope().pin.unwrap_or(u64::MAX)
     }
 
-    /// Returns a handle to the same session that starts out without a loss, if the session has
-    /// survived an earlier one.
+    /// Returns a new handle to the same session. If the session has survived a silence, the new
+    /// handle does not report that loss.
     pub(crate) fn refreshed(&self) -> Self {
         let mut lease = self.client.shared().lease();
-        // Checked after reading the lease, which may be that of the next session.
+        // Checked after reading the lease, which may belong to the next session.
         if !self.is_current() {
             lease = Arc::new(SessionLease::over(Loss::Expired));
         }

@@ -4,22 +4,22 @@ use std::fmt;
 
 /// Stores text of up to 22 bytes in place, and longer text in an allocation.
 pub(crate) enum ShortPath {
-    Here { len: u8, bytes: [u8; HERE] },
-    Away(Box<str>),
+    Inline { len: u8, bytes: [u8; INLINE_LEN] },
+    Heap(Box<str>),
 }
 
 /// Chosen so that the whole type takes three words.
-const HERE: usize = 22;
+const INLINE_LEN: usize = 22;
 
 impl From<&str> for ShortPath {
     fn from(path: &str) -> Self {
-        let mut bytes = [0; HERE];
+        let mut bytes = [0; INLINE_LEN];
         match (bytes.get_mut(..path.len()), u8::try_from(path.len())) {
-            (Some(place), Ok(len)) => {
-                place.copy_from_slice(path.as_bytes());
-                Self::Here { len, bytes }
+            (Some(prefix), Ok(len)) => {
+                prefix.copy_from_slice(path.as_bytes());
+                Self::Inline { len, bytes }
             }
-            _ => Self::Away(path.into()),
+            _ => Self::Heap(path.into()),
         }
     }
 }
@@ -27,11 +27,11 @@ impl From<&str> for ShortPath {
 impl fmt::Display for ShortPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Here { len, bytes } => {
+            Self::Inline { len, bytes } => {
                 let bytes = bytes.get(..usize::from(*len)).unwrap_or_default();
                 f.write_str(&String::from_utf8_lossy(bytes))
             }
-            Self::Away(path) => f.write_str(path),
+            Self::Heap(path) => f.write_str(path),
         }
     }
 }
@@ -39,8 +39,8 @@ impl fmt::Display for ShortPath {
 impl From<ShortPath> for Box<str> {
     fn from(path: ShortPath) -> Self {
         match path {
-            ShortPath::Away(path) => path,
-            here => here.to_string().into(),
+            ShortPath::Heap(path) => path,
+            inline => inline.to_string().into(),
         }
     }
 }

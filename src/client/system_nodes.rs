@@ -1,4 +1,4 @@
-//! The writes that break a server.
+//! Refuses the writes that would break a server.
 //!
 //! A server interprets the nodes of quotas, and the address of a server that joins, only after it
 //! has logged the write. If that fails, it stops, and it fails again at each start.
@@ -8,9 +8,9 @@
 
 /// The kinds of writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Write {
+pub(crate) enum WriteKind {
     Create,
-    /// Its name ends with a number, and so has no meaning.
+    /// The server appends a number to the name, so the name cannot be a special one.
     CreateSequential,
     SetAcl,
     SetData,
@@ -19,68 +19,76 @@ pub(crate) enum Write {
     Join,
 }
 
-/// The server compares the text, so this includes `/zookeeper2`.
+/// Whether the server may treat `path` specially. It only compares the prefix, so this includes
+/// `/zookeeper2`.
 #[inline]
-pub(crate) fn may_be_one(path: &str) -> bool {
+pub(crate) fn may_be_system_node(path: &str) -> bool {
     path.starts_with("/zookeeper")
 }
 
 /// Returns why the write must not be sent. `path` includes the chroot, and `None` is null data.
 #[cold]
-pub(crate) fn check(write: Write, path: &str, data: Option<&[u8]>) -> Result<(), &'static str> {
-    if write == Write::Join {
+pub(crate) fn check(write: WriteKind, path: &str, data: Option<&[u8]>) -> Result<(), &'static str> {
+    if write == WriteKind::Join {
         return check_joining(data.unwrap_or_default());
     }
-    if !may_be_one(path) {
+    if !may_be_system_node(path) {
         return Ok(());
     }
     let below = path.rsplit_once('/').filter(|(parent, _)| !parent.is_empty());
     let Some((parent, name)) = below else { return Ok(()) };
-    let subject = parent.strip_prefix(QUOTAS);
+    let subject = parent.strip_prefix(QUOTA_ROOT);
     let is_quota = subject.is_some_and(|subject| subject.starts_with('/'));
     match (write, name) {
-        (Write::Create, LIMITS) if subject == Some("") => Err(ON_ROOT),
-        // Only servers that are damaged already have this node, and they need to lose it.
-        (Write::Delete, LIMITS) if subject == Some("") => Ok(()),
-        // The create too, since servers delete some kinds of nodes by themselves.
-        (Write::Create | Write::Delete, LIMITS) if names_no_node(parent) => Err(UNDELETABLE),
-        // At its start, a server cuts the path at the first such text.
-        (Write::Create, LIMITS) if subject.is_some_and(|s| s.starts_with("/zookeeper_limits")) => {
-            Err(LIKE_LIMITS)
+        (WriteKind::Create, LIMITS_NODE) if subject == Some("") => Err(ROOT_QUOTA_ERROR),
+        // Only a damaged server has this node, and deleting it repairs the server.
+        (WriteKind::Delete, LIMITS_NODE) if subject == Some("") => Ok(()),
+        // Refuse the create too, because servers delete some kinds of nodes by themselves.
+        (WriteKind::Create | WriteKind::Delete, LIMITS_NODE) if has_empty_quota_path(parent) => {
+            Err(PATHLESS_QUOTA_ERROR)
         }
-        // When the usage is created, the server replaces its data.
-        (Write::Create | Write::SetData, LIMITS) | (Write::SetData, USAGE) if is_quota => {
-            data.filter(|data| are_numbers(data)).map(drop).ok_or(UNREADABLE)
+        // When a server starts, it cuts a quota's path at the first `/zookeeper_limits`.
+        (WriteKind::Create, LIMITS_NODE)
+            if subject.is_some_and(|s| s.starts_with("/zookeeper_limits")) =>
+        {
+            Err(LIMITS_PREFIX_ERROR)
+        }
+        // A create of the usage node needs no check, because the server replaces its data.
+        (WriteKind::Create | WriteKind::SetData, LIMITS_NODE)
+        | (WriteKind::SetData, USAGE_NODE)
+            if is_quota =>
+        {
+            data.filter(|data| is_valid_quota(data)).map(drop).ok_or(QUOTA_SYNTAX_ERROR)
         }
         _ => Ok(()),
     }
 }
 
-const QUOTAS: &str = "/zookeeper/quota";
-const LIMITS: &str = "zookeeper_limits";
-const USAGE: &str = "zookeeper_stats";
+const QUOTA_ROOT: &str = "/zookeeper/quota";
+const LIMITS_NODE: &str = "zookeeper_limits";
+const USAGE_NODE: &str = "zookeeper_stats";
 
-const ON_ROOT: &str = "the root cannot have a quota: the servers would not start again";
-const UNDELETABLE: &str =
+const ROOT_QUOTA_ERROR: &str = "the root cannot have a quota: the servers would not start again";
+const PATHLESS_QUOTA_ERROR: &str =
     "servers take this node for a quota without a path, and stop for good when it is deleted";
-const LIKE_LIMITS: &str = "a path that begins with /zookeeper_limits cannot have a quota: the \
+const LIMITS_PREFIX_ERROR: &str = "a path that begins with /zookeeper_limits cannot have a quota: the \
                            servers would not start again";
-const UNREADABLE: &str = "servers fail on a quota that they cannot read; write it like \
+const QUOTA_SYNTAX_ERROR: &str = "servers fail on a quota that they cannot read; write it like \
                           count=10,bytes=-1, without spaces or a line end";
-const ADDRESS: &str = "a server's address has a backslash or a line end, with which the servers \
+const ADDRESS_ERROR: &str = "a server's address has a backslash or a line end, with which the servers \
                        could not read their configuration again";
 
-/// Whether no name is left once a server has cut off as many characters as `/zookeeper/quota` has.
-/// It skips names that are only spaces.
-fn names_no_node(parent: &str) -> bool {
+/// Whether a server finds an empty path in `parent`. The server cuts off the length of
+/// `/zookeeper/quota`, and skips names that consist of spaces.
+fn has_empty_quota_path(parent: &str) -> bool {
     parent
         .encode_utf16()
-        .skip(QUOTAS.len())
+        .skip(QUOTA_ROOT.len())
         .all(|unit| matches!(u8::try_from(unit), Ok(b'/' | b' ')))
 }
 
 /// Whether `StatsTrack` reads the text, such as `count=5,bytes=-1=;countHardLimit=10`.
-fn are_numbers(data: &[u8]) -> bool {
+fn is_valid_quota(data: &[u8]) -> bool {
     const SEPARATORS: [char; 2] = [',', ';'];
     let is_number = |pair: &str| {
         let value = pair.trim_end_matches('=').split('=').nth(1);
@@ -95,30 +103,28 @@ fn are_numbers(data: &[u8]) -> bool {
 
 /// The leader copies the hosts unescaped into a text that all servers read as Java properties.
 fn check_joining(servers: &[u8]) -> Result<(), &'static str> {
-    // It trims each part.
+    // The leader trims each part.
     let mut parts = servers.split(|byte| b",=".contains(byte)).map(<[u8]>::trim_ascii);
-    match parts.any(|part| part.iter().any(|byte| b"\\\n\r".contains(byte))) {
-        true => Err(ADDRESS),
-        false => Ok(()),
-    }
+    let needs_escape = parts.any(|part| part.iter().any(|byte| b"\\\n\r".contains(byte)));
+    if needs_escape { Err(ADDRESS_ERROR) } else { Ok(()) }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Write::{Create, Delete, Join, SetData};
+    use super::WriteKind::{Create, Delete, Join, SetData};
     use super::*;
 
-    fn limits(write: Write, parent: &str) -> Result<(), &'static str> {
-        check(write, &format!("{parent}/{LIMITS}"), Some(b"count=1,bytes=-1"))
+    fn limits(write: WriteKind, parent: &str) -> Result<(), &'static str> {
+        check(write, &format!("{parent}/{LIMITS_NODE}"), Some(b"count=1,bytes=-1"))
     }
 
     #[test]
     fn quota_needs_a_path_that_servers_find_again() {
-        assert_eq!(limits(Create, QUOTAS), Err(ON_ROOT));
-        assert_eq!(limits(Delete, QUOTAS), Ok(()));
+        assert_eq!(limits(Create, QUOTA_ROOT), Err(ROOT_QUOTA_ERROR));
+        assert_eq!(limits(Delete, QUOTA_ROOT), Ok(()));
         for parent in ["/zookeeper/quota/zookeeper_limits2", "/zookeeper/quota/zookeeper_limits/a"]
         {
-            assert_eq!(limits(Create, parent), Err(LIKE_LIMITS), "{parent}");
+            assert_eq!(limits(Create, parent), Err(LIMITS_PREFIX_ERROR), "{parent}");
             assert_eq!(limits(Delete, parent), Ok(()), "{parent}");
         }
     }
@@ -133,7 +139,10 @@ mod tests {
             "/zookeeper/quota/ ",
             "/zookeeper/quota/  / ",
         ] {
-            assert_eq!([Create, Delete].map(|write| limits(write, parent)), [Err(UNDELETABLE); 2]);
+            assert_eq!(
+                [Create, Delete].map(|write| limits(write, parent)),
+                [Err(PATHLESS_QUOTA_ERROR); 2]
+            );
             assert_eq!(limits(SetData, parent), Ok(()), "{parent}");
         }
     }
@@ -143,10 +152,14 @@ mod tests {
         for write in [Create, SetData, Delete] {
             for parent in ["", "/a", "/a/zookeeper/quota", "/zookeeper/abcdef", "/zookeeper/quotas"]
             {
-                assert_eq!(check(write, &format!("{parent}/{LIMITS}"), None), Ok(()), "{parent}");
+                assert_eq!(
+                    check(write, &format!("{parent}/{LIMITS_NODE}"), None),
+                    Ok(()),
+                    "{parent}"
+                );
             }
             for subject in ["/a", "/a/b", "/ /a", "/zookeeper", "/a/zookeeper_limits2"] {
-                assert_eq!(limits(write, &format!("{QUOTAS}{subject}")), Ok(()), "{subject}");
+                assert_eq!(limits(write, &format!("{QUOTA_ROOT}{subject}")), Ok(()), "{subject}");
             }
             for path in
                 ["/", "/zookeeper", "/zookeeper/quota/a", "/zookeeper/quota/zookeeper_stats"]
@@ -159,11 +172,15 @@ mod tests {
     #[test]
     fn numbers_are_those_that_servers_read() {
         let results = |data: Option<&str>| {
-            [(Create, LIMITS), (SetData, LIMITS), (SetData, USAGE), (Create, USAGE)].map(
-                |(write, name)| {
-                    check(write, &format!("{QUOTAS}/a/{name}"), data.map(str::as_bytes)).is_ok()
-                },
-            )
+            [
+                (Create, LIMITS_NODE),
+                (SetData, LIMITS_NODE),
+                (SetData, USAGE_NODE),
+                (Create, USAGE_NODE),
+            ]
+            .map(|(write, name)| {
+                check(write, &format!("{QUOTA_ROOT}/a/{name}"), data.map(str::as_bytes)).is_ok()
+            })
         };
         for good in [
             "",
@@ -194,8 +211,8 @@ mod tests {
     fn address_of_a_new_server_must_survive_being_written_down() {
         let join = |servers: &str| check(Join, "", Some(servers.as_bytes()));
         assert_eq!(join("server.4=a:1:2;3\r\n,\nserver.5=\n[::1]:1:2:observer;3"), Ok(()));
-        assert_eq!(join("server.4=a\nb:1:2;3"), Err(ADDRESS));
-        assert_eq!(join(r"server.4=a\user:1:2;3"), Err(ADDRESS));
+        assert_eq!(join("server.4=a\nb:1:2;3"), Err(ADDRESS_ERROR));
+        assert_eq!(join(r"server.4=a\user:1:2;3"), Err(ADDRESS_ERROR));
         assert_eq!(check(Join, "", None), Ok(()));
     }
 }

@@ -44,16 +44,16 @@ use crate::proto::stat::Stat;
 #[must_use = "a transaction does nothing until it is committed"]
 #[doc(alias("multi", "zoo_multi", "TransactionRequest", "CuratorTransaction"))]
 pub struct Transaction<'a> {
-    members: Vec<Member<'a>>,
+    members: Vec<TransactionMember<'a>>,
 }
 
 #[derive(Clone, Debug)]
-enum Member<'a> {
+enum TransactionMember<'a> {
     Check {
         path: Cow<'a, str>,
         version: Version,
     },
-    /// A check that fails if the caller no longer holds something, such as a lock.
+    /// A check of a guard's node. It fails if the caller has lost the lock.
     CheckHold {
         path: Cow<'a, str>,
         version: Version,
@@ -116,7 +116,7 @@ impl<'a> Transaction<'a> {
     /// Adds a check: the transaction succeeds only if the node exists and its data version is
     /// `version`.
     pub fn check(mut self, path: impl Into<Cow<'a, str>>, version: impl Into<Version>) -> Self {
-        self.members.push(Member::Check { path: path.into(), version: version.into() });
+        self.members.push(TransactionMember::Check { path: path.into(), version: version.into() });
         self
     }
 
@@ -155,23 +155,23 @@ impl<'a> Transaction<'a> {
 
 /// An operation for [`Transaction::op`], converted from a [`Create`], [`Delete`] or [`SetData`].
 #[derive(Clone, Debug)]
-pub struct TransactionOp<'a>(Member<'a>);
+pub struct TransactionOp<'a>(TransactionMember<'a>);
 
 impl<'a> From<Create<'a>> for TransactionOp<'a> {
     fn from(op: Create<'a>) -> Self {
-        Self(Member::Create(op))
+        Self(TransactionMember::Create(op))
     }
 }
 
 impl<'a> From<Delete<'a>> for TransactionOp<'a> {
     fn from(op: Delete<'a>) -> Self {
-        Self(Member::Delete(op))
+        Self(TransactionMember::Delete(op))
     }
 }
 
 impl<'a> From<SetData<'a>> for TransactionOp<'a> {
     fn from(op: SetData<'a>) -> Self {
-        Self(Member::SetData(op))
+        Self(TransactionMember::SetData(op))
     }
 }
 
@@ -188,11 +188,11 @@ impl TransactionOp<'_> {
 
     /// Whether the server appends a number to the path.
     pub(crate) fn is_sequential(&self) -> bool {
-        matches!(&self.0, Member::Create(create) if create.is_sequential())
+        matches!(&self.0, TransactionMember::Create(create) if create.is_sequential())
     }
 }
 
-impl Member<'_> {
+impl TransactionMember<'_> {
     fn name(&self) -> &'static str {
         match self {
             Self::Check { .. } | Self::CheckHold { .. } => "check",
@@ -213,35 +213,35 @@ impl Member<'_> {
 
     /// Appends the operation to a request.
     fn encode(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<MemberState> {
-        let wanted = self.write(chroot, writer)?;
+        let result_kind = self.write(chroot, writer)?;
         let hold = match self {
             Self::CheckHold { deletion, .. } => Some(deletion.clone()),
             _ => None,
         };
-        Ok(MemberState { wanted, hold, op: self.name(), path: self.path().into() })
+        Ok(MemberState { result_kind, hold, op: self.name(), path: self.path().into() })
     }
 
-    fn write(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<Wanted> {
+    fn write(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<ResultKind> {
         match self {
             Self::Check { version, .. } | Self::CheckHold { version, .. } => {
                 let path = self.path();
                 let server_path = server_path("check", path, chroot)?;
-                let version = version.wire("check", path)?;
+                let version = version.to_wire("check", path)?;
                 CheckRequest { path: &server_path, version }.encode(&mut writer.op(OpCode::Check));
-                Ok(Wanted::Check)
+                Ok(ResultKind::Check)
             }
             Self::Create(op) => {
                 let (opcode, path) = op.check(chroot)?;
                 op.write(&path, &mut writer.op(opcode));
-                Ok(Wanted::Create)
+                Ok(ResultKind::Create)
             }
             Self::Delete(op) => {
                 op.write(&op.server_path(chroot)?, &mut writer.op(OpCode::Delete))?;
-                Ok(Wanted::Delete)
+                Ok(ResultKind::Delete)
             }
             Self::SetData(op) => {
                 op.write(&op.server_path(chroot)?, &mut writer.op(OpCode::SetData))?;
-                Ok(Wanted::SetData)
+                Ok(ResultKind::SetData)
             }
         }
     }
@@ -249,7 +249,7 @@ impl Member<'_> {
 
 /// The kind of result that an operation must have.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Wanted {
+pub(crate) enum ResultKind {
     Check,
     Create,
     Delete,
@@ -259,7 +259,7 @@ pub(crate) enum Wanted {
 /// The part of an operation that is needed to decode its result.
 #[derive(Debug)]
 pub struct MemberState {
-    wanted: Wanted,
+    result_kind: ResultKind,
     hold: Option<Arc<Deletion>>,
     op: &'static str,
     path: Box<str>,
@@ -293,7 +293,7 @@ impl Encode for Transaction<'_> {
         }
         writer.finish();
         frame::end_frame(out, start);
-        let mut encoded = Encoded::written(OpCode::Multi);
+        let mut encoded = Encoded::without_watch(OpCode::Multi);
         encoded.is_empty = self.members.is_empty();
         Ok((encoded, decode_state))
     }
@@ -320,8 +320,13 @@ impl Operation for Transaction<'_> {
                 .into_iter()
                 .nth(index)
                 .ok_or(ReplyError::Shape("a result for an operation that was not sent"))?;
-            let lost = hold.filter(|_| matches!(code, Code::NoNode | Code::BadVersion));
-            let is_lost = lost.inspect(|deletion| deletion.report()).is_some();
+            let is_lost = match hold {
+                Some(deletion) if matches!(code, Code::NoNode | Code::BadVersion) => {
+                    deletion.report();
+                    true
+                }
+                _ => false,
+            };
             return Err(ReplyError::Member { index, code, op, path, is_lost });
         }
         if header != Code::Ok {
@@ -336,12 +341,12 @@ impl Operation for Transaction<'_> {
         results
             .into_iter()
             .zip(decode_state)
-            .map(|(result, member)| match (member.wanted, result) {
-                (Wanted::Check, MultiResult::Check) => Ok(OpResult::Checked),
-                (Wanted::Delete, MultiResult::Delete) => Ok(OpResult::Deleted),
-                (Wanted::SetData, MultiResult::SetData(stat)) => Ok(OpResult::DataSet(stat)),
+            .map(|(result, member)| match (member.result_kind, result) {
+                (ResultKind::Check, MultiResult::Check) => Ok(OpResult::Checked),
+                (ResultKind::Delete, MultiResult::Delete) => Ok(OpResult::Deleted),
+                (ResultKind::SetData, MultiResult::SetData(stat)) => Ok(OpResult::DataSet(stat)),
                 // Some servers reply to a create2 as to a create.
-                (Wanted::Create, MultiResult::Create { path, stat }) => {
+                (ResultKind::Create, MultiResult::Create { path, stat }) => {
                     let path = answer.chroot.up(path);
                     Ok(OpResult::Created(Created { path, stat, zxid }))
                 }
@@ -354,7 +359,7 @@ impl Operation for Transaction<'_> {
 /// A transaction that is encoded while its operations are added, so that its size is known.
 #[derive(Debug)]
 pub(crate) struct EncodedTransaction {
-    /// Without the end of the list.
+    /// The request, without the marker that ends its list of operations.
     frame: Buffer,
     decode_state: Vec<MemberState>,
 }
@@ -372,9 +377,9 @@ impl EncodedTransaction {
         self.frame.len() - 4 + multi::EMPTY.len()
     }
 
-    /// Returns a size in bytes that the reply does not exceed. The result of an operation contains
-    /// its path and a [`Stat`] at most.
-    pub(crate) fn longest_reply(&self) -> usize {
+    /// Returns an upper bound for the size of the reply in bytes. The result of an operation
+    /// contains its path and a [`Stat`] at most.
+    pub(crate) fn max_reply_len(&self) -> usize {
         self.len() + self.decode_state.len() * Stat::LEN
     }
 
@@ -386,7 +391,7 @@ impl EncodedTransaction {
         Ok(())
     }
 
-    /// Removes the last operation, before which the size was `len`.
+    /// Removes the last operation. `len` is the size that the transaction had without it.
     pub(crate) fn pop(&mut self, len: usize) {
         self.frame.truncate(len + 4 - multi::EMPTY.len());
         self.decode_state.pop();
@@ -406,7 +411,7 @@ impl Encode for EncodedTransaction {
         *out = std::mem::take(&mut self.frame);
         MultiWriter::new(out).finish();
         frame::end_frame(out, 0);
-        Ok((Encoded::written(OpCode::Multi), std::mem::take(&mut self.decode_state)))
+        Ok((Encoded::without_watch(OpCode::Multi), std::mem::take(&mut self.decode_state)))
     }
 }
 
@@ -440,16 +445,18 @@ impl<'a> ClientTransaction<'a> {
         self
     }
 
-    /// Adds a check that fails if the caller no longer holds what the node stands for: then
-    /// [`Error::is_lost`] returns true, and the guard's `deletion` is reported.
+    /// Adds a check of a guard's node. If the check fails, [`Error::is_lost`] returns true, and the
+    /// guard's `deletion` is reported.
     pub(crate) fn check_hold(
         mut self,
         path: impl Into<Cow<'a, str>>,
         version: impl Into<Version>,
         deletion: &Arc<Deletion>,
     ) -> Self {
-        let (path, version, deletion) = (path.into(), version.into(), deletion.clone());
-        self.transaction.members.push(Member::CheckHold { path, version, deletion });
+        let path = path.into();
+        let version = version.into();
+        let deletion = deletion.clone();
+        self.transaction.members.push(TransactionMember::CheckHold { path, version, deletion });
         self
     }
 

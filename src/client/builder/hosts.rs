@@ -13,9 +13,9 @@ impl ClientBuilder {
         self
     }
 
-    /// Tries the hosts in the order of the connect string, whatever [`shuffle`](Self::shuffle) says,
-    /// and returns to an earlier host once it serves again. List the nearest servers first. By
-    /// default, a client stays with its server for as long as that works.
+    /// Tries the hosts in the order of the connect string, whatever [`shuffle`](Self::shuffle)
+    /// says, and returns to an earlier host once it serves again. List the nearest servers first.
+    /// By default, a client stays with its server for as long as that works.
     ///
     /// While it is connected to a later host, the client sends the four-letter word `srvr` to the
     /// earlier ones, after each `interval` plus up to half of it. The interval is at least 1 s and
@@ -30,7 +30,8 @@ impl ClientBuilder {
     /// [`WhenDisconnected::Fail`](crate::WhenDisconnected::Fail) the calls of that moment fail.
     #[doc(alias("reconnect", "nearest", "fallback_session_lifetime"))]
     pub fn prefer_first_hosts(mut self, interval: Duration) -> Self {
-        let (second, day) = (Duration::from_secs(1), Duration::from_secs(24 * 3600));
+        let second = Duration::from_secs(1);
+        let day = Duration::from_secs(24 * 3600);
         self.prefer_first = Some(interval.clamp(second, day));
         self
     }

@@ -1,4 +1,4 @@
-//! What the options for credentials and TLS mean for a new client.
+//! Applies the options for credentials and TLS to a new client.
 
 use std::sync::Arc;
 
@@ -12,8 +12,8 @@ use crate::security::sasl::Sasl;
 use crate::security::tls::{settings::Tls, source::Source};
 
 impl ClientBuilder {
-    /// Notes who the client will be.
-    pub(super) fn name_identities(&self, identities: &Identities) {
+    /// Records the identities that the client will log in with.
+    pub(super) fn record_identities(&self, identities: &Identities) {
         for (scheme, credential) in &self.auths {
             identities.add_auth(scheme, credential);
         }
@@ -37,7 +37,7 @@ impl ClientBuilder {
         (self.tls, self.sasl)
     }
 
-    /// Returns what the client's log lines begin with.
+    /// Returns the prefix of the client's log lines.
     pub(in crate::client) fn label(&self) -> Arc<Label> {
         Arc::new(Label::new(self.name.clone()))
     }

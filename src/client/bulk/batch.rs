@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::Instant;
 use std::vec;
 
-use crate::client::call::pending::{Waited, failed, give_up, wait};
+use crate::client::call::pending::{WaitOutcome, failure_to_error, give_up, wait};
 use crate::client::call::read::Read;
-use crate::client::call::submit::{Entry, check_len};
-use crate::client::call::{Call, Progress};
+use crate::client::call::submit::{Admission, check_len};
+use crate::client::call::{Call, CallProgress};
 use crate::client::op::sealed::{Answer, Encode};
 use crate::client::op::{self, Encoded, Operation};
 use crate::client::short_path::ShortPath;
@@ -66,7 +66,7 @@ impl Client {
         &self,
         ops: impl IntoIterator<Item = O>,
     ) -> Result<PendingAll<O::Reply>> {
-        let progress = Progress::default();
+        let progress = CallProgress::default();
         self.submit_batches(&self.new_call(O::NAME, "").resume(&progress), ops)
     }
 
@@ -75,33 +75,38 @@ impl Client {
         call: &Call<'_>,
         ops: impl IntoIterator<Item = O>,
     ) -> Result<PendingAll<O::Reply>> {
-        let most = MOST_REQUESTS.min(self.shared().in_flight_limit.limit());
+        let max_len = MAX_BATCH_LEN.min(self.shared().in_flight_limit.limit());
         let mut pending = PendingAll {
-            left: 0,
-            parts: VecDeque::new(),
+            remaining: 0,
+            batches: VecDeque::new(),
             ready: Vec::new().into_iter(),
             deadline: call.deadline().0,
             scope: self.scope.clone(),
         };
         let mut unsent = VecDeque::new();
-        let mut part = Unsent::<O::DecodeState>::like(0, 0);
+        let mut batch = UnsentBatch::<O::DecodeState>::with_capacity(0, 0);
         let mut only_reads = true;
-        let mut refusal = None;
+        let mut enqueue_error = None;
         for mut op in ops {
-            if part.submitted.len() >= most || part.frames.len() >= ENOUGH_BYTES {
-                // Most batches are as large as the one before.
-                let next = Unsent::like(part.frames.len(), part.submitted.len());
-                unsent.push_back(mem::replace(&mut part, next));
-                // The server reads while the rest is being encoded.
+            if batch.submitted.len() >= max_len || batch.frames.len() >= BATCH_BYTES {
+                // A batch is usually as large as the previous batch.
+                let next = UnsentBatch::with_capacity(batch.frames.len(), batch.submitted.len());
+                unsent.push_back(mem::replace(&mut batch, next));
+                // Send reads early, so that the server works while the rest is encoded.
                 if only_reads {
-                    self.enqueue_parts::<O>(unsent.drain(..), call, &mut pending, &mut refusal)?;
+                    self.enqueue_batches::<O>(
+                        unsent.drain(..),
+                        call,
+                        &mut pending,
+                        &mut enqueue_error,
+                    )?;
                 }
             }
             only_reads &= op.is_read();
-            self.encode_into(&mut part, &mut op)?;
+            self.encode_into(&mut batch, &mut op)?;
         }
-        unsent.push_back(part);
-        self.enqueue_parts::<O>(unsent.drain(..), call, &mut pending, &mut refusal)?;
+        unsent.push_back(batch);
+        self.enqueue_batches::<O>(unsent.drain(..), call, &mut pending, &mut enqueue_error)?;
         Ok(pending)
     }
 
@@ -132,76 +137,77 @@ impl Client {
         paths: impl IntoIterator<Item = P>,
     ) -> Result<Vec<Result<(Vec<u8>, Stat)>>> {
         let reads = paths.into_iter().map(|path| op::GetData::new(path.as_ref().to_owned()));
-        let progress = Progress::default();
+        let progress = CallProgress::default();
         let call = self.new_call("get_many", "").bulk().resume(&progress);
         self.submit_batches(&call, reads).map(PendingAll::wait)
     }
 
     fn encode_into<O: Operation>(
         &self,
-        part: &mut Unsent<O::DecodeState>,
+        batch: &mut UnsentBatch<O::DecodeState>,
         op: &mut O,
     ) -> Result<()> {
-        let start = part.frames.len();
-        let (encoded, decode_state) = op.encode(&self.scope.chroot, &mut part.frames)?;
-        let len = (part.frames.len() - start).saturating_sub(4);
+        let start = batch.frames.len();
+        let (encoded, decode_state) = op.encode(&self.scope.chroot, &mut batch.frames)?;
+        let len = (batch.frames.len() - start).saturating_sub(4);
         check_len(len, self.scope.max_request, O::NAME, op.path())?;
         if encoded.change.is_some() {
             let why = "operations on watches cannot be submitted in a batch";
             return Err(Error::invalid(O::NAME, op.path(), why));
         }
-        part.submitted.push(Submitted { op: encoded.op, decode_state, path: op.path().into() });
+        batch.submitted.push(SubmittedOp { op: encoded.op, decode_state, path: op.path().into() });
         Ok(())
     }
 
-    /// Sends these batches, and adds them to `pending`. After a `refusal`, it sends none: the
-    /// operations of a [pipeline](Self::pipeline) depend on those before them.
-    fn enqueue_parts<O: Operation>(
+    /// Sends these batches, and adds them to `pending`. After an `enqueue_error`, it sends no more
+    /// batches, because the operations of a [pipeline](Self::pipeline) depend on the earlier
+    /// operations.
+    fn enqueue_batches<O: Operation>(
         &self,
-        parts: impl Iterator<Item = Unsent<O::DecodeState>>,
+        batches: impl Iterator<Item = UnsentBatch<O::DecodeState>>,
         call: &Call<'_>,
         pending: &mut PendingAll<O::Reply>,
-        refusal: &mut Option<Error>,
+        enqueue_error: &mut Option<Error>,
     ) -> Result<()> {
-        for part in parts.filter(|part| !part.submitted.is_empty()) {
-            let len = part.submitted.len();
-            let queued = match refusal {
-                Some(why) => Err((why.clone(), part.submitted)),
-                None => self.enqueue_part::<O>(part, call),
+        for batch in batches.filter(|batch| !batch.submitted.is_empty()) {
+            let len = batch.submitted.len();
+            let queued = match enqueue_error {
+                Some(why) => Err((why.clone(), batch.submitted)),
+                None => self.enqueue_batch::<O>(batch, call),
             };
-            let part = match queued {
-                Ok(part) => part,
-                Err((why, _)) if pending.parts.is_empty() => return Err(why),
+            let batch = match queued {
+                Ok(batch) => batch,
+                Err((why, _)) if pending.batches.is_empty() => return Err(why),
                 // Some batches have already been sent, and their replies must be returned. So this
                 // error becomes the result of the remaining operations.
                 Err((why, submitted)) => {
-                    if refusal.is_none() && call.waits() != Waits::Always {
-                        // The caller may submit more before it reads the results.
+                    if enqueue_error.is_none() && call.waits() != Waits::Always {
+                        // The caller may submit more requests before it sees this error.
                         self.end_pipeline();
                     }
-                    *refusal = Some(why.clone());
-                    Part::refused::<O>(why, submitted)
+                    *enqueue_error = Some(why.clone());
+                    PendingBatch::refused::<O>(why, submitted)
                 }
             };
-            pending.parts.push_back(part);
-            pending.left += len;
+            pending.batches.push_back(batch);
+            pending.remaining += len;
         }
         Ok(())
     }
 
-    fn enqueue_part<O: Operation>(
+    fn enqueue_batch<O: Operation>(
         &self,
-        part: Unsent<O::DecodeState>,
+        batch: UnsentBatch<O::DecodeState>,
         call: &Call<'_>,
-    ) -> Result<Part<O::Reply>, Refused<O::DecodeState>> {
-        let Unsent { frames, submitted } = part;
+    ) -> Result<PendingBatch<O::Reply>, UnqueuedBatch<O::DecodeState>> {
+        let UnsentBatch { frames, submitted } = batch;
         // The error names the first operation. If all operations fail, each result gets its own
         // path.
         let path = submitted.first().map(|first| first.path.to_string()).unwrap_or_default();
         let epoch = match call.admit(self, submitted.len(), frames.len(), O::NAME, &path) {
             Ok(epoch) => epoch,
             Err(why) => {
-                for Submitted { path, .. } in &submitted {
+                for SubmittedOp { path, .. } in &submitted {
                     call.report_unqueued(self, O::NAME, &path.to_string(), why.clone());
                 }
                 return Err((why, submitted));
@@ -210,22 +216,24 @@ impl Client {
         let mut slot = Slot::take();
         slot.is_pending = true;
         let count = u32::try_from(submitted.len()).unwrap_or(u32::MAX);
-        let encoded = Encoded::written(submitted.first().map_or(OpCode::Ping, |first| first.op));
-        let (token, entry) = (Completion::slot(&slot), Entry::Admitted(call.waits()));
-        if self.scope.queue(frames, count, encoded, token, epoch, entry).is_err() {
-            return Err((self.ended(O::NAME, &path), submitted));
+        let encoded =
+            Encoded::without_watch(submitted.first().map_or(OpCode::Ping, |first| first.op));
+        let token = Completion::slot(&slot);
+        let admission = Admission::Admitted(call.waits());
+        if self.scope.queue(frames, count, encoded, token, epoch, admission).is_err() {
+            return Err((self.ended_error(O::NAME, &path), submitted));
         }
         let reports = self.shared().monitor.as_ref().map(|monitor| {
             let begin =
-                |it: &Submitted<_>| RequestReport::begin(monitor, O::NAME, &it.path.to_string());
+                |it: &SubmittedOp<_>| RequestReport::begin(monitor, O::NAME, &it.path.to_string());
             submitted.iter().map(begin).collect::<Vec<_>>()
         });
-        let read = move |waited, scope: &Scope| {
-            let results = read_all::<O>(waited, submitted, scope);
+        let decoder = move |waited, scope: &Scope| {
+            let results = decode_all::<O>(waited, submitted, scope);
             let Some(reports) = reports else { return results };
             reports.iter().zip(results).map(|(report, result)| report.end(result)).collect()
         };
-        Ok(Part { slot: Some(slot), read: Box::new(read) })
+        Ok(PendingBatch { slot: Some(slot), decoder: Box::new(decoder) })
     }
 
     /// Ends this handle's pipeline behind the requests that were submitted so far. It does so with
@@ -235,13 +243,14 @@ impl Client {
             return;
         }
         let slot = Slot::take();
-        let (token, encoded) = (Completion::slot(&slot), Encoded::written(OpCode::Ping));
+        let token = Completion::slot(&slot);
+        let encoded = Encoded::without_watch(OpCode::Ping);
         let _ = slot.abandon();
         self.shared().in_flight_limit.force(0);
         let (epoch, _) = self.shared().epoch_and_state();
-        let entry = Entry::Admitted(Waits::AsConfigured);
+        let admission = Admission::Admitted(Waits::AsConfigured);
         // If the IO thread has ended, nothing more is sent anyway.
-        let _ = self.scope.queue(Buffer::default(), 1, encoded, token, epoch, entry);
+        let _ = self.scope.queue(Buffer::default(), 1, encoded, token, epoch, admission);
     }
 }
 
@@ -257,10 +266,11 @@ impl Call<'_> {
 
     /// Waits for all replies, until the deadline of this call.
     pub(crate) fn wait_all<T>(&self, mut pending: PendingAll<T>) -> Result<Vec<Result<T>>> {
-        let (sent, mut results) = (Instant::now(), Vec::new());
-        while let Some(Part { slot, read }) = pending.parts.pop_front() {
+        let sent = Instant::now();
+        let mut results = Vec::new();
+        while let Some(PendingBatch { slot, decoder }) = pending.batches.pop_front() {
             let wait = |slot| self.wait_for_reply(&pending.scope, &slot, sent, false);
-            let replies = read(slot.map_or(Ok(NOT_QUEUED), wait)?, &pending.scope);
+            let replies = decoder(slot.map_or(Ok(UNQUEUED_OUTCOME), wait)?, &pending.scope);
             if results.is_empty() { results = replies } else { results.extend(replies) }
         }
         let refused = results.iter().find(|result| result.as_ref().is_err_and(Error::is_transient));
@@ -272,29 +282,29 @@ impl Call<'_> {
 }
 
 /// A batch that has not been queued yet.
-struct Unsent<M> {
+struct UnsentBatch<M> {
     frames: Buffer,
-    submitted: Vec<Submitted<M>>,
+    submitted: Vec<SubmittedOp<M>>,
 }
 
-impl<M> Unsent<M> {
+impl<M> UnsentBatch<M> {
     /// Returns an empty batch with these capacities.
-    fn like(bytes: usize, operations: usize) -> Self {
+    fn with_capacity(bytes: usize, operations: usize) -> Self {
         Self { frames: Buffer::with_room(bytes), submitted: Vec::with_capacity(operations) }
     }
 }
 
 /// Why a batch was not queued, and its operations.
-type Refused<M> = (Error, Vec<Submitted<M>>);
+type UnqueuedBatch<M> = (Error, Vec<SubmittedOp<M>>);
 
 /// The part of an operation that is needed to decode its reply.
-struct Submitted<M> {
+struct SubmittedOp<M> {
     op: OpCode,
     decode_state: M,
     path: ShortPath,
 }
 
-impl<M> Submitted<M> {
+impl<M> SubmittedOp<M> {
     fn decode<O>(self, ended: Ended<'_>, scope: &Scope) -> Result<O::Reply>
     where
         O: Operation + Encode<DecodeState = M>,
@@ -302,66 +312,69 @@ impl<M> Submitted<M> {
         let Self { op, decode_state, path } = self;
         match ended {
             Ended::Reply { code, zxid, body } => {
-                let (code, chroot) = (Code::from_raw(code), &scope.chroot);
+                let code = Code::from_raw(code);
+                let chroot = &scope.chroot;
                 let answer = Answer { op, code, zxid, body, chroot };
                 O::decode(answer, decode_state).map_err(|unread| {
                     unread.into_error(At::new(O::NAME, path), chroot, &scope.identities)
                 })
             }
-            Ended::Failed(failure) => Err(failed(failure, At::new(O::NAME, path), &scope.shared)),
+            Ended::Failed(failure) => {
+                Err(failure_to_error(failure, At::new(O::NAME, path), &scope.shared))
+            }
         }
     }
 }
 
 /// Decodes the replies of a batch.
-fn read_all<O: Operation>(
-    waited: Waited,
-    submitted: Vec<Submitted<O::DecodeState>>,
+fn decode_all<O: Operation>(
+    waited: WaitOutcome,
+    submitted: Vec<SubmittedOp<O::DecodeState>>,
     scope: &Scope,
 ) -> Vec<Result<O::Reply>> {
     let all = submitted.into_iter();
     let fail = |failure| Ended::Failed(failure);
     match waited {
-        Waited::Outcome(Outcome::Batch(answers)) => all
+        WaitOutcome::Outcome(Outcome::Batch(answers)) => all
             .zip(answers.each())
             .map(|(submitted, ended)| submitted.decode::<O>(ended, scope))
             .collect(),
         // A batch with one operation is sent as an ordinary request.
-        Waited::Outcome(Outcome::Reply(Reply { code, zxid, body, .. })) => all
+        WaitOutcome::Outcome(Outcome::Reply(Reply { code, zxid, body, .. })) => all
             .zip(std::iter::once(Ended::Reply { code, zxid, body }))
             .map(|(submitted, ended)| submitted.decode::<O>(ended, scope))
             .collect(),
-        Waited::Outcome(Outcome::Failed(failure)) => {
+        WaitOutcome::Outcome(Outcome::Failed(failure)) => {
             all.map(|submitted| submitted.decode::<O>(fail(failure), scope)).collect()
         }
-        Waited::Forked => {
+        WaitOutcome::Forked => {
             let forked = |at| Error::Forked { at }.unsure();
             all.map(|submitted| Err(forked(At::new(O::NAME, submitted.path)))).collect()
         }
     }
 }
 
-type Decode<T> = Box<dyn FnOnce(Waited, &Scope) -> Vec<Result<T>> + Send>;
+type BatchDecoder<T> = Box<dyn FnOnce(WaitOutcome, &Scope) -> Vec<Result<T>> + Send>;
 
 /// Operations that are answered together.
-struct Part<T> {
+struct PendingBatch<T> {
     /// `None` if the batch was never queued. Then the decoder knows the reason.
     slot: Option<Slot>,
-    read: Decode<T>,
+    decoder: BatchDecoder<T>,
 }
 
-impl<T> Part<T> {
+impl<T> PendingBatch<T> {
     fn refused<O: Operation<Reply = T>>(
         why: Error,
-        submitted: Vec<Submitted<O::DecodeState>>,
+        submitted: Vec<SubmittedOp<O::DecodeState>>,
     ) -> Self {
-        let read = move |_, _: &Scope| {
-            let error = |submitted: Submitted<O::DecodeState>| {
+        let decoder = move |_, _: &Scope| {
+            let error = |submitted: SubmittedOp<O::DecodeState>| {
                 Err(why.clone().moved_to(At::new(O::NAME, submitted.path)))
             };
             submitted.into_iter().map(error).collect()
         };
-        Self { slot: None, read: Box::new(read) }
+        Self { slot: None, decoder: Box::new(decoder) }
     }
 }
 
@@ -373,10 +386,10 @@ impl<T> Part<T> {
 /// already sent, but the others are not sent any more.
 #[must_use = "dropping it discards the replies, and the requests that have not been sent yet"]
 pub struct PendingAll<T> {
-    parts: VecDeque<Part<T>>,
+    batches: VecDeque<PendingBatch<T>>,
     ready: vec::IntoIter<Result<T>>,
     /// The number of replies that have not been taken.
-    left: usize,
+    remaining: usize,
     deadline: Option<Instant>,
     scope: Arc<Scope>,
 }
@@ -390,7 +403,7 @@ impl<T> PendingAll<T> {
 
     /// Whether all replies have arrived. Otherwise the next arrival will schedule `task`.
     pub(in crate::client) fn is_ready_for(&self, task: &TaskRef) -> bool {
-        self.parts.iter().flat_map(|part| &part.slot).all(|slot| slot.is_done_for(task))
+        self.batches.iter().flat_map(|batch| &batch.slot).all(|slot| slot.is_done_for(task))
     }
 }
 
@@ -400,20 +413,20 @@ impl<T> Iterator for PendingAll<T> {
     fn next(&mut self) -> Option<Result<T>> {
         loop {
             if let Some(result) = self.ready.next() {
-                self.left = self.left.saturating_sub(1);
+                self.remaining = self.remaining.saturating_sub(1);
                 return Some(result);
             }
-            let Part { slot, read } = self.parts.pop_front()?;
+            let PendingBatch { slot, decoder } = self.batches.pop_front()?;
             let waited = match &slot {
                 Some(slot) => wait(slot, self.deadline, Instant::now(), &self.scope.shared),
-                None => NOT_QUEUED,
+                None => UNQUEUED_OUTCOME,
             };
-            self.ready = read(waited, &self.scope).into_iter();
+            self.ready = decoder(waited, &self.scope).into_iter();
         }
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        (self.left, Some(self.left))
+        (self.remaining, Some(self.remaining))
     }
 }
 
@@ -421,7 +434,7 @@ impl<T> ExactSizeIterator for PendingAll<T> {}
 
 impl<T> Drop for PendingAll<T> {
     fn drop(&mut self) {
-        for slot in self.parts.iter().filter_map(|part| part.slot.as_ref()) {
+        for slot in self.batches.iter().filter_map(|batch| batch.slot.as_ref()) {
             let _ = give_up(slot, &self.scope.shared);
         }
     }
@@ -429,19 +442,20 @@ impl<T> Drop for PendingAll<T> {
 
 impl<T> fmt::Debug for PendingAll<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PendingAll").field("left", &self.left).finish_non_exhaustive()
+        f.debug_struct("PendingAll").field("left", &self.remaining).finish_non_exhaustive()
     }
 }
 
-/// Stands for the outcome of a batch that was never queued.
-const NOT_QUEUED: Waited = Waited::Outcome(Outcome::Failed(Failure::Closed { sent: false }));
+/// A placeholder for the outcome of a batch that was never queued.
+const UNQUEUED_OUTCOME: WaitOutcome =
+    WaitOutcome::Outcome(Outcome::Failed(Failure::Closed { sent: false }));
 
-/// The most operations in one batch. Its replies become available only when the last one has
-/// arrived.
-const MOST_REQUESTS: usize = 256;
+/// The maximum number of operations in one batch. Its replies become available only when the last
+/// one has arrived.
+const MAX_BATCH_LEN: usize = 256;
 
-/// The size in bytes of the requests after which a batch is closed.
-const ENOUGH_BYTES: usize = 64 * 1024;
+/// A batch is closed once its requests have this size in bytes.
+const BATCH_BYTES: usize = 64 * 1024;
 
 #[cfg(test)]
 mod tests {
@@ -452,7 +466,7 @@ mod tests {
     use crate::WhenFull;
     use crate::deadline::Deadline;
 
-    /// Returns a client with two places for requests, and its server, which never answers.
+    /// Returns a client that allows two requests in flight, and its server, which never answers.
     fn unanswered() -> (Client, TcpListener) {
         let server = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = server.local_addr().unwrap().to_string();
@@ -489,7 +503,8 @@ mod tests {
         let (client, _server) = unanswered();
         let call = client.new_call("test", "").bulk().until(Deadline::after(Duration::ZERO));
         let submit = || call.run(|call| call.submit_all(&client, reads(3)));
-        let (first, second) = (submit().unwrap(), submit());
+        let first = submit().unwrap();
+        let second = submit();
         assert!(matches!(second, Err(Error::Busy { .. })), "{second:?}");
         let last = first.last();
         assert!(matches!(last, Some(Err(Error::Timeout { sent: false, .. }))), "{last:?}");
@@ -505,7 +520,7 @@ mod tests {
             !pipeline.scope.pipeline.as_ref().unwrap().may_use(Some(1))
         };
         assert!(ends_pipeline(2, |zk, count| zk.submit_all(reads(count)).unwrap()));
-        // Two are queued, and the third finds no place.
+        // Two are queued, and the third gets no permit.
         assert!(!ends_pipeline(3, |zk, count| {
             let call = zk
                 .new_call("test", "")
@@ -519,6 +534,6 @@ mod tests {
     fn batch_is_marked_as_one_that_a_forked_child_may_wait_for() {
         let (client, _server) = unanswered();
         let pending = client.submit_all(reads(2)).unwrap();
-        assert!(pending.parts[0].slot.as_ref().unwrap().is_pending);
+        assert!(pending.batches[0].slot.as_ref().unwrap().is_pending);
     }
 }

@@ -83,9 +83,10 @@ impl Client {
         })
     }
 
-    /// Creates the missing nodes above the one that is to be created.
+    /// Creates the missing parents of the node that `create` describes.
     fn create_parents_of(&self, create: &op::Create<'_>, call: &Call<'_>) -> Result<()> {
-        let (path, acl) = (create.path_ref(), [Acl::open()]);
+        let path = create.path_ref();
+        let acl = [Acl::open()];
         let parents = EnsurePath::parents(&acl);
         // If the path ends in a slash, as in `/queue/` plus a number, the parent is the path
         // without the slash.
@@ -116,13 +117,16 @@ impl Client {
     #[doc(alias("deletingChildrenIfNeeded", "deleteRecursive", "deleteall"))]
     pub fn delete_recursive(&self, path: &str) -> Result<usize> {
         self.new_call("delete", path).bulk().until(Deadline::NEVER).run(|call| {
-            let (mut deleted, mut result) = (0, Ok(()));
-            // If the server lags, its list lacks nodes, and the delete of their parent is refused.
-            // But nothing is refused if it lacks `path` itself, or if that is "/", which stays.
-            let latest = || self.latest(&call.until(self.call_deadline()), || self.subtree(path));
-            for _ in 0..SWEEPS {
+            let mut deleted = 0;
+            let mut result = Ok(());
+            // A lagging server may omit nodes. Then the delete of their parent fails, and another
+            // sweep follows. But no delete fails if `path` itself is omitted, or if `path` is "/",
+            // which is never deleted. These two cases need a `sync`.
+            let read_synced =
+                || self.read_synced(&call.until(self.call_deadline()), || self.subtree(path));
+            for _ in 0..MAX_SWEEPS {
                 let listed = if path == "/" { Vec::new() } else { self.subtree(path)? };
-                let nodes = if listed.is_empty() { latest()? } else { listed };
+                let nodes = if listed.is_empty() { read_synced()? } else { listed };
                 if nodes.is_empty() {
                     return Ok(deleted);
                 }
@@ -153,7 +157,7 @@ impl Client {
         }
     }
 
-    /// Deletes `nodes`, the first of which is above the others, and adds their number to `deleted`.
+    /// Deletes `nodes`, a subtree that begins with its root, and adds their number to `deleted`.
     /// Returns the first refusal other than "no node".
     fn delete_nodes(
         &self,
@@ -161,13 +165,13 @@ impl Client {
         deleted: &mut usize,
         call: &Call<'_>,
     ) -> Result<Result<()>> {
-        // The servers' own nodes remain if the whole tree is deleted, but not if one of them is.
+        // Deleting "/" skips `/zookeeper`. Deleting a path inside `/zookeeper` skips nothing.
         let is_whole_tree = self.chroot() == "/" && nodes.first().is_some_and(|root| root == "/");
         let is_system = |path: &str| path == "/zookeeper" || path.starts_with("/zookeeper/");
-        let doomed = |path: &&String| *path != "/" && !(is_whole_tree && is_system(path));
-        let mut nodes: Vec<_> = nodes.iter().filter(doomed).collect();
-        // The deepest first. Nodes of one level can be deleted in any order, so many transactions
-        // are in flight together.
+        let is_deletable = |path: &&String| *path != "/" && !(is_whole_tree && is_system(path));
+        let mut nodes: Vec<_> = nodes.iter().filter(is_deletable).collect();
+        // Delete the deepest nodes first. Nodes of one level can be deleted in any order, so many
+        // transactions are in flight together.
         nodes.sort_by_cached_key(|path| Reverse(path.matches('/').count()));
         let deletes = nodes.into_iter().map(|path| op::Delete::new(path.as_str()).into());
         let mut refused = Ok(());
@@ -214,43 +218,46 @@ impl Client {
     ) -> Result<Stat> {
         self.new_call("update", path).run(|call| {
             let read = || call.read(self, op::GetData::new(path));
-            let (mut overtaken, mut is_synced) = (None, false);
+            let mut conflict = None;
+            let mut is_synced = false;
             // The data that `change` has left as it is.
-            let mut kept: Option<Vec<u8>> = None;
+            let mut unchanged_data: Option<Vec<u8>> = None;
             loop {
-                let (data, stat) = match if is_synced { self.latest(call, read) } else { read() } {
+                let reply = if is_synced { self.read_synced(call, read) } else { read() };
+                let (data, stat) = match reply {
                     Err(error) if error.is_no_node() && !is_synced => {
                         is_synced = true;
                         continue;
                     }
-                    // The servers do reply. It is the other clients that have used up the time.
-                    Err(error @ Error::Timeout { .. }) => return Err(overtaken.unwrap_or(error)),
+                    // After a conflict, report the conflict: other clients have used up the time.
+                    Err(error @ Error::Timeout { .. }) => return Err(conflict.unwrap_or(error)),
                     read => read?,
                 };
-                if kept.take().is_some_and(|kept| data == kept) {
+                if unchanged_data.take().is_some_and(|unchanged_data| data == unchanged_data) {
                     return Ok(stat);
                 }
                 let Some(new) = change(&data) else {
-                    if std::mem::replace(&mut is_synced, true) {
+                    if is_synced {
                         return Ok(stat);
                     }
-                    kept = Some(data);
+                    is_synced = true;
+                    unchanged_data = Some(data);
                     continue;
                 };
                 let set = op::SetData::new(path, new).version(stat.version);
                 match call.write(self, set, Repeat::IfNotApplied) {
                     Err(error @ Error::Timeout { sent: false, .. }) => {
-                        return Err(overtaken.unwrap_or(error));
+                        return Err(conflict.unwrap_or(error));
                     }
-                    Err(error) if error.code() == Some(Code::BadVersion) => overtaken = Some(error),
+                    Err(error) if error.code() == Some(Code::BadVersion) => conflict = Some(error),
                     set => return set,
                 }
             }
         })
     }
 
-    /// Calls `read` behind a `sync`. A server without a quorum is used as it is.
-    fn latest<T>(&self, call: &Call<'_>, mut read: impl FnMut() -> Result<T>) -> Result<T> {
+    /// Calls `read` behind a `sync`. On a read-only server, calls it without a `sync`.
+    fn read_synced<T>(&self, call: &Call<'_>, mut read: impl FnMut() -> Result<T>) -> Result<T> {
         if must_confirm(false, self.published_state()) {
             call.up_to_date(self, read)
         } else {
@@ -265,4 +272,4 @@ impl Client {
 }
 
 /// How many times the subtree is listed again because other clients added nodes.
-const SWEEPS: usize = 10;
+const MAX_SWEEPS: usize = 10;

@@ -10,34 +10,34 @@ use crate::io::clean_ups::{CleanUp, CleanUps};
 
 /// The running calls of a handle and its clones, which can be cancelled together.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Cancel(Arc<State>);
+pub(crate) struct Cancel(Arc<CancelState>);
 
 #[derive(Debug, Default)]
-struct State {
+struct CancelState {
     cancels: AtomicU64,
-    running: Mutex<Vec<Running>>,
+    running: Mutex<Vec<RunningCall>>,
 }
 
 #[derive(Debug)]
-struct Running {
+struct RunningCall {
     thread: Thread,
-    /// Those of the call's client.
+    /// The clean-ups of the call's client.
     clean_ups: Arc<CleanUps>,
-    /// From the cancel on, the call only releases what it holds.
+    /// A cancelled call counts as a clean-up, because it only releases what it holds.
     clean_up: Option<CleanUp>,
 }
 
-/// The end of a [`Cancel`] that a running call has.
-pub(super) struct Cancellable<'a> {
-    state: &'a State,
+/// Keeps a running call registered with a [`Cancel`].
+pub(super) struct CancelRegistration<'a> {
+    state: &'a CancelState,
     cancels_before: u64,
 }
 
 impl Cancel {
     /// Ends all running calls. Later ones are not affected.
     pub(crate) fn cancel(&self) {
-        // Under the lock, as in `register`: a call that begins now is cancelled and woken, or
-        // neither.
+        // Hold the lock, as `register` does. A call that begins now is either cancelled and woken,
+        // or not affected at all.
         let mut running = self.0.running.lock();
         self.0.cancels.fetch_add(1, Ordering::SeqCst);
         for call in &mut *running {
@@ -46,24 +46,26 @@ impl Cancel {
         }
     }
 
-    pub(super) fn register(&self, clean_ups: &Arc<CleanUps>) -> Cancellable<'_> {
+    pub(super) fn register(&self, clean_ups: &Arc<CleanUps>) -> CancelRegistration<'_> {
         let mut running = self.0.running.lock();
-        let (thread, clean_ups) = (thread::current(), clean_ups.clone());
-        running.push(Running { thread, clean_ups, clean_up: None });
-        Cancellable { state: &self.0, cancels_before: self.0.cancels.load(Ordering::SeqCst) }
+        let thread = thread::current();
+        let clean_ups = clean_ups.clone();
+        running.push(RunningCall { thread, clean_ups, clean_up: None });
+        CancelRegistration { state: &self.0, cancels_before: self.0.cancels.load(Ordering::SeqCst) }
     }
 }
 
-impl Cancellable<'_> {
+impl CancelRegistration<'_> {
     pub(super) fn is_cancelled(&self) -> bool {
         self.state.cancels.load(Ordering::SeqCst) != self.cancels_before
     }
 }
 
-impl Drop for Cancellable<'_> {
+impl Drop for CancelRegistration<'_> {
     fn drop(&mut self) {
-        let (id, mut running) = (thread::current().id(), self.state.running.lock());
-        // The calls of one thread are nested, so its last one ends first.
+        let id = thread::current().id();
+        let mut running = self.state.running.lock();
+        // The calls of one thread are nested, so its innermost call ends first.
         if let Some(at) = running.iter().rposition(|call| call.thread.id() == id) {
             running.remove(at);
         }

@@ -30,7 +30,7 @@ impl<'a> EnsurePath<'a> {
         Self { mode: None, parents: None, data: &[], acl }
     }
 
-    /// Creates the missing nodes, including those of the chroot.
+    /// Creates the missing nodes, including the nodes of the chroot.
     pub(crate) fn create(self, call: &Call<'_>, client: &Client, path: &str) -> Result<()> {
         // A plain call leaves the decision to its retry policy.
         let repeat =

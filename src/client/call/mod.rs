@@ -1,4 +1,4 @@
-//! One call: its deadline, its cancel, its repetitions, and whether it may have been applied.
+//! One call: its deadline, its cancellation, its retries, and whether it may have been applied.
 //!
 //! Each blocking method of the client and of the recipes runs as one [`Call`], and all its requests
 //! and waits go through it.
@@ -7,9 +7,9 @@
 //! |---|---|
 //! | how does a request reach the IO thread? | [`submit`] |
 //! | how does a call retry a request? | [`repeat`] |
-//! | how does a call read, and when is "nothing there" believed? | [`read`] |
+//! | how does a call read, and when does it trust that a node is missing? | [`read`] |
 //! | when does a wait end? | [`wait`]; by another thread: [`cancel`] |
-//! | how does a program wait for a submitted request? | [`pending`] |
+//! | how does the caller wait for a submitted request? | [`pending`] |
 //! | how does a call create missing parents? | [`ensure_path`] |
 //!
 //! # Was it applied?
@@ -30,7 +30,7 @@ pub(crate) mod wait;
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use self::cancel::{Cancel, Cancellable};
+use self::cancel::{Cancel, CancelRegistration};
 use self::wait::Signal;
 use crate::client::Client;
 use crate::client::rules::retry::RetryPacer;
@@ -44,20 +44,20 @@ use crate::session::state::SessionState;
 #[must_use = "a call does nothing until it is run"]
 pub(crate) struct CallBuilder<'a> {
     client: &'a Client,
-    task: CallLabel,
+    label: CallLabel,
     path: &'a str,
     started: Instant,
     deadline: Deadline,
     waits: Waits,
-    cancel: Option<&'a Cancellable<'a>>,
+    cancel: Option<&'a CancelRegistration<'a>>,
 }
 
 /// A running call. A copy with other settings is part of the same call.
 #[derive(Clone, Copy)]
 pub(crate) struct Call<'a> {
     settings: CallBuilder<'a>,
-    progress: &'a Progress,
-    /// Ends the call as a cancel does.
+    progress: &'a CallProgress,
+    /// A signal that ends the call as a cancel does.
     interrupt: Option<&'a dyn Signal>,
     defers_cancel: bool,
     is_auxiliary: bool,
@@ -67,17 +67,18 @@ pub(crate) struct Call<'a> {
 
 /// What a call has done and seen so far.
 #[derive(Default)]
-pub(crate) struct Progress {
+pub(crate) struct CallProgress {
     has_submitted: Cell<bool>,
     has_waited: Cell<bool>,
-    /// The client, by its address, and the epoch in which a request has gone through the leader.
+    /// The client's address and the session's epoch, if a `sync` or a write has gone through the
+    /// leader.
     synced_in: Cell<Option<(usize, u64)>>,
     /// Whether a write has succeeded.
     has_applied: Cell<bool>,
     /// The error of the last write whose reply was lost.
     lost_write: Cell<Option<Error>>,
     pacer: Cell<RetryPacer>,
-    replies: Replies,
+    replies: ReplyTimes,
 }
 
 /// The name of a call in its errors.
@@ -106,14 +107,15 @@ impl Client {
     /// Begins a call that follows this handle's timeout, retry policy and other options.
     pub(crate) fn new_call<'a>(
         &'a self,
-        task: impl Into<CallLabel>,
+        label: impl Into<CallLabel>,
         path: &'a str,
     ) -> CallBuilder<'a> {
-        let (started, waits) = (Instant::now(), Waits::AsConfigured);
+        let started = Instant::now();
+        let waits = Waits::AsConfigured;
         let deadline = self.scope.deadline(started);
         CallBuilder {
             client: self,
-            task: task.into(),
+            label: label.into(),
             path,
             started,
             deadline,
@@ -129,8 +131,8 @@ impl<'a> CallBuilder<'a> {
         Self { deadline, ..self }
     }
 
-    /// Makes it a call of a recipe. Whatever the handle's options say, it waits for a connection
-    /// and a place, and repeats its requests until it ends.
+    /// Makes it a recipe's call. Whatever the handle's options say, the call waits for a connection
+    /// and for a permit of the in-flight limit, and retries its requests until it ends.
     pub(crate) fn retry_until_deadline(self) -> Self {
         Self { waits: Waits::Always, ..self }
     }
@@ -142,30 +144,31 @@ impl<'a> CallBuilder<'a> {
 
     /// Runs `work` as the call.
     pub(crate) fn run<T>(self, work: impl FnOnce(&Call<'_>) -> Result<T>) -> Result<T> {
-        let progress = Progress::default();
+        let progress = CallProgress::default();
         let call = self.resume(&progress);
         work(&call).map_err(|error| call.finish(error))
     }
 
-    /// Runs `work` as a [patient](Self::retry_until_deadline) call that `cancel` can end.
+    /// Runs `work` as a call that [retries until its deadline](Self::retry_until_deadline), and
+    /// that `cancel` can end.
     pub(crate) fn run_cancellable<T>(
         self,
         cancel: &Cancel,
         work: impl FnOnce(&Call<'_>) -> Result<T>,
     ) -> Result<T> {
-        // A recipe may answer from memory, without a wait that would notice the fork.
+        // A recipe may return a result from memory, without a wait that would notice the fork.
         if self.client.shared().is_forked_at(self.started) {
-            return Err(Error::Forked { at: At::new(self.task.op, self.path) });
+            return Err(Error::Forked { at: At::new(self.label.op, self.path) });
         }
         let cancellable = cancel.register(&self.client.shared().clean_ups);
-        let progress = Progress::default();
+        let progress = CallProgress::default();
         let call = CallBuilder { cancel: Some(&cancellable), ..self.retry_until_deadline() }
             .resume(&progress);
         work(&call).map_err(|error| call.finish(error))
     }
 
     /// Continues a call that returns its results one by one, each with an error of its own.
-    pub(crate) fn resume(self, progress: &'a Progress) -> Call<'a> {
+    pub(crate) fn resume(self, progress: &'a CallProgress) -> Call<'a> {
         Call {
             settings: self,
             progress,
@@ -179,15 +182,16 @@ impl<'a> CallBuilder<'a> {
 }
 
 impl<'a> Call<'a> {
-    /// Returns the same call for writes that are not its result: they create parents, or the
-    /// background undoes or completes them after a failure. So the call's error does not report
-    /// them, and a cancel does not wait for their replies.
+    /// Returns the same call for auxiliary writes, which are not the result that the caller asked
+    /// for. Examples are the creation of parents, and writes that a background request undoes or
+    /// completes after a failure. The call's error does not report them, and a cancel does not wait
+    /// for their replies.
     pub(crate) fn auxiliary(&self) -> Self {
         Self { is_auxiliary: true, ..*self }
     }
 
-    /// Returns the same call, whose requests are queued at once, beyond the limit of those in
-    /// flight. For a write that other callers already count as sent.
+    /// Returns the same call, whose requests are queued at once, even beyond the in-flight limit.
+    /// Use it for a write that other callers already count as sent.
     pub(crate) fn urgent(&self) -> Self {
         Self { is_urgent: true, ..*self }
     }
@@ -197,7 +201,7 @@ impl<'a> Call<'a> {
         Self { interrupt: Some(signal), ..*self }
     }
 
-    /// Returns the same call, which a cancel ends only while no server can reply.
+    /// Returns the same call, which ignores a cancel as long as the client is connected.
     pub(crate) fn deferring_cancel(&self) -> Self {
         Self { defers_cancel: true, ..*self }
     }
@@ -210,7 +214,7 @@ impl<'a> Call<'a> {
     /// Does `work`, but returns `None` as soon as it would have to wait for other clients.
     pub(crate) fn try_to<T>(&self, work: impl FnOnce(&Self) -> Result<T>) -> Result<Option<T>> {
         match work(&Self { only_tries: true, ..*self }) {
-            Err(Error::Recipe { why: BUSY, .. }) => Ok(None),
+            Err(Error::Recipe { why: WOULD_WAIT, .. }) => Ok(None),
             tried => tried.map(Some),
         }
     }
@@ -222,7 +226,7 @@ impl<'a> Call<'a> {
 
     /// Ends a call that only tries. Call this before a wait for other clients.
     pub(crate) fn check_may_wait(&self) -> Result<()> {
-        if self.only_tries { Err(self.error(BUSY)) } else { Ok(()) }
+        if self.only_tries { Err(self.error(WOULD_WAIT)) } else { Ok(()) }
     }
 
     /// Fails if the call was cancelled, or its deadline has passed.
@@ -233,9 +237,9 @@ impl<'a> Call<'a> {
         if !self.deadline().is_over() {
             return Ok(());
         }
-        // Did other clients keep the call waiting, or the servers?
+        // The error says whether other clients or the servers kept the call waiting.
         let is_served = self.has_quorum() && !self.progress.replies.is_silent.get();
-        Err(match self.settings.task.awaited {
+        Err(match self.settings.label.awaited {
             Some(awaited) if is_served => self.error(RecipeError::TimedOut { awaited }),
             _ => Error::Timeout { sent: false, at: self.at() },
         })
@@ -249,13 +253,13 @@ impl<'a> Call<'a> {
         self.settings.deadline
     }
 
-    /// Returns when the wait for a lock has begun: the first one with the call, later ones now.
-    pub(in crate::client) fn begin_wait(&self) -> Instant {
+    /// Returns the start of a wait for a lock. The call's first wait starts with the call.
+    pub(in crate::client) fn begin_lock_wait(&self) -> Instant {
         if self.progress.has_waited.replace(true) { Instant::now() } else { self.settings.started }
     }
 
     pub(crate) fn at(&self) -> Box<At> {
-        At::new(self.settings.task.op, self.settings.path)
+        At::new(self.settings.label.op, self.settings.path)
     }
 
     pub(crate) fn error(&self, why: RecipeError) -> Error {
@@ -281,11 +285,11 @@ impl<'a> Call<'a> {
         self.progress.has_applied.set(true);
     }
 
-    /// Converts the error of a step to that of the call.
+    /// Converts the error of one step to the error of the whole call.
     #[cold]
     pub(in crate::client) fn finish(&self, error: Error) -> Error {
         let error = match (self.progress.lost_write.take(), error.with_unsure(false)) {
-            // These errors do not say what became of a request.
+            // A cancel or a timeout would hide the lost write, so report the lost write instead.
             (
                 Some(lost),
                 Error::Recipe {
@@ -294,9 +298,9 @@ impl<'a> Call<'a> {
             ) => lost.moved_to(self.at()),
             (lost, error) => error.after_write(lost),
         };
-        let error = pending::with_outage(error, self.settings.client.shared());
+        let error = pending::add_outage_cause(error, self.settings.client.shared());
         let error = if self.progress.has_applied.get() { error.unsure() } else { error };
-        // Whichever request met the end of the session or the client, it has ended the whole call.
+        // The end of the session or the client ends the whole call, so name the call in the error.
         let has_ended = error.is_terminal() || matches!(error, Error::SessionExpired { .. });
         if has_ended && self.retries_until_deadline() { error.moved_to(self.at()) } else { error }
     }
@@ -310,40 +314,40 @@ impl<'a> Call<'a> {
     }
 
     fn is_cancelled(&self) -> bool {
-        let is_requested = self.settings.cancel.is_some_and(Cancellable::is_cancelled)
+        let is_requested = self.settings.cancel.is_some_and(CancelRegistration::is_cancelled)
             || self.interrupt.is_some_and(Signal::is_set);
         is_requested && !(self.defers_cancel && self.has_quorum())
     }
 }
 
-/// Whether the servers reply to a call.
+/// Tracks whether the servers reply to a call, to choose the error at its deadline.
 #[derive(Default)]
-struct Replies {
+struct ReplyTimes {
     /// Whether the last request got no reply, or a temporary refusal.
     is_silent: Cell<bool>,
     /// The longest time that a reply took; zero if there was none yet.
     slowest: Cell<Duration>,
 }
 
-impl Replies {
-    fn note(&self, took: Duration, is_final: bool) {
+impl ReplyTimes {
+    fn note_reply(&self, took: Duration, is_final: bool) {
         self.is_silent.set(!is_final);
         self.slowest.set(self.slowest.get().max(took));
     }
 
-    /// Records that there was no reply for this time. If other replies took about as long, that
-    /// only shows that the deadline came first.
-    fn note_none(&self, waited: Duration) {
+    /// Records that no reply came within `waited`. If earlier replies took about as long, the
+    /// server does not count as silent.
+    fn note_no_reply(&self, waited: Duration) {
         let slowest = self.slowest.get();
-        self.is_silent.set(slowest.is_zero() || waited >= LEAST_SILENCE.max(slowest * 2));
+        self.is_silent.set(slowest.is_zero() || waited >= MIN_SILENCE.max(slowest * 2));
     }
 }
 
-/// Ends a call that only tries. It never leaves [`Call::try_to`].
-const BUSY: RecipeError = RecipeError::TimedOut { awaited: "others" };
+/// The error that ends a call which must not wait. It never leaves [`Call::try_to`].
+const WOULD_WAIT: RecipeError = RecipeError::TimedOut { awaited: "others" };
 
-/// A server that has replied before is not called silent after a shorter wait.
-const LEAST_SILENCE: Duration = Duration::from_millis(50);
+/// The shortest wait after which a server that has replied before counts as silent.
+const MIN_SILENCE: Duration = Duration::from_millis(50);
 
 #[cfg(test)]
 mod tests {
@@ -352,15 +356,15 @@ mod tests {
     #[test]
     fn deadline_between_a_request_and_its_answer_is_no_silence() {
         let ms = Duration::from_millis;
-        let answers = Replies::default();
-        answers.note_none(ms(1));
-        assert!(answers.is_silent.get(), "nobody has answered at all");
-        answers.note(ms(80), true);
+        let replies = ReplyTimes::default();
+        replies.note_no_reply(ms(1));
+        assert!(replies.is_silent.get(), "nobody has answered at all");
+        replies.note_reply(ms(80), true);
         for (waited, is_silent) in [(20, false), (80, false), (200, true), (30, false)] {
-            answers.note_none(ms(waited));
-            assert_eq!(answers.is_silent.get(), is_silent, "{waited} ms");
+            replies.note_no_reply(ms(waited));
+            assert_eq!(replies.is_silent.get(), is_silent, "{waited} ms");
         }
-        answers.note(ms(1), false);
-        assert!(answers.is_silent.get(), "a refusal for now is no answer");
+        replies.note_reply(ms(1), false);
+        assert!(replies.is_silent.get(), "a refusal for now is no answer");
     }
 }

@@ -35,7 +35,7 @@ pub(crate) fn decode<O: Operation>(
             O::decode(answer, decode_state)
                 .map_err(|unread| unread.into_error(at(), chroot, identities))
         }
-        Outcome::Failed(failure) => Err(failed(failure, at(), &scope.shared)),
+        Outcome::Failed(failure) => Err(failure_to_error(failure, at(), &scope.shared)),
         Outcome::Batch(_) => {
             Err(ReplyError::Shape("the answers of a batch").into_error(at(), chroot, identities))
         }
@@ -45,19 +45,19 @@ pub(crate) fn decode<O: Operation>(
 /// Like [`decode`], for the end of a wait.
 #[inline]
 pub(super) fn decode_waited<O: Operation>(
-    waited: Waited,
+    waited: WaitOutcome,
     decode_state: O::DecodeState,
     scope: &Scope,
     at: impl FnOnce() -> Box<At>,
 ) -> Result<O::Reply> {
     match waited {
-        Waited::Outcome(outcome) => decode::<O>(outcome, decode_state, scope, at),
-        Waited::Forked => Err(Error::Forked { at: at() }),
+        WaitOutcome::Outcome(outcome) => decode::<O>(outcome, decode_state, scope, at),
+        WaitOutcome::Forked => Err(Error::Forked { at: at() }),
     }
 }
 
 /// Converts a failure reported by the IO thread to an [`Error`].
-pub(crate) fn failed(failure: Failure, at: Box<At>, shared: &Shared) -> Error {
+pub(crate) fn failure_to_error(failure: Failure, at: Box<At>, shared: &Shared) -> Error {
     let error = match failure {
         Failure::ConnectionLoss { sent } => Error::ConnectionLoss { sent, at },
         Failure::Timeout { sent } => {
@@ -70,12 +70,12 @@ pub(crate) fn failed(failure: Failure, at: Box<At>, shared: &Shared) -> Error {
         Failure::TooLarge { len, limit } => Error::TooLarge { len, limit, at },
         Failure::Unimplemented => Error::Refused { code: Code::Unimplemented, at },
     };
-    with_outage(error, shared)
+    add_outage_cause(error, shared)
 }
 
 /// Adds why there is no connection, if the call has failed for the lack of one.
-pub(super) fn with_outage(error: Error, shared: &Shared) -> Error {
-    // In a forked child, nobody would release the lock of the text.
+pub(super) fn add_outage_cause(error: Error, shared: &Shared) -> Error {
+    // In a forked child, the mutex of the outage's description may be locked for ever.
     if !error.lacks_cause() || shared.epoch_and_state().1.is_connected() || shared.is_forked() {
         return error;
     }
@@ -89,10 +89,10 @@ pub(crate) fn wait(
     deadline: Option<Instant>,
     now: Instant,
     shared: &Shared,
-) -> Waited {
+) -> WaitOutcome {
     wait_until(slot, deadline, now, shared).unwrap_or_else(|| match give_up(slot, shared) {
-        Ok(sent) => Waited::Outcome(Outcome::Failed(Failure::Timeout { sent })),
-        Err(outcome) => Waited::Outcome(outcome),
+        Ok(sent) => WaitOutcome::Outcome(Outcome::Failed(Failure::Timeout { sent })),
+        Err(outcome) => WaitOutcome::Outcome(outcome),
     })
 }
 
@@ -103,7 +103,7 @@ pub(crate) fn wait_until(
     deadline: Option<Instant>,
     now: Instant,
     shared: &Shared,
-) -> Option<Waited> {
+) -> Option<WaitOutcome> {
     let mut forked = false;
     let outcome = slot.wait_until(deadline, now, &shared.group, || {
         forked = shared.is_forked_at(now);
@@ -112,19 +112,21 @@ pub(crate) fn wait_until(
     match outcome {
         Some(outcome) => {
             if shared.group.is_open() {
-                // The next call will ask before it sleeps.
+                // This reply proves that there was no fork, which saves the next call a system
+                // call.
                 shared.note_answered();
             }
-            Some(Waited::Outcome(outcome))
+            Some(WaitOutcome::Outcome(outcome))
         }
-        None => forked.then_some(Waited::Forked),
+        None if forked => Some(WaitOutcome::Forked),
+        None => None,
     }
 }
 
 /// Abandons a call; see [`Slot::abandon`]. If the request was not sent yet, the IO thread is
 /// notified, so that it does not keep the request until there is a connection.
 ///
-/// In a forked child, the request belongs to the parent, and so may the slot's lock.
+/// In a forked child, the request belongs to the parent, and the slot's mutex may be locked.
 pub(crate) fn give_up(slot: &Slot, shared: &Shared) -> Result<bool, Outcome> {
     if shared.is_forked() {
         return Ok(true);
@@ -138,14 +140,14 @@ pub(crate) fn give_up(slot: &Slot, shared: &Shared) -> Result<bool, Outcome> {
 }
 
 /// How a wait ended.
-pub(crate) enum Waited {
+pub(crate) enum WaitOutcome {
     Outcome(Outcome),
     Forked,
 }
 
 /// Decodes the reply. The closure captures what the operation keeps for decoding. That is usually
 /// nothing, and then its box does not allocate.
-type Decode<T> = Box<dyn FnOnce(Waited, &Scope, ShortPath) -> Result<T> + Send>;
+type ReplyDecoder<T> = Box<dyn FnOnce(WaitOutcome, &Scope, ShortPath) -> Result<T> + Send>;
 
 /// The reply to a [submitted](crate::Client::submit) request.
 ///
@@ -158,24 +160,40 @@ type Decode<T> = Box<dyn FnOnce(Waited, &Scope, ShortPath) -> Result<T> + Send>;
 #[doc(alias("IAsyncResult"))]
 pub struct Pending<T> {
     /// `None` once the reply has been taken.
-    rest: Option<Rest<T>>,
+    inner: Option<PendingInner<T>>,
 }
 
 /// The content of a [`Pending`]. It is small, since a hundred thousand of them may be in flight.
-struct Rest<T> {
+struct PendingInner<T> {
     slot: Slot,
     scope: Arc<Scope>,
     deadline: Deadline,
     path: ShortPath,
-    decode: Decode<T>,
+    decode: ReplyDecoder<T>,
 }
 
-impl<T> Rest<T> {
+impl<T> PendingInner<T> {
     fn deadline(&self) -> Option<Instant> {
         self.deadline.0
     }
 
-    fn decode(self, waited: Waited) -> Result<T> {
+    /// Returns the outcome if the request has ended, or its deadline has passed. Does not block.
+    fn poll(&self) -> Option<WaitOutcome> {
+        if let Some(outcome) = self.slot.try_take() {
+            return Some(WaitOutcome::Outcome(outcome));
+        }
+        // A caller that polls in a loop must not do so for ever.
+        let now = Instant::now();
+        if self.deadline().is_some_and(|deadline| now >= deadline) {
+            Some(wait(&self.slot, self.deadline(), now, &self.scope.shared))
+        } else if self.scope.shared.is_forked_at(now) {
+            Some(WaitOutcome::Forked)
+        } else {
+            None
+        }
+    }
+
+    fn decode(self, waited: WaitOutcome) -> Result<T> {
         (self.decode)(waited, &self.scope, self.path)
     }
 }
@@ -195,51 +213,38 @@ impl<T> Pending<T> {
         let decode = move |waited, scope: &Scope, path: ShortPath| {
             let at = || At::new(O::NAME, path);
             match waited {
-                Waited::Outcome(outcome) => decode::<O>(outcome, decode_state, scope, at),
+                WaitOutcome::Outcome(outcome) => decode::<O>(outcome, decode_state, scope, at),
                 // The request may have been submitted by the parent process, which sends it.
-                Waited::Forked => Err(Error::Forked { at: at() }.unsure()),
+                WaitOutcome::Forked => Err(Error::Forked { at: at() }.unsure()),
             }
         };
-        let mut decode: Decode<T> = Box::new(decode);
+        let mut decode: ReplyDecoder<T> = Box::new(decode);
         if let Some(monitor) = &scope.shared.monitor {
             let report = RequestReport::begin(monitor, O::NAME, op.path());
             decode = Box::new(move |waited, scope, path| report.end(decode(waited, scope, path)));
         }
         let path = ShortPath::from(op.path());
-        Self { rest: Some(Rest { slot, scope, deadline, path, decode }) }
+        Self { inner: Some(PendingInner { slot, scope, deadline, path, decode }) }
     }
 
     /// Waits for the reply, up to the deadline that the request was submitted with.
     ///
     /// # Errors
-    /// Those of the operation, and [`Error::Timeout`] at the deadline.
+    /// The errors of the operation, and [`Error::Timeout`] at the deadline.
     pub fn wait(mut self) -> Result<T> {
-        let Some(rest) = self.rest.take() else { return Err(taken()) };
+        let Some(inner) = self.inner.take() else { return Err(already_taken()) };
         // The reply has usually arrived already, and then the deadline is not needed.
-        let waited = match rest.slot.try_take() {
-            Some(outcome) => Waited::Outcome(outcome),
-            None => wait(&rest.slot, rest.deadline(), Instant::now(), &rest.scope.shared),
+        let waited = match inner.slot.try_take() {
+            Some(outcome) => WaitOutcome::Outcome(outcome),
+            None => wait(&inner.slot, inner.deadline(), Instant::now(), &inner.scope.shared),
         };
-        rest.decode(waited)
+        inner.decode(waited)
     }
 
     /// Returns the reply if it has arrived; otherwise returns the `Pending` itself. After the
     /// request's deadline, returns [`Error::Timeout`].
     pub fn try_wait(mut self) -> Result<Result<T>, Self> {
-        let waited = self.rest.as_ref().and_then(|rest| match rest.slot.try_take() {
-            Some(outcome) => Some(Waited::Outcome(outcome)),
-            // A caller that polls in a loop must not do so for ever.
-            None => {
-                let now = Instant::now();
-                match rest.deadline() {
-                    Some(deadline) if now >= deadline => {
-                        Some(wait(&rest.slot, Some(deadline), now, &rest.scope.shared))
-                    }
-                    _ => rest.scope.shared.is_forked_at(now).then_some(Waited::Forked),
-                }
-            }
-        });
-        match waited {
+        match self.inner.as_ref().and_then(PendingInner::poll) {
             Some(waited) => Ok(self.take(waited)),
             None => Err(self),
         }
@@ -257,12 +262,12 @@ impl<T> Pending<T> {
     /// Waits for the reply, up to `deadline`. If none has arrived by then, returns the `Pending`
     /// itself, and the request continues. The request's own deadline still applies.
     pub fn wait_deadline(mut self, deadline: Instant) -> Result<Result<T>, Self> {
-        let own = self.rest.as_ref().and_then(Rest::deadline);
-        if own.is_some_and(|own| own <= deadline) {
+        let request_deadline = self.inner.as_ref().and_then(PendingInner::deadline);
+        if request_deadline.is_some_and(|request_deadline| request_deadline <= deadline) {
             return Ok(self.wait());
         }
-        let waited = self.rest.as_ref().and_then(|rest| {
-            wait_until(&rest.slot, Some(deadline), Instant::now(), &rest.scope.shared)
+        let waited = self.inner.as_ref().and_then(|inner| {
+            wait_until(&inner.slot, Some(deadline), Instant::now(), &inner.scope.shared)
         });
         match waited {
             Some(waited) => Ok(self.take(waited)),
@@ -272,42 +277,41 @@ impl<T> Pending<T> {
 
     /// Whether the reply has arrived. Otherwise its arrival will schedule `task`.
     pub(in crate::client) fn is_ready_for(&self, task: &TaskRef) -> bool {
-        self.rest.iter().all(|rest| rest.slot.is_done_for(task))
+        self.inner.iter().all(|inner| inner.slot.is_done_for(task))
     }
 
     /// Abandons the request. Returns whether it was sent, and has no reply yet.
     pub(in crate::client) fn abandon(mut self) -> bool {
-        let Some(rest) = self.rest.take() else { return false };
-        matches!(give_up(&rest.slot, &rest.scope.shared), Ok(true))
+        let Some(inner) = self.inner.take() else { return false };
+        matches!(give_up(&inner.slot, &inner.scope.shared), Ok(true))
     }
 
-    /// Lets a call wait for the reply by its own rules. If `wait` fails, it has abandoned the
-    /// request.
-    pub(super) fn wait_by(
+    /// Waits for the reply with the function `wait`, which has to abandon the request if it fails.
+    pub(super) fn wait_with(
         mut self,
-        wait: impl FnOnce(&Arc<Scope>, &Slot) -> Result<Waited>,
+        wait: impl FnOnce(&Arc<Scope>, &Slot) -> Result<WaitOutcome>,
     ) -> Result<Result<T>> {
-        let rest = self.rest.take().ok_or_else(taken)?;
-        let waited = wait(&rest.scope, &rest.slot)?;
-        Ok(rest.decode(waited))
+        let inner = self.inner.take().ok_or_else(already_taken)?;
+        let waited = wait(&inner.scope, &inner.slot)?;
+        Ok(inner.decode(waited))
     }
 
-    fn take(&mut self, waited: Waited) -> Result<T> {
-        match self.rest.take() {
-            Some(rest) => rest.decode(waited),
-            None => Err(taken()),
+    fn take(&mut self, waited: WaitOutcome) -> Result<T> {
+        match self.inner.take() {
+            Some(inner) => inner.decode(waited),
+            None => Err(already_taken()),
         }
     }
 }
 
-/// Cannot happen: every method that takes the reply also consumes `self`.
-fn taken() -> Error {
+/// Returns an error that cannot happen: every method that takes the reply also consumes `self`.
+fn already_taken() -> Error {
     Error::invalid("wait", "", "the reply was already taken")
 }
 
 impl<T> Drop for Pending<T> {
     fn drop(&mut self) {
-        let Some(Rest { slot, scope, .. }) = &self.rest else { return };
+        let Some(PendingInner { slot, scope, .. }) = &self.inner else { return };
         if !slot.stays {
             let _ = give_up(slot, &scope.shared);
         } else if !scope.shared.is_forked() && slot.abandon_unsent() {
@@ -318,7 +322,7 @@ impl<T> Drop for Pending<T> {
 
 impl<T> fmt::Debug for Pending<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let deadline = self.rest.as_ref().and_then(Rest::deadline);
+        let deadline = self.inner.as_ref().and_then(PendingInner::deadline);
         f.debug_struct("Pending").field("deadline", &deadline).finish_non_exhaustive()
     }
 }

@@ -5,7 +5,7 @@
 //! Otherwise it reads once more, behind a `sync`.
 //!
 //! Since ZooKeeper 3.8.4 and 3.9.2, `exists` needs the permission READ. A refusal says that the
-//! node exists, so a call asks with [`Call::exists`], which returns that as an [`Existence`].
+//! node exists, so [`Call::exists`] returns it as [`Existence::Hidden`].
 
 use crate::client::Client;
 use crate::client::call::Call;
@@ -61,7 +61,7 @@ impl Existence {
         }
     }
 
-    /// Whether it may be the node that the transaction `czxid` has created.
+    /// Whether this may be the node that the transaction `czxid` has created.
     pub(crate) fn may_be(self, czxid: i64) -> bool {
         self.exists() && self.stat().is_none_or(|stat| [stat.czxid, UNKNOWN_CZXID].contains(&czxid))
     }
@@ -77,12 +77,12 @@ impl Call<'_> {
     /// Finds out whether a node exists.
     pub(crate) fn exists(&self, client: &Client, path: &str) -> Result<Existence> {
         let read = || Existence::of(self.request(client, &mut op::Exists::new(path)));
-        self.confirm(client, |found| matches!(found, Ok(Existence::Absent)), read)
+        self.confirm_absence(client, |found| matches!(found, Ok(Existence::Absent)), read)
     }
 
     /// Finds out whether a node exists, and sets a watch that reports its creation or deletion. For
-    /// a hidden node, that is a watch on its parent's children, or none if this client may not read
-    /// those either.
+    /// a hidden node, it watches the parent's children instead. It sets no watch if this client may
+    /// not read the parent either.
     pub(crate) fn watch_exists(
         &self,
         client: &Client,
@@ -90,17 +90,18 @@ impl Call<'_> {
     ) -> Result<(Existence, Option<Watch>)> {
         let attempt = |client: &Client| self.wait_exists(self.submit_exists(client, path, true)?);
         loop {
-            let found = self.repeat(client, Repeat::Read, attempt)?;
-            let (Existence::Hidden, Some(parent)) = (found.0, path::parent(path)) else {
-                return Ok(found);
-            };
+            let (found, watch) = self.repeat(client, Repeat::Read, attempt)?;
+            if found != Existence::Hidden {
+                return Ok((found, watch));
+            }
+            let Some(parent) = path::parent(path) else { return Ok((found, None)) };
             match self.watch(client, |watcher| op::GetChildren::new(parent).watcher(watcher)) {
                 Ok((names, watch)) if names.contains(path::name(path)) => {
                     return Ok((Existence::Hidden, Some(watch)));
                 }
-                Err(error) if error.code() == Some(Code::NoAuth) => return Ok(found),
+                Err(error) if error.code() == Some(Code::NoAuth) => return Ok((found, None)),
                 Err(error) if !error.is_no_node() => return Err(error),
-                // It was deleted in between.
+                // The node was deleted between the two reads.
                 _ => {}
             }
         }
@@ -119,24 +120,27 @@ impl Call<'_> {
         }
         let (watcher, events) = Watcher::handle();
         let (pending, armed) = self.submit_pending(client, &mut exists.watcher(watcher))?;
-        Ok(PendingExists(pending, Some(client.watch_of("exists", path, events, armed)?)))
+        Ok(PendingExists(pending, Some(client.watch_handle("exists", path, events, armed)?)))
     }
 
     /// Waits for the reply to [`submit_exists`](Self::submit_exists). A hidden node has no watch.
     pub(crate) fn wait_exists(&self, exists: PendingExists) -> Result<(Existence, Option<Watch>)> {
-        let found = Existence::of(self.wait(exists.0))?;
-        Ok((found, exists.1.filter(|_| found != Existence::Hidden)))
+        let PendingExists(reply, watch) = exists;
+        match Existence::of(self.wait(reply))? {
+            Existence::Hidden => Ok((Existence::Hidden, None)),
+            found => Ok((found, watch)),
+        }
     }
 
-    /// Whether the node is an ephemeral one of the client's session. This needs no permission, but
-    /// ZooKeeper 3.6, so it is for hidden nodes.
+    /// Whether the node is an ephemeral node of the client's session. This needs no permission, so
+    /// it works for hidden nodes. It needs ZooKeeper 3.6.
     pub(crate) fn owns(&self, client: &Client, path: &str) -> Result<bool> {
         Ok(self.read(client, op::GetEphemerals::new(path))?.iter().any(|own| own == path))
     }
 
     /// Performs a read.
     pub(crate) fn read<O: Read>(&self, client: &Client, mut op: O) -> Result<O::Reply> {
-        self.confirm(client, is_no_node, || self.request(client, &mut op))
+        self.confirm_absence(client, is_no_node, || self.request(client, &mut op))
     }
 
     /// Performs a read that sets a watch.
@@ -149,11 +153,12 @@ impl Call<'_> {
             let (pending, watch) = self.submit_watched(client, &read)?;
             Ok((self.wait(pending)?, watch))
         };
-        self.confirm(client, is_no_node, || self.repeat(client, Repeat::Read, attempt))
+        self.confirm_absence(client, is_no_node, || self.repeat(client, Repeat::Read, attempt))
     }
 
-    /// Calls `read`, which only reads. If the caller does not want the result, that is confirmed as
-    /// a missing node is. For a decision such as "the queue is empty" or "the lock is taken".
+    /// Calls `read`, which must not write. If the result is not wanted, reads again behind a
+    /// `sync`, because the server may lag. Use it for a decision such as "the queue is empty" or
+    /// "the lock is taken".
     pub(crate) fn find<T>(
         &self,
         client: &Client,
@@ -168,8 +173,8 @@ impl Call<'_> {
         }
     }
 
-    /// Calls `read`, which only reads, once the server has applied all earlier transactions. Costs
-    /// no further round trip.
+    /// Calls `read`, which must not write, once the server has applied all earlier transactions.
+    /// Costs no further round trip.
     pub(crate) fn up_to_date<T>(
         &self,
         client: &Client,
@@ -194,8 +199,8 @@ impl Call<'_> {
         self.up_to_date(client, || Ok(()))
     }
 
-    /// Like [`sync`](Self::sync), but a server that refuses, such as one without a quorum, is used
-    /// as it is.
+    /// Like [`sync`](Self::sync), but also succeeds if the server refuses to sync; see
+    /// [`caught_up`].
     pub(crate) fn catch_up(&self, client: &Client) -> Result<()> {
         self.repeat(client, Repeat::Read, |client| {
             caught_up(self.wait(self.submit_auxiliary(client, op::Sync::new("/"))?))
@@ -207,8 +212,8 @@ impl Call<'_> {
         self.submit_pending(client, &mut op).map(|(pending, _)| pending)
     }
 
-    /// Like [`submit`](Self::submit), for a read that sets a watch. The watch has no use if the
-    /// read fails.
+    /// Like [`submit`](Self::submit), for a read that sets a watch. Drop the watch if the read
+    /// fails.
     pub(crate) fn submit_watched<O: Read>(
         &self,
         client: &Client,
@@ -216,7 +221,7 @@ impl Call<'_> {
     ) -> Result<(Pending<O::Reply>, Watch)> {
         let (watcher, events) = Watcher::handle();
         let (pending, armed) = self.submit_pending(client, &mut read(watcher))?;
-        Ok((pending, client.watch_of(O::NAME, "", events, armed)?))
+        Ok((pending, client.watch_handle(O::NAME, "", events, armed)?))
     }
 
     /// Like [`submit_watched`](Self::submit_watched), but the event goes to a queue that several
@@ -231,14 +236,14 @@ impl Call<'_> {
         Ok((pending, armed.map(|(path, id)| ArmedWatch::new(path, id, client.shared().clone()))))
     }
 
-    /// Records that the call's later requests follow one that goes through the leader. A reply that
-    /// is lost, or a temporary refusal, takes that back.
+    /// Records that a request of this call goes through the leader, so that later reads are up to
+    /// date. A lost reply or a temporary refusal clears the record.
     pub(super) fn note_synced(&self, client: &Client) {
-        self.progress.synced_in.set(Some(session_of(client)));
+        self.progress.synced_in.set(Some(session_key(client)));
     }
 
     fn is_synced(&self, client: &Client) -> bool {
-        self.progress.synced_in.get() == Some(session_of(client))
+        self.progress.synced_in.get() == Some(session_key(client))
     }
 
     fn request<O: Operation>(&self, client: &Client, op: &mut O) -> Result<O::Reply> {
@@ -246,17 +251,17 @@ impl Call<'_> {
         self.repeat(client, Repeat::Read, attempt).map(|(reply, _)| reply)
     }
 
-    fn confirm<T>(
+    fn confirm_absence<T>(
         &self,
         client: &Client,
         is_absent: impl Fn(&Result<T>) -> bool,
         mut read: impl FnMut() -> Result<T>,
     ) -> Result<T> {
         let found = read();
-        let is_doubtful = self.retries_until_deadline()
+        let needs_confirmation = self.retries_until_deadline()
             && is_absent(&found)
             && must_confirm(self.is_synced(client), client.published_state());
-        if is_doubtful { self.up_to_date(client, read) } else { found }
+        if needs_confirmation { self.up_to_date(client, read) } else { found }
     }
 }
 
@@ -265,6 +270,6 @@ fn is_no_node<T>(reply: &Result<T>) -> bool {
 }
 
 /// Identifies the current session. The locks of a `MultiLock` may have different clients.
-fn session_of(client: &Client) -> (usize, u64) {
+fn session_key(client: &Client) -> (usize, u64) {
     (std::sync::Arc::as_ptr(client.shared()).addr(), client.shared().epoch_and_state().0)
 }

@@ -9,13 +9,13 @@ use std::time::Instant;
 
 use crate::client::call::Call;
 use crate::client::call::pending::{Pending, decode_waited};
-use crate::client::call::submit::with_size;
+use crate::client::call::submit::add_size_hint;
 use crate::client::op::Operation;
 use crate::client::rules::retry::{
     AfterFailure, Attempts, RefusalBackoff, Repeat, RetryLimit, RetryPacer,
 };
 use crate::client::watch::ArmedWatch;
-use crate::client::{Armed, Client};
+use crate::client::{Client, WatchKey};
 use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::io::handoff::completion::Completion;
@@ -36,13 +36,16 @@ impl Client {
     }
 
     /// Performs `op` like [`call`](Self::call), and also returns the watch that it set.
-    pub(crate) fn call_armed<O: Operation>(&self, mut op: O) -> Result<(O::Reply, Armed)> {
+    pub(crate) fn call_armed<O: Operation>(&self, mut op: O) -> Result<(O::Reply, WatchKey)> {
         let repeat = if op.is_read() { Repeat::Read } else { Repeat::IfNotApplied };
-        // The first attempt takes the watcher out of the operation.
+        // The first attempt consumes the watcher, so such an operation cannot be retried.
         let sets_watch = op.sets_watch();
-        self.new_call(O::NAME, "").run(|call| match sets_watch {
-            true => call.attempt(self, &mut op, repeat),
-            false => call.repeat(self, repeat, |client| call.attempt(client, &mut op, repeat)),
+        self.new_call(O::NAME, "").run(|call| {
+            if sets_watch {
+                call.attempt(self, &mut op, repeat)
+            } else {
+                call.repeat(self, repeat, |client| call.attempt(client, &mut op, repeat))
+            }
         })
     }
 }
@@ -131,10 +134,10 @@ impl Call<'_> {
         client: &Client,
         op: &mut O,
         repeat: Repeat,
-    ) -> Result<(O::Reply, Armed)> {
+    ) -> Result<(O::Reply, WatchKey)> {
         let mut frame = Buffer::default();
         let (encoded, decode_state) = op.encode(&client.scope.chroot, &mut frame)?;
-        // Reading the clock again would cost as much as the wait itself.
+        // The first request of a plain call reuses the call's start time, which saves a clock read.
         let is_first = !self.progress.has_submitted.get() && !self.retries_until_deadline();
         let slot = Slot::take();
         let token = Completion::slot(&slot);
@@ -143,13 +146,13 @@ impl Call<'_> {
             .enqueue(client, frame, encoded, token, O::NAME, op.path())
             .map_err(|error| self.report_unqueued(client, O::NAME, op.path(), error))?;
         let sent = if is_first { self.settings.started } else { Instant::now() };
-        let is_result = repeat != Repeat::Read && !self.is_auxiliary;
+        let is_primary_write = repeat != Repeat::Read && !self.is_auxiliary;
         let report = |error: Option<&Error>| {
             if let Some(monitor) = &client.shared().monitor {
                 monitor.request(O::NAME, op.path(), sent, error);
             }
         };
-        let waited = match self.wait_for_reply(&client.scope, &slot, sent, is_result) {
+        let waited = match self.wait_for_reply(&client.scope, &slot, sent, is_primary_write) {
             Ok(waited) => waited,
             Err(error) => {
                 report(Some(&error));
@@ -162,39 +165,43 @@ impl Call<'_> {
             self.note_reply(&result, sent);
         }
         report(result.as_ref().err());
-        if is_result {
+        if is_primary_write {
             self.note_write(&result);
         }
-        if let (Err(Error::Protocol { .. }), Some((path, id))) = (&result, &armed) {
-            // The server has set the watch, but nobody would receive its event.
-            drop(ArmedWatch::new(path.clone(), *id, client.shared().clone()));
+        if let Err(Error::Protocol { .. }) = &result {
+            // The server has set the watch, but nobody would receive its event. The drop removes
+            // it.
+            drop(
+                armed.clone().map(|(path, id)| ArmedWatch::new(path, id, client.shared().clone())),
+            );
         }
-        Ok((result.map_err(|error| with_size(error, len))?, armed))
+        Ok((result.map_err(|error| add_size_hint(error, len))?, armed))
     }
 
-    /// Records whether the servers reply, and whether the next request has to wait for a pause.
+    /// Records whether the servers reply, and whether the next request needs a backoff.
     pub(in crate::client) fn note_reply<T>(&self, result: &Result<T>, sent: Instant) {
         let is_final = !result.as_ref().is_err_and(Error::is_transient);
         self.with_pacer(|pacer| pacer.note_reply(result));
-        self.progress.replies.note(sent.elapsed(), is_final);
+        self.progress.replies.note_reply(sent.elapsed(), is_final);
         if !is_final {
             self.progress.synced_in.set(None);
         }
     }
 
-    /// Waits until the next request may be sent: for the pause after a temporary refusal, and for a
-    /// server that is far behind with the requests that earlier calls have abandoned.
+    /// Waits until the next request may be sent. That is after the backoff for a temporary refusal,
+    /// and once the server has answered most of the requests that earlier calls have abandoned.
     pub(crate) fn throttle(&self, client: &Client) -> Result<()> {
         let shared = client.shared();
-        let has_caught_up = || shared.left_behind.load(Ordering::Relaxed) < MOST_LEFT_BEHIND;
+        let has_caught_up = || shared.left_behind.load(Ordering::Relaxed) < MAX_ABANDONED_REQUESTS;
         if self.retries_until_deadline() && !has_caught_up() {
             self.progress.replies.is_silent.set(true);
-            self.wait_until(&[&shared.waiters], || has_caught_up().then_some(()))?;
+            self.wait_for_condition(&[&shared.waiters], Deadline::NEVER, has_caught_up)?;
         }
         if let Some(RefusalBackoff { delay, code }) = self.take_backoff(client) {
-            // A server with a quorum accepts what the last one refused.
+            // The backoff ends early if the client moves from a read-only server to one with a
+            // quorum.
             let is_over = || code == Code::NotReadOnly && self.has_quorum() || self.has_ended();
-            self.sleep(&[&shared.waiters], Deadline::after(delay), || is_over().then_some(()))?;
+            self.wait_for_condition(&[&shared.waiters], Deadline::after(delay), is_over)?;
         }
         if self.retries_until_deadline() { self.check() } else { Ok(()) }
     }
@@ -214,6 +221,6 @@ impl Call<'_> {
 
 /// How many abandoned requests of one client a server may have before its recipes send more.
 ///
-/// Callers that try again and again for less than a round trip never wait for a reply. Without a
-/// limit they would send more and more requests, each to a server that is further behind.
-const MOST_LEFT_BEHIND: usize = 16;
+/// A caller that polls with a timeout below one round trip never waits for a reply. Without this
+/// limit, its requests would pile up at the server.
+const MAX_ABANDONED_REQUESTS: usize = 16;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::client::call::pending::{Pending, decode};
-use crate::client::call::{Call, Progress};
+use crate::client::call::{Call, CallProgress};
 use crate::client::op::{Encoded, Operation};
 use crate::client::scope::WhenFull;
 use crate::client::short_path::ShortPath;
-use crate::client::{Armed, Client, Scope};
+use crate::client::{Client, Scope, WatchKey};
 use crate::error::{At, Error, Result};
 use crate::io::command::{Command, Sink, Submit};
 use crate::io::handoff::completion::Completion;
@@ -36,8 +36,8 @@ impl Client {
     /// Only while too many requests are in flight; see
     /// [`max_in_flight`](crate::ClientBuilder::max_in_flight).
     #[doc(alias("get_async", "create_async"))]
-    pub fn submit<O: Operation>(&self, op: O) -> Result<Pending<O::Reply>> {
-        let (progress, mut op) = (Progress::default(), op);
+    pub fn submit<O: Operation>(&self, mut op: O) -> Result<Pending<O::Reply>> {
+        let progress = CallProgress::default();
         let call = self.new_call(O::NAME, "").resume(&progress);
         call.submit_pending(self, &mut op).map(|(pending, _)| pending)
     }
@@ -61,15 +61,16 @@ impl Client {
         mut op: O,
         done: impl FnOnce(Result<O::Reply>) + Send + 'static,
     ) -> Result<()> {
-        let progress = Progress::default();
+        let progress = CallProgress::default();
         let call = self.new_call(O::NAME, "").resume(&progress);
-        // Nobody waits for this reply, so nobody would notice the fork later.
+        // No thread waits for this reply, so a fork has to be noticed here.
         if self.shared().is_forked_at(call.settings.started) {
             return Err(Error::Forked { at: At::new(O::NAME, op.path()) });
         }
-        let (mut frame, scope) = (Buffer::default(), &self.scope);
+        let mut frame = Buffer::default();
+        let scope = &self.scope;
         let (encoded, decode_state) = op.encode(&scope.chroot, &mut frame)?;
-        let run = decoding::<O>(scope.clone(), op.path(), decode_state, done);
+        let run = decoding_callback::<O>(scope.clone(), op.path(), decode_state, done);
         let token = Completion::callback(run, call.deadline().0, scope.shared.events.clone());
         let queued = call.enqueue(self, frame, encoded, token, O::NAME, op.path());
         queued.map(drop).map_err(|error| call.report_unqueued(self, O::NAME, op.path(), error))
@@ -82,7 +83,7 @@ impl Call<'_> {
         &self,
         client: &Client,
         op: &mut O,
-    ) -> Result<(Pending<O::Reply>, Armed)> {
+    ) -> Result<(Pending<O::Reply>, WatchKey)> {
         let mut frame = Buffer::default();
         let (encoded, decode_state) = op.encode(&client.scope.chroot, &mut frame)?;
         let mut slot = Slot::take();
@@ -90,7 +91,8 @@ impl Call<'_> {
         let armed = self
             .enqueue(client, frame, encoded, token, O::NAME, op.path())
             .map_err(|error| self.report_unqueued(client, O::NAME, op.path(), error))?;
-        // A recipe has a handle of the watch, which removes it when dropped. The program has none.
+        // If the caller drops the `Pending`, its watch has to stay. A recipe has a handle that
+        // removes the watch.
         slot.stays = armed.is_some() && !self.retries_until_deadline();
         Ok((Pending::new(op, decode_state, slot, self.deadline(), client.scope.clone()), armed))
     }
@@ -105,13 +107,13 @@ impl Call<'_> {
         mut token: Completion,
         op: &'static str,
         path: &str,
-    ) -> Result<Armed> {
+    ) -> Result<WatchKey> {
         let scope = &*client.scope;
         let admit = || {
             if encoded.is_empty {
                 return scope.check_session(op, path);
             }
-            // In a forked child, nobody would release the lock of the event queue.
+            // In a forked child, the lock of the event queue may be held for ever.
             if encoded.callback.is_some() {
                 client.check_fork(op, path)?;
             }
@@ -121,15 +123,16 @@ impl Call<'_> {
         // A callback is not called for a request that was never queued.
         let epoch = admit().inspect_err(|_| token.defuse())?;
         let queued = if encoded.is_empty {
-            // The IO thread replies, because it ends before the thread that calls the callbacks.
+            // The reply goes through the IO thread, so that it reaches the event thread before that
+            // thread ends.
             scope.shared.in_flight_limit.force(0);
             let body = Body::borrowed(multi::EMPTY);
             let outcome = Outcome::Reply(Reply { op: encoded.op, code: 0, zxid: 0, body });
             scope.shared.command(Command::Reply(token, outcome)).map(|()| None)
         } else {
-            scope.queue(frame, 1, encoded, token, epoch, Entry::Admitted(self.settings.waits))
+            scope.queue(frame, 1, encoded, token, epoch, Admission::Admitted(self.settings.waits))
         };
-        queued.map_err(|_| scope.ended(op, path))
+        queued.map_err(|_| scope.ended_error(op, path))
     }
 
     /// Reports a request that was refused before it was queued, and returns its error.
@@ -150,8 +153,9 @@ impl Call<'_> {
         error
     }
 
-    /// Reserves places for `count` requests with `bytes` bytes in total; `count` must not exceed
-    /// the limit. Returns the epoch of the session that the requests belong to.
+    /// Reserves permits of the in-flight limit for `count` requests with `bytes` bytes in total;
+    /// `count` must not exceed the limit. Returns the epoch of the session that the requests belong
+    /// to.
     #[inline]
     pub(in crate::client) fn admit(
         &self,
@@ -164,18 +168,20 @@ impl Call<'_> {
         if self.settings.waits != Waits::AsConfigured && !self.is_urgent {
             self.throttle(client)?;
         }
-        let (epoch, limit) = (client.check_session(op, path)?, &client.shared().in_flight_limit);
+        let epoch = client.check_session(op, path)?;
+        let limit = &client.shared().in_flight_limit;
         if !limit.try_enter(count, bytes) {
-            match self.is_urgent && count == 1 {
-                true => limit.force(bytes),
-                false => self.wait_for_places(client, count, bytes, op, path)?,
+            if self.is_urgent && count == 1 {
+                limit.force(bytes);
+            } else {
+                self.wait_for_permits(client, count, bytes, op, path)?;
             }
         }
         self.progress.has_submitted.set(true);
         Ok(epoch)
     }
 
-    fn wait_for_places(
+    fn wait_for_permits(
         &self,
         client: &Client,
         count: usize,
@@ -194,7 +200,7 @@ impl Call<'_> {
             shared.counters.busy.increment();
             return Err(Error::Busy { limit, bytes, at: At::new(op, path) });
         }
-        // In a forked child, nobody would release the lock of the waiting callers.
+        // In a forked child, the lock of the list of waiters may be held for ever.
         client.check_fork(op, path)?;
         let _registration = Registration::new(self.cancel_sources().chain([&shared.waiters]));
         let give_up = || client.check_session(op, path).is_err() || self.is_cancelled();
@@ -216,12 +222,13 @@ impl Call<'_> {
     }
 }
 
-/// How a request gets its place among those in flight.
+/// How a request gets its permit of the in-flight limit.
 #[derive(Clone, Copy)]
-pub(in crate::client) enum Entry {
-    /// It has one already.
+pub(in crate::client) enum Admission {
+    /// The request has its permit already.
     Admitted(Waits),
-    /// It takes one after this pause, whatever the limit, and always waits for a connection.
+    /// The request takes a permit after this delay, even beyond the limit, and always waits for a
+    /// connection.
     Background(Duration),
 }
 
@@ -235,22 +242,22 @@ impl Scope {
         encoded: Encoded,
         mut token: Completion,
         epoch: u64,
-        entry: Entry,
-    ) -> Result<Armed, Ended> {
+        admission: Admission,
+    ) -> Result<WatchKey, Ended> {
         let Encoded { op, mut change, callback, is_absolute, .. } = encoded;
         let armed = match change.as_deref_mut() {
             Some(Change::Arm(arming)) => Some(self.arm(arming, callback, is_absolute)),
             _ => None,
         };
-        let waits = if let Entry::Admitted(waits) = entry { waits } else { Waits::Always };
-        // A recipe repeats a lost request, and its own rules keep the order.
-        let pipeline = self.pipeline.as_ref().filter(|_| waits != Waits::Always).cloned();
+        let waits = if let Admission::Admitted(waits) = admission { waits } else { Waits::Always };
+        // A recipe ignores the pipeline: it retries lost requests, and orders them itself.
+        let pipeline = if waits == Waits::Always { None } else { self.pipeline.clone() };
         token.set_waits(waits, pipeline.is_some());
         let submit =
             Submit { request: Request { frame, count, op, change, token }, epoch, pipeline };
-        self.shared.command(match entry {
-            Entry::Admitted(_) => Command::Submit(submit),
-            Entry::Background(pause) => submit.after(pause, &self.shared.in_flight_limit),
+        self.shared.command(match admission {
+            Admission::Admitted(_) => Command::Submit(submit),
+            Admission::Background(delay) => submit.after(delay, &self.shared.in_flight_limit),
         })?;
         Ok(armed)
     }
@@ -286,7 +293,7 @@ impl Scope {
 }
 
 /// Returns a callback that decodes an outcome, and passes the result to `done`.
-pub(in crate::client) fn decoding<O: Operation>(
+pub(in crate::client) fn decoding_callback<O: Operation>(
     scope: Arc<Scope>,
     path: &str,
     decode_state: O::DecodeState,
@@ -311,7 +318,7 @@ pub(crate) fn check_len(len: usize, limit: usize, op: &'static str, path: &str) 
 
 /// Adds the likely cause to the error of a request with `len` bytes that has lost its connection.
 #[cold]
-pub(super) fn with_size(error: Error, len: usize) -> Error {
+pub(super) fn add_size_hint(error: Error, len: usize) -> Error {
     match error {
         Error::ConnectionLoss { .. } if len > DEFAULT_MAX_REQUEST => error.because(format!(
             "the request has {len} bytes, which may exceed the server's `jute.maxbuffer`"

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::client::call::Call;
-use crate::client::call::pending::{self, Pending, Waited, give_up};
+use crate::client::call::pending::{self, Pending, WaitOutcome, give_up};
 use crate::client::rules::reread::{Coverage, Reread, RereadReason};
 use crate::client::session::Session;
 use crate::client::task::background::Background;
@@ -35,7 +35,7 @@ pub(crate) trait Signal {
     fn waiters(&self) -> &Waiters;
 }
 
-/// The watch has an event, or has ended.
+/// A watch is set when it has an event, or has ended.
 impl Signal for Watch {
     fn is_set(&self) -> bool {
         self.has_news()
@@ -46,7 +46,7 @@ impl Signal for Watch {
     }
 }
 
-/// The session is lost.
+/// A session is set when it is lost.
 impl Signal for Session {
     fn is_set(&self) -> bool {
         self.wait_lost(Duration::ZERO).is_some()
@@ -114,11 +114,11 @@ impl Call<'_> {
     /// Sleeps for `time`, or until the client has ended.
     pub(crate) fn pause(&self, time: Duration) -> Result<()> {
         let list = &self.settings.client.shared().waiters;
-        self.sleep(&[list], Deadline::after(time), || self.has_ended().then_some(())).map(drop)
+        self.wait_for_condition(&[list], Deadline::after(time), || self.has_ended())
     }
 
-    /// Pauses after other clients were faster, but for at most a quarter of the time that is left.
-    /// So the pause is not the reason for a timeout.
+    /// Backs off after a conflict with another client. Sleeps for at most a quarter of the
+    /// remaining time, so that the backoff does not cause a timeout.
     pub(crate) fn back_off(&self, pause: Duration) -> Result<()> {
         let left = self.deadline().0.map(|end| end.saturating_duration_since(Instant::now()));
         self.pause(left.map_or(pause, |left| pause.min(left / 4)))
@@ -152,38 +152,41 @@ impl Call<'_> {
     pub(crate) fn wait<T>(&self, pending: Pending<T>) -> Result<T> {
         let sent = Instant::now();
         let result =
-            pending.wait_by(|scope, slot| self.wait_for_reply(scope, slot, sent, false))?;
+            pending.wait_with(|scope, slot| self.wait_for_reply(scope, slot, sent, false))?;
         self.note_reply(&result, sent);
         result
     }
 
-    /// Waits for the outcome in `slot`. `is_result` says that it belongs to a write which is the
-    /// result of the call.
+    /// Waits for the outcome in `slot`. A primary write is one that is not
+    /// [auxiliary](Self::auxiliary), so the caller needs its outcome.
     #[inline]
     pub(in crate::client) fn wait_for_reply(
         &self,
         scope: &Arc<Scope>,
         slot: &Slot,
         sent: Instant,
-        is_result: bool,
-    ) -> Result<Waited> {
+        is_primary_write: bool,
+    ) -> Result<WaitOutcome> {
         if !self.retries_until_deadline() {
-            // Nothing but the deadline ends it, so many callers can be woken together.
+            // A plain call cannot be cancelled, so it can use the group wait, which wakes many
+            // callers together.
             return Ok(pending::wait(slot, self.deadline().0, sent, &scope.shared));
         }
         match self.wait_until(&[], || slot.poll()) {
-            Ok(outcome) => Ok(Waited::Outcome(outcome)),
-            Err(Error::Forked { .. }) => Ok(Waited::Forked),
-            Err(over) if is_result => self.wait_after_end(scope, slot, sent, over),
-            Err(over) => self.abandon(scope, slot, sent, over),
+            Ok(outcome) => Ok(WaitOutcome::Outcome(outcome)),
+            Err(Error::Forked { .. }) => Ok(WaitOutcome::Forked),
+            Err(call_error) if is_primary_write => {
+                self.wait_after_end(scope, slot, sent, call_error)
+            }
+            Err(call_error) => self.abandon(scope, slot, sent, call_error),
         }
     }
 
     /// Continues to wait for the `reply` to a write, while there is a connection, after the call
     /// has ended.
     ///
-    /// The reply may take [`WRITE_TIME`] even if the time for other clients is over. Otherwise an
-    /// item would be lost that is taken out of a queue just at the deadline.
+    /// In a call that waits for other clients, the reply may take [`MIN_WRITE_WAIT`] even beyond
+    /// the deadline. Otherwise a queue would lose an item that is taken just at the deadline.
     pub(crate) fn wait_for_write<T>(
         &self,
         shared: &Shared,
@@ -191,52 +194,57 @@ impl Call<'_> {
         sent: Instant,
         mut reply: impl FnMut() -> Option<T>,
     ) -> Option<T> {
-        let least = if self.settings.task.awaited.is_some() { sent + WRITE_TIME } else { sent };
-        let until = self.deadline().0.map(|deadline| deadline.max(least));
-        let is_cut = || !shared.epoch_and_state().1.is_connected();
-        let reply = || reply().map(Some).or_else(|| is_cut().then_some(None));
-        waiters::sleep(lists.iter().copied().chain([&shared.waiters]), until, reply).flatten()
+        let earliest_end =
+            if self.settings.label.awaited.is_some() { sent + MIN_WRITE_WAIT } else { sent };
+        let until = self.deadline().0.map(|deadline| deadline.max(earliest_end));
+        let is_disconnected = || !shared.epoch_and_state().1.is_connected();
+        let mut found = None;
+        waiters::sleep(lists.iter().copied().chain([&shared.waiters]), until, || {
+            found = reply();
+            if found.is_some() || is_disconnected() { Some(()) } else { None }
+        });
+        found
     }
 
-    /// Waits for the outcome of a write after the call has ended with `over`.
+    /// Waits for the outcome of a write after the call has ended with `call_error`.
     fn wait_after_end(
         &self,
         scope: &Scope,
         slot: &Slot,
         sent: Instant,
-        over: Error,
-    ) -> Result<Waited> {
+        call_error: Error,
+    ) -> Result<WaitOutcome> {
         if let Some(outcome) = self.wait_for_write(&scope.shared, &[], sent, || slot.poll()) {
-            return Ok(Waited::Outcome(outcome));
+            return Ok(WaitOutcome::Outcome(outcome));
         }
         let is_cancelled =
-            over.recipe() == Some(&RecipeError::Cancelled) && !self.deadline().is_over();
-        Ok(Waited::Outcome(match give_up(slot, &scope.shared) {
+            call_error.recipe() == Some(&RecipeError::Cancelled) && !self.deadline().is_over();
+        Ok(WaitOutcome::Outcome(match give_up(slot, &scope.shared) {
             Err(outcome) => outcome,
-            Ok(false) if is_cancelled => return Err(over),
+            Ok(false) if is_cancelled => return Err(call_error),
             Ok(true) if is_cancelled => Outcome::Failed(Failure::ConnectionLoss { sent: true }),
             Ok(sent) => Outcome::Failed(Failure::Timeout { sent }),
         }))
     }
 
-    /// Abandons a request after the call has ended with `over`.
+    /// Abandons a request after the call has ended with `call_error`.
     fn abandon(
         &self,
         scope: &Arc<Scope>,
         slot: &Slot,
         sent: Instant,
-        over: Error,
-    ) -> Result<Waited> {
+        call_error: Error,
+    ) -> Result<WaitOutcome> {
         let was_sent = match give_up(slot, &scope.shared) {
             Ok(was_sent) => was_sent,
-            Err(outcome) => return Ok(Waited::Outcome(outcome)),
+            Err(outcome) => return Ok(WaitOutcome::Outcome(outcome)),
         };
         if was_sent {
             Background::of_scope(scope.clone()).count_abandoned();
         }
-        // The silence decides which error the deadline is.
-        self.progress.replies.note_none(sent.elapsed());
-        let error = self.check().err().unwrap_or(over);
+        // Whether the server is silent decides which error `check` returns.
+        self.progress.replies.note_no_reply(sent.elapsed());
+        let error = self.check().err().unwrap_or(call_error);
         if matches!(error, Error::Timeout { .. }) {
             scope.shared.counters.timeouts.increment();
         }
@@ -268,22 +276,44 @@ impl Call<'_> {
             return Ok(Some(found));
         }
         // In a forked child, nobody would wake this thread.
-        self.settings.client.check_fork(self.settings.task.op, self.settings.path)?;
-        // A wait for other clients returns here after each reconnect and each reread interval.
+        self.settings.client.check_fork(self.settings.label.op, self.settings.path)?;
+        // A wait for other clients wakes up after each reconnect and each reread interval, so this
+        // refresh runs often enough.
         if let Some(interrupt) = self.interrupt {
             interrupt.refresh();
         }
         let lists = lists.iter().copied().chain(self.cancel_sources());
-        let ready = || ready().map(Some).or_else(|| self.is_cancelled().then_some(None));
-        match waiters::sleep(lists, until.min(self.deadline()).0, ready) {
-            Some(Some(found)) => Ok(Some(found)),
-            _ => self.check().map(|()| None),
+        let mut found = None;
+        waiters::sleep(lists, until.min(self.deadline()).0, || {
+            found = ready();
+            if found.is_some() || self.is_cancelled() { Some(()) } else { None }
+        });
+        if found.is_none() {
+            self.check()?;
         }
+        Ok(found)
     }
 
-    /// Returns the lists whose changes can cancel the call. A `cancel` itself unparks the thread.
+    /// Like [`sleep`](Self::sleep), but waits until `is_met` returns true.
+    pub(crate) fn wait_for_condition(
+        &self,
+        lists: &[&Waiters],
+        until: Deadline,
+        mut is_met: impl FnMut() -> bool,
+    ) -> Result<()> {
+        // A deferred cancel may wake the thread and then not end the call.
+        while self.sleep(lists, until, || if is_met() { Some(()) } else { None })?.is_none() {
+            if until.is_over() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the lists whose changes can cancel the call. A `Cancel` needs no list, because it
+    /// unparks the thread directly.
     pub(super) fn cancel_sources(&self) -> impl Iterator<Item = &Waiters> {
-        let state = self.defers_cancel.then(|| &self.settings.client.shared().waiters);
+        let state = if self.defers_cancel { Some(&self.client().shared().waiters) } else { None };
         self.interrupt.map(Signal::waiters).into_iter().chain(state)
     }
 
@@ -293,4 +323,4 @@ impl Call<'_> {
 }
 
 /// How long the reply to a write may take, however soon the deadline of the call is.
-const WRITE_TIME: Duration = Duration::from_secs(1);
+const MIN_WRITE_WAIT: Duration = Duration::from_secs(1);

@@ -16,8 +16,8 @@ use zeroize::Zeroizing;
 
 use crate::secret::Secret;
 
-/// Any word may be a password.
-type Word = Zeroizing<String>;
+/// A name, a value or a punctuation mark. Any token may be a password.
+type Token = Zeroizing<String>;
 
 /// How a client logs in.
 #[derive(Debug)]
@@ -36,9 +36,9 @@ pub(super) enum LoginModule {
 
 /// Returns the login module of a section, or `None` if there is no such section.
 pub(super) fn section(text: &str, name: &str) -> Result<Option<LoginModule>, String> {
-    let mut words = Words { rest: text };
-    find(&mut words, name).map_err(|why| {
-        let read = text.get(..text.len() - words.rest.len()).unwrap_or_default();
+    let mut tokens = Tokenizer { rest: text };
+    find_section(&mut tokens, name).map_err(|why| {
+        let read = text.get(..text.len() - tokens.rest.len()).unwrap_or_default();
         format!("line {}: {why}", read.matches('\n').count() + 1)
     })
 }
@@ -48,23 +48,23 @@ pub(super) fn is_valid(text: &str) -> bool {
     section(text, "").is_ok()
 }
 
-fn find(words: &mut Words<'_>, name: &str) -> Result<Option<LoginModule>, String> {
-    while let Some(section) = words.next()? {
-        words.expect("{")?;
+fn find_section(tokens: &mut Tokenizer<'_>, name: &str) -> Result<Option<LoginModule>, String> {
+    while let Some(section) = tokens.next()? {
+        tokens.expect("{")?;
         let mut modules = Vec::new();
         loop {
-            let class = words.next()?.ok_or(UNFINISHED)?;
+            let class = tokens.next()?.ok_or(UNFINISHED_SECTION_ERROR)?;
             if *class == "}" {
                 break;
             }
-            let _flag = words.next()?;
-            modules.push((class, options(words)?));
+            let _flag = tokens.next()?;
+            modules.push((class, options(tokens)?));
         }
-        words.expect(";")?;
+        tokens.expect(";")?;
         if *section == name {
-            let only = modules.pop().filter(|_| modules.is_empty());
-            let (class, options) =
-                only.ok_or_else(|| format!("{name}: exactly one login module is supported"))?;
+            let Ok([(class, options)]) = <[_; 1]>::try_from(modules) else {
+                return Err(format!("{name}: exactly one login module is supported"));
+            };
             return login_module(name, &class, options).map(Some);
         }
     }
@@ -72,26 +72,26 @@ fn find(words: &mut Words<'_>, name: &str) -> Result<Option<LoginModule>, String
 }
 
 /// Returns the options of a login module, up to its semicolon.
-fn options(words: &mut Words<'_>) -> Result<BTreeMap<String, Word>, String> {
+fn options(tokens: &mut Tokenizer<'_>) -> Result<BTreeMap<String, Token>, String> {
     let mut options = BTreeMap::new();
     loop {
-        let key = words.next()?.ok_or(UNFINISHED)?;
+        let key = tokens.next()?.ok_or(UNFINISHED_SECTION_ERROR)?;
         if *key == ";" {
             return Ok(options);
         }
-        words.expect("=")?;
-        options.insert(key.to_string(), words.next()?.unwrap_or_default());
+        tokens.expect("=")?;
+        options.insert(key.to_string(), tokens.next()?.unwrap_or_default());
     }
 }
 
 fn login_module(
     section: &str,
     class: &str,
-    mut options: BTreeMap<String, Word>,
+    mut options: BTreeMap<String, Token>,
 ) -> Result<LoginModule, String> {
     for (key, value) in &mut options {
         *value = expand(value).map_err(|why| match key.as_str() {
-            // The reason would quote a part of it.
+            // The reason would quote a part of the password.
             "password" => format!("{section}: the password contains an unknown `${{property}}`"),
             _ => format!("{section}: {why}"),
         })?;
@@ -99,27 +99,28 @@ fn login_module(
     let mut take = |key: &str| options.get_mut(key).map(|value| std::mem::take(&mut **value));
     match class.rsplit('.').next() {
         Some("Krb5LoginModule") => {
-            let is = |value: Option<String>| {
+            let is_true = |value: Option<String>| {
                 value.is_some_and(|value| value.eq_ignore_ascii_case("true"))
             };
-            let (uses_keytab, uses_cache) = (is(take("useKeyTab")), is(take("useTicketCache")));
-            let keytab =
-                take("keyTab").filter(|_| uses_keytab).map(|name| match name.split_at_checked(5) {
-                    Some((kind, file)) if kind.eq_ignore_ascii_case("FILE:") => file.to_owned(),
-                    _ => name,
-                });
+            let uses_keytab = is_true(take("useKeyTab"));
+            let uses_cache = is_true(take("useTicketCache"));
+            let keytab = if uses_keytab { take("keyTab") } else { None };
+            let keytab = keytab.map(|name| match name.split_at_checked(5) {
+                Some((kind, file)) if kind.eq_ignore_ascii_case("FILE:") => file.to_owned(),
+                _ => name,
+            });
             if uses_keytab && keytab.is_none() && !uses_cache {
-                // Java would look for it in several places.
+                // Java would search several default locations for a keytab.
                 return Err(format!("{section}: useKeyTab=true requires a keyTab"));
             }
             Ok(LoginModule::Kerberos {
                 keytab,
                 client: take("principal"),
                 uses_cache,
-                cache: take("ticketCache").filter(|_| uses_cache),
+                cache: if uses_cache { take("ticketCache") } else { None },
             })
         }
-        // Java uses DIGEST-MD5 with any module that has no principal, such as those of Kafka.
+        // Java uses DIGEST-MD5 with any module that has no principal, such as Kafka's modules.
         _ => match (take("username"), take("password").map(Secret::from)) {
             (Some(username), Some(password)) => Ok(LoginModule::Digest { username, password }),
             _ => Err(format!("{section}: the username or the password is missing for {class}")),
@@ -127,11 +128,12 @@ fn login_module(
     }
 }
 
-/// Replaces `${property}`, as Java does with its system properties. Only those are known here that
-/// paths and names are made of.
-fn expand(value: &str) -> Result<Word, String> {
+/// Replaces `${property}`, as Java does with its system properties. Only the properties that are
+/// common in paths and names are supported.
+fn expand(value: &str) -> Result<Token, String> {
     let variable = |name: &str| env::var(name).map_err(|_| format!("${name} is not set"));
-    let (mut parts, mut rest) = (Vec::new(), value);
+    let mut parts = Vec::new();
+    let mut rest = value;
     while let Some((before, after)) = rest.split_once("${") {
         let Some((property, after)) = after.split_once('}') else { break };
         let known = match property {
@@ -147,15 +149,15 @@ fn expand(value: &str) -> Result<Word, String> {
     Ok(parts.concat().into())
 }
 
-const UNFINISHED: &str = "the file ends in the middle of a section";
+const UNFINISHED_SECTION_ERROR: &str = "the file ends in the middle of a section";
 
 /// Splits the text into names, values and punctuation.
-struct Words<'a> {
+struct Tokenizer<'a> {
     rest: &'a str,
 }
 
-impl Words<'_> {
-    fn next(&mut self) -> Result<Option<Word>, String> {
+impl Tokenizer<'_> {
+    fn next(&mut self) -> Result<Option<Token>, String> {
         self.skip_comments()?;
         let Some(first) = self.rest.chars().next() else { return Ok(None) };
         if "{};=".contains(first) {
@@ -163,7 +165,7 @@ impl Words<'_> {
         }
         if first != '"' {
             let is_end = |c: char| c.is_whitespace() || "{};=\"".contains(c);
-            // A comment may follow without a space. Other slashes are those of a path.
+            // A comment may follow without a space. Other slashes belong to a path.
             let end = self.rest.find(is_end).unwrap_or(self.rest.len());
             let (word, _) = self.rest.split_at(end);
             let len = match word.split_once('/') {
@@ -173,12 +175,12 @@ impl Words<'_> {
             return Ok(Some(self.take(len).to_owned().into()));
         }
         self.take(1);
-        // Large enough, so that it leaves no copy by growing.
-        let mut value = Word::new(String::with_capacity(self.quoted_len()));
+        // Reserve the full length, because a reallocation would leave a copy of a password.
+        let mut value = Token::new(String::with_capacity(self.quoted_len()));
         loop {
             match self.take_char()? {
                 '"' => return Ok(Some(value)),
-                '\\' => value.push(self.escaped()?),
+                '\\' => value.push(self.read_escape()?),
                 c => value.push(c),
             }
         }
@@ -196,9 +198,9 @@ impl Words<'_> {
     }
 
     /// Reads what follows a backslash, as Java's `StreamTokenizer` does.
-    fn escaped(&mut self) -> Result<char, String> {
-        let most = if self.rest.starts_with(['0', '1', '2', '3']) { 3 } else { 2 };
-        let digits = self.rest.chars().take(most).take_while(|c| c.is_digit(8)).count();
+    fn read_escape(&mut self) -> Result<char, String> {
+        let max_digits = if self.rest.starts_with(['0', '1', '2', '3']) { 3 } else { 2 };
+        let digits = self.rest.chars().take(max_digits).take_while(|c| c.is_digit(8)).count();
         if let Ok(code) = u8::from_str_radix(self.take(digits), 8) {
             return Ok(code.into());
         }
@@ -284,7 +286,7 @@ mod tests {
 
     #[test]
     fn escapes_are_those_of_java() {
-        let mut words = Words { rest: r#""a\055b\t\"\\\477\8\0é""# };
+        let mut tokens = Tokenizer { rest: r#""a\055b\t\"\\\477\8\0é""# };
         assert_eq!(*words.next().unwrap().unwrap(), "a-b\t\"\\'78\0é");
     }
 

@@ -12,7 +12,7 @@ use std::path::Path;
 use zeroize::Zeroizing;
 
 use jaas::LoginModule;
-use properties::{Properties, SECURE, TRUST_OF_JAVA};
+use properties::{JVM_TRUST_STORE, Properties, SECURE_KEY};
 
 use crate::client::builder::ClientBuilder;
 use crate::error::{Error, Result};
@@ -57,16 +57,17 @@ impl ClientBuilder {
     /// `zookeeper.ssl.quorum.*`, and for other purposes, such as `jute.maxbuffer`, are ignored. For
     /// `java.security.krb5.conf`, set the environment variable `KRB5_CONFIG`.
     ///
-    /// Without `zookeeper.ssl.trustStore.location`, the client trusts `javax.net.ssl.trustStore`, or
-    /// else the CAs of the system. An empty location is the same as none. With a trust store and the
-    /// feature `keystore`, a server's certificate that has no `subjectAltName` is accepted if its
-    /// common name is exactly the host name, unless a CA has name constraints.
+    /// Without `zookeeper.ssl.trustStore.location`, the client trusts `javax.net.ssl.trustStore`,
+    /// or else the CAs of the system. An empty location is the same as none. With a trust store and
+    /// the feature `keystore`, a server's certificate that has no `subjectAltName` is accepted if
+    /// its common name is exactly the host name, unless a CA has name constraints.
     ///
     /// These things differ from Java:
     ///
     /// * The content of a store decides its format. The types BCFKS and PKCS11 are not supported.
     /// * Unless the file names versions of TLS, both 1.2 and 1.3 are enabled. Java enables one.
-    /// * `zookeeper.ssl.key.password` is the password of a key, if it differs from that of its store.
+    /// * `zookeeper.ssl.key.password` is the password of a key, if it differs from its store's
+    ///   password.
     /// * With both `useTicketCache` and `useKeyTab`, the client tries the keytab first. The
     ///   principal is the same either way.
     /// * With `hostnameVerification=false`, the certificate must still be signed by a trusted CA.
@@ -80,7 +81,8 @@ impl ClientBuilder {
     /// have. The message names the file and the line.
     #[doc(alias("ZKClientConfig", "java.security.auth.login.config"))]
     pub fn java_config(self, properties: impl AsRef<Path>, jaas: impl AsRef<Path>) -> Result<Self> {
-        let (properties, jaas) = (read(properties.as_ref())?, read(jaas.as_ref())?);
+        let properties = read(properties.as_ref())?;
+        let jaas = read(jaas.as_ref())?;
         self.with_java_config(&properties.unwrap_or_default(), jaas.as_ref()).map_err(invalid)
     }
 
@@ -96,37 +98,46 @@ impl ClientBuilder {
         properties.settings().and_then(with).map_err(invalid)
     }
 
-    fn with_java_config(mut self, properties: &Text, jaas: Option<&Text>) -> Result<Self, String> {
+    fn with_java_config(
+        mut self,
+        properties: &ConfigFile,
+        jaas: Option<&ConfigFile>,
+    ) -> Result<Self, String> {
         let mut settings = properties.settings()?;
         self = self.with_java_tls(&mut settings, true)?;
         if let Some(sasl) = sasl(&mut settings, jaas)? {
             self = self.sasl(sasl);
         }
-        settings.refuse_rest(&["zookeeper.sasl."])?;
+        settings.refuse_unused(&["zookeeper.sasl."])?;
         Ok(self)
     }
 
-    fn with_java_tls(self, settings: &mut Properties<'_>, identify: bool) -> Result<Self, String> {
+    fn with_java_tls(
+        self,
+        settings: &mut Properties<'_>,
+        with_identity: bool,
+    ) -> Result<Self, String> {
         let is_secure = self.connect_string.trim_start().starts_with("zks://") || self.has_tls();
-        // The defaults must not replace pins or a private CA.
+        // A file without TLS settings must not replace the builder's pins or private CA with
+        // defaults.
         let may_replace = settings.has_any("zookeeper.ssl.") || !self.has_tls();
-        let tls = tls(settings, is_secure, identify)?;
-        settings.refuse_rest(&["zookeeper.ssl.", "javax.net.ssl."])?;
-        Ok(match tls.filter(|_| may_replace) {
-            Some(tls) => self.tls(tls),
-            None => self,
+        let tls = tls(settings, is_secure, with_identity)?;
+        settings.refuse_unused(&["zookeeper.ssl.", "javax.net.ssl."])?;
+        Ok(match tls {
+            Some(tls) if may_replace => self.tls(tls),
+            _ => self,
         })
     }
 }
 
 /// The name of a file, and its text, which may contain passwords.
 #[derive(Default)]
-struct Text {
+struct ConfigFile {
     name: String,
     text: Zeroizing<String>,
 }
 
-impl Text {
+impl ConfigFile {
     fn settings(&self) -> Result<Properties<'_>, String> {
         if self.text.contains('{') && jaas::is_valid(&self.text) {
             return Err(format!("{}: a JAAS file was given as the properties file", self.name));
@@ -136,14 +147,14 @@ impl Text {
 }
 
 /// Returns `None` for an empty path.
-fn read(file: &Path) -> Result<Option<Text>> {
+fn read(file: &Path) -> Result<Option<ConfigFile>> {
     if file.as_os_str().is_empty() {
         return Ok(None);
     }
     let name = file.display().to_string();
     let opened = File::open(file).map_err(TextError::from);
     match opened.and_then(|file| text::read_all(file, Latin1::Everywhere)) {
-        Ok(text) => Ok(Some(Text { name, text })),
+        Ok(text) => Ok(Some(ConfigFile { name, text })),
         Err(error) => Err(invalid(format!("{name}: {error}"))),
     }
 }
@@ -152,33 +163,38 @@ fn invalid(why: String) -> Error {
     Error::invalid("java_config", "", why)
 }
 
-/// Returns the TLS settings, if TLS is on. They have the key store only with `identify`.
+/// Returns the TLS settings, if TLS is on. They include the key store only if `with_identity` is
+/// true.
 fn tls(
     settings: &mut Properties<'_>,
     is_secure: bool,
-    identify: bool,
+    with_identity: bool,
 ) -> Result<Option<Tls>, String> {
-    let secure = settings.flag(SECURE)?;
+    let secure = settings.flag(SECURE_KEY)?;
     let mut tls = Tls::new();
     tls.takes_common_name = true;
-    let own =
-        Store::take(settings, "zookeeper.ssl.trustStore.location", "zookeeper.ssl.trustStore.")?;
-    let mut has_store = own.is_some();
-    // ZooKeeper takes a missing password for an empty one. Java itself skips the checksum.
-    tls.always_verifies_store = own.is_some();
-    let of_java = match own {
-        None => Store::take(settings, TRUST_OF_JAVA, TRUST_OF_JAVA)?,
+    let zookeeper_store = StoreSettings::take(
+        settings,
+        "zookeeper.ssl.trustStore.location",
+        "zookeeper.ssl.trustStore.",
+    )?;
+    let mut has_store = zookeeper_store.is_some();
+    // ZooKeeper treats a missing password as empty, and verifies the store. For its own trust
+    // store, Java skips that check.
+    tls.always_verifies_store = zookeeper_store.is_some();
+    let jvm_store = match zookeeper_store {
+        None => StoreSettings::take(settings, JVM_TRUST_STORE, JVM_TRUST_STORE)?,
         Some(_) => None,
     };
-    if let Some(Store { file, password }) = own.or(of_java) {
+    if let Some(StoreSettings { file, password }) = zookeeper_store.or(jvm_store) {
         tls = tls.ca_file(file).ca_password(password);
     }
     let key_password = password(settings, "zookeeper.ssl.key.")?;
     if let Some(store) =
-        Store::take(settings, "zookeeper.ssl.keyStore.location", "zookeeper.ssl.keyStore.")?
+        StoreSettings::take(settings, "zookeeper.ssl.keyStore.location", "zookeeper.ssl.keyStore.")?
     {
         has_store = true;
-        if identify {
+        if with_identity {
             tls = tls.identity_files(&store.file, &store.file);
             tls = tls.identity_password(store.password).key_password(key_password);
         }
@@ -197,16 +213,16 @@ fn tls(
             return Err(settings.problem(refused, format!("true is not supported{instead}")));
         }
     }
-    // The list takes precedence.
+    // The list of protocols takes precedence over the single protocol.
     let keys = ["zookeeper.ssl.enabledProtocols", "zookeeper.ssl.protocol"];
-    let versions = keys.map(|key| Some((key, list(settings.take(key)?))));
+    let versions = keys.map(|key| Some((key, split_list(settings.take(key)?))));
     if let Some((key, names)) =
         versions.into_iter().flatten().next().filter(|(_, names)| !names.is_empty())
     {
         tls = tls.versions(&tls_versions(&names).map_err(|why| settings.problem(key, why))?);
     }
     if let Some(ciphers) = settings.take("zookeeper.ssl.ciphersuites") {
-        tls.ciphers = list(ciphers);
+        tls.ciphers = split_list(ciphers);
     }
     let supplier = "zookeeper.ssl.context.supplier.class";
     if let Some(class) = settings.take(supplier) {
@@ -217,14 +233,15 @@ fn tls(
     }
     if has_store && secure.is_none() && !is_secure {
         // A misspelled name would switch TLS off.
-        return Err(
-            settings.problem(SECURE, format!("there is a store for TLS, but {SECURE} is not set"))
-        );
+        return Err(settings.problem(
+            SECURE_KEY,
+            format!("there is a store for TLS, but {SECURE_KEY} is not set"),
+        ));
     }
-    Ok((secure == Some(true) || is_secure).then_some(tls))
+    Ok(if secure == Some(true) || is_secure { Some(tls) } else { None })
 }
 
-fn list(text: String) -> Vec<String> {
+fn split_list(text: String) -> Vec<String> {
     text.split(',').map(|item| item.trim().to_owned()).filter(|item| !item.is_empty()).collect()
 }
 
@@ -245,13 +262,13 @@ fn tls_versions(names: &[String]) -> Result<Vec<TlsVersion>, String> {
 }
 
 /// A key store or a trust store.
-struct Store {
+struct StoreSettings {
     file: String,
     password: TlsPassword,
 }
 
-impl Store {
-    /// Takes the setting `location`, and those whose names begin with `prefix`.
+impl StoreSettings {
+    /// Takes the setting `location`, and the settings whose names begin with `prefix`.
     fn take(
         settings: &mut Properties<'_>,
         location: &str,
@@ -260,7 +277,7 @@ impl Store {
         let Some(file) = settings.take_resolved(location)? else { return Ok(None) };
         let key = format!("{prefix}type");
         let kind = settings.take(&key).unwrap_or_default();
-        // Java too reads a JKS store that is said to be PKCS12, and the reverse.
+        // As in Java, a JKS store may be declared as PKCS12, and the reverse.
         if !["", "PEM", "JKS", "PKCS12"].iter().any(|known| kind.eq_ignore_ascii_case(known)) {
             let why = format!("the type must be PEM, JKS or PKCS12. {CONVERT_STORE}");
             return Err(settings.problem(&key, why));
@@ -277,7 +294,7 @@ fn password(settings: &mut Properties<'_>, prefix: &str) -> Result<TlsPassword, 
 }
 
 /// Returns the SASL credentials, if the JAAS file has a section for the client.
-fn sasl(settings: &mut Properties<'_>, jaas: Option<&Text>) -> Result<Option<Sasl>, String> {
+fn sasl(settings: &mut Properties<'_>, jaas: Option<&ConfigFile>) -> Result<Option<Sasl>, String> {
     let is_on = settings.flag("zookeeper.sasl.client")?;
     let section = settings.take("zookeeper.sasl.clientconfig");
     let names_file = settings.take("java.security.auth.login.config").is_some();
@@ -297,9 +314,9 @@ fn sasl(settings: &mut Properties<'_>, jaas: Option<&Text>) -> Result<Option<Sas
         return Ok(None);
     };
     let section = section.unwrap_or_else(|| "Client".into());
-    let of_jaas = |why: &str| format!("{}: {why}", jaas.name);
-    let Some(module) = jaas::section(&jaas.text, &section).map_err(|why| of_jaas(&why))? else {
-        return Err(of_jaas(&format!(
+    let jaas_error = |why: &str| format!("{}: {why}", jaas.name);
+    let Some(module) = jaas::section(&jaas.text, &section).map_err(|why| jaas_error(&why))? else {
+        return Err(jaas_error(&format!(
             "the JAAS file has no section `{section}`: see zookeeper.sasl.clientconfig, or set \
              zookeeper.sasl.client=false"
         )));
@@ -317,7 +334,7 @@ fn sasl(settings: &mut Properties<'_>, jaas: Option<&Text>) -> Result<Option<Sas
                 // Java would ask for the principal if the cache has no ticket.
                 (Some(_), None) if uses_cache => {}
                 (Some(_), None) => {
-                    return Err(of_jaas("the JAAS file has a keyTab without a principal"));
+                    return Err(jaas_error("the JAAS file has a keyTab without a principal"));
                 }
                 (None, Some(client)) => kerberos = kerberos.client(client),
                 (None, None) => {}

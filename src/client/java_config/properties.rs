@@ -7,37 +7,39 @@ use zeroize::Zeroizing;
 
 use crate::text::{self, Property};
 
-/// The settings of a file. Their names are compared in lower case, in which Kafka writes them.
+/// The settings of a file. Their names are compared in lower case, because Kafka writes them that
+/// way.
 pub(super) struct Properties<'a> {
     file: &'a str,
     settings: BTreeMap<String, Setting>,
 }
 
 struct Setting {
-    /// As the file has it.
+    /// The name as it is spelled in the file.
     name: String,
     line: usize,
-    /// `None` once it has been used. It may be a password.
+    /// `None` once the value has been taken. It may be a password.
     value: Option<Zeroizing<String>>,
 }
 
 /// The setting that switches TLS on.
-pub(super) const SECURE: &str = "zookeeper.client.secure";
+pub(super) const SECURE_KEY: &str = "zookeeper.client.secure";
 
 /// The trust store of the whole Java process.
-pub(super) const TRUST_OF_JAVA: &str = "javax.net.ssl.trustStore";
+pub(super) const JVM_TRUST_STORE: &str = "javax.net.ssl.trustStore";
 
 impl<'a> Properties<'a> {
     /// The errors quote nothing, since any text may be a password.
     pub(super) fn parse(file: &'a str, text: &str) -> Result<Self, String> {
         let at = |line: usize, why: &str| format!("{file}: line {line}: {why}");
-        let (mut settings, mut mentions_tls) = (BTreeMap::<_, Setting>::new(), None);
+        let mut settings = BTreeMap::<_, Setting>::new();
+        let mut mentions_tls = None;
         for property in text::properties(text) {
             let Property { line: number, name, value } =
                 property.map_err(|error| format!("{file}: {error}"))?;
             let value = Zeroizing::new(value);
-            if name.starts_with("-D") || has_setting(&value) {
-                // It would be skipped like any setting of another library.
+            if name.starts_with("-D") || contains_setting(&value) {
+                // Otherwise this line would be ignored silently, like a setting of another library.
                 return Err(at(number, "write one setting per line, without `-D`"));
             }
             let bare = name.trim_start_matches(['"', '\'', '“', '‘']);
@@ -48,14 +50,15 @@ impl<'a> Properties<'a> {
             let mut lower = Zeroizing::new([name.as_str(), "=", value.as_str()].concat());
             lower.make_ascii_lowercase();
             // Kafka's authorizer has a connection of its own.
-            if (lower.contains(SECURE) || lower.contains(SECURE_OF_KAFKA))
+            if (lower.contains(SECURE_KEY) || lower.contains(KAFKA_SECURE_KEY))
                 && !lower.starts_with("authorizer.")
             {
                 mentions_tls = mentions_tls.or(Some(number));
             }
-            let (key, value) = standard(&name, &value);
+            let (key, value) = normalize(&name, &value);
             let setting = Setting { name, line: number, value: Some(value.into()) };
-            // Java takes the last of equal names. Of different names, each program knows one.
+            // If a name is repeated, the last value counts, as in Java. But two aliases of one
+            // setting must agree, because Kafka and ZooKeeper each read only one.
             let differs = |other: &&Setting| {
                 other.name != setting.name
                     && other.value != setting.value
@@ -66,12 +69,14 @@ impl<'a> Properties<'a> {
             }
             settings.insert(key, setting);
         }
-        match mentions_tls.filter(|_| !settings.contains_key(SECURE)) {
-            Some(line) => Err(at(
+        match mentions_tls {
+            Some(line) if !settings.contains_key(SECURE_KEY) => Err(at(
                 line,
-                &format!("this would not switch TLS on; write {SECURE}=true on a line of its own"),
+                &format!(
+                    "this would not switch TLS on; write {SECURE_KEY}=true on a line of its own"
+                ),
             )),
-            None => Ok(Self { file, settings }),
+            _ => Ok(Self { file, settings }),
         }
     }
 
@@ -80,7 +85,7 @@ impl<'a> Properties<'a> {
         Some(std::mem::take(&mut *value))
     }
 
-    /// Takes a path or a password. An empty one, as templates leave it, is the same as none.
+    /// Takes a path or a password. An empty value, as templates leave it, counts as missing.
     pub(super) fn take_resolved(&mut self, key: &str) -> Result<Option<String>, String> {
         let value = self.take(key).filter(|value| !value.is_empty());
         let is_reference = |value: &String| value.starts_with("${") && value.ends_with('}');
@@ -102,21 +107,21 @@ impl<'a> Properties<'a> {
         }
     }
 
-    /// Returns the keys that are not used yet, except for those that have no meaning here.
-    fn left(&self) -> impl Iterator<Item = &String> {
-        let has_meaning = |key: &str| {
-            !WITHOUT_MEANING.iter().any(|other| other.eq_ignore_ascii_case(key))
-                && !GROUPS_WITHOUT_MEANING.iter().any(|group| key.starts_with(group))
+    /// Returns the keys that are not used yet, except for the keys that this client ignores.
+    fn unused(&self) -> impl Iterator<Item = &String> {
+        let is_relevant = |key: &str| {
+            !IGNORED_KEYS.iter().any(|other| other.eq_ignore_ascii_case(key))
+                && !IGNORED_GROUPS.iter().any(|group| key.starts_with(group))
         };
         self.settings.iter().filter_map(move |(key, Setting { value, .. })| {
             let is_unset = value.as_ref()?.is_empty() && key.ends_with("store.location");
-            (!is_unset && has_meaning(key)).then_some(key)
+            if !is_unset && is_relevant(key) { Some(key) } else { None }
         })
     }
 
-    /// Whether the group has a setting that means something here.
+    /// Whether the group has an unused setting that this client does not ignore.
     pub(super) fn has_any(&self, group: &str) -> bool {
-        self.left().any(|key| key.starts_with(group))
+        self.unused().any(|key| key.starts_with(group))
     }
 
     /// Takes a setting that is `true` or `false`.
@@ -126,16 +131,16 @@ impl<'a> Properties<'a> {
         value.transpose().map_err(|_| self.problem(key, why))
     }
 
-    /// Refuses the settings of these groups that are left.
-    pub(super) fn refuse_rest(&self, groups: &[&str]) -> Result<(), String> {
-        match self.left().find(|key| groups.iter().any(|group| key.starts_with(group))) {
+    /// Fails if one of these groups has an unused setting.
+    pub(super) fn refuse_unused(&self, groups: &[&str]) -> Result<(), String> {
+        match self.unused().find(|key| groups.iter().any(|group| key.starts_with(group))) {
             Some(key) => Err(self.problem(key, "this setting is not supported")),
             None => Ok(()),
         }
     }
 }
 
-const SECURE_OF_KAFKA: &str = "zookeeper.ssl.client.enable";
+const KAFKA_SECURE_KEY: &str = "zookeeper.ssl.client.enable";
 
 /// Returns a name up to the word "password". If its `=` was mistyped, the rest is the password.
 fn without_password(name: &str) -> String {
@@ -150,7 +155,7 @@ fn without_password(name: &str) -> String {
 }
 
 /// Whether a value contains another setting, and not just a name such as `zookeeper.example`.
-fn has_setting(value: &str) -> bool {
+fn contains_setting(value: &str) -> bool {
     // After a path that ends in a backslash, the next line follows without a space.
     let has_value = |rest: &str| {
         let after = rest.trim_start_matches(|c: char| c.is_alphanumeric() || c == '.');
@@ -171,10 +176,10 @@ fn has_setting(value: &str) -> bool {
 /// Returns a setting as ZooKeeper's client names it, in lower case.
 ///
 /// Source: Kafka's `ZkConfigs.java`.
-fn standard(name: &str, value: &str) -> (String, String) {
+fn normalize(name: &str, value: &str) -> (String, String) {
     let name = name.to_ascii_lowercase();
     let (key, value) = match name.as_str() {
-        SECURE_OF_KAFKA => (SECURE, value),
+        KAFKA_SECURE_KEY => (SECURE_KEY, value),
         "zookeeper.ssl.enabled.protocols" => ("zookeeper.ssl.enabledprotocols", value),
         "zookeeper.ssl.cipher.suites" => ("zookeeper.ssl.ciphersuites", value),
         "zookeeper.ssl.crl.enable" => ("zookeeper.ssl.crl", value),
@@ -190,15 +195,16 @@ fn standard(name: &str, value: &str) -> (String, String) {
 }
 
 /// Settings that choose a Java provider, or concern servers only, or a store that is not used.
-const WITHOUT_MEANING: &[&str] = &[
+const IGNORED_KEYS: &[&str] = &[
     // ZooKeeper's client never uses the key store of the Java process.
     "javax.net.ssl.keyStore",
     "javax.net.ssl.keyStorePassword",
     "javax.net.ssl.keyStoreType",
-    TRUST_OF_JAVA,
+    JVM_TRUST_STORE,
     "javax.net.ssl.trustStorePassword",
     "javax.net.ssl.trustStoreType",
-    // It has an effect only with `canonicalize.hostname=false`, where this client asks no name server.
+    // This setting has an effect only with `canonicalize.hostname=false`, where this client asks no
+    // name server.
     "zookeeper.sasl.client.allowReverseDnsLookup",
     "zookeeper.sasl.serverconfig",
     "zookeeper.ssl.authProvider",
@@ -216,7 +222,7 @@ const WITHOUT_MEANING: &[&str] = &[
 ];
 
 /// The settings for the connections between servers.
-const GROUPS_WITHOUT_MEANING: &[&str] = &["zookeeper.ssl.quorum."];
+const IGNORED_GROUPS: &[&str] = &["zookeeper.ssl.quorum."];
 
 #[cfg(test)]
 mod tests {
@@ -241,7 +247,7 @@ mod tests {
         ] {
             assert_eq!(read.take(key).as_deref(), Some(value), "{key}");
         }
-        assert_eq!(read.left().count(), 0);
+        assert_eq!(read.unused().count(), 0);
     }
 
     #[test]
@@ -262,7 +268,7 @@ mod tests {
 
     #[test]
     fn two_names_of_a_setting_must_agree() {
-        let with = |line: &str| parse(&format!("{SECURE}=true\n{line}"))?.flag(SECURE);
+        let with = |line: &str| parse(&format!("{SECURE_KEY}=true\n{line}"))?.flag(SECURE_KEY);
         assert_eq!(with("zookeeper.ssl.client.enable=true"), Ok(Some(true)));
         assert_eq!(with("zookeeper.client.secure=false"), Ok(Some(false)));
         let why = with("zookeeper.ssl.client.enable=false").unwrap_err();

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Encoded, Operation, server_path};
 use crate::client::chroot::Chroot;
-use crate::client::system_nodes::{self, Write};
+use crate::client::system_nodes::{self, WriteKind};
 use crate::client::watch::Watcher;
 use crate::error::{Error, Result};
 use crate::proto::buffer::Buffer;
@@ -118,7 +118,7 @@ path_operation!(
         // The reply contains the server's paths, which the Java client does not convert. The server
         // compares them as text, so for `/app` it also returns nodes under `/application`.
         let paths = body.read(reply::children)?;
-        let inside = paths.into_iter().filter(|path| chroot.holds(path));
+        let inside = paths.into_iter().filter(|path| chroot.contains(path));
         Ok(inside.map(|path| chroot.up(path)).collect())
     }
 );
@@ -282,7 +282,7 @@ impl Encode for Reconfig {
 
     fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
         chroot.check_writable("reconfig", "")?;
-        system_nodes::check(Write::Join, "", self.joining.as_deref().map(str::as_bytes))
+        system_nodes::check(WriteKind::Join, "", self.joining.as_deref().map(str::as_bytes))
             .map_err(|why| Error::invalid("reconfig", "", why))?;
         let encoded = Encoded::new(out, OpCode::Reconfig, 256, |out| {
             ReconfigRequest {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Data, Encoded, Operation};
 use crate::client::chroot::Chroot;
-use crate::client::system_nodes::Write;
+use crate::client::system_nodes::WriteKind;
 use crate::error::{Error, Result};
 use crate::proto::acl::Acl;
 use crate::proto::buffer::Buffer;
@@ -140,7 +140,8 @@ impl<'a> Create<'a> {
     /// server's path.
     #[inline(always)]
     pub(crate) fn check(&self, chroot: &Chroot) -> Result<(OpCode, Cow<'_, str>)> {
-        let write = if self.is_sequential() { Write::CreateSequential } else { Write::Create };
+        let write =
+            if self.is_sequential() { WriteKind::CreateSequential } else { WriteKind::Create };
         let path = chroot.down_to_write("create", &self.path, write, self.data.as_deref())?;
         Ok((self.opcode()?, path))
     }
@@ -235,7 +236,7 @@ impl Operation for Create<'_> {
 /// Converts a TTL to milliseconds, if the protocol can express it.
 fn ttl_ms(ttl: Duration) -> Option<i64> {
     let ms = i64::try_from(ttl.as_millis()).ok()?;
-    (1..=MAX_TTL_MS).contains(&ms).then_some(ms)
+    if (1..=MAX_TTL_MS).contains(&ms) { Some(ms) } else { None }
 }
 
 /// Source: `EphemeralType.java`, which reserves 40 bits for the TTL.

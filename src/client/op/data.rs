@@ -88,7 +88,8 @@ mod tests {
         fn data<'a>(bytes: impl Into<Data<'a>>) -> Vec<u8> {
             bytes.into().to_vec()
         }
-        let (owned, bytes) = ("x".to_owned(), vec![b'x']);
+        let owned = "x".to_owned();
+        let bytes = vec![b'x'];
         assert_eq!(data("x"), b"x");
         assert_eq!(data(&owned), b"x");
         assert_eq!(data(&bytes), b"x");

@@ -81,7 +81,7 @@ pub(crate) mod sealed {
 
     /// Encoding of the request.
     pub trait Encode: Send {
-        /// What must be kept until the reply arrives.
+        /// The data that decoding the reply needs.
         type DecodeState: Send + 'static;
 
         const NAME: &'static str;
@@ -123,7 +123,7 @@ pub(crate) mod sealed {
         /// The server returned an error code.
         Code(Code),
         /// One operation of a transaction was refused: its index, code, name and path, and whether
-        /// the caller has lost what it held.
+        /// it was the check of a guard's node.
         Member { index: usize, code: Code, op: &'static str, path: Box<str>, is_lost: bool },
         /// The bytes cannot be decoded.
         Bytes(DecodeError),
@@ -163,14 +163,14 @@ impl std::fmt::Debug for Encoded {
 
 impl Encoded {
     /// Describes an encoded request that has no effect on watches.
-    pub(crate) fn written(op: OpCode) -> Self {
+    pub(crate) fn without_watch(op: OpCode) -> Self {
         Self { op, change: None, callback: None, is_absolute: false, is_empty: false }
     }
 
     fn new(out: &mut Buffer, op: OpCode, body_len: usize, body: impl FnOnce(&mut Vec<u8>)) -> Self {
         out.make_room(12 + body_len);
         frame::request(out, op, body);
-        Self::written(op)
+        Self::without_watch(op)
     }
 
     fn watch(mut self, path: &str, kind: WatchKind, watcher: Option<Watcher>) -> Self {
@@ -216,9 +216,9 @@ impl ReplyError {
                 Error::SessionExpired { sent: true, at: At::new(op, path) }
             }
             Self::Code(Code::AuthFailed) => Error::auth_failed(true, at),
-            Self::Code(code) => Error::Refused { code, at: explained(at, code, chroot, who) },
+            Self::Code(code) => Error::Refused { code, at: with_context(at, code, chroot, who) },
             Self::Member { index, code, op, path, is_lost } => {
-                let at = explained(At::new(op, path), code, chroot, who).lost(is_lost);
+                let at = with_context(At::new(op, path), code, chroot, who).lost(is_lost);
                 Error::Transaction { index, code, at }
             }
             Self::Bytes(error) => Error::Protocol { what: error.to_string().into(), at },
@@ -227,8 +227,8 @@ impl ReplyError {
     }
 }
 
-/// Adds what the error has to name: the chroot, and who is not allowed to make the call.
-fn explained(at: Box<At>, code: Code, chroot: &Chroot, who: &Identities) -> Box<At> {
+/// Adds the chroot to the location of an error, and the client's identities after `NoAuth`.
+fn with_context(at: Box<At>, code: Code, chroot: &Chroot, who: &Identities) -> Box<At> {
     let at = at.below(chroot.prefix());
     if code == Code::NoAuth { at.by(who.to_string()) } else { at }
 }

@@ -54,7 +54,7 @@ impl<'a> AddWatch<'a> {
         mode: WatchMode,
         callback: impl FnMut(WatchedEvent) + Send + 'static,
     ) -> Self {
-        Self::with(path, mode, Watcher::each(callback))
+        Self::with(path, mode, Watcher::repeating(callback))
     }
 
     pub(crate) fn with(path: impl Into<Cow<'a, str>>, mode: WatchMode, watcher: Watcher) -> Self {

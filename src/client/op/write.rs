@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Data, Encoded, Operation};
 use crate::client::chroot::Chroot;
-use crate::client::system_nodes::Write;
+use crate::client::system_nodes::WriteKind;
 use crate::error::{Error, Result};
 use crate::proto::acl::Acl;
 use crate::proto::buffer::Buffer;
@@ -38,7 +38,7 @@ impl From<i32> for Version {
 }
 
 impl Version {
-    pub(crate) fn wire(self, op: &'static str, path: &str) -> Result<i32> {
+    pub(crate) fn to_wire(self, op: &'static str, path: &str) -> Result<i32> {
         match self {
             Self::Any => Ok(-1),
             Self::Exactly(-1) => Err(Error::invalid(
@@ -78,14 +78,14 @@ impl<'a> SetData<'a> {
     }
 
     pub(crate) fn write(&self, server_path: &str, w: &mut Writer<'_>) -> Result<()> {
-        let version = self.version.wire("set_data", &self.path)?;
+        let version = self.version.to_wire("set_data", &self.path)?;
         SetDataRequest { path: server_path, data: self.data.as_deref(), version }.encode(w);
         Ok(())
     }
 
     #[inline(always)]
     pub(crate) fn server_path(&self, chroot: &Chroot) -> Result<Cow<'_, str>> {
-        chroot.down_to_write("set_data", &self.path, Write::SetData, self.data.as_deref())
+        chroot.down_to_write("set_data", &self.path, WriteKind::SetData, self.data.as_deref())
     }
 }
 
@@ -141,14 +141,14 @@ impl<'a> Delete<'a> {
         if self.path == "/" {
             return Err(Error::invalid("delete", &self.path, "the root cannot be deleted"));
         }
-        let version = self.version.wire("delete", &self.path)?;
+        let version = self.version.to_wire("delete", &self.path)?;
         DeleteRequest { path: server_path, version }.encode(w);
         Ok(())
     }
 
     #[inline(always)]
     pub(crate) fn server_path(&self, chroot: &Chroot) -> Result<Cow<'_, str>> {
-        chroot.down_to_write("delete", &self.path, Write::Delete, None)
+        chroot.down_to_write("delete", &self.path, WriteKind::Delete, None)
     }
 }
 
@@ -212,12 +212,12 @@ impl Encode for SetAcl<'_> {
     }
 
     fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let path = chroot.down_to_write("set_acl", &self.path, Write::SetAcl, None)?;
+        let path = chroot.down_to_write("set_acl", &self.path, WriteKind::SetAcl, None)?;
         if self.acl.is_empty() {
             let why = "the ACL is empty, so nobody could access the node";
             return Err(Error::invalid("set_acl", &self.path, why));
         }
-        let version = self.version.wire("set_acl", &self.path)?;
+        let version = self.version.to_wire("set_acl", &self.path)?;
         let len = 12 + path.len() + 64 * self.acl.len();
         let encoded = Encoded::new(out, OpCode::SetAcl, len, |out| {
             SetAclRequest { path: &path, acl: &self.acl, version }.encode(&mut Writer::new(out));
@@ -240,8 +240,8 @@ mod tests {
 
     #[test]
     fn version_minus_one_is_not_sent_as_a_condition() {
-        assert!(Version::Exactly(-1).wire("set_data", "/a").is_err());
-        assert_eq!(Version::Exactly(-2).wire("set_data", "/a").unwrap(), -2);
-        assert_eq!(Version::Any.wire("set_data", "/a").unwrap(), -1);
+        assert!(Version::Exactly(-1).to_wire("set_data", "/a").is_err());
+        assert_eq!(Version::Exactly(-2).to_wire("set_data", "/a").unwrap(), -2);
+        assert_eq!(Version::Any.to_wire("set_data", "/a").unwrap(), -1);
     }
 }

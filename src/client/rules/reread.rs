@@ -131,8 +131,8 @@ pub(crate) fn must_confirm(is_synced: bool, state: SessionState) -> bool {
     !is_synced && state != SessionState::ReadOnly
 }
 
-/// Interprets the reply to the `sync` that begins a session. If the server has no quorum, or refuses
-/// for good, the reader continues with the data that this server has.
+/// Interprets the reply to the `sync` that begins a session. If the server has no quorum, or
+/// refuses for good, the reader continues with the data that this server has.
 pub(crate) fn caught_up<T>(reply: Result<T>) -> Result<()> {
     match reply {
         Err(error) if error.code() == Some(Code::NotReadOnly) => Ok(()),

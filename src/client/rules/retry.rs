@@ -1,8 +1,8 @@
 //! Whether a failed request is sent again, and after which backoff.
 //!
-//! [`Attempts`] decides about one request. A [`RetryPacer`] sees all replies of one call or task. It
-//! delays the next request after a refusal, and counts the retry. So it also covers a recipe that
-//! has to find out what became of a lost write before it sends the write again.
+//! [`Attempts`] decides about one request. A [`RetryPacer`] sees all replies of one call or task.
+//! It delays the next request after a refusal, and counts the retry. So it also covers a recipe
+//! that has to find out what became of a lost write before it sends the write again.
 
 use std::time::{Duration, Instant};
 
@@ -145,8 +145,8 @@ impl Attempts {
 
 /// Delays the requests of one call or task after temporary refusals, and counts its retries.
 ///
-/// A lost connection needs no backoff, because the next request waits for a connection. But a server
-/// that is overloaded, or has lost its quorum, refuses at once.
+/// A lost connection needs no backoff, because the next request waits for a connection. But a
+/// server that is overloaded, or has lost its quorum, refuses at once.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RetryPacer {
     /// The last backoff. It grows until requests are served without a refusal.

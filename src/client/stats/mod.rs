@@ -23,7 +23,7 @@ pub struct Stats {
     pub name: Option<String>,
     /// The same as [`Client::health`].
     pub health: Health,
-    /// The requests of the program and its recipes. The keys are always `add_watch`,
+    /// The requests of the caller and of the recipes. The keys are always `add_watch`,
     /// `check_watches`, `commit` (transactions), `create`, `delete`, `exists`, `get_acl`,
     /// `get_all_children_number`, `get_children`, `get_children_with_stat`, `get_data`,
     /// `get_ephemerals`, `multi_read`, `reconfig`, `remove_watches`, `set_acl`, `set_data`, `sync`
@@ -190,7 +190,10 @@ impl Latency {
     ///
     /// Returns `None` if there was no reply, or if `share` is not between 0 and 1.
     pub fn quantile(&self, share: f64) -> Option<Duration> {
-        let rank = (0.0..=1.0).contains(&share).then(|| (share * self.count() as f64).max(1.0))?;
+        if !(0.0..=1.0).contains(&share) {
+            return None;
+        }
+        let rank = (share * self.count() as f64).max(1.0);
         self.buckets().find(|(_, so_far)| *so_far as f64 >= rank).map(|(end, _)| end)
     }
 }
@@ -203,7 +206,9 @@ mod tests {
     fn quantile_is_the_end_of_the_bucket_that_reaches_the_share() {
         let mut latency = Latency { counts: [0; BUCKETS], sum: Duration::ZERO };
         assert_eq!(latency.quantile(0.5), None);
-        (latency.counts[1], latency.counts[4], latency.counts[BUCKETS - 1]) = (50, 49, 1);
+        latency.counts[1] = 50;
+        latency.counts[4] = 49;
+        latency.counts[BUCKETS - 1] = 1;
         let us = |us| Some(Duration::from_micros(us));
         let quantiles = [0.0, 0.5, 0.51, 0.99, 1.0].map(|share| latency.quantile(share));
         assert_eq!(quantiles, [us(128), us(128), us(1024), us(1024), Some(Duration::MAX)]);

@@ -40,16 +40,16 @@ impl Stats {
     /// Like [`prometheus`](Self::prometheus), for several clients, which need different names.
     /// Their single texts cannot be joined, because the format describes each metric only once.
     pub fn prometheus_of(clients: &[Self]) -> String {
-        let mut page = Page::default();
-        for (name, help, value) in SINGLE_VALUES {
+        let mut page = MetricsText::default();
+        for (name, help, value) in SCALAR_METRICS {
             page.describe(name, if name.ends_with("_total") { "counter" } else { "gauge" }, help);
             for stats in clients {
                 page.sample(name, stats, &[], value(stats));
             }
         }
         page.describe("requests_total", "counter", "Requests that have ended.");
-        for (stats, op, of_op) in used_operations(clients) {
-            for (outcome, count) in of_op.by_outcome() {
+        for (stats, op, operation) in used_operations(clients) {
+            for (outcome, count) in operation.by_outcome() {
                 let labels = [("op", op), ("outcome", outcome.name())];
                 page.sample("requests_total", stats, &labels, count);
             }
@@ -73,43 +73,44 @@ impl Stats {
 
 fn used_operations(clients: &[Stats]) -> impl Iterator<Item = (&Stats, &str, &OperationStats)> {
     clients.iter().flat_map(|stats| {
-        let used = stats.operations.iter().filter(|(_, of_op)| of_op.count() > 0);
-        used.map(move |(op, of_op)| (stats, *op, of_op))
+        let used = stats.operations.iter().filter(|(_, operation)| operation.count() > 0);
+        used.map(move |(op, operation)| (stats, *op, operation))
     })
 }
 
-/// One division, so that the number is printed with at most six decimals.
+/// Converts with a single division, so that the result prints with at most six decimals.
 fn seconds(time: Duration) -> f64 {
     time.as_micros() as f64 / 1e6
 }
 
-/// Writing to a string cannot fail.
+/// The text under construction. Writing to a string cannot fail, so the results are ignored.
 #[derive(Default)]
-struct Page(String);
+struct MetricsText(String);
 
-impl Page {
+impl MetricsText {
     fn describe(&mut self, name: &str, kind: &str, help: &str) {
         let _ = writeln!(self.0, "# HELP zookeeper_{name} {help}\n# TYPE zookeeper_{name} {kind}");
     }
 
-    fn sample(&mut self, name: &str, of: &Stats, labels: &[(&str, &str)], value: impl Display) {
-        let client = of.name.as_deref().map(|name| ("client", name));
+    fn sample(&mut self, name: &str, stats: &Stats, labels: &[(&str, &str)], value: impl Display) {
+        let client = stats.name.as_deref().map(|name| ("client", name));
         let label = |(key, text): &(&str, &str)| {
             let text = text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
             format!("{key}=\"{text}\"")
         };
         let labels: Vec<_> = client.iter().chain(labels).map(label).collect();
-        let _ = match labels.is_empty() {
-            true => writeln!(self.0, "zookeeper_{name} {value}"),
-            false => writeln!(self.0, "zookeeper_{name}{{{}}} {value}", labels.join(",")),
+        let _ = if labels.is_empty() {
+            writeln!(self.0, "zookeeper_{name} {value}")
+        } else {
+            writeln!(self.0, "zookeeper_{name}{{{}}} {value}", labels.join(","))
         };
     }
 }
 
 /// The name of a metric, its description, and its value.
-type SingleValue = (&'static str, &'static str, fn(&Stats) -> f64);
+type ScalarMetric = (&'static str, &'static str, fn(&Stats) -> f64);
 
-const SINGLE_VALUES: &[SingleValue] = &[
+const SCALAR_METRICS: &[ScalarMetric] = &[
     ("ready", "1 if connected and sure of the session.", |s| u8::from(s.health.is_ready()).into()),
     ("sure_for_seconds", "Time for which locks are still safe.", |s| seconds(s.health.sure_for)),
     ("requests_in_flight", "Requests that have not ended.", |s| s.in_flight as f64),

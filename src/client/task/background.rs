@@ -9,8 +9,8 @@
 //! is closed, which deletes its ephemeral nodes. A request from a handle that is bound to a session
 //! ends with that session; the others continue in the next one.
 //!
-//! A clean-up also continues after [`Code::NoAuth`], with growing pauses. An operator may put an
-//! ACL right again, and until the node is deleted it may hold a lock.
+//! A clean-up also continues after [`Code::NoAuth`], with a growing backoff. An operator may
+//! correct the ACL, and the node may hold a lock until it is deleted.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use crate::backoff::{Backoff, jittered};
 use crate::client::call::read::{Existence, Read};
-use crate::client::call::submit::{Entry, decoding};
+use crate::client::call::submit::{Admission, decoding_callback};
 use crate::client::op::{self, Operation, Version};
 use crate::client::rules::retry::{AfterFailure, Attempts, Repeat, RetryLimit, RetryPacer};
 use crate::client::transaction::{OpResult, Transaction};
@@ -37,8 +37,8 @@ use crate::proto::stat::Stat;
 #[derive(Clone, Debug)]
 pub(crate) struct Background {
     scope: Arc<Scope>,
-    /// The pause before this attempt of a clean-up; zero for the first one.
-    pause: Duration,
+    /// The backoff before this attempt of a clean-up; zero unless the last attempt got `NoAuth`.
+    no_auth_backoff: Duration,
 }
 
 /// What a background request remembers between its attempts.
@@ -48,8 +48,8 @@ struct RetryState {
     pacer: RetryPacer,
 }
 
-/// Decides from the data and the stat of a node whether it is the one to delete.
-pub(crate) type IsOwn = Box<dyn Fn(&[u8], &Stat) -> bool + Send>;
+/// Decides from the data and the stat of a node whether it is ours, and may be deleted.
+pub(crate) type OwnershipCheck = Box<dyn Fn(&[u8], &Stat) -> bool + Send>;
 
 impl Background {
     pub(crate) fn of(client: &Client) -> Self {
@@ -57,7 +57,7 @@ impl Background {
     }
 
     pub(in crate::client) fn of_scope(scope: Arc<Scope>) -> Self {
-        Self { scope, pause: Duration::ZERO }
+        Self { scope, no_auth_backoff: Duration::ZERO }
     }
 
     pub(crate) fn scope(&self) -> &Scope {
@@ -67,7 +67,7 @@ impl Background {
     /// Deletes `node`, whose name nobody uses again.
     pub(crate) fn delete(&self, node: String) {
         let delete = op::Delete::new(node.clone());
-        self.send(delete, Repeat::Idempotent, self.pause, |background, deleted| {
+        self.send(delete, Repeat::Idempotent, self.no_auth_backoff, |background, deleted| {
             background.continue_after(deleted, |again| again.delete(node));
         });
     }
@@ -87,7 +87,7 @@ impl Background {
     }
 
     /// Deletes a node whose name others may use too, if `is_own` accepts it.
-    pub(crate) fn delete_if_own(&self, path: Arc<str>, is_own: IsOwn) {
+    pub(crate) fn delete_if_own(&self, path: Arc<str>, is_own: OwnershipCheck) {
         self.read(op::GetData::new(path.to_string()), move |background, found| match found {
             Ok((data, stat)) if is_own(&data, &stat) => {
                 // If somebody writes to the node before a later attempt, they have taken it over.
@@ -102,41 +102,40 @@ impl Background {
 
     /// Like [`delete_if_own`](Self::delete_if_own), for a node that is certainly there. `is_own`
     /// decides only about further attempts: by then another client may have the name.
-    pub(crate) fn delete_own(&self, path: Arc<str>, is_own: IsOwn) {
+    pub(crate) fn delete_own(&self, path: Arc<str>, is_own: OwnershipCheck) {
         self.delete_once(&path.clone(), move |again| again.delete_if_own(path, is_own));
     }
 
-    /// Deletes a node if it is an ephemeral one of the session that the handle is bound to, even if
-    /// this client may not read it.
+    /// Deletes a node if it is an ephemeral node of the session that the handle is bound to, even
+    /// if this client may not read it.
     pub(crate) fn delete_ephemeral(&self, path: Arc<str>) {
-        let delete = |background: &Self, path: Arc<str>, is_own: Result<bool>| match is_own {
-            Ok(true) => {
-                let again = path.clone();
-                background.delete_once(&path, |background| background.delete_ephemeral(again));
+        self.exists(path.to_string(), move |background, found| match found {
+            Ok(Existence::Hidden) => background.delete_hidden_ephemeral(path),
+            found => {
+                let session_id = background.scope.shared.session_id();
+                let is_own = |stat: Stat| stat.ephemeral_owner == session_id;
+                background
+                    .finish_ephemeral(path, found.map(|found| found.stat().is_some_and(is_own)));
             }
-            is_own => background.continue_after(is_own, |again| again.delete_ephemeral(path)),
-        };
-        self.exists(path.to_string(), move |background, found| {
-            if matches!(found, Ok(Existence::Hidden)) {
-                let list = op::GetEphemerals::new(path.to_string());
-                return background.send(
-                    list,
-                    Repeat::Read,
-                    Duration::ZERO,
-                    move |background, own| {
-                        let is_own = own.map(|own| own.iter().any(|own| **own == *path));
-                        delete(background, path, is_own);
-                    },
-                );
-            }
-            let owner = background.scope.shared.session_id();
-            let stat = found.map(Existence::stat);
-            delete(
-                background,
-                path,
-                stat.map(|it| it.is_some_and(|it| it.ephemeral_owner == owner)),
-            );
         });
+    }
+
+    /// Asks for the session's ephemeral nodes, because a hidden node has no stat that shows its
+    /// owner.
+    fn delete_hidden_ephemeral(&self, path: Arc<str>) {
+        let list = op::GetEphemerals::new(path.to_string());
+        self.send(list, Repeat::Read, Duration::ZERO, move |background, ephemerals| {
+            let is_own = ephemerals.map(|paths| paths.iter().any(|own| **own == *path));
+            background.finish_ephemeral(path, is_own);
+        });
+    }
+
+    /// Deletes the ephemeral node at `path` if it `is_own`.
+    fn finish_ephemeral(&self, path: Arc<str>, is_own: Result<bool>) {
+        match is_own {
+            Ok(true) => self.delete_once(&path.clone(), |again| again.delete_ephemeral(path)),
+            is_own => self.continue_after(is_own, |again| again.delete_ephemeral(path)),
+        }
     }
 
     /// Deletes a node whose name others may use too. After a lost reply or a refusal, `again` has
@@ -157,18 +156,18 @@ impl Background {
         );
     }
 
-    /// Deletes a node for the program. Unlike a clean-up, this ends at a refusal: the node of that
-    /// name may be another one later.
+    /// Deletes a node for [`Client::delete_guaranteed`]. Unlike a clean-up, this ends at a refusal,
+    /// because another node may have that name later.
     pub(in crate::client) fn delete_guaranteed(&self, node: String, version: Version) {
         let delete = op::Delete::new(node).version(version);
         self.send(delete, Repeat::Idempotent, Duration::ZERO, Self::warn_of_refusal);
     }
 
-    /// Reads behind a `sync`, so that the reply shows every earlier request of this client: one
-    /// that is still queued here or in the server, and one that was sent to another server.
+    /// Reads behind a `sync`, so that the reply shows every earlier request of this client, even if
+    /// that request is still queued, or was sent to another server.
     ///
-    /// The read is sent only after the reply to the `sync`. From then on, this client cannot
-    /// connect to a server that is behind it.
+    /// The read is sent only after the reply to the `sync`. From then on, no server that lags
+    /// behind the `sync` accepts this client.
     pub(crate) fn read<O: Read + 'static>(
         &self,
         op: O,
@@ -192,15 +191,12 @@ impl Background {
         op: O,
         then: impl FnOnce(&Self, Result<O::Reply>) + Send + 'static,
     ) {
-        self.send(
-            op::Sync::new("/"),
-            Repeat::Read,
-            self.pause,
-            |background, synced| match synced {
+        self.send(op::Sync::new("/"), Repeat::Read, self.no_auth_backoff, |background, synced| {
+            match synced {
                 Ok(_) => background.send(op, Repeat::Read, Duration::ZERO, then),
                 Err(error) => then(background, Err(error)),
-            },
-        );
+            }
+        });
     }
 
     /// Commits a transaction that does no harm if it is sent twice.
@@ -220,43 +216,45 @@ impl Background {
         mut op: O,
         then: impl FnOnce(Result<O::Reply>) + Send + 'static,
     ) -> Option<ArmedWatch> {
-        let (scope, mut frame) = (&self.scope, Buffer::default());
+        let scope = &self.scope;
+        let mut frame = Buffer::default();
         let (encoded, decode_state) = op.encode(&scope.chroot, &mut frame).ok()?;
         let epoch = scope.check_session(O::NAME, op.path()).ok()?;
         let background = self.clone();
-        let run = decoding::<O>(scope.clone(), op.path(), decode_state, move |reply| {
+        let run = decoding_callback::<O>(scope.clone(), op.path(), decode_state, move |reply| {
             if reply.as_ref().is_err_and(|error| background.scope.is_retryable(error)) {
                 background.count_retry();
             }
             then(reply);
         });
         let token = Completion::on_io_thread(run);
-        let entry = Entry::Background(Duration::ZERO);
-        let (path, id) = scope.queue(frame, 1, encoded, token, epoch, entry).ok()??;
+        let admission = Admission::Background(Duration::ZERO);
+        let (path, id) = scope.queue(frame, 1, encoded, token, epoch, admission).ok()??;
         Some(ArmedWatch::new(path, id, scope.shared.clone()))
     }
 
-    /// Sends a read once, after `pause`, and calls `done` on the event thread. The read has no
-    /// deadline. Dropping the returned value removes its watch, which has no use if the read fails.
+    /// Sends a read once, after `delay`, and calls `done` on the event thread. The read has no
+    /// deadline. Dropping the returned value removes its watch. Drop it if the read fails.
     pub(crate) fn submit_with<O: Operation>(
         client: &Client,
-        pause: Duration,
+        delay: Duration,
         mut op: O,
         done: impl FnOnce(Result<O::Reply>) + Send + 'static,
     ) -> Result<Option<ArmedWatch>> {
         client.check_fork(O::NAME, op.path())?;
-        let (scope, mut frame) = (client.scope(), Buffer::default());
+        let scope = client.scope();
+        let mut frame = Buffer::default();
         let (encoded, decode_state) = op.encode(&scope.chroot, &mut frame)?;
         let epoch = scope.check_session(O::NAME, op.path())?;
-        let run = decoding::<O>(scope.clone(), op.path(), decode_state, done);
+        let run = decoding_callback::<O>(scope.clone(), op.path(), decode_state, done);
         let token = Completion::callback(run, None, scope.shared.events.clone());
-        let armed = scope.queue(frame, 1, encoded, token, epoch, Entry::Background(pause));
-        let armed = armed.map_err(|_| scope.ended(O::NAME, op.path()))?;
+        let armed = scope.queue(frame, 1, encoded, token, epoch, Admission::Background(delay));
+        let armed = armed.map_err(|_| scope.ended_error(O::NAME, op.path()))?;
         Ok(armed.map(|(path, id)| ArmedWatch::new(path, id, scope.shared.clone())))
     }
 
     /// Counts a request that was abandoned after it was sent. Requests are answered in order, so
-    /// the server has caught up with it once it answers this read.
+    /// the reply to one more read shows that the server has processed the abandoned request.
     pub(in crate::client) fn count_abandoned(&self) {
         self.scope.shared.left_behind.fetch_add(1, Ordering::Relaxed);
         self.send(op::Exists::new("/"), Repeat::Read, Duration::ZERO, |background, _| {
@@ -298,11 +296,14 @@ impl Background {
             Err(error) => return then(self, Err(error)),
         };
         // A detach does not wait for a clean-up that was refused.
-        let clean_up =
-            if self.pause.is_zero() { Some(scope.shared.clean_ups.begin()) } else { None };
+        let clean_up = if self.no_auth_backoff.is_zero() {
+            Some(scope.shared.clean_ups.begin())
+        } else {
+            None
+        };
         let background = self.clone();
         let path = op.path().to_owned();
-        let run = decoding::<O>(scope.clone(), &path, decode_state, move |reply| {
+        let run = decoding_callback::<O>(scope.clone(), &path, decode_state, move |reply| {
             let scope = &background.scope;
             retry.pacer.note_reply(&reply);
             let next = reply.map_err(|error| {
@@ -322,17 +323,20 @@ impl Background {
         });
         let token = Completion::on_io_thread(run);
         // If the IO thread has ended, there is nothing left to do.
-        let _ = scope.queue(frame, 1, encoded, token, epoch, Entry::Background(delay));
+        let _ = scope.queue(frame, 1, encoded, token, epoch, Admission::Background(delay));
     }
 
-    /// Starts a clean-up `again`, after a pause, if its `result` is a refusal that may pass.
+    /// Starts a clean-up `again`, after a backoff, if its `result` is `NoAuth`.
     pub(crate) fn continue_after<T>(&self, result: Result<T>, again: impl FnOnce(&Self)) {
         match result {
             Err(error) if error.code() == Some(Code::NoAuth) => {
-                if self.pause.is_zero() {
+                if self.no_auth_backoff.is_zero() {
                     self.warn(format!("will be tried again: {error}"));
                 }
-                again(&Self { scope: self.scope.clone(), pause: FORBIDDEN.after(self.pause) });
+                again(&Self {
+                    scope: self.scope.clone(),
+                    no_auth_backoff: NO_AUTH_BACKOFF.after(self.no_auth_backoff),
+                });
             }
             result => self.warn_of_refusal(result),
         }
@@ -349,7 +353,7 @@ impl Background {
             Err(error @ Error::Refused { .. }) if !error.is_no_node() => {
                 self.warn(format!("no further attempt: {error}"));
             }
-            // The node was deleted, or it is deleted with its session.
+            // The node is gone, or the server deletes it when the session ends.
             _ => {}
         }
     }
@@ -360,5 +364,5 @@ impl Background {
     }
 }
 
-/// The pauses between the attempts of a clean-up that has no permission.
-const FORBIDDEN: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
+/// The backoff between the attempts of a clean-up that has no permission.
+const NO_AUTH_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));

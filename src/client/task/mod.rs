@@ -1,10 +1,10 @@
-//! Tasks: background work that runs none of the program's code, on the
+//! Tasks: background work that runs none of the caller's code, on the
 //! [thread](crate::io::task_thread) that all tasks of a client share.
 //!
-//! A task must not block, because all other tasks would wait too. So it keeps its current step, with
-//! the pending [request] of that step. It asks its [`Turn`] for what the step needs: a session, a
-//! reply, the end of a backoff. If that is not there yet, the turn returns [`Suspend::Wait`]. The
-//! task passes that on with `?`, and asks again in its next turn.
+//! A task must not block, because all other tasks would wait too. So it keeps its current step,
+//! with the pending [request] of that step. It asks its [`Turn`] for what the step needs: a
+//! session, a reply, the end of a backoff. If that is not there yet, the turn returns
+//! [`Suspend::Wait`]. The task passes that on with `?`, and asks again in its next turn.
 //!
 //! A turn blocks only while the client may send no request at all, because too many are in flight.
 //!
@@ -23,7 +23,7 @@ mod turn;
 use std::sync::Arc;
 
 use crate::client::Client;
-use crate::client::call::Progress;
+use crate::client::call::CallProgress;
 use crate::client::call::wait::Signal;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
@@ -36,8 +36,8 @@ pub(crate) use turn::Turn;
 
 /// See the [module](self).
 pub(crate) trait Task: Send + 'static {
-    /// Does what needs no waiting. Returns the latest time for the next turn. An error ends the
-    /// task.
+    /// Works until the task has to wait. Returns the latest time for the next turn. An error ends
+    /// the task.
     fn run(&mut self, turn: &mut Turn<'_>) -> Result<Deadline>;
 
     /// Called once at the end, on any thread. `error` is `None` if the task was closed.
@@ -46,7 +46,7 @@ pub(crate) trait Task: Send + 'static {
 
 /// Why a task cannot go on in this turn.
 pub(crate) enum Suspend {
-    /// It waits for something that will schedule it, at most until this time.
+    /// The task waits for something that will schedule it, at most until this time.
     Wait(Deadline),
     Failed(Error),
 }
@@ -77,16 +77,16 @@ impl TaskHandle {
         client.check_fork(op, path)?;
         client.check_session(op, path)?;
         let shared = client.shared().clone();
-        let running = Running {
+        let runner = TaskRunner {
             task,
             client: client.non_owning(),
             op,
             path: path.clone(),
-            progress: Progress::default(),
+            progress: CallProgress::default(),
             backoff: None,
             end: None,
         };
-        let entry = TaskThread::add(&shared, Box::new(running))
+        let entry = TaskThread::add(&shared, Box::new(runner))
             .map_err(|source| Error::Start { source: Arc::new(source) })?;
         Ok(Self { entry, shared })
     }
@@ -113,7 +113,7 @@ impl Drop for TaskHandle {
     }
 }
 
-/// The task is closed.
+/// A task's entry is set when the task is closed.
 impl Signal for Entry {
     fn is_set(&self) -> bool {
         self.is_closed()
@@ -124,45 +124,47 @@ impl Signal for Entry {
     }
 }
 
-struct Running<T: Task> {
+struct TaskRunner<T: Task> {
     task: T,
     client: Client,
     op: &'static str,
     path: Arc<str>,
     /// All turns belong to one call, so its backoff grows from turn to turn.
-    progress: Progress,
+    progress: CallProgress,
     backoff: Option<RunningBackoff>,
     /// `None` between turns, unless one has failed.
-    end: Option<End>,
+    end: Option<TaskEnd>,
 }
 
-enum End {
+enum TaskEnd {
     Failed(Error),
     Panicked,
 }
 
-impl<T: Task> Turns for Running<T> {
-    fn take_turn(&mut self, own: &Arc<Entry>) -> Option<Deadline> {
-        // Unless the turn returns.
-        self.end = Some(End::Panicked);
+impl<T: Task> Turns for TaskRunner<T> {
+    fn take_turn(&mut self, entry: &Arc<Entry>) -> Option<Deadline> {
+        // This value stays only if the turn panics.
+        self.end = Some(TaskEnd::Panicked);
         let call =
             self.client.new_call(self.op, &self.path).until(Deadline::NEVER).retry_until_deadline();
         let call = call.resume(&self.progress);
-        let mut turn = Turn::new(call.interrupted_by(&**own), own, &mut self.backoff);
+        let mut turn = Turn::new(call.interrupted_by(&**entry), entry, &mut self.backoff);
         let next = self.task.run(&mut turn).map_err(|error| call.finish(error));
         self.end = match &next {
-            Err(error) if !own.is_closed() => Some(End::Failed(error.clone())),
+            Err(error) if !entry.is_closed() => Some(TaskEnd::Failed(error.clone())),
             _ => None,
         };
         next.ok()
     }
 }
 
-impl<T: Task> Drop for Running<T> {
+impl<T: Task> Drop for TaskRunner<T> {
     fn drop(&mut self) {
         self.task.end(self.end.take().map(|end| match end {
-            End::Failed(error) => error,
-            End::Panicked => Error::invalid(self.op, &self.path, "its background task panicked"),
+            TaskEnd::Failed(error) => error,
+            TaskEnd::Panicked => {
+                Error::invalid(self.op, &self.path, "its background task panicked")
+            }
         }));
     }
 }
@@ -215,7 +217,7 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(60);
 
-    /// Returns a client with one place for requests, and its server, which never answers.
+    /// Returns a client that allows one request in flight, and its server, which never answers.
     fn unanswered() -> (Client, TcpListener) {
         let server = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = server.local_addr().unwrap().to_string();
@@ -255,9 +257,9 @@ mod tests {
         let (client, _server) = unanswered();
         let _first = client.submit(op::GetData::new("/a")).unwrap();
         let other = Probed::start(&client, |_| Ok(Deadline::NEVER));
-        let own = client.clone();
+        let entry = client.clone();
         let blocked = Probed::start(&client, move |turn| {
-            turn.call.submit(&own, op::GetData::new("/b")).map(|_| Deadline::NEVER)
+            turn.call.submit(&entry, op::GetData::new("/b")).map(|_| Deadline::NEVER)
         });
         for task in [other, blocked] {
             task.0.close();

@@ -78,7 +78,7 @@ impl<T: 'static> WatchRequest<T> {
         let send = |call: &Call<'_>| {
             let (watcher, events) = Watcher::handle();
             let (pending, armed) = call.submit_pending(session, &mut read(watcher))?;
-            Ok((pending, session.watch_of(O::NAME, "", events, armed)?))
+            Ok((pending, session.watch_handle(O::NAME, "", events, armed)?))
         };
         let watched =
             self.poll(turn, session, Repeat::Read, send, |_, reply, watch| Ok((reply?, watch)))?;

@@ -1,7 +1,7 @@
 //! The receivers of a watch's events: a callback or a handle.
 //!
 //! [`queue`] collects the events of many watches, [`states`] reports the states of the session, and
-//! `poll_queue` passes events to a program's main loop.
+//! `poll_queue` passes events to the caller's main loop.
 
 #[cfg(unix)]
 pub(crate) mod poll_queue;
@@ -36,21 +36,22 @@ pub(crate) enum Watcher {
 impl Watcher {
     pub(crate) fn once(callback: impl FnOnce(WatchedEvent) + Send + 'static) -> Self {
         let mut callback = Some(callback);
-        Self::each(move |event| {
+        Self::repeating(move |event| {
             if let Some(callback) = callback.take() {
                 callback(event);
             }
         })
     }
 
-    /// A callback, and a queue without events that ends with the watch. It shows other threads that
-    /// a one-shot watch has fired, even before the event thread has called the callback.
+    /// Returns a callback, and an empty queue that ends with the watch. The queue shows other
+    /// threads that a one-shot watch has fired, even before the event thread has called the
+    /// callback.
     pub(crate) fn tracked(call: impl FnMut(WatchedEvent) + Send + 'static) -> (Self, WatchEvents) {
         let (sender, watch_events) = watch_events();
         (Self::Tracked(Box::new(call), sender), watch_events)
     }
 
-    pub(crate) fn each(callback: impl FnMut(WatchedEvent) + Send + 'static) -> Self {
+    pub(crate) fn repeating(callback: impl FnMut(WatchedEvent) + Send + 'static) -> Self {
         Self::Callback { call: Box::new(callback), wants_states: false }
     }
 
@@ -122,7 +123,7 @@ impl Watch {
     /// # Errors
     /// [`WatchWait::Empty`] if there is no event yet, [`WatchWait::Over`] if there will be no more.
     pub fn try_recv(&self) -> Result<WatchedEvent, WatchWait> {
-        match self.given(self.events.try_take()) {
+        match self.convert(self.events.try_take()) {
             Err(WatchWait::Empty) if self.shared.is_forked() => Err(WatchWait::Over),
             received => received,
         }
@@ -147,14 +148,14 @@ impl Watch {
 
     fn wait(&self, deadline: Option<Instant>) -> Result<WatchedEvent, WatchWait> {
         match self.try_recv() {
-            Err(WatchWait::Empty) => self.given(self.events.take(deadline)),
+            Err(WatchWait::Empty) => self.convert(self.events.take(deadline)),
             received => received,
         }
     }
 
     /// Returns an iterator over the events that have already arrived. It does not block.
     pub fn try_iter(&self) -> impl Iterator<Item = WatchedEvent> + '_ {
-        std::iter::from_fn(|| self.given(self.events.try_take()).ok())
+        std::iter::from_fn(|| self.convert(self.events.try_take()).ok())
     }
 
     /// Returns the queue of the events.
@@ -162,13 +163,14 @@ impl Watch {
         &self.events
     }
 
-    /// Removes the watch as soon as more than `most` of its events are unread. So a watch that
-    /// nobody reads takes no more memory, and no more of the server's time.
-    pub(crate) fn end_after_unread(&self, most: usize) {
+    /// Removes the watch as soon as more than `max_unread` of its events are unread. So a watch
+    /// that nobody reads takes no more memory, and no more of the server's time.
+    pub(crate) fn end_after_unread(&self, max_unread: usize) {
         let shared = Arc::downgrade(&self.shared);
-        let (path, id) = (self.path.clone(), self.id);
+        let path = self.path.clone();
+        let id = self.id;
         let remove = move || drop(shared.upgrade().map(|shared| ArmedWatch::new(path, id, shared)));
-        self.events.limit(most, Box::new(remove));
+        self.events.limit(max_unread, Box::new(remove));
     }
 
     /// Whether there is an event, or it is certain that there will be no more. The event stays in
@@ -177,15 +179,15 @@ impl Watch {
         self.events.has_news()
     }
 
-    fn given(&self, taken: Result<WatchedEvent, Nothing>) -> Result<WatchedEvent, WatchWait> {
+    fn convert(&self, taken: Result<WatchedEvent, Nothing>) -> Result<WatchedEvent, WatchWait> {
         match taken {
-            Ok(event) => Ok(self.up(event)),
+            Ok(event) => Ok(self.strip_chroot(event)),
             Err(Nothing::Yet) => Err(WatchWait::Empty),
             Err(Nothing::Ever) => Err(WatchWait::Over),
         }
     }
 
-    fn up(&self, mut event: WatchedEvent) -> WatchedEvent {
+    fn strip_chroot(&self, mut event: WatchedEvent) -> WatchedEvent {
         event.path = self.chroot.up(event.path);
         event
     }

@@ -55,7 +55,7 @@ pub fn poll_queue<T>() -> io::Result<(PollSender<T>, PollReceiver<T>)> {
     write.set_nonblocking(true)?;
     read.set_nonblocking(true)?;
     let (sender, receiver) = unbounded();
-    let signal = Arc::new(Signal { is_set: AtomicBool::new(false), write });
+    let signal = Arc::new(ReadySignal { is_set: AtomicBool::new(false), write });
     let own = signal.clone();
     Ok((PollSender { items: sender, signal }, PollReceiver { items: receiver, signal: own, read }))
 }
@@ -63,23 +63,23 @@ pub fn poll_queue<T>() -> io::Result<(PollSender<T>, PollReceiver<T>)> {
 /// The sending end of a [`poll_queue`]. Can be cloned and shared between threads.
 pub struct PollSender<T> {
     items: Sender<T>,
-    signal: Arc<Signal>,
+    signal: Arc<ReadySignal>,
 }
 
 /// The receiving end of a [`poll_queue`]. Its file descriptor is readable while the queue contains
 /// items.
 pub struct PollReceiver<T> {
     items: Receiver<T>,
-    signal: Arc<Signal>,
+    signal: Arc<ReadySignal>,
     read: UnixStream,
 }
 
-struct Signal {
+struct ReadySignal {
     is_set: AtomicBool,
     write: UnixStream,
 }
 
-impl Signal {
+impl ReadySignal {
     fn set(&self) {
         if !self.is_set.swap(true, Ordering::SeqCst) {
             // The socket never holds more than two bytes, so this neither blocks nor fails.
@@ -111,7 +111,7 @@ impl<T> PollReceiver<T> {
         let _ = (&self.read).read(&mut [0; 2]);
         self.signal.is_set.swap(false, Ordering::SeqCst);
         let item = self.items.try_recv().ok()?;
-        // There may be more items behind this one.
+        // More items may follow this item.
         self.signal.set();
         Some(item)
     }

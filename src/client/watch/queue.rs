@@ -4,7 +4,7 @@ use crate::client::watch::Watcher;
 use crate::io::handoff::watch_events::{WatchEventSender, WatchEvents, watch_events};
 use crate::session::event::WatchedEvent;
 
-/// The queue.
+/// Collects the events of many watches, in the order of their arrival.
 #[derive(Debug)]
 pub(crate) struct WatchQueue {
     sender: WatchEventSender,

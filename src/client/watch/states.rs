@@ -94,9 +94,9 @@ pub struct StateListener {
 
 impl Drop for StateListener {
     fn drop(&mut self) {
-        // The states that are queued for the event thread come before the event below.
+        // States that are already queued would reach the listener before `Unlisten` does.
         self.is_removed.store(true, Ordering::Release);
-        // Another thread may have held the queue during the fork.
+        // In a forked child, another thread may have held the queue's lock during the fork.
         if !self.shared.is_forked() {
             let _ = self.shared.events.send(Event::Unlisten(self.id));
         }
@@ -115,14 +115,14 @@ impl Client {
     /// # Errors
     /// [`Error::Closed`] or [`Error::AuthFailed`] if the client has ended.
     pub fn subscribe(&self) -> Result<StateEvents> {
-        let closed = || self.ended("subscribe", "");
+        let closed = || self.ended_error("subscribe", "");
         self.check_fork("subscribe", "")?;
         let (sender, states) = unbounded();
         let (taken, is_taken) = bounded(1);
         let shared = self.shared().clone();
         let id = SubscriberId(shared.next_id());
         shared.command(Command::Subscribe(id, sender, taken)).map_err(|_| closed())?;
-        // From here on, dropping `events` ends the subscription, whatever happens.
+        // From here on, an early return drops `events`, which ends the subscription.
         let events = StateEvents { id, states, shared };
         // The IO thread may notice a lost connection before it reads this command. Wait until it
         // has taken the command, so that no state after this call is missed.
@@ -179,19 +179,18 @@ impl Client {
         }
         let deadline = Instant::now().checked_add(timeout);
         let states = self.with_timeout(timeout).subscribe().map_err(|error| match error {
-            Error::Timeout { .. } => self.not_connected(),
+            Error::Timeout { .. } => self.connect_error(),
             error => error.moved_to(At::new(OP, "")),
         })?;
-        // States before the subscription are covered by the current state, later ones are in the
-        // queue.
+        // The current state covers the time before the subscription. Later states are in the queue.
         let mut state = self.state();
         while !state.is_connected() {
             let left = deadline.map(|at| at.saturating_duration_since(Instant::now()));
             let next = states.recv_timeout(left.unwrap_or(Duration::MAX));
             self.check_session(OP, "")?;
             state = next.map_err(|wait| match wait {
-                WatchWait::Empty => self.not_connected(),
-                WatchWait::Over => self.ended(OP, ""),
+                WatchWait::Empty => self.connect_error(),
+                WatchWait::Over => self.ended_error(OP, ""),
             })?;
         }
         Ok(())
@@ -199,7 +198,7 @@ impl Client {
 
     /// Returns the error for a missing connection, with the last failure of each host that was
     /// tried. The list is empty if the IO thread does not respond.
-    pub(in crate::client) fn not_connected(&self) -> Error {
+    pub(in crate::client) fn connect_error(&self) -> Error {
         let (answer, tried) = bounded(1);
         let tried = match self.shared().command(Command::FailedHosts(answer)) {
             Ok(()) => tried.recv_timeout(Duration::from_secs(1)).unwrap_or_default(),

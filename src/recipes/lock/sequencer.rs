@@ -130,7 +130,7 @@ impl Sequencer {
     /// The path of the node below the chroot of `client`.
     fn seen_by(&self, client: &Client) -> Result<String> {
         let chroot = &client.scope().chroot;
-        if !chroot.holds(&self.path) {
+        if !chroot.contains(&self.path) {
             let why = "it is outside the client's chroot";
             return Err(Error::invalid("sequencer", &self.path, why));
         }

@@ -1,17 +1,17 @@
 //! Reading a whole subtree, one node after the other, in bounded memory.
 //!
-//! The nodes are read ahead of the caller, in rounds of many reads that share requests. What has
-//! been found so far is in [`Upcoming`], in the order in which it is returned.
+//! The nodes are read ahead of the caller, in rounds of many reads that share requests. A
+//! [`WalkQueue`] holds the nodes that were found, in the order in which they are returned.
 
-mod upcoming;
+mod queue;
 
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::fmt;
 
-use self::upcoming::{Answer, Found, Upcoming};
+use self::queue::{WalkQueue, WalkReply, WalkedNode};
 use crate::client::bulk::batch::PendingAll;
-use crate::client::call::{Call, Progress};
+use crate::client::call::{Call, CallProgress};
 use crate::client::{Client, op};
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
@@ -93,12 +93,11 @@ impl Client {
     /// Up to the call timeout.
     #[doc(alias("get_children_data", "list_with_data"))]
     pub fn get_children_with_data(&self, path: &str) -> Result<Vec<(String, Vec<u8>, Stat)>> {
-        let upcoming = Upcoming::children_of(path.to_owned());
-        let mut found =
-            Walker { deadline: Some(self.call_deadline()), ..Walker::new(self, upcoming) };
-        // The node itself.
+        let queue = WalkQueue::children_of(path.to_owned());
+        let mut found = Walker { deadline: Some(self.call_deadline()), ..Walker::new(self, queue) };
+        // Skip the node itself.
         found.next().transpose()?;
-        let child = |Found { path, data, stat }| (path::name(&path).to_owned(), data, stat);
+        let child = |WalkedNode { path, data, stat }| (path::name(&path).to_owned(), data, stat);
         found.map(|found| found.map(child)).collect()
     }
 }
@@ -124,8 +123,8 @@ impl Walk {
     /// Returns only the paths. This is faster if the nodes have much data, because the data is not
     /// read.
     pub fn paths(self) -> WalkPaths {
-        let upcoming = Upcoming::new(self.root, self.max_depth, false);
-        WalkPaths(Walker::new(&self.client, upcoming))
+        let queue = WalkQueue::new(self.root, self.max_depth, false);
+        WalkPaths(Walker::new(&self.client, queue))
     }
 }
 
@@ -134,8 +133,8 @@ impl IntoIterator for Walk {
     type IntoIter = WalkNodes;
 
     fn into_iter(self) -> WalkNodes {
-        let upcoming = Upcoming::new(self.root, self.max_depth, true);
-        WalkNodes(Walker::new(&self.client, upcoming))
+        let queue = WalkQueue::new(self.root, self.max_depth, true);
+        WalkNodes(Walker::new(&self.client, queue))
     }
 }
 
@@ -147,7 +146,7 @@ impl Iterator for WalkNodes {
 
     fn next(&mut self) -> Option<Self::Item> {
         let found = self.0.next()?;
-        Some(found.map(|Found { path, data, stat }| (path, data, stat)))
+        Some(found.map(|WalkedNode { path, data, stat }| (path, data, stat)))
     }
 }
 
@@ -178,59 +177,61 @@ impl fmt::Debug for WalkPaths {
 /// Sends the reads, and returns the nodes in order.
 struct Walker {
     client: Client,
-    upcoming: Upcoming,
-    /// The oldest first.
-    in_flight: VecDeque<Round>,
+    queue: WalkQueue,
+    /// The rounds in flight, the oldest first.
+    in_flight: VecDeque<ReadRound>,
     /// The deadline of the whole walk. Without one, each step has the call timeout.
     deadline: Option<Deadline>,
-    progress: Progress,
+    progress: CallProgress,
 }
 
 /// Reads that were sent together.
-struct Round {
+struct ReadRound {
     number: u64,
     data: PendingAll<(Vec<u8>, Stat)>,
     children: PendingAll<ChildNames>,
 }
 
 impl Walker {
-    fn new(client: &Client, upcoming: Upcoming) -> Self {
-        let (client, progress) = (client.clone(), Progress::default());
-        Self { client, upcoming, in_flight: VecDeque::new(), deadline: None, progress }
+    fn new(client: &Client, queue: WalkQueue) -> Self {
+        let client = client.clone();
+        let progress = CallProgress::default();
+        Self { client, queue, in_flight: VecDeque::new(), deadline: None, progress }
     }
 
     /// Reads until the next node is known.
-    fn read_next(&mut self) -> Result<Option<Result<Found>>> {
-        let Self { client, upcoming, in_flight, deadline, progress } = self;
-        // The caller may have taken long to come back, so the deadline is not that of the sending.
+    fn read_next(&mut self) -> Result<Option<Result<WalkedNode>>> {
+        let Self { client, queue, in_flight, deadline, progress } = self;
+        // Each step has a new deadline, because the caller may have taken long since the last step.
         let step = client.new_call("walk", "").bulk();
         let call = deadline.map_or(step, |deadline| step.until(deadline)).resume(progress);
-        // Further reads would only wait for these.
+        // Stay within the in-flight limit, or further reads would block on the earlier reads.
         let limit = client.shared().in_flight_limit.limit();
-        let rounds = ROUNDS.min(limit);
+        let rounds = ROUNDS_IN_FLIGHT.min(limit);
         loop {
-            // Enough that the server has something to do while the caller works.
+            // Keep the server busy while the caller works.
             while in_flight.len() < rounds {
-                let Some(number) = upcoming.choose(limit / rounds) else { break };
-                let data =
-                    call.submit_all(client, upcoming.chosen_nodes().map(op::GetData::new))?;
-                let children = upcoming.chosen_lists().map(op::GetChildren::new);
+                let Some(number) = queue.plan_round(limit / rounds) else { break };
+                let data = call.submit_all(client, queue.planned_nodes().map(op::GetData::new))?;
+                let children = queue.planned_lists().map(op::GetChildren::new);
                 let children = call.submit_all(client, children)?;
-                in_flight.push_back(Round { number, data, children });
+                in_flight.push_back(ReadRound { number, data, children });
             }
             match in_flight.pop_front() {
-                Some(Round { number, data, children }) => {
-                    let (data, children) = (call.wait_all(data)?, call.wait_all(children)?);
-                    let replies = Replies { client, call: &call, end: Cell::new(None) };
-                    let data = data.into_iter().map(|read| replies.judge(read));
-                    let children = children.into_iter().map(|listed| replies.judge(listed));
-                    upcoming.answered(number, data, children);
-                    replies.end.take().map_or(Ok(()), Err)?;
+                Some(ReadRound { number, data, children }) => {
+                    let data = call.wait_all(data)?;
+                    let children = call.wait_all(children)?;
+                    let replies =
+                        ReplyClassifier { client, call: &call, fatal_error: Cell::new(None) };
+                    let data = data.into_iter().map(|read| replies.classify(read));
+                    let children = children.into_iter().map(|listed| replies.classify(listed));
+                    queue.apply_replies(number, data, children);
+                    replies.fatal_error.take().map_or(Ok(()), Err)?;
                 }
-                None if upcoming.is_empty() => return Ok(None),
+                None if queue.is_empty() => return Ok(None),
                 None => {}
             }
-            if let Some(found) = upcoming.take() {
+            if let Some(found) = queue.take() {
                 return Ok(Some(found));
             }
         }
@@ -238,13 +239,13 @@ impl Walker {
 }
 
 impl Iterator for Walker {
-    type Item = Result<Found>;
+    type Item = Result<WalkedNode>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.upcoming.take().or_else(|| {
+        self.queue.take().or_else(|| {
             self.read_next().unwrap_or_else(|error| {
                 self.in_flight.clear();
-                self.upcoming.clear();
+                self.queue.clear();
                 Some(Err(error))
             })
         })
@@ -252,42 +253,43 @@ impl Iterator for Walker {
 }
 
 /// Decides what the replies to a round mean for the walk.
-struct Replies<'a> {
+struct ReplyClassifier<'a> {
     client: &'a Client,
     call: &'a Call<'a>,
     /// The first error that ends the walk.
-    end: Cell<Option<Error>>,
+    fatal_error: Cell<Option<Error>>,
 }
 
-impl Replies<'_> {
-    fn judge<T>(&self, reply: Result<T>) -> Answer<T> {
+impl ReplyClassifier<'_> {
+    fn classify<T>(&self, reply: Result<T>) -> WalkReply<T> {
         let error = match reply {
-            Ok(read) => return Answer::Read(read),
+            Ok(read) => return WalkReply::Read(read),
             Err(error) => error,
         };
-        // These say that the time is up, or that the client was built to fail instead of waiting.
+        // These errors say that the time is up, or that the client was built to fail instead of
+        // waiting.
         let is_final = matches!(
             error,
             Error::Timeout { .. } | Error::Busy { .. } | Error::ConnectionLoss { sent: false, .. }
         );
         if !is_final && self.client.scope().is_retryable(&error) && !self.call.deadline().is_over()
         {
-            return Answer::Again;
+            return WalkReply::Retry;
         }
         match error {
             Error::Refused { .. } | Error::TooLarge { .. } | Error::Protocol { .. }
                 if !error.is_transient() =>
             {
-                Answer::Refused(error)
+                WalkReply::Refused(error)
             }
             error => {
-                let first = self.end.take().unwrap_or(error);
-                self.end.set(Some(first));
-                Answer::Again
+                let first = self.fatal_error.take().unwrap_or(error);
+                self.fatal_error.set(Some(first));
+                WalkReply::Retry
             }
         }
     }
 }
 
 /// How many rounds are in flight, so that the server reads while the caller works.
-const ROUNDS: usize = 3;
+const ROUNDS_IN_FLIGHT: usize = 3;

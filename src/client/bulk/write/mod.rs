@@ -1,8 +1,8 @@
 //! Writing many nodes with few requests.
 //!
 //! A server spends most of its time on the request, not on the node that it writes. So the
-//! operations share transactions. They do not share their fate: the refusal of a transaction names
-//! the operation that was refused, and the others are sent again without it.
+//! operations share transactions. They still fail independently: the refusal of a transaction names
+//! the operation that was refused, and the other operations are sent again without it.
 //!
 //! ```text
 //! operations ──► transaction ──► in flight ──► applied: a result for each operation
@@ -10,19 +10,19 @@
 //!     └── the others, in order ◄─────┴── refused: the error of one operation
 //! ```
 //!
-//! Several transactions are in flight, and one behind a refused one may be applied. That must not
-//! change the result, so operations are in flight together only if their order does not matter; see
-//! [`NodesInFlight`].
+//! Several transactions are in flight, so a later transaction may be applied although an earlier
+//! one was refused. That must not change the result, so operations are in flight together only if
+//! their order does not matter; see [`NodesInFlight`].
 
+mod batch_sizer;
 mod nodes_in_flight;
-mod pace;
 
 use std::collections::VecDeque;
 use std::iter::Enumerate;
 
-use self::nodes_in_flight::{Node, NodesInFlight};
-use self::pace::Pace;
-use crate::client::call::{Call, Progress};
+use self::batch_sizer::BatchSizer;
+use self::nodes_in_flight::{NodeKey, NodesInFlight};
+use crate::client::call::{Call, CallProgress};
 use crate::client::transaction::{EncodedTransaction, OpResult, TransactionOp};
 use crate::client::{Client, Pending};
 use crate::error::{Applied, At, Error, Result};
@@ -97,14 +97,14 @@ impl Client {
         ops: impl IntoIterator<Item = O>,
     ) -> Vec<Result<OpResult>> {
         let mut results: Vec<Option<Result<OpResult>>> = Vec::new();
-        let progress = Progress::default();
+        let progress = CallProgress::default();
         let call = self.new_call("write_many", "").bulk().resume(&progress);
         for (index, result) in BulkWrite::new(self, &call, ops.into_iter().map(Into::into)) {
             if results.len() <= index {
                 results.resize_with(index + 1, || None);
             }
-            if let Some(place) = results.get_mut(index) {
-                *place = Some(result);
+            if let Some(slot) = results.get_mut(index) {
+                *slot = Some(result);
             }
         }
         // Each operation has a result by now.
@@ -112,36 +112,36 @@ impl Client {
     }
 }
 
-/// Performs operations; see the [module](self). Returns the index and the result of each, those
-/// that were completed first at the front.
+/// Performs operations; see the [module](self). Yields the index and the result of each operation,
+/// in the order of completion.
 ///
-/// Dropping it leaves what was sent to the server, and sends nothing more.
+/// Dropping it sends nothing more. The server still performs what was sent.
 pub(crate) struct BulkWrite<'c, 'a, I> {
     client: &'c Client,
-    /// If it has no deadline, each transaction has the handle's call timeout.
+    /// If the call has no deadline, each transaction has the handle's call timeout.
     call: &'c Call<'c>,
     ops: Enumerate<I>,
     /// Operations that were taken from `ops` and must be sent first.
-    again: VecDeque<Item<'a>>,
-    in_flight: VecDeque<Sent<'a>>,
+    requeued: VecDeque<IndexedOp<'a>>,
+    in_flight: VecDeque<SentTransaction<'a>>,
     nodes: NodesInFlight,
-    pace: Pace,
-    done: VecDeque<(usize, Result<OpResult>)>,
-    /// On a pipeline: the index of the first operation that could not be sent, and the error of
-    /// those after it.
-    stop: Option<(usize, Error)>,
+    sizer: BatchSizer,
+    results: VecDeque<(usize, Result<OpResult>)>,
+    /// On a pipeline: the index of the first operation that could not be sent, and the error for
+    /// all later operations.
+    pipeline_failure: Option<(usize, Error)>,
 }
 
 /// An operation and its index.
-struct Item<'a> {
+struct IndexedOp<'a> {
     index: usize,
     op: TransactionOp<'a>,
-    node: Node,
+    node: NodeKey,
 }
 
 /// A transaction in flight.
-struct Sent<'a> {
-    items: Vec<Item<'a>>,
+struct SentTransaction<'a> {
+    items: Vec<IndexedOp<'a>>,
     pending: Pending<Vec<OpResult>>,
 }
 
@@ -151,12 +151,12 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
             client,
             call,
             ops: ops.enumerate(),
-            again: VecDeque::new(),
+            requeued: VecDeque::new(),
             in_flight: VecDeque::new(),
             nodes: NodesInFlight::default(),
-            pace: Pace::default(),
-            done: VecDeque::new(),
-            stop: None,
+            sizer: BatchSizer::default(),
+            results: VecDeque::new(),
+            pipeline_failure: None,
         }
     }
 
@@ -165,36 +165,36 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
         !self.in_flight.is_empty()
     }
 
-    /// Sends the next operations, at most `most`. Returns false if there are none, or if the next
-    /// one has to wait for one in flight.
-    fn send_next(&mut self, most: usize) -> bool {
+    /// Sends the next operations, at most `max_len`. Returns false if there are none, or if the
+    /// next operation has to wait for an operation in flight.
+    fn send_next(&mut self, max_len: usize) -> bool {
         if self.call.deadline().is_over() {
             let Some(item) = self.next_item() else { return false };
             self.fail(vec![item], Error::Timeout { sent: false, at: At::new("commit", "") });
             return true;
         }
         let scope = self.client.scope().clone();
-        let room = scope.max_request.min(ENOUGH_BYTES);
-        let has_room = |transaction: &EncodedTransaction| {
-            transaction.len() <= room && transaction.longest_reply() <= scope.max_reply
+        let max_bytes = scope.max_request.min(MAX_TRANSACTION_BYTES);
+        let fits = |transaction: &EncodedTransaction| {
+            transaction.len() <= max_bytes && transaction.max_reply_len() <= scope.max_reply
         };
         let mut transaction = EncodedTransaction::new();
         let mut items = Vec::new();
-        while items.len() < most {
+        while items.len() < max_len {
             let Some(item) = self.next_item() else { break };
             if self.nodes.must_wait(item.node) {
-                self.again.push_front(item);
+                self.requeued.push_front(item);
                 break;
             }
             let len = transaction.len();
             match transaction.push(&item.op, &scope.chroot) {
                 Err(error) => {
-                    self.stop_after(item.index, &error);
-                    self.done.push_back((item.index, Err(error)));
+                    self.fail_pipeline_after(item.index, &error);
+                    self.results.push_back((item.index, Err(error)));
                 }
-                Ok(()) if !items.is_empty() && !has_room(&transaction) => {
+                Ok(()) if !items.is_empty() && !fits(&transaction) => {
                     transaction.pop(len);
-                    self.again.push_front(item);
+                    self.requeued.push_front(item);
                     break;
                 }
                 Ok(()) => items.push(item),
@@ -206,35 +206,37 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
         match self.submit(transaction) {
             Ok(pending) => {
                 items.iter().for_each(|item| self.nodes.add(item.node));
-                self.in_flight.push_back(Sent { items, pending });
+                self.in_flight.push_back(SentTransaction { items, pending });
             }
             Err(error) => {
-                self.stop_after(items.first().map_or(0, |first| first.index), &error);
+                self.fail_pipeline_after(items.first().map_or(0, |first| first.index), &error);
                 self.fail(items, error);
             }
         }
         true
     }
 
-    /// Notes that an operation could not be sent. On a pipeline, those after it depend on it.
-    fn stop_after(&mut self, index: usize, why: &Error) {
+    /// Notes that an operation could not be sent. On a pipeline, all later operations fail too.
+    fn fail_pipeline_after(&mut self, index: usize, why: &Error) {
         let error = match why {
-            // They are not invalid themselves. This is the error of a pipeline that has ended.
+            // The later operations are valid, so they get the error of a pipeline that has ended.
             Error::Invalid { .. } => Error::ConnectionLoss { sent: false, at: self.call.at() },
             why => why.clone(),
         };
-        self.stop = self.client.scope().pipeline.is_some().then_some((index, error));
+        if self.client.scope().pipeline.is_some() {
+            self.pipeline_failure = Some((index, error));
+        }
     }
 
     /// Returns the next operation that may be sent.
-    fn next_item(&mut self) -> Option<Item<'a>> {
+    fn next_item(&mut self) -> Option<IndexedOp<'a>> {
         loop {
-            let item = self.again.pop_front().or_else(|| {
+            let item = self.requeued.pop_front().or_else(|| {
                 let (index, op) = self.ops.next()?;
-                let node = Node::of(&op);
-                Some(Item { index, op, node })
+                let node = NodeKey::of(&op);
+                Some(IndexedOp { index, op, node })
             })?;
-            match &self.stop {
+            match &self.pipeline_failure {
                 Some((index, error)) if item.index > *index => self.fail(vec![item], error.clone()),
                 _ => return Some(item),
             }
@@ -247,8 +249,8 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
     }
 
     /// Waits for the reply to a transaction.
-    fn receive(&mut self, sent: Sent<'a>) {
-        let Sent { mut items, pending } = sent;
+    fn receive(&mut self, sent: SentTransaction<'a>) {
+        let SentTransaction { mut items, pending } = sent;
         let result = pending.wait();
         if !result.as_ref().is_err_and(|error| error.applied() == Applied::No) {
             self.call.note_applied();
@@ -256,41 +258,41 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
         items.iter().for_each(|item| self.nodes.remove(item.node));
         let refused = match result {
             Ok(results) => {
-                self.pace.applied(items.len());
-                self.done
+                self.sizer.note_applied(items.len());
+                self.results
                     .extend(items.iter().map(|item| item.index).zip(results.into_iter().map(Ok)));
                 return;
             }
             Err(Error::Transaction { index, code, at }) => {
                 let error = Error::Refused { code, at };
-                // Otherwise the server does not say which operation it refused, or that it applied
-                // none.
-                let is_blamed = code != Code::RuntimeInconsistency || items.len() == 1;
+                // `RuntimeInconsistency` does not say which of several operations was refused.
+                let names_culprit = code != Code::RuntimeInconsistency || items.len() == 1;
                 match error.applied() {
-                    Applied::No => is_blamed.then_some((index, error)),
+                    Applied::No if names_culprit => Some((index, error)),
+                    Applied::No => None,
                     Applied::Unknown => return self.fail(items, error),
                 }
             }
             Err(error) => return self.fail(items, error),
         };
-        self.pace.refused(items.len());
+        self.sizer.note_refused(items.len());
         let mut before = 0;
         if let Some((index, error)) = refused.filter(|(index, _)| *index < items.len()) {
             before = index;
-            self.done.push_back((items.remove(index).index, Err(error)));
+            self.results.push_back((items.remove(index).index, Err(error)));
         }
-        items.into_iter().rev().for_each(|item| self.again.push_front(item));
-        // The server found nothing wrong with them.
+        items.into_iter().rev().for_each(|item| self.requeued.push_front(item));
+        // The server has accepted the operations before the refused one, so send them together.
         if before > 0 {
             self.send_next(before);
         }
     }
 
-    /// Ends operations that were sent together, or not at all.
-    fn fail(&mut self, items: Vec<Item<'a>>, error: Error) {
+    /// Completes each of these operations with `error`.
+    fn fail(&mut self, items: Vec<IndexedOp<'a>>, error: Error) {
         let error =
-            |item: &Item<'_>| error.clone().moved_to(At::new(item.op.name(), item.op.path()));
-        self.done.extend(items.iter().map(|item| (item.index, Err(error(item)))));
+            |item: &IndexedOp<'_>| error.clone().moved_to(At::new(item.op.name(), item.op.path()));
+        self.results.extend(items.iter().map(|item| (item.index, Err(error(item)))));
     }
 }
 
@@ -299,24 +301,24 @@ impl<'a, I: Iterator<Item = TransactionOp<'a>>> Iterator for BulkWrite<'_, 'a, I
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(done) = self.done.pop_front() {
-                return Some(done);
+            if let Some(result) = self.results.pop_front() {
+                return Some(result);
             }
             let window = match self.client.scope().pipeline {
                 // Nothing may be applied before operations that have to be sent again.
                 Some(_) => 1,
-                None => self.pace.transactions(),
+                None => self.sizer.transactions(),
             };
-            while self.in_flight.len() < window && self.send_next(self.pace.operations()) {}
+            while self.in_flight.len() < window && self.send_next(self.sizer.operations()) {}
             match self.in_flight.pop_front() {
                 Some(sent) => self.receive(sent),
-                None if self.done.is_empty() => return None,
+                None if self.results.is_empty() => return None,
                 None => {}
             }
         }
     }
 }
 
-/// The size in bytes after which no more operations are added to a transaction. A server that sends
-/// a large one to its followers keeps everybody waiting.
-const ENOUGH_BYTES: usize = 256 * 1024;
+/// The size in bytes after which no more operations are added to a transaction. While a leader
+/// sends a large transaction to its followers, all other clients wait.
+const MAX_TRANSACTION_BYTES: usize = 256 * 1024;

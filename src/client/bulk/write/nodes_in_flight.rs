@@ -11,29 +11,31 @@ use crate::client::transaction::TransactionOp;
 ///
 /// * they write the same node,
 /// * one writes the parent of the other's node, which may be created or deleted, or
-/// * they write nodes under the same parent, and one is created with a number, which counts the
-///   children created before.
+/// * they write nodes under the same parent, and one is a sequential create, whose number counts
+///   the children created before.
 ///
 /// Such operations must not be in different transactions in flight: if the first one is refused,
 /// its remaining operations are sent again, behind the second. Within a transaction their order is
 /// certain.
 #[derive(Debug, Default)]
 pub(super) struct NodesInFlight {
-    /// How many operations write each node, and each child of a node.
+    /// The number of operations in flight, by the node that they write.
     nodes: HashMap<u64, usize>,
+    /// The number of operations in flight, by the parent of their node.
     parents: HashMap<u64, usize>,
 }
 
 /// The node that an operation writes, and its parent, as hashes of their paths. If two paths have
 /// the same hash, an operation waits although it need not.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Node {
-    /// All numbered nodes under one parent count as one node, since their names are not known yet.
+pub(super) struct NodeKey {
+    /// All sequential nodes under one parent count as one node, since their names are not known
+    /// yet.
     node: u64,
     parent: u64,
 }
 
-impl Node {
+impl NodeKey {
     pub(super) fn of(op: &TransactionOp<'_>) -> Self {
         Self::at(op.path(), op.is_sequential())
     }
@@ -41,36 +43,37 @@ impl Node {
     fn at(path: &str, is_sequential: bool) -> Self {
         // The root is "" here, like the parent in "/a".
         let parent = hash(path.rsplit_once('/').map_or("", |(parent, _)| parent));
-        let node = match is_sequential {
-            true => numbered(parent),
-            false => hash(path.strip_suffix('/').unwrap_or(path)),
+        let node = if is_sequential {
+            sequential_key(parent)
+        } else {
+            hash(path.strip_suffix('/').unwrap_or(path))
         };
         Self { node, parent }
     }
 }
 
 impl NodesInFlight {
-    /// Whether an operation has to wait for one in flight.
-    pub(super) fn must_wait(&self, Node { node, parent }: Node) -> bool {
+    /// Whether an operation has to wait for an operation in flight.
+    pub(super) fn must_wait(&self, NodeKey { node, parent }: NodeKey) -> bool {
         self.nodes.contains_key(&node)
             || self.nodes.contains_key(&parent)
             || self.parents.contains_key(&node)
-            || self.nodes.contains_key(&numbered(parent))
-            || (node == numbered(parent) && self.parents.contains_key(&parent))
+            || self.nodes.contains_key(&sequential_key(parent))
+            || (node == sequential_key(parent) && self.parents.contains_key(&parent))
     }
 
-    pub(super) fn add(&mut self, Node { node, parent }: Node) {
+    pub(super) fn add(&mut self, NodeKey { node, parent }: NodeKey) {
         *self.nodes.entry(node).or_default() += 1;
         *self.parents.entry(parent).or_default() += 1;
     }
 
-    pub(super) fn remove(&mut self, Node { node, parent }: Node) {
-        take(&mut self.nodes, node);
-        take(&mut self.parents, parent);
+    pub(super) fn remove(&mut self, NodeKey { node, parent }: NodeKey) {
+        decrement(&mut self.nodes, node);
+        decrement(&mut self.parents, parent);
     }
 }
 
-fn take(counts: &mut HashMap<u64, usize>, key: u64) {
+fn decrement(counts: &mut HashMap<u64, usize>, key: u64) {
     if let Some(count) = counts.get_mut(&key) {
         *count -= 1;
         if *count == 0 {
@@ -79,8 +82,8 @@ fn take(counts: &mut HashMap<u64, usize>, key: u64) {
     }
 }
 
-/// Stands for the numbered nodes under a parent.
-fn numbered(parent: u64) -> u64 {
+/// Returns the key that all sequential nodes under `parent` share.
+fn sequential_key(parent: u64) -> u64 {
     !parent
 }
 
@@ -97,7 +100,7 @@ mod tests {
     /// Whether the second operation has to wait for the first.
     fn waits(first: (&str, bool), second: (&str, bool)) -> bool {
         let mut nodes = NodesInFlight::default();
-        let at = |(path, is_sequential)| Node::at(path, is_sequential);
+        let at = |(path, is_sequential)| NodeKey::at(path, is_sequential);
         nodes.add(at(("/elsewhere/x", false)));
         nodes.add(at(first));
         nodes.add(at(first));
@@ -110,7 +113,8 @@ mod tests {
 
     #[test]
     fn only_operations_whose_order_matters_wait_for_each_other() {
-        let (plain, numbered) = (false, true);
+        let plain = false;
+        let numbered = true;
         for (first, second, expected) in [
             (("/a", plain), ("/a", plain), true),
             (("/a", plain), ("/a/b", plain), true),
