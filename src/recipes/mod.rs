@@ -176,7 +176,7 @@
 // | after a lost reply, is the node that is found this session's? | `common/protected_node.rs`; the search is `client/protected.rs` |
 // | when is a request retried, a node read again, a parent created? | `client/rules` |
 // | what ends a call of a recipe: deadline, cancel, close? | `client/call/wait.rs` |
-// | what does a cache read again after a reconnect? | `ToDo` in `cache/sync/persistent_watch.rs` |
+// | what does a cache read again after a reconnect? | `ReadPlan` in `cache/sync/persistent_watch.rs` |
 
 pub mod barrier;
 pub mod cache;

@@ -12,10 +12,10 @@
 //! # A `ready` of an earlier round
 //!
 //! The node `ready` may be left over from a round whose members died. It must not let anybody in.
-//! So it counts only for members that were created before it (by czxid). A later member waits for a
-//! newer one, and a member that finds the barrier complete replaces an old one, in one transaction.
-//! (Kazoo counts the left-over as a member, and opens one member too early.) The last member that
-//! leaves deletes it, in one transaction with its own node.
+//! So `ready` counts only for members that were created before it (by czxid). A later member waits
+//! for a newer `ready`. A member that finds the barrier complete replaces the old `ready`, in one
+//! transaction. (Kazoo counts the left-over as a member, and opens one member too early.) The last
+//! member that leaves deletes it, in one transaction with its own node.
 
 use std::fmt;
 use std::ops::Deref;
@@ -170,8 +170,10 @@ impl DoubleBarrier {
             call.in_a_session(&self.target.client, |session| {
                 let mut own = self.arrive(session, call)?;
                 let passed = match self.status(&own, false, call)? {
-                    Status::Pass(ready) => Some(ready),
-                    Status::Wait(..) | Status::Lost => self.withdraw(&mut own, call)?,
+                    BarrierStatus::Open(ready) => Some(ready),
+                    BarrierStatus::Closed(..) | BarrierStatus::NodeLost => {
+                        self.withdraw(&mut own, call)?
+                    }
                 };
                 Ok(passed.map(|ready| self.inside(own, ready)))
             })
@@ -217,23 +219,27 @@ impl DoubleBarrier {
     }
 
     /// Waits until the barrier is complete. Returns the transaction that created `ready`, or `None`
-    /// if the own node was deleted.
+    /// if our node was deleted.
     fn wait_complete(&self, own: &Hold, call: &Call<'_>) -> Result<Option<i64>> {
-        let (mut was_absent, mut was_made, mut own_watch) = (false, false, None);
-        let mut pause = POLL_BACKOFF.first;
+        let mut was_absent = false;
+        let mut was_created = false;
+        let mut own_watch = None;
+        let mut poll_interval = POLL_BACKOFF.first;
         loop {
             let watch = match self.status(own, was_absent, call)? {
-                Status::Pass(ready) => return Ok(Some(ready)),
-                Status::Lost => return Ok(None),
-                // It was created after the last look, so after the own node, and is deleted
-                // already: the first members have left.
-                Status::Wait(..) if was_made => return Ok(Some(own.session().last_zxid())),
-                Status::Wait(ready, watch) => {
+                BarrierStatus::Open(ready) => return Ok(Some(ready)),
+                BarrierStatus::NodeLost => return Ok(None),
+                // The watch has reported a new `ready`, which is newer than our node. It is deleted
+                // already, because the first members have left.
+                BarrierStatus::Closed(..) if was_created => {
+                    return Ok(Some(own.session().last_zxid()));
+                }
+                BarrierStatus::Closed(ready, watch) => {
                     was_absent |= !ready.exists();
                     watch
                 }
             };
-            // If somebody deletes the own node, the other members no longer count it.
+            // Watch our node too: if somebody deletes it, the other members no longer count us.
             let armed = own_watch.take().filter(|watch: &Watch| watch.try_iter().next().is_none());
             let own_watch = match armed {
                 Some(watch) => own_watch.insert(watch),
@@ -246,22 +252,23 @@ impl DoubleBarrier {
                     }
                 }
             };
-            // Another member may have created `ready` for itself alone: no event reports that.
+            // Poll as well: no event reports a `ready` that this client may not read.
             let watches: Vec<_> = watch.iter().chain([&*own_watch]).collect();
-            if call.wait_for_until(&watches, Deadline::after(pause))? != WakeReason::Event {
-                pause = POLL_BACKOFF.after(pause);
+            if call.wait_for_until(&watches, Deadline::after(poll_interval))? != WakeReason::Event {
+                poll_interval = POLL_BACKOFF.after(poll_interval);
             }
-            was_made = watch
+            was_created = watch
                 .iter()
                 .flat_map(Watch::try_iter)
                 .any(|event| event.kind == EventKind::Created);
         }
     }
 
-    /// Looks whether the barrier is complete, and creates `ready` if it is. `was_absent` says that
-    /// an earlier look of this member found no `ready`.
-    fn status(&self, own: &Hold, was_absent: bool, call: &Call<'_>) -> Result<Status> {
-        let (session, ready) = (own.session(), self.target.below(READY));
+    /// Checks whether the barrier is complete, and creates `ready` if it is. `was_absent` says that
+    /// an earlier check by this member found no `ready`.
+    fn status(&self, own: &Hold, was_absent: bool, call: &Call<'_>) -> Result<BarrierStatus> {
+        let session = own.session();
+        let ready = self.target.below(READY_NODE);
         loop {
             let read = call.repeat(session, Repeat::Read, |session| {
                 // Read first: a member that completes the barrier after this changes the version.
@@ -271,58 +278,60 @@ impl DoubleBarrier {
                 Ok((call.wait(node)?, call.wait_exists(ready)?, call.wait_exists(own)?.0))
             });
             let (node, (ready, watch), own_node) = match read {
-                Err(error) if error.is_no_node() => return Ok(Status::Lost),
+                Err(error) if error.is_no_node() => return Ok(BarrierStatus::NodeLost),
                 read => read?,
             };
-            if let Some(ready) = created(ready, &node.1).filter(|ready| *ready > own.fence()) {
-                return Ok(Status::Pass(ready));
+            if let Some(ready) = ready_czxid(ready, &node.1).filter(|ready| *ready > own.fence()) {
+                return Ok(BarrierStatus::Open(ready));
             }
             if was_absent && ready == Existence::Hidden {
-                return Ok(Status::Pass(session.last_zxid()));
+                return Ok(BarrierStatus::Open(session.last_zxid()));
             }
             if !own_node.exists() {
-                return Ok(Status::Lost);
+                return Ok(BarrierStatus::NodeLost);
             }
             // If each member listed the others, N members would read N squared names.
             if usize::try_from(node.1.num_children).is_ok_and(|children| children < self.count) {
-                return Ok(Status::Wait(ready, watch));
+                return Ok(BarrierStatus::Closed(ready, watch));
             }
             let names = match call.read(session, op::GetChildren::new(&*self.target.path)) {
-                Err(error) if error.is_no_node() => return Ok(Status::Lost),
+                Err(error) if error.is_no_node() => return Ok(BarrierStatus::NodeLost),
                 names => names?,
             };
             let own_name = path::name(own.path());
             if !names.contains(own_name) {
-                return Ok(Status::Lost);
+                return Ok(BarrierStatus::NodeLost);
             }
             let others: Vec<&str> = members(&names).filter(|name| *name != own_name).collect();
             if others.len() + 1 < self.count {
-                return Ok(Status::Wait(ready, watch));
+                return Ok(BarrierStatus::Closed(ready, watch));
             }
-            let made = self.make_ready(session, &node, &others, ready.exists(), call)?;
-            if let Some(ready) = made {
-                return Ok(Status::Pass(ready));
+            let ready_zxid = self.create_ready(session, &node, &others, ready.exists(), call)?;
+            if let Some(ready) = ready_zxid {
+                return Ok(BarrierStatus::Open(ready));
             }
         }
     }
 
-    /// Creates `ready`, in place of an old one if there is one, provided that the counted members
-    /// still exist. Returns its transaction, or `None` if the caller has to look again.
+    /// Creates `ready`, in place of an old `ready` if there is one, provided that the counted
+    /// members still exist. Returns its transaction, or `None` if the caller has to check again.
     ///
-    /// Writes to the barrier's node the data that it already has, so that
-    /// [`withdraw`](Self::withdraw) notices.
-    fn make_ready(
+    /// Also rewrites the data of the barrier's node. That changes its version, which
+    /// [`withdraw`](Self::withdraw) checks.
+    fn create_ready(
         &self,
         session: &Session,
         (data, stat): &(Vec<u8>, Stat),
         others: &[&str],
-        is_old: bool,
+        replaces_old: bool,
         call: &Call<'_>,
     ) -> Result<Option<i64>> {
-        let (node, ready) = (&*self.target.path, self.target.below(READY));
+        let node = &*self.target.path;
+        let ready = self.target.below(READY_NODE);
         let mut may_write = true;
-        let most = (self.count - 1).min(self.target.max_batch_len(LONGEST_NAME)).min(MOST_CHECKED);
-        let mut checked: Vec<_> = others.iter().take(most).collect();
+        let max_checked =
+            (self.count - 1).min(self.target.max_batch_len(MAX_NAME_LEN)).min(MAX_CHECKED_MEMBERS);
+        let mut checked: Vec<_> = others.iter().take(max_checked).collect();
         loop {
             let mut change = Transaction::new();
             if may_write {
@@ -331,7 +340,7 @@ impl DoubleBarrier {
             for other in &checked {
                 change = change.check(self.target.below(other), Version::Any);
             }
-            if is_old {
+            if replaces_old {
                 change = change.delete(ready.as_str(), Version::Any);
             }
             let create = op::Create::new(ready.as_str()).acl(self.target.acl.iter().cloned());
@@ -339,33 +348,36 @@ impl DoubleBarrier {
                 Ok(results) => {
                     Ok(results.iter().find_map(OpResult::created).map(|created| created.zxid))
                 }
-                // Another member created it since the look, so after the own node.
+                // Another member has created `ready` since our check, so `ready` is newer than our
+                // node.
                 Err(error) if error.is_node_exists() => Ok(Some(session.last_zxid())),
-                // Mostly the same; but anybody may have written to the barrier's node.
+                // Usually another member has created `ready`, but any write to the barrier's node
+                // causes this too.
                 Err(error) if error.code() == Some(Code::BadVersion) => Ok(None),
                 Err(Error::Transaction { index: 0, code: Code::NoAuth, .. }) if may_write => {
                     may_write = false;
                     continue;
                 }
-                // A member whose node others may not read. It existed when this one looked.
+                // We may not read this member's node, so skip its check. The node existed when we
+                // listed the members.
                 Err(Error::Transaction { index, code: Code::NoAuth, .. })
                     if index.wrapping_sub(usize::from(may_write)) < checked.len() =>
                 {
                     checked.remove(index.wrapping_sub(usize::from(may_write)));
                     continue;
                 }
-                // A counted member has left, or the answer was lost.
+                // A counted member has left, or the reply was lost.
                 Err(error) if error.is_transient() || error.is_no_node() => Ok(None),
                 Err(error) => Err(error),
             };
         }
     }
 
-    /// Deletes the own node, unless the barrier was completed with it meanwhile. In that case this
-    /// member is inside, or the others would be one short; then it returns the transaction that
-    /// created `ready`.
+    /// Deletes our node, unless another member has counted it and completed the barrier meanwhile.
+    /// Then this member has to enter too, and the result is the transaction that created `ready`.
     fn withdraw(&self, own: &mut Hold, call: &Call<'_>) -> Result<Option<i64>> {
-        let (session, ready) = (own.session().clone(), self.target.below(READY));
+        let session = own.session().clone();
+        let ready = self.target.below(READY_NODE);
         let mut is_unsure = false;
         loop {
             let node = &*self.target.path;
@@ -374,15 +386,16 @@ impl DoubleBarrier {
                 let ready = call.submit_exists(session, &ready, false)?;
                 Ok((call.wait_exists(stat)?.0.stat(), call.wait_exists(ready)?.0))
             })?;
-            let made = stat.and_then(|stat| created(ready, &stat)).filter(|at| *at > own.fence());
-            if made.is_some() && (!is_unsure || call.exists(&session, own.path())?.exists()) {
-                return Ok(made);
+            let ready_zxid =
+                stat.and_then(|stat| ready_czxid(ready, &stat)).filter(|at| *at > own.fence());
+            if ready_zxid.is_some() && (!is_unsure || call.exists(&session, own.path())?.exists()) {
+                return Ok(ready_zxid);
             }
             let version = stat.map_or(Version::Any, |stat| stat.version.into());
             let leave = Transaction::new().check(node, version).delete(own.path(), Version::Any);
             match call.wait(call.submit_auxiliary(&session, leave)?) {
                 Err(error) if error.is_transient() => is_unsure = true,
-                // Another member completed it just now.
+                // Another member has completed the barrier just now.
                 Err(error) if error.code() == Some(Code::BadVersion) => {}
                 Err(error) if !error.is_no_node() => return Err(error),
                 _ => {
@@ -394,21 +407,24 @@ impl DoubleBarrier {
     }
 }
 
-/// What a look at the barrier showed.
-enum Status {
-    /// The own node is gone.
-    Lost,
+/// The result of one check of the barrier.
+enum BarrierStatus {
+    /// Our node is gone.
+    NodeLost,
     /// The barrier is complete, since this transaction.
-    Pass(i64),
-    /// There are too few members. Contains what was found of `ready`, and the watch on it.
-    Wait(Existence, Option<Watch>),
+    Open(i64),
+    /// There are too few members. Holds whether `ready` exists, and the watch on `ready`.
+    Closed(Existence, Option<Watch>),
 }
 
-/// Returns the transaction that created `ready`. If that node is hidden, the barrier's `node`
-/// shows it: the same transaction has changed its data and its children.
-fn created(ready: Existence, node: &Stat) -> Option<i64> {
-    let hidden = || node.mzxid.min(node.pzxid);
-    ready.exists().then(|| ready.stat().map_or_else(hidden, |stat| stat.czxid))
+/// Returns the transaction that created `ready`. If `ready` is hidden, the stat of the barrier's
+/// `node` shows that transaction, which has changed both its data and its children.
+fn ready_czxid(ready: Existence, node: &Stat) -> Option<i64> {
+    match ready {
+        Existence::Present(stat) => Some(stat.czxid),
+        Existence::Hidden => Some(node.mzxid.min(node.pzxid)),
+        Existence::Absent => None,
+    }
 }
 
 /// A member inside a [`DoubleBarrier`]. Its state (`is_held`, `lost`, …) is documented at [`Hold`].
@@ -419,8 +435,8 @@ fn created(ready: Existence, node: &Stat) -> Option<i64> {
 pub struct Inside {
     target: Target,
     hold: Hold,
-    /// The last transaction that let members in while this one was inside, as far as it knows.
-    /// Members that arrived later were not inside with it.
+    /// The zxid of the latest `ready` that this member knows. Members that arrived after it have
+    /// not entered, so `leave` does not wait for them.
     ready: i64,
 }
 
@@ -450,18 +466,18 @@ impl Inside {
     }
 
     /// The member with the lowest name stays until it is alone, and waits for the highest. All
-    /// others leave, and wait for the lowest. So each member that leaves wakes one, and the last
-    /// one wakes all.
+    /// others leave, and wait for the lowest. So each member that leaves wakes one other member,
+    /// and the last member wakes all.
     fn leave_until(mut self, deadline: Deadline, op: &'static str) -> Result<()> {
         let target = self.target.clone();
         let session = self.hold.session().clone();
         let leave = |call: &Call<'_>| {
             let own = path::name(self.hold.path()).to_owned();
-            // Members that have not entered, with their czxids. They may be waiting for this one to
+            // Members that have not entered, with their czxids. They may be waiting for us to
             // leave.
-            let mut later: Vec<(String, i64)> = Vec::new();
-            // The members at the call, or when this one was listed last.
-            let mut company = ChildNames::default();
+            let mut late_members: Vec<(String, i64)> = Vec::new();
+            // The first list of members, or the last list that contained our node.
+            let mut known_members = ChildNames::default();
             let mut is_first = true;
             loop {
                 let list = || call.read(&session, op::GetChildrenWithStat::new(&*target.path));
@@ -473,24 +489,25 @@ impl Inside {
                     listed => listed?,
                 };
                 if is_first || names.contains(&own) {
-                    company.clone_from(&names);
-                    // A member that enters the open barrier counts this one, and replaces `ready`.
-                    if node.mzxid > self.ready || !later.is_empty() {
-                        let ready = call.exists(&session, &target.below(READY))?;
-                        self.ready = self.ready.max(created(ready, &node).unwrap_or(self.ready));
-                        later.retain(|(_, czxid)| *czxid > self.ready);
+                    known_members.clone_from(&names);
+                    // A member that enters the open barrier counts us, and replaces `ready`.
+                    if node.mzxid > self.ready || !late_members.is_empty() {
+                        let ready = call.exists(&session, &target.below(READY_NODE))?;
+                        self.ready =
+                            self.ready.max(ready_czxid(ready, &node).unwrap_or(self.ready));
+                        late_members.retain(|(_, czxid)| *czxid > self.ready);
                     }
                 }
-                let mut members: Vec<&str> =
-                    members(&names).filter(|name| !later.iter().any(|(l, _)| l == name)).collect();
+                let mut members: Vec<&str> = members(&names)
+                    .filter(|name| !late_members.iter().any(|(l, _)| l == name))
+                    .collect();
                 members.sort_unstable();
-                let (Some(&lowest), Some(&highest)) = (members.first(), members.last()) else {
-                    return Ok(());
-                };
+                let Some(&lowest) = members.first() else { return Ok(()) };
+                let highest = members.last().copied().unwrap_or(lowest);
                 let awaited = if lowest != own { lowest } else { highest };
                 if awaited == own {
-                    return if later.is_empty() {
-                        self.go_last(&session, node.version, call)
+                    return if late_members.is_empty() {
+                        self.leave_last(&session, node.version, call)
                     } else {
                         self.hold.leave(call)
                     };
@@ -498,12 +515,13 @@ impl Inside {
                 match watch_other(&session, &target.path, awaited, call)? {
                     None => {}
                     Some((other, _)) if other.stat.czxid > self.ready => {
-                        later.push((awaited.to_owned(), other.stat.czxid));
+                        late_members.push((awaited.to_owned(), other.stat.czxid));
                     }
                     Some((other, _))
-                        if other.stat.czxid == UNKNOWN_CZXID && !company.contains(awaited) =>
+                        if other.stat.czxid == UNKNOWN_CZXID
+                            && !known_members.contains(awaited) =>
                     {
-                        later.push((awaited.to_owned(), i64::MAX));
+                        late_members.push((awaited.to_owned(), i64::MAX));
                     }
                     Some((_, watch)) => {
                         if lowest != own && members.contains(&own.as_str()) {
@@ -515,18 +533,19 @@ impl Inside {
                 }
             }
         };
-        let task = (op, "the others to leave");
-        let left = target.run(deadline, task, |call| unless_silent(&session, call, leave));
+        let label = (op, "the others to leave");
+        let left = target.run(deadline, label, |call| unless_silent(&session, call, leave));
         // This member has left, or leaves in the background.
         left.map_err(Error::continued)
     }
 
-    /// Deletes the own node and `ready`. Only the last member does so: slower ones may not have
-    /// seen `ready` before. `version` is that of the barrier's node when this member was alone.
-    fn go_last(&mut self, session: &Session, version: i32, call: &Call<'_>) -> Result<()> {
+    /// Deletes our node and `ready`. Only the last member deletes `ready`, because slower members
+    /// may not have seen it earlier. `version` is the version of the barrier's node when this
+    /// member was alone.
+    fn leave_last(&mut self, session: &Session, version: i32, call: &Call<'_>) -> Result<()> {
         let both = Transaction::new()
             .check(&*self.target.path, version)
-            .delete(self.target.below(READY), Version::Any)
+            .delete(self.target.below(READY_NODE), Version::Any)
             .delete(self.hold.path(), Version::Any);
         let left = call.wait(call.submit_auxiliary(session, both)?);
         call.note_write(&left);
@@ -535,9 +554,9 @@ impl Inside {
                 self.hold.disarm();
                 Ok(())
             }
-            // The barrier was completed again: `ready` is that of the next round.
+            // The barrier was completed again: `ready` belongs to the next round.
             Err(error) if error.code() == Some(Code::BadVersion) => self.hold.leave(call),
-            // There is no `ready`, because Kazoo deletes it earlier; or the answer was lost.
+            // There is no `ready`, because Kazoo deletes it earlier; or the reply was lost.
             Err(error) if error.is_transient() || error.is_no_node() => self.hold.leave(call),
             Err(error) => Err(error),
         }
@@ -552,8 +571,8 @@ impl Deref for Inside {
     }
 }
 
-/// The children that are members: 32 hex digits, as Kazoo and this crate write them, or with
-/// dashes, as Curator does.
+/// Returns the children that are members. Their names have 32 hex digits, as Kazoo and this crate
+/// write them, or with dashes, as Curator does.
 fn members(names: &ChildNames) -> impl Iterator<Item = &str> {
     let is_member = |name: &&str| {
         let dashes = name.bytes().filter(|byte| *byte == b'-').count();
@@ -563,14 +582,14 @@ fn members(names: &ChildNames) -> impl Iterator<Item = &str> {
     names.iter().filter(is_member)
 }
 
-/// How many counted members are checked at most when `ready` is created.
-const MOST_CHECKED: usize = 1_000;
+/// The maximum number of members whose nodes the transaction that creates `ready` checks.
+const MAX_CHECKED_MEMBERS: usize = 1_000;
 
 /// The length of a member's name, with dashes.
-const LONGEST_NAME: usize = 36;
+const MAX_NAME_LEN: usize = 36;
 
 /// The name that Kazoo and Curator use.
-const READY: &str = "ready";
+const READY_NODE: &str = "ready";
 
 impl fmt::Debug for DoubleBarrier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

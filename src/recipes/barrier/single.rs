@@ -79,18 +79,20 @@ impl Barrier {
     /// [`applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown), the barrier
     /// may have been closed, and opened again since.
     pub fn create(&self) -> Result<()> {
-        self.target.run(self.target.deadline(), "create", |call| self.create_by(call))
+        self.target.run(self.target.deadline(), "create", |call| self.create_in_call(call))
     }
 
-    fn create_by(&self, call: &Call<'_>) -> Result<()> {
+    fn create_in_call(&self, call: &Call<'_>) -> Result<()> {
         let Target { client, path, acl, .. } = &self.target;
-        let find = |path: &str| call.exists(client, path);
+        let exists = |path: &str| call.exists(client, path);
         let parent = path::parent(path).unwrap_or("/");
-        // Differs as soon as a child was created or deleted.
-        let state = |parent: Existence| parent.stat().map(|parent| (parent.czxid, parent.pzxid));
+        // This changes whenever a child of the parent is created or deleted.
+        let children_version =
+            |parent: Existence| parent.stat().map(|parent| (parent.czxid, parent.pzxid));
         loop {
-            let before = find(parent)?;
-            // A parent that comes and goes meanwhile would leave no trace.
+            let before = exists(parent)?;
+            // Create the parent first. After a lost reply, its stat shows whether our create was
+            // applied.
             if !before.exists() {
                 self.target.ensure_above(call, path)?;
                 continue;
@@ -99,16 +101,19 @@ impl Barrier {
             match call.write(client, create, Repeat::IfNotApplied) {
                 Err(error) if error.is_node_exists() => return Ok(()),
                 Err(error) if error.is_no_node() => {}
-                // The server looks at the parent's ACL before it looks for the node.
-                Err(error) if error.code() == Some(Code::NoAuth) && find(path)?.exists() => {
+                // The server checks the parent's ACL before it checks whether the node exists.
+                Err(error) if error.code() == Some(Code::NoAuth) && exists(path)?.exists() => {
                     return Ok(());
                 }
                 Err(error) if client.scope().is_retryable(&error) => {
-                    if call.up_to_date(client, || find(path))?.exists() {
+                    if call.up_to_date(client, || exists(path))?.exists() {
                         return Ok(());
                     }
-                    // Somebody may have opened it, and it must not be closed again.
-                    if before == Existence::Hidden || state(find(parent)?) != state(before) {
+                    // If the parent's children have changed, our create may have been applied, and
+                    // somebody may have opened the barrier since. Do not close it again.
+                    if before == Existence::Hidden
+                        || children_version(exists(parent)?) != children_version(before)
+                    {
                         return Err(error);
                     }
                 }
@@ -122,21 +127,23 @@ impl Barrier {
     /// # Errors
     /// Only the errors that every call can return; see [`Error`].
     pub fn remove(&self) -> Result<bool> {
-        self.target.run(self.target.deadline(), "remove", |call| self.remove_by(call))
+        self.target.run(self.target.deadline(), "remove", |call| self.remove_in_call(call))
     }
 
-    fn remove_by(&self, call: &Call<'_>) -> Result<bool> {
+    fn remove_in_call(&self, call: &Call<'_>) -> Result<bool> {
         let Target { client, path, .. } = &self.target;
-        // The node that was to be deleted when the reply was lost, and the error.
+        // After a delete without a reply: the node that it aimed at, and its error.
         let mut lost: Option<(Existence, Error)> = None;
         loop {
-            // Somebody may have closed it just now, or after a lost answer, opened it.
+            // Read behind a `sync`: a lagging server may not show a new barrier, or our lost
+            // delete.
             let found = call.up_to_date(client, || call.exists(client, path))?;
             if !found.exists() {
                 return Ok(lost.is_some());
             }
             if let Some((before, error)) = lost.take() {
-                // Another node is the barrier of the next round, and a hidden one may be.
+                // A different czxid means the next round. If the node is unreadable, we cannot
+                // tell.
                 let (before, now) = before.stat().zip(found.stat()).ok_or(error)?;
                 if before.czxid != now.czxid {
                     return Ok(true);
@@ -191,7 +198,8 @@ impl Barrier {
             let Target { client, path, .. } = &self.target;
             let read = || call.watch(client, |watcher| op::GetData::new(&**path).watcher(watcher));
             loop {
-                // A server that lags may show the barrier of an earlier round, or not this one yet.
+                // A server that lags may show the barrier of an earlier round, or not show this
+                // round's barrier yet.
                 match call.up_to_date(client, read) {
                     Ok((_, watch)) => drop(call.wait_for(&[&watch])?),
                     Err(error) if error.is_no_node() => return Ok(()),

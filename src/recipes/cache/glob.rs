@@ -10,7 +10,7 @@ use crate::client::task::TaskHandle;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::recipes::cache::history::{GlobNews, History};
-use crate::recipes::cache::pattern::Pattern;
+use crate::recipes::cache::pattern::GlobPattern;
 use crate::recipes::cache::sync::{Tree, TreeSync, latest_zxid};
 use crate::recipes::common::target::Target;
 use crate::recipes::common::waitable::Waitable;
@@ -97,7 +97,7 @@ pub struct Glob {
     tree: Arc<Waitable<Tree>>,
     pattern: Arc<str>,
     /// Dropping it ends the task.
-    _alive: Arc<TaskHandle>,
+    _task: Arc<TaskHandle>,
 }
 
 impl Glob {
@@ -115,8 +115,8 @@ impl Glob {
     }
 
     /// Like [`open`](Self::open), but returns at once, even while no server can be reached. The
-    /// nodes are read in the background. The `Glob` counts as open from then on, and reports nothing
-    /// before.
+    /// nodes are read in the background. The `Glob` counts as open from then on, and reports
+    /// nothing before.
     ///
     /// Without permission to read the node before the first wildcard, it logs a warning, and tries
     /// again every 2 s.
@@ -124,24 +124,25 @@ impl Glob {
     /// # Errors
     /// [`Error::Invalid`] as for [`open`](Self::open), [`Error::Closed`].
     pub fn start(client: &Client, pattern: &str) -> Result<Self> {
-        Self::of(client, pattern, false)
+        Self::launch(client, pattern, false)
     }
 
     pub(crate) fn open_until(client: &Client, pattern: &str, deadline: Deadline) -> Result<Self> {
-        let glob = Self::of(client, pattern, true)?;
+        let glob = Self::launch(client, pattern, true)?;
         glob.target.run(deadline, "open", |call| glob.tree.wait_filled(call))?;
         Ok(glob)
     }
 
-    fn of(client: &Client, pattern: &str, is_awaited: bool) -> Result<Self> {
+    fn launch(client: &Client, pattern: &str, is_awaited: bool) -> Result<Self> {
         let op = if is_awaited { "open" } else { "start" };
-        let parsed = Pattern::parse(pattern).map_err(|why| Error::invalid(op, pattern, why))?;
-        let (root, parsed) = (Arc::<str>::from(parsed.root()), Arc::new(parsed));
+        let parsed = GlobPattern::parse(pattern).map_err(|why| Error::invalid(op, pattern, why))?;
+        let root = Arc::<str>::from(parsed.root());
+        let parsed = Arc::new(parsed);
         let history = History::new(parsed.clone(), root.clone());
         let tree = Arc::new(Waitable::new(Tree::with_history(history)));
-        let alive = TreeSync::start(client, &root, tree.clone(), Some(parsed), is_awaited)?;
+        let task = TreeSync::start(client, &root, tree.clone(), Some(parsed), is_awaited)?;
         let target = Target::of(client.clone(), root, [].into());
-        Ok(Self { target, tree, pattern: pattern.into(), _alive: alive })
+        Ok(Self { target, tree, pattern: pattern.into(), _task: task })
     }
 
     /// Whether the client is connected and has read every change announced so far; see
@@ -160,7 +161,10 @@ impl Glob {
     /// the nodes have been read.
     pub fn zxid(&self) -> i64 {
         let tree = self.tree.lock();
-        tree.history.as_ref().filter(|_| tree.is_filled).map_or(0, History::known)
+        match &tree.history {
+            Some(history) if tree.is_filled => history.known_zxid(),
+            _ => 0,
+        }
     }
 
     /// Waits for the next changes after the transaction `from`, up to the client's call timeout, 30
@@ -189,13 +193,13 @@ impl Glob {
     /// * [`Error::Closed`], [`Code::NoAuth`](crate::Code::NoAuth): there will be no more changes.
     /// * [`Error::Timeout`] if the server was asked and did not reply.
     pub fn try_wait(&self, from: i64) -> Result<Option<GlobNews>> {
-        if self.is_unseen(from) {
+        if self.is_ahead_of_servers(from) {
             let check = |call: &Call<'_>| self.restart_if_lost(from, call);
             if let Some(news) = self.target.run(self.target.deadline(), "try_wait", check)? {
                 return Ok(Some(news));
             }
         }
-        self.tree.try_find(&self.target, "try_wait", |tree| next(tree, from))
+        self.tree.try_find(&self.target, "try_wait", |tree| next_news(tree, from))
     }
 
     /// Ends all current waits on this handle and its clones.
@@ -209,14 +213,14 @@ impl Glob {
         self.target.run(deadline, ("wait", "a change"), |call| {
             loop {
                 let checked = connection();
-                if self.is_unseen(from) {
+                if self.is_ahead_of_servers(from) {
                     if let Some(news) = self.restart_if_lost(from, call)? {
                         return Ok(news);
                     }
                 }
                 let news = call.wait_until(&[&self.tree.waiters, &shared.waiters], || {
-                    let news = self.tree.lock().result(call, |tree| next(tree, from));
-                    (news.is_some() || connection() != checked).then_some(news)
+                    let news = self.tree.lock().find_or_end(call, |tree| next_news(tree, from));
+                    if news.is_some() || connection() != checked { Some(news) } else { None }
                 })?;
                 if let Some(news) = news {
                     return news;
@@ -225,8 +229,9 @@ impl Glob {
         })
     }
 
-    /// Whether the client is connected, and has not seen that the servers have reached `zxid`.
-    fn is_unseen(&self, zxid: i64) -> bool {
+    /// Whether the client is connected, and `zxid` is later than every transaction that it has
+    /// seen.
+    fn is_ahead_of_servers(&self, zxid: i64) -> bool {
         let client = &self.target.client;
         client.state().is_connected() && zxid > self.zxid().max(client.last_zxid())
     }
@@ -235,15 +240,15 @@ impl Glob {
     fn restart_if_lost(&self, from: i64, call: &Call<'_>) -> Result<Option<GlobNews>> {
         call.catch_up(&self.target.client)?;
         let is_lost = latest_zxid(&self.target.client).is_some_and(|zxid| zxid < from);
-        Ok(self.tree.lock().history.as_ref().filter(|_| is_lost).map(History::restart))
+        Ok(if is_lost { self.tree.lock().history.as_ref().map(History::restart) } else { None })
     }
 }
 
-fn next(tree: &mut Tree, from: i64) -> Option<GlobNews> {
-    tree.history
-        .as_mut()
-        .filter(|_| tree.is_filled)
-        .and_then(|history| history.next(&tree.nodes, from))
+fn next_news(tree: &mut Tree, from: i64) -> Option<GlobNews> {
+    if !tree.is_filled {
+        return None;
+    }
+    tree.history.as_mut()?.next(&tree.nodes, from)
 }
 
 impl fmt::Debug for Glob {

@@ -1,26 +1,25 @@
 //! The changes of the nodes that match a pattern, in the order of their transactions.
 //!
-//! A tree that is read node by node is never the state of one moment. If B was set by transaction
-//! 9, then A, which was read before, may have been set by 8 in the meantime. A caller that gets 9
-//! first and then asks for what came after it would never see 8. But a server sends an event before
-//! it shows anybody the change: when 9 was seen, the event of 8 was in the queue already. So a
-//! transaction is reported only after everything that was in the queue then has been read: once it
-//! is *settled*.
+//! A tree that is read node by node is no snapshot. Suppose that we read A, then transaction 8 sets
+//! A, transaction 9 sets B, and we read B. A caller that gets 9 and asks for later changes would
+//! never see 8. But a server sends an event before it shows the change in any reply. So when we saw
+//! 9, the event for 8 was already in the queue. A transaction is *settled* once we have read the
+//! nodes of all events that were queued when we saw it. Only settled transactions are reported.
 //!
-//! A node that is set faster than it can be read never has a settled transaction. For such a node
-//! one of its transactions is remembered ([`History::first`]).
+//! A node that is set faster than it can be read never has a settled transaction. For such a node,
+//! one of its transactions is saved ([`History::saved_change`]).
 //!
 //! A change may still be found after its transaction was settled: the node could not be read, or
-//! the servers were restored from a copy. Callers have passed that transaction, so the change is
-//! reported out of turn, as deletions are ([`History::late`]).
+//! the servers were restored from a backup. Callers are already past that transaction, so the
+//! change is reported out of order, as deletions are ([`History::late_changes`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::sync::Arc;
 
 use crate::proto::stat::Stat;
-use crate::recipes::cache::nodes::Nodes;
-use crate::recipes::cache::pattern::Pattern;
+use crate::recipes::cache::nodes::NodeStore;
+use crate::recipes::cache::pattern::GlobPattern;
 use crate::recipes::watch::snapshot::{NodeData, is_same_data, is_same_node};
 
 /// Changes that a [`Glob`](crate::recipes::Glob) reports together: those of one transaction, or
@@ -81,118 +80,125 @@ pub enum GlobChange {
 
 #[derive(Debug)]
 pub(crate) struct History {
-    pattern: Arc<Pattern>,
+    pattern: Arc<GlobPattern>,
     root: Arc<str>,
     /// The matching nodes, by the last transaction that set their data. One transaction may have
     /// set several.
-    set: BTreeSet<(i64, Arc<str>)>,
-    /// The deletions that have not been reported: at most [`MOST_DELETED`].
-    deleted: BTreeMap<Arc<str>, Stat>,
-    /// There were more, which are forgotten or were never known.
-    is_deleted_unclear: bool,
+    by_mzxid: BTreeSet<(i64, Arc<str>)>,
+    /// The deletions that have not been reported: at most [`MAX_PENDING_DELETIONS`].
+    pending_deletions: BTreeMap<Arc<str>, Stat>,
+    /// Whether there were further deletions, whose paths are forgotten or were never known.
+    has_unknown_deletions: bool,
     /// The changes of settled transactions that have not been reported, and whether the node is
     /// new.
-    late: BTreeMap<Arc<str>, bool>,
+    late_changes: BTreeMap<Arc<str>, bool>,
     /// The servers have lost transactions that were known here, and this is not reported yet.
-    has_gone_back: bool,
-    /// For each node above the matching ones, as it was first read: the last transaction that
-    /// changed its list of children, its path, and the transaction that created it.
-    lists: BTreeSet<(i64, Arc<str>, i64)>,
-    /// While not all of these lists are reported: for each transaction that was returned, the one
-    /// up to which its caller knew the tree before it began here.
+    has_lost_transactions: bool,
+    /// The pzxid, the path and the czxid of each parent of matching nodes, as it was first read.
+    initial_lists: BTreeSet<(i64, Arc<str>, i64)>,
+    /// Maps each zxid that was returned to the zxid at which its caller began with this `Glob`. It
+    /// is needed only until all initial lists are reported.
     origins: BTreeMap<i64, i64>,
-    /// Everything was read once.
+    /// Whether every node was read once.
     is_filled: bool,
-    settled: i64,
-    /// The largest transaction that ever was settled.
-    known: i64,
-    /// One that is not settled yet, of a node that may be set again before it is.
-    first: Option<(i64, Arc<str>)>,
+    /// The highest transaction that is settled in this session.
+    settled_zxid: i64,
+    /// The highest transaction that was settled in any session.
+    known_zxid: i64,
+    /// The zxid and the path of an unsettled change. It is saved because its node may be set again
+    /// before the change is settled.
+    saved_change: Option<(i64, Arc<str>)>,
 }
 
 impl History {
-    pub(crate) fn new(pattern: Arc<Pattern>, root: Arc<str>) -> Self {
+    pub(crate) fn new(pattern: Arc<GlobPattern>, root: Arc<str>) -> Self {
         Self {
             pattern,
             root,
-            set: BTreeSet::new(),
-            deleted: BTreeMap::new(),
-            is_deleted_unclear: false,
-            late: BTreeMap::new(),
-            has_gone_back: false,
-            lists: BTreeSet::new(),
+            by_mzxid: BTreeSet::new(),
+            pending_deletions: BTreeMap::new(),
+            has_unknown_deletions: false,
+            late_changes: BTreeMap::new(),
+            has_lost_transactions: false,
+            initial_lists: BTreeSet::new(),
             origins: BTreeMap::new(),
             is_filled: false,
-            settled: 0,
-            known: 0,
-            first: None,
+            settled_zxid: 0,
+            known_zxid: 0,
+            saved_change: None,
         }
     }
 
-    /// Notes the stat of a node that was read, and the one that it had before.
+    /// Records that a node was read. `before` is its previous stat.
     pub(crate) fn put(&mut self, path: &Arc<str>, before: Option<Stat>, stat: Stat) {
         if !self.pattern.matches(path) {
             return;
         }
-        self.deleted.remove(path);
+        self.pending_deletions.remove(path);
         if let Some(before) = before {
-            self.set.remove(&(before.mzxid, path.clone()));
+            self.by_mzxid.remove(&(before.mzxid, path.clone()));
         }
-        self.set.insert((stat.mzxid, path.clone()));
-        if stat.mzxid <= self.known && !before.is_some_and(|before| is_same_data(&before, &stat)) {
+        self.by_mzxid.insert((stat.mzxid, path.clone()));
+        if stat.mzxid <= self.known_zxid
+            && !before.is_some_and(|before| is_same_data(&before, &stat))
+        {
             let is_new = !before.is_some_and(|before| is_same_node(&before, &stat));
-            *self.late.entry(path.clone()).or_default() |= is_new;
+            *self.late_changes.entry(path.clone()).or_default() |= is_new;
         }
     }
 
     pub(crate) fn remove(&mut self, path: &Arc<str>, before: Stat) {
-        self.late.remove(path);
-        if self.set.remove(&(before.mzxid, path.clone())) {
-            self.deleted.insert(path.clone(), before);
-            // Perhaps nobody will ever ask for them.
-            if self.deleted.len() > MOST_DELETED {
-                self.deleted.clear();
-                self.is_deleted_unclear = true;
+        self.late_changes.remove(path);
+        if self.by_mzxid.remove(&(before.mzxid, path.clone())) {
+            self.pending_deletions.insert(path.clone(), before);
+            // Limit the memory, because no caller may ever ask for the deletions.
+            if self.pending_deletions.len() > MAX_PENDING_DELETIONS {
+                self.pending_deletions.clear();
+                self.has_unknown_deletions = true;
             }
         }
     }
 
     /// Notes that a node does not exist, whether it was read or not.
-    pub(crate) fn missing(&mut self, path: &str) {
-        // A node that is deleted before it is read shows only in a later list above it. Without
-        // the root, there is none.
-        self.is_deleted_unclear |= !self.is_filled && !self.lists.is_empty() && *path == *self.root;
+    pub(crate) fn note_missing(&mut self, path: &str) {
+        // If a node is deleted before its first read, only a later list of its parent shows that.
+        // Once the root is deleted, there is no such list.
+        self.has_unknown_deletions |=
+            !self.is_filled && !self.initial_lists.is_empty() && *path == *self.root;
     }
 
-    pub(crate) fn listed(&mut self, path: &Arc<str>, stat: &Stat) {
-        if !self.is_filled && self.pattern.leads(path) {
-            self.lists.insert((stat.pzxid, path.clone(), stat.czxid));
+    pub(crate) fn note_listed(&mut self, path: &Arc<str>, stat: &Stat) {
+        if !self.is_filled && self.pattern.may_match_below(path) {
+            self.initial_lists.insert((stat.pzxid, path.clone(), stat.czxid));
         }
     }
 
-    pub(crate) fn filled(&mut self) {
+    pub(crate) fn note_filled(&mut self) {
         self.is_filled = true;
     }
 
     /// Notes that every node was read in this session, with the changes up to `zxid`.
     pub(crate) fn complete_up_to(&mut self, zxid: i64) {
-        self.known = self.known.max(zxid);
-        // Also what earlier sessions have settled: the nodes that showed it may be gone.
-        self.settled = self.known;
+        self.known_zxid = self.known_zxid.max(zxid);
+        // Include what earlier sessions have settled, because the nodes with those zxids may be
+        // gone.
+        self.settled_zxid = self.known_zxid;
     }
 
-    /// A new session has begun, whose server may lag behind the last one.
-    pub(crate) fn incomplete(&mut self) {
-        self.settled = 0;
+    /// Records that a new session has begun, whose server may lag behind the last one.
+    pub(crate) fn note_new_session(&mut self) {
+        self.settled_zxid = 0;
     }
 
     /// Notes the last transaction of the servers, before the nodes are read in a new session.
-    pub(crate) fn servers_are_at(&mut self, zxid: i64) {
-        if zxid < self.known {
-            (self.has_gone_back, self.known, self.first) = (true, 0, None);
-            self.lists.clear();
+    pub(crate) fn note_server_zxid(&mut self, zxid: i64) {
+        if zxid < self.known_zxid {
+            self.has_lost_transactions = true;
+            self.known_zxid = 0;
+            self.saved_change = None;
+            self.initial_lists.clear();
             self.origins.clear();
-            self.late.clear();
+            self.late_changes.clear();
         }
     }
 
@@ -201,23 +207,23 @@ impl History {
         GlobNews { zxid: 0, changes: vec![GlobChange::Unclear { path: self.root.clone() }] }
     }
 
-    pub(crate) fn known(&self) -> i64 {
-        self.known
+    pub(crate) fn known_zxid(&self) -> i64 {
+        self.known_zxid
     }
 
-    /// The deletions and late changes that have not been reported; else the changes of the next
-    /// transaction after `from`.
-    pub(crate) fn next(&mut self, nodes: &Nodes, from: i64) -> Option<GlobNews> {
-        if take(&mut self.has_gone_back) && from > 0 {
+    /// Returns the deletions and late changes that have not been reported. If there are none,
+    /// returns the changes of the next transaction after `from`.
+    pub(crate) fn next(&mut self, nodes: &NodeStore, from: i64) -> Option<GlobNews> {
+        if take(&mut self.has_lost_transactions) && from > 0 {
             return Some(self.restart());
         }
-        let changes = self.take_out_of_turn(nodes, from);
+        let changes = self.take_out_of_order(nodes, from);
         if !changes.is_empty() {
             return Some(GlobNews { zxid: from, changes });
         }
         let news = self.next_transaction(nodes, from)?;
-        // After the last list, origins are not needed.
-        if self.lists.last().is_some_and(|last| news.zxid < last.0) {
+        // After the last initial list, origins are not needed.
+        if self.initial_lists.last().is_some_and(|last| news.zxid < last.0) {
             let origin = self.origin(from);
             let known = self.origins.entry(news.zxid).or_insert(origin);
             *known = origin.max(*known);
@@ -226,66 +232,70 @@ impl History {
     }
 
     /// Takes out the deletions, and the late changes that a caller at `from` would never get.
-    fn take_out_of_turn(&mut self, nodes: &Nodes, from: i64) -> Vec<GlobChange> {
-        let unclear = take(&mut self.is_deleted_unclear);
-        let unclear = unclear.then(|| GlobChange::Unclear { path: self.root.clone() });
-        let deleted = take(&mut self.deleted).into_iter();
+    fn take_out_of_order(&mut self, nodes: &NodeStore, from: i64) -> Vec<GlobChange> {
+        let unclear = if take(&mut self.has_unknown_deletions) {
+            Some(GlobChange::Unclear { path: self.root.clone() })
+        } else {
+            None
+        };
+        let deleted = take(&mut self.pending_deletions).into_iter();
         let deleted = deleted.map(|(path, stat)| GlobChange::Deleted { path, stat });
-        let late = take(&mut self.late).into_iter().filter_map(|(path, is_new)| {
+        let late = take(&mut self.late_changes).into_iter().filter_map(|(path, is_new)| {
             let node = nodes.get(&path).filter(|node| node.stat().mzxid <= from)?.data();
-            Some(match is_new {
-                true => GlobChange::Created { path, node },
-                false => GlobChange::Changed { path, node },
+            Some(if is_new {
+                GlobChange::Created { path, node }
+            } else {
+                GlobChange::Changed { path, node }
             })
         });
         unclear.into_iter().chain(deleted).chain(late).collect()
     }
 
-    fn next_transaction(&mut self, nodes: &Nodes, from: i64) -> Option<GlobNews> {
+    fn next_transaction(&mut self, nodes: &NodeStore, from: i64) -> Option<GlobNews> {
         let after = from.saturating_add(1);
         let origin = self.origin(from);
-        let set = self.set.range((after, "".into())..).next().cloned();
-        let lists = self.lists.range((after, "".into(), 0)..);
+        let set = self.by_mzxid.range((after, "".into())..).next().cloned();
+        let lists = self.initial_lists.range((after, "".into(), 0)..);
         let list = lists.filter(|list| self.is_unclear(list, origin)).map(|list| list.0).next();
         let zxid = [set.as_ref().map(|set| set.0), list].into_iter().flatten().min();
-        if let Some(zxid) = zxid.filter(|zxid| *zxid <= self.settled) {
+        if let Some(zxid) = zxid.filter(|zxid| *zxid <= self.settled_zxid) {
             return Some(GlobNews { zxid, changes: self.changes_of(zxid, nodes, from) });
         }
-        // The next one is not settled. The one remembered may be by now, even if its node was set
-        // again.
-        if let Some((zxid, path)) = self.first.take().filter(|first| first.0 > from) {
+        // The next transaction is not settled yet. But the saved change may be settled by now, even
+        // if its node was set again.
+        if let Some((zxid, path)) = self.saved_change.take().filter(|first| first.0 > from) {
             if let Some(node) = nodes.get(&path) {
-                if zxid <= self.settled {
+                if zxid <= self.settled_zxid {
                     let changes = vec![GlobChange::of(&path, node.data(), from)];
                     return Some(GlobNews { zxid, changes });
                 }
-                self.first = Some((zxid, path));
+                self.saved_change = Some((zxid, path));
                 return None;
             }
         }
-        self.first = set;
+        self.saved_change = set;
         None
     }
 
-    fn changes_of(&self, zxid: i64, nodes: &Nodes, from: i64) -> Vec<GlobChange> {
-        let set = self.set.range((zxid, "".into())..).take_while(|set| set.0 == zxid);
+    fn changes_of(&self, zxid: i64, nodes: &NodeStore, from: i64) -> Vec<GlobChange> {
+        let set = self.by_mzxid.range((zxid, "".into())..).take_while(|set| set.0 == zxid);
         let set =
             set.filter_map(|(_, path)| Some(GlobChange::of(path, nodes.get(path)?.data(), from)));
-        let lists = self.lists.range((zxid, "".into(), 0)..).take_while(|list| list.0 == zxid);
+        let lists =
+            self.initial_lists.range((zxid, "".into(), 0)..).take_while(|list| list.0 == zxid);
         let origin = self.origin(from);
         let unclear = lists.filter(|list| self.is_unclear(list, origin));
         set.chain(unclear.map(|list| GlobChange::Unclear { path: list.1.clone() })).collect()
     }
 
-    /// Up to which transaction a caller that passes `from` knew the tree before this `Glob` was
-    /// opened.
+    /// Returns the zxid at which the caller that now passes `from` began with this `Glob`.
     fn origin(&self, from: i64) -> i64 {
         self.origins.get(&from).copied().unwrap_or(from)
     }
 
-    /// Whether a caller that knew the children of this node at `origin` cannot tell which of them
-    /// have been deleted. A caller that knew nothing, or not this node, misses none. But nobody
-    /// else reports that the root was another node then.
+    /// Whether a caller that began at `origin` may have missed deletions below this node. It has
+    /// missed none if it began at 0, or if the node is newer than `origin`. A newer root is an
+    /// exception, because no parent reports that the old root was deleted.
     fn is_unclear(&self, (_, path, czxid): &(i64, Arc<str>, i64), origin: i64) -> bool {
         origin > 0 && (*czxid <= origin || *path == self.root)
     }
@@ -303,7 +313,7 @@ impl GlobChange {
 }
 
 /// How many deletions are remembered until a caller asks.
-pub(crate) const MOST_DELETED: usize = 10_000;
+pub(crate) const MAX_PENDING_DELETIONS: usize = 10_000;
 
 #[cfg(test)]
 mod tests {
@@ -312,17 +322,18 @@ mod tests {
 
     struct Table {
         history: History,
-        nodes: Nodes,
+        nodes: NodeStore,
     }
 
     impl Table {
         fn new() -> Self {
-            let pattern = Arc::new(Pattern::parse("/a/*").expect("a pattern"));
-            Self { history: History::new(pattern, "/a".into()), nodes: Nodes::default() }
+            let pattern = Arc::new(GlobPattern::parse("/a/*").expect("a pattern"));
+            Self { history: History::new(pattern, "/a".into()), nodes: NodeStore::default() }
         }
 
         fn put(&mut self, path: &str, czxid: i64, mzxid: i64) {
-            let (path, stat) = (path.into(), Stat { czxid, mzxid, ..Stat::default() });
+            let path = path.into();
+            let stat = Stat { czxid, mzxid, ..Stat::default() };
             let before = self.nodes.put(CachedNode::new(&path, Vec::new(), stat));
             self.history.put(&path, before.map(|before| before.stat()), stat);
         }
@@ -363,7 +374,7 @@ mod tests {
         assert_eq!(table.next(5), news(7, &["+/a/y", "=/a/z"]));
         assert_eq!(table.next(7), None);
         assert_eq!(table.next(2), news(5, &["+/a/x"]));
-        assert_eq!(table.history.known(), 7);
+        assert_eq!(table.history.known_zxid(), 7);
     }
 
     #[test]
@@ -415,8 +426,9 @@ mod tests {
     #[test]
     fn deletions_that_nobody_asks_for_are_remembered_up_to_a_bound() {
         let mut table = Table::new();
-        for at in 0..=MOST_DELETED {
-            let (path, at) = (format!("/a/{at}"), i64::try_from(at).expect("small") + 1);
+        for at in 0..=MAX_PENDING_DELETIONS {
+            let path = format!("/a/{at}");
+            let at = i64::try_from(at).expect("small") + 1;
             table.put(&path, at, at);
             table.remove(&path);
         }
@@ -430,12 +442,12 @@ mod tests {
     fn lists_that_changed_while_nobody_watched_are_unclear_to_callers_that_knew_them() {
         let mut table = Table::new();
         let stat = |czxid, pzxid| Stat { czxid, pzxid, ..Stat::default() };
-        table.history.listed(&"/a".into(), &stat(2, 9));
-        table.history.listed(&"/a/x".into(), &stat(3, 9));
+        table.history.note_listed(&"/a".into(), &stat(2, 9));
+        table.history.note_listed(&"/a/x".into(), &stat(3, 9));
         table.put("/a/x", 3, 8);
         table.history.complete_up_to(9);
-        table.history.filled();
-        table.history.listed(&"/a".into(), &stat(2, 12));
+        table.history.note_filled();
+        table.history.note_listed(&"/a".into(), &stat(2, 12));
         table.history.complete_up_to(12);
         assert_eq!(table.next(0), news(8, &["+/a/x"]));
         assert_eq!(table.next(8), None, "who knew nothing misses nothing");
@@ -448,18 +460,18 @@ mod tests {
     fn list_of_a_node_that_was_created_since_is_clear_to_a_caller_that_gets_the_node() {
         let mut table = Table::new();
         let stat = |czxid, pzxid| Stat { czxid, pzxid, ..Stat::default() };
-        table.history.pattern = Arc::new(Pattern::parse("/a/**").expect("a pattern"));
-        table.history.listed(&"/a".into(), &stat(2, 8));
-        table.history.listed(&"/a/x".into(), &stat(8, 9));
+        table.history.pattern = Arc::new(GlobPattern::parse("/a/**").expect("a pattern"));
+        table.history.note_listed(&"/a".into(), &stat(2, 8));
+        table.history.note_listed(&"/a/x".into(), &stat(8, 9));
         table.put("/a/x", 8, 8);
         table.put("/a/x/y", 9, 9);
         table.history.complete_up_to(9);
-        table.history.filled();
+        table.history.note_filled();
         assert_eq!(table.next(5), news(8, &["+/a/x", "?/a"]));
         assert_eq!(table.next(8), news(9, &["+/a/x/y"]));
         // Somebody who comes with 8 from elsewhere may have known other children of it.
         let mut other = Table::new();
-        other.history.listed(&"/a".into(), &stat(8, 9));
+        other.history.note_listed(&"/a".into(), &stat(8, 9));
         other.history.complete_up_to(9);
         assert_eq!(other.next(8), news(9, &["?/a"]));
     }
@@ -467,14 +479,14 @@ mod tests {
     #[test]
     fn root_that_is_deleted_before_its_children_are_read_is_unclear() {
         let mut table = Table::new();
-        table.history.missing("/a");
+        table.history.note_missing("/a");
         assert_eq!(table.next(5), None, "it did not exist at the start");
-        table.history.listed(&"/a".into(), &Stat { czxid: 2, pzxid: 3, ..Stat::default() });
-        table.history.missing("/a/x");
-        table.history.missing("/a");
-        table.history.filled();
+        table.history.note_listed(&"/a".into(), &Stat { czxid: 2, pzxid: 3, ..Stat::default() });
+        table.history.note_missing("/a/x");
+        table.history.note_missing("/a");
+        table.history.note_filled();
         assert_eq!(table.next(5), news(5, &["?/a"]));
-        table.history.missing("/a");
+        table.history.note_missing("/a");
         assert_eq!(table.next(5), None, "by now each deletion is known");
     }
 
@@ -482,10 +494,10 @@ mod tests {
     fn nothing_is_settled_in_a_new_session() {
         let mut table = Table::new();
         table.history.complete_up_to(20);
-        table.history.incomplete();
+        table.history.note_new_session();
         table.put("/a/x", 1, 10);
         assert_eq!(table.next(5), None);
-        assert_eq!(table.history.known(), 20);
+        assert_eq!(table.history.known_zxid(), 20);
         table.history.complete_up_to(10);
         assert_eq!(table.next(5), news(10, &["=/a/x"]));
     }

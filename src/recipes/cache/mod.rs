@@ -16,8 +16,8 @@
 //!
 //! # What they promise
 //! The last state of each node always arrives, across lost connections and expired sessions. If the
-//! servers are restored from a copy, or lose their data, the cache shows their new state. Reading a
-//! cache does not ask a server.
+//! servers are restored from a backup, or lose their data, the cache shows their new state. Reading
+//! a cache does not ask a server.
 //!
 //! # What they do not promise
 //! To be up to date at every moment, nor to show every intermediate state: two writes in quick

@@ -18,7 +18,7 @@ use crate::recipes::watch::snapshot::NodeData;
 
 /// Nodes, sorted by path.
 #[derive(Debug, Default)]
-pub(crate) struct Nodes(BTreeSet<CachedNode>);
+pub(crate) struct NodeStore(BTreeSet<CachedNode>);
 
 /// A node in memory: the path, the stat and the data.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ pub(crate) enum CachedNode {
 
 /// What is stored for a path.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Known {
+pub(crate) struct StoredInfo {
     /// `None` if the node is not stored.
     pub(crate) stat: Option<Stat>,
     /// False if nothing is stored below the path.
@@ -39,10 +39,10 @@ pub(crate) struct Known {
 
 impl CachedNode {
     pub(crate) fn new(path: &Arc<str>, data: Vec<u8>, stat: Stat) -> Self {
-        if data.len() > MOST_PACKED {
+        if data.len() > MAX_PACKED_LEN {
             return Self::Shared(Box::new((path.clone(), Arc::new(NodeData { data, stat }))));
         }
-        let mut bytes = Vec::with_capacity(LENGTH + path.len() + Stat::LEN + data.len());
+        let mut bytes = Vec::with_capacity(LEN_PREFIX_BYTES + path.len() + Stat::LEN + data.len());
         let mut writer = Writer::new(&mut bytes);
         writer.buffer(Some(path.as_bytes()));
         stat.encode(&mut writer);
@@ -59,7 +59,7 @@ impl CachedNode {
 
     pub(crate) fn stat(&self) -> Stat {
         match self {
-            // It was encoded above.
+            // `new` has encoded the stat, so this cannot fail.
             Self::Packed(_) => Stat::decode(&mut Reader::new(self.value())).unwrap_or_default(),
             Self::Shared(node) => node.1.stat,
         }
@@ -95,7 +95,7 @@ impl CachedNode {
 /// Splits a packed node after its path.
 fn split(bytes: &[u8]) -> (&[u8], &[u8]) {
     let len = bytes.first_chunk().map_or(0, |len| u32::from_be_bytes(*len) as usize);
-    bytes.get(LENGTH..).and_then(|rest| rest.split_at_checked(len)).unwrap_or_default()
+    bytes.get(LEN_PREFIX_BYTES..).and_then(|rest| rest.split_at_checked(len)).unwrap_or_default()
 }
 
 impl Borrow<[u8]> for CachedNode {
@@ -124,7 +124,7 @@ impl PartialEq for CachedNode {
 
 impl Eq for CachedNode {}
 
-impl Nodes {
+impl NodeStore {
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
@@ -133,31 +133,32 @@ impl Nodes {
         self.0.get(path.as_bytes())
     }
 
-    /// Returns what is stored for each of these paths. In the order of paths, this takes much less
-    /// time than a search for each.
-    pub(crate) fn known<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Vec<Known> {
+    /// Returns what is stored for each of these paths. If the paths are sorted, this is much faster
+    /// than a search for each.
+    pub(crate) fn look_up<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Vec<StoredInfo> {
         let everything = (Bound::Unbounded, Bound::Unbounded);
         let mut rest = self.0.range::<[u8], _>(everything).peekable();
         let mut last = "";
         let known = |path: &'a str| {
             let key = path.as_bytes();
-            // The nodes before `rest` are not after the last path.
-            let is_near =
-                last < path && (0..STEPS).any(|_| rest.next_if(|node| node.key() < key).is_none());
+            // `rest` begins behind the last path. If this path follows closely, step forward
+            // instead of searching.
+            let is_near = last < path
+                && (0..MAX_LINEAR_STEPS).any(|_| rest.next_if(|node| node.key() < key).is_none());
             if !is_near {
                 let from = (Bound::Included(key), Bound::Unbounded);
                 rest = self.0.range::<[u8], _>(from).peekable();
             }
             last = path;
             let stat = rest.next_if(|node| node.key() == key).map(CachedNode::stat);
-            // Between a path and those below it, there are only paths that begin with it.
+            // Every key between a path and its descendants begins with that path.
             let may_have_children = rest.peek().is_some_and(|node| node.key().starts_with(key));
-            Known { stat, may_have_children }
+            StoredInfo { stat, may_have_children }
         };
         paths.into_iter().map(known).collect()
     }
 
-    /// Stores a node. Returns the one that had the same path.
+    /// Stores a node. Returns the node that it replaces.
     pub(crate) fn put(&mut self, node: CachedNode) -> Option<CachedNode> {
         self.0.replace(node)
     }
@@ -171,8 +172,8 @@ impl Nodes {
         self.0.iter()
     }
 
-    /// The names of the children of `path`, sorted. Looks at each child once or twice, not at the
-    /// nodes below it: in the order of paths they come right after it, and are skipped together.
+    /// Returns the names of the children of `path`, sorted. The descendants of a child are adjacent
+    /// in the set, so one search skips them all.
     pub(crate) fn children(&self, path: &str) -> Vec<String> {
         let prefix = prefix(path);
         let mut names = BTreeSet::new();
@@ -184,7 +185,7 @@ impl Nodes {
                 return names.into_iter().collect();
             };
             after = match below.split_once('/') {
-                Some((name, _)) => end_below(&prefix, name),
+                Some((name, _)) => key_after_descendants(&prefix, name),
                 None => {
                     let after = format!("{prefix}{below}");
                     names.insert(below.into_owned());
@@ -194,9 +195,12 @@ impl Nodes {
         }
     }
 
-    /// The paths of the nodes below `path` that cannot exist, since the children of `path` are
-    /// these.
-    pub(crate) fn not_below(&self, path: &str, children: &ChildNames) -> Vec<Arc<str>> {
+    /// Returns the stored paths below `path` that are neither one of its `children` nor below one.
+    pub(crate) fn below_missing_children(
+        &self,
+        path: &str,
+        children: &ChildNames,
+    ) -> Vec<Arc<str>> {
         let prefix = prefix(path);
         let mut missing = Vec::new();
         let mut nodes = self.after(&prefix);
@@ -208,9 +212,9 @@ impl Nodes {
         if !children.is_sorted() {
             children.sort_unstable();
         }
-        // Where the name of the last node is, or would be.
+        // The index in `children` at which the previous node's name is, or would be.
         let mut at = 0;
-        let mut deep = 0;
+        let mut descendants_in_a_row = 0;
         while let Some(node) = nodes.next() {
             let Some(below) = node.key().strip_prefix(prefix.as_bytes()) else { break };
             let name = below.split(|byte| *byte == b'/').next().unwrap_or_default();
@@ -220,15 +224,16 @@ impl Nodes {
             if found.is_err() {
                 missing.push(node.path());
             } else if name.len() < below.len() {
-                // After a few nodes below the same child, a search for its end takes less time than
-                // the rest of them.
-                deep += 1;
-                if deep == STEPS {
-                    nodes = self.after(&end_below(&prefix, &String::from_utf8_lossy(name)));
-                    deep = 0;
+                // After a few descendants of one child, skip its remaining descendants with one
+                // search.
+                descendants_in_a_row += 1;
+                if descendants_in_a_row == MAX_LINEAR_STEPS {
+                    nodes =
+                        self.after(&key_after_descendants(&prefix, &String::from_utf8_lossy(name)));
+                    descendants_in_a_row = 0;
                 }
             } else {
-                deep = 0;
+                descendants_in_a_row = 0;
             }
         }
         missing
@@ -239,24 +244,24 @@ impl Nodes {
     }
 }
 
-/// What the paths below `path` begin with.
+/// Returns the prefix of all paths below `path`.
 fn prefix(path: &str) -> String {
     if path == "/" { path.to_owned() } else { format!("{path}/") }
 }
 
-/// A path after nearly everything below the child `name`.
-fn end_below(prefix: &str, name: &str) -> String {
+/// Returns a path that sorts behind nearly all descendants of the child `name`.
+fn key_after_descendants(prefix: &str, name: &str) -> String {
     format!("{prefix}{name}/{}", char::MAX)
 }
 
 /// The size in bytes of the length before a path.
-const LENGTH: usize = 4;
+const LEN_PREFIX_BYTES: usize = 4;
 
 /// How many nodes are passed one by one before a search.
-const STEPS: usize = 8;
+const MAX_LINEAR_STEPS: usize = 8;
 
 /// The size in bytes up to which data is copied for each reader.
-const MOST_PACKED: usize = 1024;
+const MAX_PACKED_LEN: usize = 1024;
 
 #[cfg(test)]
 mod tests {
@@ -265,8 +270,8 @@ mod tests {
     use super::*;
     use crate::proto::stat::tests::any_stat;
 
-    fn nodes(paths: &[&str]) -> Nodes {
-        let mut nodes = Nodes::default();
+    fn nodes(paths: &[&str]) -> NodeStore {
+        let mut nodes = NodeStore::default();
         for path in paths {
             nodes.put(CachedNode::new(&(*path).into(), Vec::new(), Stat::default()));
         }
@@ -303,7 +308,7 @@ mod tests {
     fn nodes_below_missing_children_are_missing_too() {
         let nodes = nodes(&PATHS);
         let missing = |path, names: &[&str]| -> Vec<String> {
-            let missing = nodes.not_below(path, &names.iter().collect());
+            let missing = nodes.below_missing_children(path, &names.iter().collect());
             missing.iter().map(ToString::to_string).collect()
         };
         assert_eq!(
@@ -320,13 +325,13 @@ mod tests {
         let nodes = nodes(&PATHS);
         let asked =
             ["/", "/a", "/a/b", "/a/b.d", "/none", "/ab", "/a/b-c/y", "/a/b", "/a/b0", "/a"];
-        let known = nodes.known(asked);
+        let known = nodes.look_up(asked);
         for (path, known) in asked.iter().zip(known) {
             assert_eq!(known.stat.is_some(), nodes.get(path).is_some(), "{path}");
             let has_children = !nodes.children(path).is_empty();
             assert!(known.may_have_children || !has_children, "{path}");
         }
-        let below = |path| nodes.known([path]).remove(0).may_have_children;
+        let below = |path| nodes.look_up([path]).remove(0).may_have_children;
         assert!(below("/a") && below("/a/b/z") && !below("/a/b.d") && !below("/ab"));
     }
 
@@ -347,7 +352,7 @@ mod tests {
             if is_sorted {
                 asked.sort();
             }
-            let known = nodes.known(asked.iter().map(String::as_str));
+            let known = nodes.look_up(asked.iter().map(String::as_str));
             prop_assert_eq!(known.len(), asked.len());
             for (path, known) in asked.iter().zip(known) {
                 prop_assert_eq!(known.stat.is_some(), stored.contains(path));
@@ -361,7 +366,7 @@ mod tests {
             children in prop::collection::vec("[ab.0]{1,2}", 0..20),
         ) {
             let nodes = nodes(&stored.iter().map(String::as_str).collect::<Vec<_>>());
-            let found = nodes.not_below("/a", &children.iter().map(String::as_str).collect());
+            let found = nodes.below_missing_children("/a", &children.iter().map(String::as_str).collect());
             let name = |path: &str| path.split('/').nth(2).map(str::to_owned);
             let missing: Vec<Arc<str>> = stored
                 .iter()
@@ -376,7 +381,7 @@ mod tests {
             path in "/.{0,40}",
             data in prop_oneof![
                 prop::collection::vec(any::<u8>(), 0..100),
-                (MOST_PACKED - 1..MOST_PACKED + 2).prop_map(|len| vec![7; len]),
+                (MAX_PACKED_LEN - 1..MAX_PACKED_LEN + 2).prop_map(|len| vec![7; len]),
             ],
             stat in any_stat(),
         ) {

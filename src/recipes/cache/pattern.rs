@@ -2,90 +2,90 @@
 
 use crate::path;
 
-/// `/svc/*/addr`, step by step.
+/// A pattern such as `/svc/*/addr`, split at its slashes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Pattern {
-    steps: Vec<Step>,
+pub(crate) struct GlobPattern {
+    segments: Vec<Segment>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Step {
+enum Segment {
     /// One name: `*` stands for any characters in it, `?` for one.
     Name(String),
     /// `**`: any number of names, including none.
     Any,
 }
 
-impl Pattern {
+impl GlobPattern {
     pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
         path::validate(text)?;
-        let step = |name: &str| match name {
-            "**" => Ok(Step::Any),
+        let segment = |name: &str| match name {
+            "**" => Ok(Segment::Any),
             name if name.contains("**") => Err("** stands for whole names, alone between slashes"),
-            name => Ok(Step::Name(name.to_owned())),
+            name => Ok(Segment::Name(name.to_owned())),
         };
-        let steps = names(text).map(step).collect::<Result<_, _>>()?;
-        Ok(Self { steps })
+        let segments = names(text).map(segment).collect::<Result<_, _>>()?;
+        Ok(Self { segments })
     }
 
-    /// The path above all that match: the names before the first wildcard.
+    /// Returns the part of the pattern before its first wildcard. All matches are at or below it.
     pub(crate) fn root(&self) -> String {
-        let fixed = self.steps.iter().map_while(|step| match step {
-            Step::Name(name) if !name.contains(['*', '?']) => Some(name.as_str()),
+        let fixed = self.segments.iter().map_while(|segment| match segment {
+            Segment::Name(name) if !name.contains(['*', '?']) => Some(name.as_str()),
             _ => None,
         });
         fixed.fold(String::from("/"), |root, name| path::join(&root, name))
     }
 
     pub(crate) fn matches(&self, path: &str) -> bool {
-        self.after(path).last() == Some(&true)
+        self.matched_prefixes(path).last() == Some(&true)
     }
 
     /// Whether paths below `path` may match.
-    pub(crate) fn leads(&self, path: &str) -> bool {
-        self.after(path).iter().rev().skip(1).any(|reached| *reached)
+    pub(crate) fn may_match_below(&self, path: &str) -> bool {
+        self.matched_prefixes(path).iter().rev().skip(1).any(|reached| *reached)
     }
 
     /// Whether `path`, or paths below it, may match.
-    pub(crate) fn concerns(&self, path: &str) -> bool {
-        self.after(path).contains(&true)
+    pub(crate) fn is_relevant(&self, path: &str) -> bool {
+        self.matched_prefixes(path).contains(&true)
     }
 
-    /// How many steps the names of `path` can match, as a set: `true` at 3 if they match the first
-    /// three. At the last index they match the whole pattern.
-    fn after(&self, path: &str) -> Vec<bool> {
-        let mut reached = vec![false; self.steps.len() + 1];
+    /// Returns which prefixes of the pattern match `path`: index 3 is `true` if the first three
+    /// segments do. The last index stands for the whole pattern.
+    fn matched_prefixes(&self, path: &str) -> Vec<bool> {
+        let mut reached = vec![false; self.segments.len() + 1];
         if let Some(start) = reached.first_mut() {
             *start = true;
         }
-        self.skip_any(&mut reached);
+        self.extend_over_double_stars(&mut reached);
         for name in names(path) {
             let mut next = vec![false; reached.len()];
-            for (at, step) in self.steps.iter().enumerate() {
+            for (at, segment) in self.segments.iter().enumerate() {
                 if !reached.get(at).is_some_and(|reached| *reached) {
                     continue;
                 }
-                let to = match step {
-                    Step::Any => at,
-                    Step::Name(wanted) if is_like(wanted, name) => at + 1,
-                    Step::Name(_) => continue,
+                let to = match segment {
+                    Segment::Any => at,
+                    Segment::Name(pattern) if name_matches(pattern, name) => at + 1,
+                    Segment::Name(_) => continue,
                 };
                 if let Some(next) = next.get_mut(to) {
                     *next = true;
                 }
             }
-            self.skip_any(&mut next);
+            self.extend_over_double_stars(&mut next);
             reached = next;
         }
         reached
     }
 
-    /// Also skips each `**`, which may stand for no names.
-    fn skip_any(&self, reached: &mut [bool]) {
+    /// Extends each matched prefix over a following `**`, which may match no name at all.
+    fn extend_over_double_stars(&self, reached: &mut [bool]) {
         let mut before = false;
         for (at, reached) in reached.iter_mut().enumerate() {
             *reached |= before;
-            before = *reached && self.steps.get(at) == Some(&Step::Any);
+            before = *reached && self.segments.get(at) == Some(&Segment::Any);
         }
     }
 }
@@ -94,33 +94,36 @@ fn names(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter(|name| !name.is_empty())
 }
 
-/// Whether `name` matches `wanted`, which may contain `*` and `?`. Backtracks to the last `*` only,
-/// so the steps are at most the product of both lengths.
-fn is_like(wanted: &str, name: &str) -> bool {
-    let (wanted, name): (Vec<char>, Vec<char>) = (wanted.chars().collect(), name.chars().collect());
-    let (mut at, mut read) = (0, 0);
+/// Whether `name` matches `pattern`, which may contain `*` and `?`. Backtracks to the last `*`
+/// only, so the time is at most the product of both lengths.
+fn name_matches(pattern: &str, name: &str) -> bool {
+    let pattern: Vec<char> = pattern.chars().collect();
+    let name: Vec<char> = name.chars().collect();
+    let mut at = 0;
+    let mut name_at = 0;
     let mut star: Option<(usize, usize)> = None;
-    while let Some(char) = name.get(read) {
-        match wanted.get(at) {
+    while let Some(char) = name.get(name_at) {
+        match pattern.get(at) {
             Some('*') => {
-                star = Some((at + 1, read));
+                star = Some((at + 1, name_at));
                 at += 1;
             }
             Some(one) if *one == '?' || one == char => {
                 at += 1;
-                read += 1;
+                name_at += 1;
             }
             _ => match star {
                 // The star takes one more character.
                 Some((after, from)) => {
                     star = Some((after, from + 1));
-                    (at, read) = (after, from + 1);
+                    at = after;
+                    name_at = from + 1;
                 }
                 None => return false,
             },
         }
     }
-    wanted.iter().skip(at).all(|char| *char == '*')
+    pattern.iter().skip(at).all(|char| *char == '*')
 }
 
 #[cfg(test)]
@@ -129,13 +132,16 @@ mod tests {
 
     #[track_caller]
     fn check(pattern: &str, root: &str, yes: &[&str], no: &[&str]) {
-        let parsed = Pattern::parse(pattern).expect("a pattern");
+        let parsed = GlobPattern::parse(pattern).expect("a pattern");
         assert_eq!(parsed.root(), root, "{pattern}");
         for path in yes {
             assert!(parsed.matches(path), "{pattern} is to match {path}");
             let mut above = *path;
             while let Some(parent) = path::parent(above) {
-                assert!(parsed.leads(parent), "{pattern} is to lead from {parent} to {path}");
+                assert!(
+                    parsed.may_match_below(parent),
+                    "{pattern} is to lead from {parent} to {path}"
+                );
                 above = parent;
             }
         }
@@ -177,21 +183,21 @@ mod tests {
 
     #[test]
     fn pattern_leads_only_where_something_may_match() {
-        let pattern = Pattern::parse("/svc/*/addr").expect("a pattern");
+        let pattern = GlobPattern::parse("/svc/*/addr").expect("a pattern");
         for path in ["/", "/svc", "/svc/a"] {
-            assert!(pattern.leads(path) && pattern.concerns(path), "{path}");
+            assert!(pattern.may_match_below(path) && pattern.is_relevant(path), "{path}");
         }
         for path in ["/other", "/svc/a/addr", "/svc/a/port", "/svc/a/addr/x"] {
-            assert!(!pattern.leads(path), "{path}");
+            assert!(!pattern.may_match_below(path), "{path}");
         }
-        assert!(pattern.concerns("/svc/a/addr") && !pattern.concerns("/svc/a/port"));
-        assert!(Pattern::parse("/a/**").expect("a pattern").leads("/a/b/c"));
+        assert!(pattern.is_relevant("/svc/a/addr") && !pattern.is_relevant("/svc/a/port"));
+        assert!(GlobPattern::parse("/a/**").expect("a pattern").may_match_below("/a/b/c"));
     }
 
     #[test]
     fn what_is_no_pattern_is_refused() {
         for text in ["", "a", "/a/", "/a//b", "/a**", "/**a/b", "/a/***", "/a/../b"] {
-            assert!(Pattern::parse(text).is_err(), "{text}");
+            assert!(GlobPattern::parse(text).is_err(), "{text}");
         }
     }
 
@@ -199,9 +205,9 @@ mod tests {
     fn many_stars_take_no_time() {
         let pattern = format!("/{}b", "*a".repeat(200));
         let name = format!("/{}", "a".repeat(2_000));
-        assert!(!Pattern::parse(&pattern).expect("a pattern").matches(&name));
+        assert!(!GlobPattern::parse(&pattern).expect("a pattern").matches(&name));
         let deep = format!("{}/b", "/**/a".repeat(50));
         let path = "/a".repeat(200);
-        assert!(!Pattern::parse(&deep).expect("a pattern").matches(&path));
+        assert!(!GlobPattern::parse(&deep).expect("a pattern").matches(&path));
     }
 }

@@ -84,7 +84,7 @@ pub struct Cache {
     target: Target,
     tree: Arc<Waitable<Tree>>,
     /// Dropping it ends the task.
-    _alive: Arc<TaskHandle>,
+    _task: Arc<TaskHandle>,
 }
 
 impl Cache {
@@ -111,21 +111,21 @@ impl Cache {
     /// [`Error::Invalid`] if `path` is not a legal path, [`Error::Closed`].
     pub fn start(client: &Client, path: &str) -> Result<Self> {
         path::validate(path).map_err(|why| Error::invalid("start", path, why))?;
-        Self::of(client, path, false)
+        Self::launch(client, path, false)
     }
 
     pub(crate) fn open_until(client: &Client, path: &str, deadline: Deadline) -> Result<Self> {
         path::validate(path).map_err(|why| Error::invalid("open", path, why))?;
-        let cache = Self::of(client, path, true)?;
+        let cache = Self::launch(client, path, true)?;
         cache.target.run(deadline, "open", |call| cache.tree.wait_filled(call))?;
         Ok(cache)
     }
 
-    fn of(client: &Client, path: &str, is_awaited: bool) -> Result<Self> {
+    fn launch(client: &Client, path: &str, is_awaited: bool) -> Result<Self> {
         let target = Target::of(client.clone(), path.into(), [].into());
         let tree = Arc::new(Waitable::new(Tree::default()));
-        let alive = TreeSync::start(client, &target.path, tree.clone(), None, is_awaited)?;
-        Ok(Self { target, tree, _alive: alive })
+        let task = TreeSync::start(client, &target.path, tree.clone(), None, is_awaited)?;
+        Ok(Self { target, tree, _task: task })
     }
 
     /// Returns the path of the root.
@@ -152,8 +152,9 @@ impl Cache {
         self.tree.lock().snapshot()
     }
 
-    /// Returns the nodes that have changed since the call that has set `known`, and sets it again.
-    /// Returns `None` if they are no longer remembered: then take a [`snapshot`](Self::snapshot).
+    /// Returns the nodes that have changed since the tree's change counter was `known`, and updates
+    /// `known`. Returns `None` if they are no longer remembered: then take a
+    /// [`snapshot`](Self::snapshot).
     pub(crate) fn changed_since(&self, known: &mut u64) -> Option<Vec<ChangedNode>> {
         self.tree.lock().changed_since(known)
     }
@@ -189,7 +190,7 @@ impl Cache {
         self.target.run(Deadline::after(timeout), "wait_fresh", |call| {
             let client = &self.target.client;
             call.wait_until(&[&self.tree.waiters, &client.shared().waiters], || {
-                self.tree.lock().result(call, |tree| {
+                self.tree.lock().find_or_end(call, |tree| {
                     if is_current(client, || tree.fresh_on()) { Some(()) } else { None }
                 })
             })?
@@ -231,17 +232,19 @@ impl Cache {
     /// }
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
-    // A name for the type would hide that the nodes are as `snapshot` returns them.
+    // A type alias would hide that the nodes have the type that `snapshot` returns.
     #[allow(clippy::type_complexity)]
     #[must_use = "`snapshot` returns the nodes alone"]
     pub fn subscribe_with_snapshot(&self) -> (Vec<(Arc<str>, Arc<NodeData>)>, CacheEvents) {
         let (listener, events) = unbounded();
-        // Under one lock: a change between the two would be in neither or in both.
+        // Subscribe and copy under one lock, so that each change is either in the snapshot or in
+        // the events.
         let mut tree = self.tree.lock();
         if tree.ended.is_none() {
             tree.listeners.push(listener);
         }
-        let (target, nodes) = (self.target.clone(), tree.snapshot());
+        let target = self.target.clone();
+        let nodes = tree.snapshot();
         (nodes, CacheEvents { target, tree: self.tree.clone(), events })
     }
 
@@ -301,7 +304,7 @@ impl CacheEvents {
         self.target.deadline()
     }
 
-    /// Waits until `next` makes something of the events that have arrived.
+    /// Waits until `next`, which reads the queued events, returns something.
     pub(crate) fn find<T>(&self, deadline: Deadline, next: impl Fn() -> Option<T>) -> Result<T> {
         self.target.run(deadline, ("recv", "a change"), |call| self.tree.find(call, |_| next()))
     }

@@ -12,11 +12,11 @@ use crate::recipes::common::target::Target;
 
 pub(crate) struct Child {
     pub(crate) name: String,
-    /// Empty if this client may not read them.
+    /// Empty if this client may not read the node.
     pub(crate) data: Vec<u8>,
     /// All zero if the node is [hidden](Existence::Hidden).
     pub(crate) stat: Stat,
-    /// Why the data may not be read.
+    /// The `NoAuth` error, if this client may not read the node.
     pub(crate) refused: Option<Error>,
 }
 
@@ -25,14 +25,19 @@ impl Child {
         Self { name: name.to_owned(), data, stat, refused: None }
     }
 
-    /// A child whose data this client may not read, if it was `found` afterwards.
+    /// Returns a child whose read was refused with `error`, or `None` if it no longer exists.
     pub(super) fn refused(name: &str, error: Error, found: Existence) -> Option<Self> {
-        let (name, stat) = (name.to_owned(), found.stat().unwrap_or_default());
-        found.exists().then(|| Self { name, data: Vec::new(), stat, refused: Some(error) })
+        let name = name.to_owned();
+        let stat = found.stat().unwrap_or_default();
+        if found.exists() {
+            Some(Self { name, data: Vec::new(), stat, refused: Some(error) })
+        } else {
+            None
+        }
     }
 }
 
-/// The child called `name`. `Invalid` if that is not a legal name of a node.
+/// Returns the target for the child called `name`. Fails if that is not a legal name of a node.
 pub(crate) fn child(target: &Target, op: &'static str, name: &str) -> Result<Target> {
     let path = target.below(name);
     let legal = if name.contains('/') {
@@ -44,12 +49,12 @@ pub(crate) fn child(target: &Target, op: &'static str, name: &str) -> Result<Tar
     Ok(target.at(path))
 }
 
-/// The names of the children, sorted; none if there is no such node.
+/// Returns the names of the children, sorted. The list is empty if the node does not exist.
 pub(crate) fn names(target: &Target, op: &'static str) -> Result<ChildNames> {
     target.run(target.deadline(), op, |call| list(target, call))
 }
 
-/// The children whose names are `wanted`, in the order of their names.
+/// Reads the children whose names are `wanted`, in the order of their names.
 pub(crate) fn read(
     target: &Target,
     op: &'static str,
@@ -60,10 +65,10 @@ pub(crate) fn read(
     })
 }
 
-/// The children that `choose` returns from the sorted names, in its order.
+/// Reads the children that `choose` selects from the sorted names, in the order that it returns.
 ///
 /// They are read together, in two round trips. Reads that fail are repeated one by one until the
-/// call ends: one lost answer must not fail the whole list.
+/// call ends: one lost reply must not fail the whole list.
 pub(crate) fn read_chosen(
     target: &Target,
     call: &Call<'_>,
@@ -81,30 +86,30 @@ pub(crate) fn read_chosen(
             Err(error) if target.client.scope().is_retryable(&error) => {
                 read_one(target, call, name)?
             }
-            answer => child_of(target, call, name, answer)?,
+            reply => child_of(target, call, name, reply)?,
         });
     }
     Ok(children)
 }
 
-/// The child called `name`, or `None` if there is none.
+/// Reads the child called `name`. Returns `None` if it does not exist.
 pub(crate) fn read_one(target: &Target, call: &Call<'_>, name: &str) -> Result<Option<Child>> {
-    let answer = call.read(&target.client, op::GetData::new(target.below(name)));
-    child_of(target, call, name, answer)
+    let reply = call.read(&target.client, op::GetData::new(target.below(name)));
+    child_of(target, call, name, reply)
 }
 
 fn child_of(
     target: &Target,
     call: &Call<'_>,
     name: &str,
-    answer: Result<(Vec<u8>, Stat)>,
+    reply: Result<(Vec<u8>, Stat)>,
 ) -> Result<Option<Child>> {
-    match answer {
+    match reply {
         Ok(read) => Ok(Some(Child::read(name, read))),
-        // Deleted since they were listed.
+        // The child was deleted after it was listed.
         Err(error) if error.is_no_node() => Ok(None),
-        // Anybody who may create a child can keep its data to themselves. But its existence is no
-        // secret, and it must not hide the others.
+        // Any client can create an unreadable child. Return it without data, so that it does not
+        // fail the whole list.
         Err(error) if error.code() == Some(Code::NoAuth) => {
             Ok(Child::refused(name, error, call.exists(&target.client, &target.below(name))?))
         }

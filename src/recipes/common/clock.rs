@@ -6,29 +6,29 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Milliseconds since 1970, not rounded up.
+/// Returns the milliseconds since 1970, rounded down.
 pub(crate) fn now_ms() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// The time after `delay`. Where no clock shows that it is 1970, which [`ms_of`] refuses.
+/// Returns the time `delay` from now. On overflow, returns 1970, which [`ms_of`] refuses.
 pub(crate) fn after(delay: Duration) -> SystemTime {
     SystemTime::now().checked_add(delay).unwrap_or(UNIX_EPOCH)
 }
 
-/// Milliseconds since 1970, rounded up: what waits for them does not come too early. `None` for
-/// what is not after 1970, or too far.
+/// Returns the milliseconds since 1970, rounded up so that a delayed item is never due too early.
+/// Returns `None` unless the result is positive and fits.
 pub(crate) fn ms_of(time: SystemTime) -> Option<i64> {
     let since = time.duration_since(UNIX_EPOCH).ok()?;
     let ms = since.as_nanos().div_ceil(1_000_000);
     i64::try_from(ms).ok().filter(|ms| *ms > 0)
 }
 
-/// The point in time that is so many milliseconds after 1970.
+/// Returns the time `ms` milliseconds after 1970.
 pub(crate) fn time_of(ms: i64) -> SystemTime {
     let since = Duration::from_millis(u64::try_from(ms).unwrap_or(0));
-    // No clock shows that: as good as never.
+    // A time that `SystemTime` cannot hold becomes 1970.
     UNIX_EPOCH.checked_add(since).unwrap_or(UNIX_EPOCH)
 }
 

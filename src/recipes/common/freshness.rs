@@ -16,33 +16,34 @@ pub(crate) fn is_current(client: &Client, last_read: impl FnOnce() -> Option<u64
         && last_read().is_some_and(|connection| connection >= client.shared().connection())
 }
 
-/// The read of a state.
+/// What is needed to tell whether the result of a read is still fresh.
 #[derive(Clone, Debug)]
-pub(crate) struct Reading {
-    /// Has news once the watch of the read has fired or ended.
+pub(crate) struct StateRead {
+    /// The events of the watch that the read has set.
     pub(crate) events: WatchEvents,
     /// The last connection on which the state was read or compared.
     pub(crate) connection: u64,
 }
 
-/// Whether the state that a recipe has passed to the program is fresh.
+/// Whether the state that a recipe has passed to the caller is fresh.
 #[derive(Debug, Default)]
-pub(crate) struct Freshness(Mutex<Readings>);
+pub(crate) struct Freshness(Mutex<LastReads>);
 
 #[derive(Debug, Default)]
-struct Readings {
-    /// That of the program's state. `None` if the program has none, or an old one.
-    published: Option<Reading>,
-    /// That of the state that is being passed to the program.
-    next: Option<Reading>,
+struct LastReads {
+    /// The read of the state that the caller has. `None` if the caller has no state, or a stale
+    /// state.
+    published: Option<StateRead>,
+    /// The read of the state that is being passed to the caller.
+    next: Option<StateRead>,
 }
 
 impl Freshness {
     pub(crate) fn is_fresh(&self, client: &Client) -> bool {
         is_current(client, || {
-            let readings = self.0.lock();
-            let reading = readings.published.as_ref()?;
-            if reading.events.has_news() { None } else { Some(reading.connection) }
+            let reads = self.0.lock();
+            let read = reads.published.as_ref()?;
+            if read.events.has_news() { None } else { Some(read.connection) }
         })
     }
 
@@ -51,25 +52,25 @@ impl Freshness {
         is_current(client, || Some(self.0.lock().published.as_ref()?.connection))
     }
 
-    /// Notes the read of a state that the program does not have yet.
-    pub(crate) fn prepare(&self, reading: Option<Reading>) {
-        self.0.lock().next = reading;
+    /// Notes the read of a state that the caller does not have yet.
+    pub(crate) fn prepare(&self, read: Option<StateRead>) {
+        self.0.lock().next = read;
     }
 
-    /// Notes that the program has the state that was read last.
+    /// Notes that the caller has the state that was read last.
     pub(crate) fn publish(&self) {
-        let mut readings = self.0.lock();
-        readings.published = readings.next.clone();
+        let mut reads = self.0.lock();
+        reads.published = reads.next.clone();
     }
 
-    /// Notes that the program's state is still that of the servers on `connection`.
+    /// Notes that a comparison on `connection` has found the caller's state unchanged.
     pub(crate) fn confirm(&self, connection: u64) {
-        if let Some(reading) = &mut self.0.lock().published {
-            reading.connection = connection;
+        if let Some(read) = &mut self.0.lock().published {
+            read.connection = connection;
         }
     }
 
-    /// Notes that the program's state is an old one.
+    /// Notes that the caller's state is stale.
     pub(crate) fn clear(&self) {
         self.0.lock().published = None;
     }

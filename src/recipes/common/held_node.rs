@@ -170,8 +170,9 @@ impl HeldNode {
         Self::wait(&[self], &[], Deadline::after(timeout), || self.poll_loss())
     }
 
-    /// Watches the `nodes`, and waits until `poll` returns something. `poll` has to poll the loss of
-    /// each node. It is called again when a node may be lost, and when one of the `lists` is woken.
+    /// Watches the `nodes`, and waits until `poll` returns something. `poll` has to poll the loss
+    /// of each node. It is called again when a node may be lost, and when one of the `lists` is
+    /// woken.
     pub(crate) fn wait<T>(
         nodes: &[&Self],
         lists: &[&Waiters],

@@ -7,40 +7,40 @@ use std::fmt::Write as _;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Value<'t> {
     Text(String),
-    /// A number, `true`, `null`, a list, an object: as it is written.
+    /// The source text of any other value: a number, `true`, `null`, a list or an object.
     Other(&'t str),
 }
 
-/// Reads an object and nothing else.
+/// Parses a text that consists of one object, and returns its members.
 pub(crate) fn object(text: &str) -> Option<Vec<(String, Value<'_>)>> {
-    let mut reader = Reader { text, is_strict: false };
+    let mut reader = JsonReader { text, is_strict: false };
     let mut members = Vec::new();
     reader.expect("{")?;
-    if !reader.skip("}") {
+    if !reader.eat("}") {
         loop {
-            reader.space();
+            reader.skip_space();
             let name = reader.text()?;
             reader.expect(":")?;
             members.push((name, reader.value()?));
-            if !reader.skip(",") {
+            if !reader.eat(",") {
                 break;
             }
         }
         reader.expect("}")?;
     }
-    reader.space();
-    reader.text.is_empty().then_some(members)
+    reader.skip_space();
+    if reader.text.is_empty() { Some(members) } else { None }
 }
 
-/// Whether this is a value of any kind, and nothing else.
+/// Whether the text consists of exactly one valid JSON value.
 pub(crate) fn is_value(text: &str) -> bool {
-    let mut reader = Reader { text, is_strict: true };
-    let passed = reader.pass(DEPTH).is_some();
-    reader.space();
-    passed && reader.text.is_empty()
+    let mut reader = JsonReader { text, is_strict: true };
+    let is_valid = reader.skip_value(MAX_DEPTH).is_some();
+    reader.skip_space();
+    is_valid && reader.text.is_empty()
 }
 
-/// Writes a text as Python's `json.dumps` does: all of it ASCII.
+/// Writes a JSON string as Python's `json.dumps` does, with all non-ASCII characters escaped.
 pub(crate) fn write_text(text: &str, to: &mut String) {
     to.push('"');
     for c in text.chars() {
@@ -55,7 +55,7 @@ pub(crate) fn write_text(text: &str, to: &mut String) {
             ' '..='~' => to.push(c),
             _ => {
                 for unit in c.encode_utf16(&mut [0; 2]) {
-                    // To a String, which takes everything.
+                    // Writing to a `String` cannot fail.
                     let _ = write!(to, "\\u{unit:04x}");
                 }
             }
@@ -64,63 +64,63 @@ pub(crate) fn write_text(text: &str, to: &mut String) {
     to.push('"');
 }
 
-/// What is left to read.
-struct Reader<'t> {
+/// A cursor over the text that is left to read.
+struct JsonReader<'t> {
     text: &'t str,
-    /// Whether words that JSON does not have are refused. Others write some: Python has `NaN`.
+    /// Whether to reject literals that are not valid JSON, such as the `NaN` that Python writes.
     is_strict: bool,
 }
 
-impl<'t> Reader<'t> {
-    fn space(&mut self) {
+impl<'t> JsonReader<'t> {
+    fn skip_space(&mut self) {
         self.text = self.text.trim_start_matches([' ', '\t', '\n', '\r']);
     }
 
-    /// Whether `token` came next; then it is read.
-    fn skip(&mut self, token: &str) -> bool {
-        self.space();
+    /// Consumes `token` if it comes next, and returns whether it did.
+    fn eat(&mut self, token: &str) -> bool {
+        self.skip_space();
         let rest = self.text.strip_prefix(token);
         self.text = rest.unwrap_or(self.text);
         rest.is_some()
     }
 
     fn expect(&mut self, token: &str) -> Option<()> {
-        self.skip(token).then_some(())
+        if self.eat(token) { Some(()) } else { None }
     }
 
     fn value(&mut self) -> Option<Value<'t>> {
-        self.space();
+        self.skip_space();
         if self.text.starts_with('"') {
             return self.text().map(Value::Text);
         }
         let start = self.text;
-        self.pass(DEPTH)?;
+        self.skip_value(MAX_DEPTH)?;
         let read = start.len().checked_sub(self.text.len())?;
         start.get(..read).map(Value::Other)
     }
 
-    /// Passes over a value of any kind.
-    fn pass(&mut self, depth: usize) -> Option<()> {
-        self.space();
+    /// Skips a value of any kind.
+    fn skip_value(&mut self, depth: usize) -> Option<()> {
+        self.skip_space();
         let depth = depth.checked_sub(1)?;
         if self.text.starts_with('"') {
             return self.text().map(drop);
         }
-        for (open, close, named) in [("[", "]", false), ("{", "}", true)] {
-            if !self.skip(open) {
+        for (open, close, has_names) in [("[", "]", false), ("{", "}", true)] {
+            if !self.eat(open) {
                 continue;
             }
-            if self.skip(close) {
+            if self.eat(close) {
                 return Some(());
             }
             loop {
-                if named {
-                    self.space();
+                if has_names {
+                    self.skip_space();
                     self.text()?;
                     self.expect(":")?;
                 }
-                self.pass(depth)?;
-                if !self.skip(",") {
+                self.skip_value(depth)?;
+                if !self.eat(",") {
                     return self.expect(close);
                 }
             }
@@ -128,9 +128,9 @@ impl<'t> Reader<'t> {
         let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '+' | '-' | '.');
         let rest = self.text.trim_start_matches(is_part);
         let word = self.text.strip_suffix(rest)?;
-        let read = if self.is_strict { is_literal(word) } else { !word.is_empty() };
+        let is_valid = if self.is_strict { is_literal(word) } else { !word.is_empty() };
         self.text = rest;
-        read.then_some(())
+        if is_valid { Some(()) } else { None }
     }
 
     fn text(&mut self) -> Option<String> {
@@ -147,9 +147,11 @@ impl<'t> Reader<'t> {
                     'f' => 12,
                     'u' => {
                         let (digits, rest) = chars.as_str().split_at_checked(4)?;
-                        let all = digits.bytes().all(|b| b.is_ascii_hexdigit());
+                        if !digits.bytes().all(|b| b.is_ascii_hexdigit()) {
+                            return None;
+                        }
                         chars = rest.chars();
-                        u16::from_str_radix(digits, 16).ok().filter(|_| all)?
+                        u16::from_str_radix(digits, 16).ok()?
                     }
                     c @ ('"' | '\\' | '/') => c as u16,
                     _ => return None,
@@ -179,5 +181,5 @@ fn is_literal(word: &str) -> bool {
     is_number || matches!(word, "true" | "false" | "null")
 }
 
-/// How deep lists and objects may be within each other; the stack has an end.
-const DEPTH: usize = 32;
+/// The maximum nesting of lists and objects, which protects the stack.
+const MAX_DEPTH: usize = 32;

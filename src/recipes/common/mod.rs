@@ -18,7 +18,7 @@
 //! # Adding a recipe
 //!
 //! 1. Choose the family in `src/recipes` whose page answers the same question, and add a file
-//!    there. A family may use those of the layers below it, see `scripts/check-layers`.
+//!    there. A family may use the families of the layers below it, see `scripts/check-layers`.
 //! 2. Hold a [`Target`](target::Target). Each public method runs as
 //!    `self.target.run(deadline, "method", |call| …)`, and each request goes through that
 //!    [`Call`](crate::client::call::Call): it handles deadlines, cancels, lost connections and

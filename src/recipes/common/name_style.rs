@@ -27,7 +27,7 @@ pub enum NameStyle {
 }
 
 impl NameStyle {
-    /// A unique name for one node, up to the number that the server appends.
+    /// Returns a unique name for one node, without the sequence number that the server appends.
     pub(crate) fn unique(self, mark: &str) -> String {
         match self {
             Self::Kazoo => {

@@ -27,7 +27,7 @@ use crate::recipes::common::children::Child;
 use crate::recipes::common::stop::unless_silent;
 use crate::session::features::ServerFeature;
 
-/// A node of this process.
+/// An ephemeral node that this process has created.
 #[derive(Clone, Debug)]
 pub(crate) struct ProtectedNode {
     pub(crate) session: Session,
@@ -37,13 +37,13 @@ pub(crate) struct ProtectedNode {
     pub(crate) fence: i64,
 }
 
-/// What to create.
+/// The description of a node that is to be created.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeOptions<'a> {
     pub(crate) parent: &'a str,
-    /// The parent's data, should it be missing and have to be created.
+    /// The data for the parent, if the parent has to be created.
     pub(crate) parent_data: &'a [u8],
-    /// The unique name, up to the number that the server appends if the mode is sequential.
+    /// The unique name, without the number that the server appends if the mode is sequential.
     pub(crate) unique: String,
     /// One of the ephemeral modes.
     pub(crate) mode: CreateMode,
@@ -59,9 +59,9 @@ impl NodeOptions<'_> {
             .acl(self.acl.iter().cloned())
     }
 
-    /// Sends a delete right behind an abandoned create, if the whole name is known. The search for
-    /// the node needs answers, and until then a double barrier would count it.
-    fn take_back(&self, session: &Session) {
+    /// Sends a delete right behind an abandoned create, if the whole name is known. The usual
+    /// clean-up first searches for the node, and a double barrier would count the node meanwhile.
+    fn delete_abandoned(&self, session: &Session) {
         if self.mode == CreateMode::Ephemeral {
             Background::of(session).delete(path::join(self.parent, &self.unique));
         }
@@ -69,7 +69,7 @@ impl NodeOptions<'_> {
 }
 
 impl ProtectedNode {
-    /// Creates the node, and returns with it the children of its parent if they are known.
+    /// Creates the node, and also returns the children of its parent if they are known.
     ///
     /// Takes one round trip if the parent exists. The list of children is requested right behind
     /// the create, so it includes the new node. Fails only if the call or the session ends, or the
@@ -91,11 +91,11 @@ impl ProtectedNode {
         Self::create_with(session, options, false, call).map(|(own, _)| own)
     }
 
-    /// Like [`create`](Self::create), but requests the children only if `lists` is true.
+    /// Like [`create`](Self::create), but requests the children only if `lists_children` is true.
     pub(crate) fn create_with(
         session: &Session,
         options: &NodeOptions<'_>,
-        lists: bool,
+        lists_children: bool,
         call: &Call<'_>,
     ) -> Result<(Self, Option<ChildNames>)> {
         let mut attempts = UniqueCreate::begin(session, options.parent, &options.unique);
@@ -103,27 +103,28 @@ impl ProtectedNode {
             let with_stat = session.knows(ServerFeature::CreateWithStat);
             let create = if with_stat { options.create().with_stat() } else { options.create() };
             let created = call.submit_auxiliary(session, create);
-            // If this fails, the caller lists the children again.
-            let listed = lists.then(|| call.submit(session, op::GetChildren::new(options.parent)));
+            // If this list fails, the caller lists the children again.
+            let list = op::GetChildren::new(options.parent);
+            let listed = if lists_children { Some(call.submit(session, list)) } else { None };
             match created.and_then(|created| call.wait(created)) {
                 Ok(Created { path, stat: Some(stat), .. }) => {
                     let listed = listed.map(|listed| call.wait(listed?)).transpose();
                     if listed.is_err() {
-                        call.check().inspect_err(|_| options.take_back(session))?;
+                        call.check().inspect_err(|_| options.delete_abandoned(session))?;
                     }
-                    break (Self::of(session, path, &stat, call)?, listed.ok().flatten());
+                    break (Self::if_owned(session, path, &stat, call)?, listed.ok().flatten());
                 }
                 Ok(Created { path, stat: None, .. }) => {
-                    // A server before 3.5 does not return it with the create.
+                    // A server before 3.5 returns no stat with the create.
                     let found = call.exists(session, &path)?;
-                    if let Some(own) = Self::found(session, path, found, call)? {
+                    if let Some(own) = Self::adopt(session, path, found, call)? {
                         break (own, None);
                     }
                 }
                 Err(error) if with_stat && error.code() == Some(Code::Unimplemented) => {}
                 Err(error) => {
                     if error.applied() == Applied::Unknown && call.check().is_err() {
-                        options.take_back(session);
+                        options.delete_abandoned(session);
                     }
                     if let Some(own) = Self::recover(error, session, options, &mut attempts, call)?
                     {
@@ -149,7 +150,8 @@ impl ProtectedNode {
             let both =
                 Transaction::new().check(lock.path.as_str(), Version::Any).op(options.create());
             let created = match call.auxiliary().write(session, both, Repeat::IfNotApplied) {
-                // Both nodes have the same owner: the transaction checked the first.
+                // Both nodes have the same owner: the transaction has checked that the lock's node
+                // exists.
                 Ok(results) => results.iter().find_map(OpResult::created).map(|created| Self {
                     session: session.clone(),
                     path: created.path.clone(),
@@ -176,7 +178,8 @@ impl ProtectedNode {
         call: &Call<'_>,
     ) -> Result<Option<Self>> {
         if error.is_no_node() {
-            // Nobody used the parent yet, or it was a container, or somebody deleted it.
+            // The parent was never created, or it was deleted since, for example as an empty
+            // container.
             let parent =
                 EnsurePath { data: options.parent_data, ..EnsurePath::parents(options.acl) };
             parent.create(&call.auxiliary(), session, options.parent)?;
@@ -185,20 +188,21 @@ impl ProtectedNode {
         let is_own =
             |found: Existence| found.stat().is_none_or(|stat| stat.ephemeral_owner == session.id());
         let found = attempts.recover(error, is_own, session, call)?;
-        found.map_or(Ok(None), |(path, found)| Self::found(session, path, found, call))
+        found.map_or(Ok(None), |(path, found)| Self::adopt(session, path, found, call))
     }
 
-    /// The node that was `found` at `path`, or `None` if the create is to be repeated.
-    fn found(
+    /// Returns the node that was `found` at `path`, or `None` if the create is to be repeated.
+    fn adopt(
         session: &Session,
         path: String,
         found: Existence,
         call: &Call<'_>,
     ) -> Result<Option<Self>> {
         match found {
-            Existence::Present(stat) => Self::of(session, path, &stat, call).map(Some),
+            Existence::Present(stat) => Self::if_owned(session, path, &stat, call).map(Some),
             Existence::Absent => Ok(None),
-            // Only the reply to another create can tell the fence.
+            // A hidden node does not show its czxid, which is the fence. Delete it and create it
+            // again.
             Existence::Hidden => {
                 match call.auxiliary().write(session, op::Delete::new(path), Repeat::Idempotent) {
                     Err(error) if !error.is_no_node() => Err(error),
@@ -208,9 +212,9 @@ impl ProtectedNode {
         }
     }
 
-    /// The node at `path`, if it belongs to `session`. It does not if the session began on a server
-    /// without a quorum and got its id later.
-    fn of(session: &Session, path: String, stat: &Stat, call: &Call<'_>) -> Result<Self> {
+    /// Returns the node at `path`, and fails unless `session` owns it. The owner differs if the
+    /// session began on a read-only server, and got its id later.
+    fn if_owned(session: &Session, path: String, stat: &Stat, call: &Call<'_>) -> Result<Self> {
         if stat.ephemeral_owner != session.id() {
             return Err(Error::SessionExpired { sent: true, at: call.at() });
         }
@@ -250,7 +254,8 @@ impl ProtectedNode {
         call.run(|call| unless_silent(&self.session, call, delete)).map_err(Error::continued)
     }
 
-    /// Deletes the node without waiting: repeated until the node or the session is gone.
+    /// Deletes the node without waiting. The delete is retried until the node or the session is
+    /// gone.
     pub(crate) fn delete_in_background(&self) {
         Background::of(&self.session).delete(self.path.clone());
     }
@@ -267,8 +272,8 @@ pub(crate) fn watch_other(
     let read = call.watch(client, |watcher| op::GetData::new(node.as_str()).watcher(watcher));
     let watched = match read {
         Ok((read, watch)) => Ok(Some((Child::read(name, read), watch))),
-        // The other client may forbid this one to read its node. Then there are no events of the
-        // node, but there are of its parent.
+        // The other client may forbid us to read its node. Then the node causes no events, so watch
+        // its parent's children.
         Err(error) if error.code() == Some(Code::NoAuth) => {
             let listed =
                 call.watch(client, |watcher| op::GetChildren::new(parent).watcher(watcher));

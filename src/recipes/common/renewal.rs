@@ -16,11 +16,15 @@ pub(crate) struct NodeCopy {
 }
 
 impl NodeCopy {
-    /// Takes the replies to `getData` and `getACL`. Returns `None` if the ACL is incomplete: without
-    /// the permission ADMIN, the hash of each password reads `x`. A copy would lock everybody out.
+    /// Takes the replies to `getData` and `getACL`. Returns `None` if the ACL is incomplete:
+    /// without the permission ADMIN, the hash of each password reads `x`. A copy would lock
+    /// everybody out.
     pub(crate) fn new(path: String, (data, stat): (Vec<u8>, Stat), acl: Vec<Acl>) -> Option<Self> {
         let is_hidden = |entry: &Acl| entry.scheme == "digest" && entry.id.ends_with(":x");
-        (!acl.iter().any(is_hidden)).then_some(Self { path, data, version: stat.version, acl })
+        if acl.iter().any(is_hidden) {
+            return None;
+        }
+        Some(Self { path, data, version: stat.version, acl })
     }
 
     /// Returns the transaction that deletes the node and creates it again, and does the same with

@@ -13,20 +13,22 @@ use crate::io::session_lease::{Loss, SessionLease};
 /// Runs the `work` of a release, which ends with [`Error::Timeout`] as soon as the session of
 /// `client` is silent. The caller continues in the background, as after any timeout.
 ///
-/// Otherwise each release of a program that stops during an outage would wait for a whole call
-/// timeout. `work` must not set an interrupt of its own. If it ends with the session or the client,
-/// the call's error keeps what it says of a lost reply, although the writes are auxiliary.
+/// Otherwise each release in a process that stops during an outage would wait for a whole call
+/// timeout. `work` must not set an interrupt of its own. If the session or the client ends
+/// meanwhile, the call's error still reports a write with a lost reply, although that write is
+/// auxiliary.
 pub(crate) fn unless_silent<T>(
     client: &Client,
     call: &Call<'_>,
     work: impl FnOnce(&Call<'_>) -> Result<T>,
 ) -> Result<T> {
-    // In a forked child, nobody would release the lock of the lease.
+    // In a forked child, the mutex of the lease may be locked for ever.
     if client.shared().is_forked() {
         return work(call);
     }
-    // Not the lease of a guard: the session may have survived its loss, and a server may reply.
-    let silence = Silence { client, lease: client.shared().lease() };
+    // Use the client's current lease. A guard's lease may be lost although the session has
+    // survived, and a server replies again.
+    let silence = SilenceSignal { client, lease: client.shared().lease() };
     let result = work(&call.interrupted_by(&silence));
     if result.as_ref().is_err_and(|error| error.is_lost() || error.is_terminal()) {
         call.note_write(&result);
@@ -40,17 +42,17 @@ pub(crate) fn unless_silent<T>(
     })
 }
 
-/// No server has confirmed the session in time, and nothing else ends the call.
-struct Silence<'a> {
+/// A signal that is set when no server has confirmed the session in time.
+struct SilenceSignal<'a> {
     client: &'a Client,
     lease: Arc<SessionLease>,
 }
 
-impl Signal for Silence<'_> {
+impl Signal for SilenceSignal<'_> {
     fn is_set(&self) -> bool {
         let Some(loss) = self.lease.loss() else { return false };
         let (epoch, state) = self.client.shared().epoch_and_state();
-        // The end of the client, or of the handle's session, is the better error.
+        // If the client or the handle's session has ended, the call reports that error instead.
         let is_open = !state.is_terminal() && loss != Loss::Closed;
         let pin = self.client.scope().pin;
         is_open && pin.is_none_or(|pin| pin == epoch && loss == Loss::Silence)

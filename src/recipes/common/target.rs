@@ -1,4 +1,5 @@
-//! What every recipe is made of: a client, a path, the ACL of the nodes it creates, and its calls.
+//! The common part of every recipe's handle: a client, a path, the ACL of the nodes it creates, and
+//! its calls.
 
 use std::fmt;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Sends nothing. `Invalid` if `path` is not a legal path, or is "/".
+    /// Sends nothing. Fails if `path` is not a legal path, or is "/".
     pub(crate) fn new(client: &Client, recipe: &'static str, path: &str) -> Result<Self> {
         check_path(path, recipe)?;
         Ok(Self {
@@ -34,7 +35,7 @@ impl Target {
         })
     }
 
-    /// With a path that was checked before.
+    /// Creates a target for a path that the caller has validated.
     pub(crate) fn of(client: Client, path: Arc<str>, acl: Arc<[Acl]>) -> Self {
         Self { client, path, acl, cancel: Cancel::default() }
     }
@@ -43,48 +44,50 @@ impl Target {
         self.acl = acl.into_iter().collect();
     }
 
-    /// The same client and ACL at another path. A cancel ends the calls of both.
+    /// Returns a target with the same client and ACL at another path. A cancel ends the calls of
+    /// both.
     pub(crate) fn at(&self, path: String) -> Self {
         Self { path: path.into(), ..self.clone() }
     }
 
-    /// The same client, path and ACL. A cancel of one does not end the calls of the other.
+    /// Returns a copy whose calls are cancelled separately.
     pub(crate) fn with_own_cancel(&self) -> Self {
         Self { cancel: Cancel::default(), ..self.clone() }
     }
 
-    /// The same, for a thread of this crate: see [`Client::non_owning`].
+    /// Returns a copy for a background thread; see [`Client::non_owning`].
     pub(crate) fn non_owning(&self) -> Self {
         Self { client: self.client.non_owning(), ..self.clone() }
     }
 
-    /// Returns the value of this type that the client's handles for this node share. Those that are
-    /// bound to a session have their own.
+    /// Returns the value of this type that the client's handles for this node share. Handles that
+    /// are bound to a session share a separate value.
     pub(crate) fn shared_state<T: Default + Send + Sync + 'static>(&self) -> Arc<Registered<T>> {
         let scope = self.client.scope();
         let name = format!("{:?}{}{}", scope.pin, scope.chroot.prefix(), self.path);
         scope.shared.registry.get(name)
     }
 
-    /// The path of a node below.
+    /// Returns the path of the child `name`.
     pub(crate) fn below(&self, name: &str) -> String {
         path::join(&self.path, name)
     }
 
-    /// How many operations on nodes below, with names of this length, fit into one transaction.
+    /// Returns how many operations on children with names of this length fit into one transaction.
     /// Half of the request remains free for data.
-    pub(crate) fn max_batch_len(&self, name: usize) -> usize {
+    pub(crate) fn max_batch_len(&self, name_len: usize) -> usize {
         let scope = self.client.scope();
-        let path = scope.chroot.prefix().len() + self.path.len() + name;
-        scope.max_request / 2 / (path + BESIDE_PATH)
+        let path = scope.chroot.prefix().len() + self.path.len() + name_len;
+        scope.max_request / 2 / (path + OP_OVERHEAD_BYTES)
     }
 
-    /// The deadline of a call that begins now, by the client's call timeout.
+    /// Returns the deadline of a call that begins now, from the client's call timeout.
     pub(crate) fn deadline(&self) -> Deadline {
         self.client.call_deadline()
     }
 
-    /// Whether the handle continues in the next session. One that is bound to a session does not.
+    /// Whether the handle continues in the next session. A handle that is bound to a session does
+    /// not.
     pub(crate) fn may_renew(&self) -> bool {
         self.client.scope().pin.is_none()
     }
@@ -114,8 +117,7 @@ impl Target {
         self.run(self.deadline(), op, |call| call.try_to(work))
     }
 
-    /// Creates the node at `path`, as a parent of others, and the nodes above it, where they are
-    /// missing. All are empty.
+    /// Creates the node at `path` and its ancestors where they are missing, all as empty parents.
     pub(crate) fn ensure(&self, call: &Call<'_>, path: &str) -> Result<()> {
         EnsurePath::parents(&self.acl).create(&call.auxiliary(), &self.client, path)
     }
@@ -132,8 +134,8 @@ impl fmt::Debug for Target {
     }
 }
 
-/// What an operation takes beside its path, with an ordinary ACL.
-const BESIDE_PATH: usize = 100;
+/// The size of an operation with an ordinary ACL, without its path and its data.
+const OP_OVERHEAD_BYTES: usize = 100;
 
 /// Refuses "/" and illegal paths.
 pub(crate) fn check_path(path: &str, recipe: &'static str) -> Result<()> {

@@ -21,7 +21,7 @@ impl<T> Waitable<T> {
         Self { value: Mutex::new(value), waiters: Waiters::default() }
     }
 
-    /// Locks the value, to read it: only [`change`](Self::change) wakes the threads that wait.
+    /// Locks the value for reading. Only [`change`](Self::change) wakes the threads that wait.
     pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
         self.value.lock()
     }
@@ -58,7 +58,7 @@ impl<T> Waitable<T> {
 
 impl<T> Waitable<Option<T>> {
     /// Takes the value out while `work` runs, so that one thread at a time uses it.
-    pub(crate) fn lend<U>(
+    pub(crate) fn with_exclusive<U>(
         &self,
         call: &Call<'_>,
         work: impl FnOnce(&mut T) -> Result<U>,

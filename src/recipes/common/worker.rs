@@ -1,9 +1,9 @@
-//! A background thread for a recipe that runs the program's code. It belongs to a handle, and works
+//! A background thread for a recipe that runs the caller's code. It belongs to a handle, and works
 //! in rounds until the handle closes it or no further round can succeed. Other recipes use a
 //! [task](crate::client::task).
 //!
-//! A round that fails does not end the thread. What a server refuses now (no permission, a node
-//! that cannot be read) it may allow later, and nobody would start the thread again.
+//! A round that fails does not end the thread. A server may later allow what it refuses now, for
+//! example after an ACL was corrected, and nobody would start the thread again.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -21,31 +21,31 @@ use crate::io::clean_ups::CleanUp;
 use crate::io::handoff::waiters::{Waiters, sleep};
 use crate::recipes::common::waitable::Waitable;
 
-/// The handle's side. Dropping it closes the thread without waiting for it.
+/// The handle of a worker thread. Dropping it closes the thread without waiting for it.
 pub(crate) struct Worker {
-    work: Arc<WorkerContext>,
+    context: Arc<WorkerContext>,
     thread: ThreadId,
     name: &'static str,
     scope: Arc<Scope>,
 }
 
-/// The thread's side.
+/// The state that the worker thread shares with its handle.
 #[derive(Default)]
 pub(crate) struct WorkerContext {
     cancel: Cancel,
-    /// Whether the user's code runs, which may take its time.
+    /// Whether the thread is in the caller's code, which may run for any time.
     in_user_code: AtomicBool,
-    progress: Waitable<Progress>,
+    state: Waitable<WorkerState>,
 }
 
 #[derive(Default)]
-struct Progress {
+struct WorkerState {
     is_closed: bool,
     /// Why the last round failed, until the next one begins.
-    failed: Option<Error>,
-    /// The last pause after a failure.
-    pause: Duration,
-    /// From the close to the end, the thread releases what it holds.
+    failure: Option<Error>,
+    /// The last backoff after a failure.
+    backoff: Duration,
+    /// Between the close and its end, the thread counts as a clean-up.
     clean_up: Option<CleanUp>,
     /// How the thread ended.
     ended: Option<Result<()>>,
@@ -58,21 +58,21 @@ impl Worker {
         client: &Client,
         run: impl FnOnce(&WorkerContext) -> Result<()> + Send + 'static,
     ) -> Result<Self> {
-        let work = Arc::new(WorkerContext::default());
-        let working = work.clone();
+        let context = Arc::new(WorkerContext::default());
+        let thread_context = context.clone();
         let run = move || {
-            let ended = catch_unwind(AssertUnwindSafe(|| run(&working)));
+            let ended = catch_unwind(AssertUnwindSafe(|| run(&thread_context)));
             let panicked = || Error::invalid("work", "", "a callback panicked");
-            working.progress.change(|progress| {
-                progress.ended = Some(ended.unwrap_or_else(|_| Err(panicked())));
-                progress.clean_up = None;
+            thread_context.state.change(|state| {
+                state.ended = Some(ended.unwrap_or_else(|_| Err(panicked())));
+                state.clean_up = None;
             });
         };
         let thread = thread::Builder::new()
             .name(name.into())
             .spawn(run)
             .map_err(|source| Error::Start { source: Arc::new(source) })?;
-        Ok(Self { work, thread: thread.thread().id(), name, scope: client.scope().clone() })
+        Ok(Self { context, thread: thread.thread().id(), name, scope: client.scope().clone() })
     }
 
     /// Returns why the last round failed, until the next one begins; or why the thread ended.
@@ -80,18 +80,18 @@ impl Worker {
         if let Err(forked) = self.scope.check_fork(self.name, "") {
             return Some(forked);
         }
-        let progress = self.work.progress.lock();
-        let ended = progress.ended.clone().and_then(Result::err);
-        ended.or_else(|| progress.failed.clone())
+        let state = self.context.state.lock();
+        let ended = state.ended.clone().and_then(Result::err);
+        ended.or_else(|| state.failure.clone())
     }
 
     /// Returns the list that is woken when the [failure](Self::failure) changes.
     pub(crate) fn waiters(&self) -> &Waiters {
-        &self.work.progress.waiters
+        &self.context.state.waiters
     }
 
     pub(crate) fn is_running(&self) -> bool {
-        !self.scope.shared.is_forked() && self.work.progress.lock().ended.is_none()
+        !self.scope.shared.is_forked() && self.context.state.lock().ended.is_none()
     }
 
     /// Ends the thread after the current round, and ends the waits of that round.
@@ -100,17 +100,18 @@ impl Worker {
         if self.scope.shared.is_forked() {
             return;
         }
-        self.work.progress.change(|progress| {
-            progress.is_closed = true;
-            if progress.ended.is_none() {
-                progress.clean_up = Some(self.scope.shared.clean_ups.begin());
+        self.context.state.change(|state| {
+            state.is_closed = true;
+            if state.ended.is_none() {
+                state.clean_up = Some(self.scope.shared.clean_ups.begin());
             }
         });
-        self.work.cancel.cancel();
+        self.context.cancel.cancel();
     }
 
-    /// Waits until the thread has ended, and returns how. `awaited` names the user's code that may
-    /// delay it; else it waits for a server. Does not wait if called on that thread.
+    /// Waits until the thread has ended, and returns its result. `awaited` names the caller's code
+    /// in the error, if that code is still running at the deadline. Does not wait if called on that
+    /// thread.
     pub(crate) fn wait_end(
         &self,
         deadline: Deadline,
@@ -121,12 +122,13 @@ impl Worker {
         if thread::current().id() == self.thread {
             return Ok(());
         }
-        let ended = sleep([self.waiters()], deadline.0, || self.work.progress.lock().ended.clone());
+        let ended = sleep([self.waiters()], deadline.0, || self.context.state.lock().ended.clone());
         ended.unwrap_or_else(|| {
             let at = At::new("close", path);
-            let error = match self.work.in_user_code.load(Ordering::SeqCst) {
-                true => Error::Recipe { why: RecipeError::TimedOut { awaited }, at },
-                false => Error::Timeout { sent: false, at },
+            let error = if self.context.in_user_code.load(Ordering::SeqCst) {
+                Error::Recipe { why: RecipeError::TimedOut { awaited }, at }
+            } else {
+                Error::Timeout { sent: false, at }
             };
             Err(error.continued())
         })
@@ -141,10 +143,10 @@ impl Drop for Worker {
 
 impl WorkerContext {
     pub(crate) fn is_closed(&self) -> bool {
-        self.progress.lock().is_closed
+        self.state.lock().is_closed
     }
 
-    /// Runs code of the user. Returns `Err` if it panics.
+    /// Runs the caller's code. Returns `Err` if it panics.
     pub(crate) fn run_user_code<T>(&self, code: impl FnOnce() -> T) -> thread::Result<T> {
         self.in_user_code.store(true, Ordering::SeqCst);
         let result = catch_unwind(AssertUnwindSafe(code));
@@ -161,18 +163,18 @@ impl WorkerContext {
         work: impl FnOnce(&Call<'_>) -> Result<T>,
     ) -> Result<T> {
         client.new_call(op, path).until(Deadline::NEVER).run_cancellable(&self.cancel, |call| {
-            // A close before the call began found nothing to cancel.
+            // A close just before this call has not cancelled it, so check here.
             if self.is_closed() { Err(call.error(RecipeError::Cancelled)) } else { work(call) }
         })
     }
 
-    /// Notes how a round ended, and pauses after a failure. `Err` if no further round can succeed:
-    /// the client is closed, or the session is gone and there is no next one (`may_renew` is
-    /// false).
+    /// Records how a round ended, and backs off after a failure. Fails if no further round can
+    /// succeed: the client is closed, or the session is gone and there is no next one (`may_renew`
+    /// is false).
     pub(crate) fn after_round(&self, round: Result<()>, may_renew: bool) -> Result<()> {
         let error = match round {
             Ok(()) => {
-                self.progress.lock().pause = Duration::ZERO;
+                self.state.lock().backoff = Duration::ZERO;
                 return Ok(());
             }
             Err(Error::Recipe { why: RecipeError::Cancelled, .. }) if self.is_closed() => {
@@ -183,19 +185,20 @@ impl WorkerContext {
         if error.is_terminal() || matches!(error, Error::SessionExpired { .. }) && !may_renew {
             return Err(error);
         }
-        let pause = self.progress.change(|progress| {
-            (progress.failed, progress.pause) = (Some(error), FAILED.after(progress.pause));
-            progress.pause
+        let backoff = self.state.change(|state| {
+            state.failure = Some(error);
+            state.backoff = FAILURE_BACKOFF.after(state.backoff);
+            state.backoff
         });
         let closed = || if self.is_closed() { Some(()) } else { None };
-        sleep([&self.progress.waiters], Deadline::after(pause).0, closed);
-        self.progress.lock().failed = None;
+        sleep([&self.state.waiters], Deadline::after(backoff).0, closed);
+        self.state.lock().failure = None;
         Ok(())
     }
 }
 
-/// The pauses after rounds that have failed.
-pub(crate) const FAILED: Backoff =
+/// The backoff after rounds that have failed.
+pub(crate) const FAILURE_BACKOFF: Backoff =
     Backoff::new(Duration::from_millis(100), Duration::from_secs(30));
 
 #[cfg(test)]
@@ -223,13 +226,13 @@ mod tests {
         let worker = Worker::start("zk-test", &client, move |work| {
             for round in [Err(refused()), Err(refused()), Ok(())] {
                 work.after_round(round, true)?;
-                sender.send(work.progress.lock().pause).expect("the test waits");
+                sender.send(work.state.lock().backoff).expect("the test waits");
             }
             Ok(())
         });
         let worker = worker.expect("a thread");
-        let pauses: Vec<_> = receiver.iter().collect();
-        assert_eq!(pauses, [FAILED.first, FAILED.first * 2, Duration::ZERO]);
+        let backoffs: Vec<_> = receiver.iter().collect();
+        assert_eq!(backoffs, [FAILURE_BACKOFF.first, FAILURE_BACKOFF.first * 2, Duration::ZERO]);
         worker.wait_end(Deadline::NEVER, "nobody", "/").expect("nothing is wrong");
         assert!(worker.failure().is_none());
     }
@@ -239,7 +242,7 @@ mod tests {
         let (client, _server) = unanswered();
         let (sender, receiver) = channel();
         let worker = Worker::start("zk-test", &client, move |work| {
-            work.progress.lock().pause = FAILED.longest;
+            work.state.lock().backoff = FAILURE_BACKOFF.longest;
             sender.send(()).expect("the test waits");
             work.after_round(Err(refused()), true)?;
             assert!(work.is_closed());
@@ -252,7 +255,7 @@ mod tests {
         }
         assert!(worker.is_running());
         worker.close();
-        let deadline = Deadline::after(FAILED.longest / 2);
+        let deadline = Deadline::after(FAILURE_BACKOFF.longest / 2);
         let ended = worker.wait_end(deadline, "nobody", "/");
         assert!(matches!(ended, Err(Error::Closed { .. })), "{ended:?}");
     }

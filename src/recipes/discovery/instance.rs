@@ -159,7 +159,8 @@ impl ServiceInstance {
                 return Err(why);
             }
         }
-        let (registered, kind) = (self.registered_ms, self.kind.word());
+        let registered = self.registered_ms;
+        let kind = self.kind.wire_name();
         let _ = write!(
             text,
             ",\"payload\":{payload},\"registrationTimeUTC\":{registered},\"serviceType\":\"{kind}\",\"uriSpec\":{uri_spec}"
@@ -224,8 +225,8 @@ impl ServiceInstance {
 impl ServiceKind {
     const ALL: [Self; 4] = [Self::Dynamic, Self::DynamicSequential, Self::Permanent, Self::Static];
 
-    /// Curator's name for it.
-    fn word(self) -> &'static str {
+    /// Returns Curator's name for this kind.
+    fn wire_name(self) -> &'static str {
         match self {
             Self::Dynamic => "DYNAMIC",
             Self::DynamicSequential => "DYNAMIC_SEQUENTIAL",
@@ -235,7 +236,7 @@ impl ServiceKind {
     }
 
     fn of(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.word() == word)
+        Self::ALL.into_iter().find(|kind| kind.wire_name() == word)
     }
 }
 

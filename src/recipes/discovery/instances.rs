@@ -14,23 +14,24 @@ use crate::recipes::discovery::ServiceInstance;
 #[derive(Clone)]
 pub struct ServiceCache {
     cache: Cache,
-    known: Arc<Mutex<Known>>,
+    parsed: Arc<Mutex<ParsedInstances>>,
 }
 
-/// What was made of the cache's nodes. Each node is parsed once for each change, not in each call.
+/// The instances that were parsed from the cache's nodes. Each node is parsed once for each change,
+/// not in each call.
 #[derive(Default)]
-struct Known {
-    /// For [`Cache::changed_since`].
+struct ParsedInstances {
+    /// The cache's change counter at the last update; see [`Cache::changed_since`].
     changes: u64,
-    /// Sorted: those of the nodes whose data is an instance.
+    /// The sorted paths of the nodes whose data is an instance.
     paths: Vec<Arc<str>>,
-    /// In the same order. Copied only if a pick still uses it when it changes.
+    /// The instances, in the same order. An update copies the list only while a picker uses it.
     instances: Arc<Vec<Arc<ServiceInstance>>>,
 }
 
 impl ServiceCache {
     pub(super) fn new(cache: Cache) -> Self {
-        Self { cache, known: Arc::default() }
+        Self { cache, parsed: Arc::default() }
     }
 
     /// Returns the instances, in the order of their ids, including those that are not enabled.
@@ -46,18 +47,18 @@ impl ServiceCache {
 
     /// Returns the instances without copying them.
     pub(super) fn shared_instances(&self) -> Arc<Vec<Arc<ServiceInstance>>> {
-        let mut known = self.known.lock();
-        // A change between this and the snapshot is noticed again by the next call.
-        let changed = self.cache.changed_since(&mut known.changes).unwrap_or_else(|| {
-            *known = Known { changes: known.changes, ..Known::default() };
+        let mut parsed = self.parsed.lock();
+        // If a node changes before the snapshot is taken, the next call parses it once more.
+        let changed = self.cache.changed_since(&mut parsed.changes).unwrap_or_else(|| {
+            *parsed = ParsedInstances { changes: parsed.changes, ..ParsedInstances::default() };
             self.cache.snapshot().into_iter().map(|(path, node)| (path, Some(node))).collect()
         });
         for (path, node) in changed {
             if path::parent(&path) == Some(self.cache.path()) {
-                known.set(path, node.and_then(|node| ServiceInstance::decode(&node.data)));
+                parsed.set(path, node.and_then(|node| ServiceInstance::decode(&node.data)));
             }
         }
-        known.instances.clone()
+        parsed.instances.clone()
     }
 
     /// Returns the underlying cache, for example to subscribe to its events.
@@ -66,7 +67,7 @@ impl ServiceCache {
     }
 }
 
-impl Known {
+impl ParsedInstances {
     fn set(&mut self, path: Arc<str>, instance: Option<ServiceInstance>) {
         let instances = Arc::make_mut(&mut self.instances);
         match (self.paths.binary_search(&path), instance.map(Arc::new)) {

@@ -34,10 +34,11 @@
 //!   that this client has no permission to read, are ignored.
 //!
 //! # What it does not promise
-//! * That a listed instance is running. A process that has died is listed until its session expires.
-//!   A process that is disconnected may be listed or not, and cannot know which.
+//! * That a listed instance is running. A process that has died is listed until its session
+//!   expires. A process that is disconnected may be listed or not, and cannot know which.
 //! * That two processes with the same id keep their records apart if an operator deletes the node
-//!   during an update: see [`PersistentNode`](crate::recipes::PersistentNode#what-it-does-not-promise).
+//!   during an update: see
+//!   [`PersistentNode`](crate::recipes::PersistentNode#what-it-does-not-promise).
 //!
 //! # Layout
 //!
@@ -239,7 +240,7 @@ impl Discovery {
         }
     }
 
-    /// A service, or an instance of it.
+    /// Returns the target of a service, or of one of its instances.
     fn below(&self, op: &'static str, names: &[&str]) -> Result<Target> {
         names
             .iter()

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::recipes::discovery::failures::Failures;
+use crate::recipes::discovery::failures::InstanceFailures;
 use crate::recipes::discovery::{ServiceCache, ServiceInstance};
 
 /// Picks an instance of a service, among those that are enabled and not down, without asking a
@@ -38,7 +38,7 @@ use crate::recipes::discovery::{ServiceCache, ServiceInstance};
 pub struct Picker {
     cache: ServiceCache,
     strategy: Strategy,
-    failures: Mutex<Failures>,
+    failures: Mutex<InstanceFailures>,
 }
 
 enum Strategy {
@@ -57,7 +57,7 @@ impl Picker {
 
     /// Picks one instance after the other, in the order of their ids.
     pub fn round_robin(cache: impl Borrow<ServiceCache>) -> Self {
-        // Programs that start together must not all begin with the same one.
+        // Processes that start together must not all begin with the same instance.
         let first = AtomicUsize::new(fastrand::usize(..));
         Self::of(cache.borrow().clone(), Strategy::RoundRobin(first))
     }
@@ -75,7 +75,7 @@ impl Picker {
     /// `window` has passed since the first of them. Defaults to 2 in 30 s, as in Curator.
     #[doc(alias("DownInstancePolicy"))]
     pub fn down_after(mut self, errors: u32, window: Duration) -> Self {
-        self.failures = Mutex::new(Failures::new(errors, window));
+        self.failures = Mutex::new(InstanceFailures::new(errors, window));
         self
     }
 
@@ -107,40 +107,42 @@ impl Picker {
     ) -> Option<Arc<ServiceInstance>> {
         let all = self.cache.shared_instances();
         let now = Instant::now();
-        let suits = |instance: &ServiceInstance| {
+        let is_eligible = |instance: &ServiceInstance| {
             let is_up = instance.enabled && self.failures.lock().is_up(instance, now);
             is_up && fit(instance)
         };
-        let suits_at = |at: &usize| all.get(*at).is_some_and(|instance| suits(instance));
+        let is_eligible_at =
+            |at: &usize| all.get(*at).is_some_and(|instance| is_eligible(instance));
         let random = || {
-            let mut draws = (0..DRAWS.min(all.len())).map(|_| fastrand::usize(..all.len()));
-            let search = || fastrand::choice(Vec::from_iter((0..all.len()).filter(suits_at)));
-            draws.find(suits_at).or_else(search)
+            let mut draws =
+                (0..MAX_RANDOM_DRAWS.min(all.len())).map(|_| fastrand::usize(..all.len()));
+            let search = || fastrand::choice(Vec::from_iter((0..all.len()).filter(is_eligible_at)));
+            draws.find(is_eligible_at).or_else(search)
         };
         let picked = match &self.strategy {
             Strategy::Random => random()?,
             Strategy::RoundRobin(next) => {
                 let mut found = None;
-                // Begins again if another thread has picked meanwhile.
+                // The search restarts if another thread has picked meanwhile.
                 let turn = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |next| {
                     let first = next.checked_rem(all.len())?;
-                    found = (first..all.len()).chain(0..first).find(suits_at);
+                    found = (first..all.len()).chain(0..first).find(is_eligible_at);
                     found.map(|at| at + 1)
                 });
                 turn.ok().and(found)?
             }
-            Strategy::Sticky(stuck) => loop {
-                // Not under the lock: `fit` is the program's code.
-                let before = stuck.lock().clone();
+            Strategy::Sticky(choice) => loop {
+                // Do not hold the lock during the search, because `fit` is the caller's code.
+                let before = choice.lock().clone();
                 let same = before.as_ref().and_then(|(at, instance)| {
                     let is_same = |at: &usize| all.get(*at).is_some_and(|it| it.id == instance.id);
-                    once(*at).chain(0..all.len()).find(is_same).filter(suits_at)
+                    once(*at).chain(0..all.len()).find(is_same).filter(is_eligible_at)
                 });
                 let at = same.or_else(random)?;
-                let mut stuck = stuck.lock();
-                // Unless another thread has chosen another one meanwhile.
-                if stuck.iter().map(|it| &it.1.id).eq(before.iter().map(|it| &it.1.id)) {
-                    *stuck = Some((at, all.get(at)?.clone()));
+                let mut choice = choice.lock();
+                // Store the choice, unless another thread has changed it meanwhile.
+                if choice.iter().map(|it| &it.1.id).eq(before.iter().map(|it| &it.1.id)) {
+                    *choice = Some((at, all.get(at)?.clone()));
                     break at;
                 }
             },
@@ -149,8 +151,8 @@ impl Picker {
     }
 }
 
-/// How many random instances are tried before all are looked at.
-const DRAWS: usize = 32;
+/// How many random instances are tried before the picker scans all instances.
+const MAX_RANDOM_DRAWS: usize = 32;
 
 impl fmt::Debug for Picker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

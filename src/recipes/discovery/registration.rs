@@ -45,7 +45,8 @@ impl Registration {
         }
         let record = instance.encode().map_err(invalid)?;
         let updated = self.kept.set_data(record);
-        // What is refused is not registered; what was not answered goes on in the background.
+        // A write without a reply continues in the background, so only a refusal keeps the old
+        // instance.
         if !matches!(updated, Err(Error::Refused { .. } | Error::Invalid { .. })) {
             self.instance = instance.clone();
         }

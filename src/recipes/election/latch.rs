@@ -61,7 +61,7 @@ use crate::recipes::lock::queue::LockQueue;
 #[doc(alias = "LeaderLatch")]
 pub struct Latch {
     queue: LockQueue,
-    shared: Arc<Shared>,
+    state: Arc<LatchState>,
     worker: Worker,
 }
 
@@ -75,8 +75,8 @@ pub enum CloseMode {
     Silent,
 }
 
-struct Shared {
-    silent: AtomicBool,
+struct LatchState {
+    is_silent: AtomicBool,
     stop: Arc<StopRequest>,
     leadership: Waitable<Option<Arc<Leadership>>>,
 }
@@ -87,17 +87,17 @@ impl Latch {
         listener: impl FnMut(Option<&Leadership>) + Send + 'static,
     ) -> Result<Self> {
         let queue = LockQueue { target: queue.target.with_own_cancel(), ..queue };
-        let shared = Arc::new(Shared {
-            // As a drop is.
-            silent: AtomicBool::new(true),
+        let state = Arc::new(LatchState {
+            // A drop closes the latch silently.
+            is_silent: AtomicBool::new(true),
             stop: Arc::default(),
             leadership: Waitable::default(),
         });
-        let running = shared.clone();
-        let own = LockQueue { target: queue.target.non_owning(), ..queue.clone() };
-        let run = move |work: &WorkerContext| running.run(&own, work, listener);
+        let thread_state = state.clone();
+        let thread_queue = LockQueue { target: queue.target.non_owning(), ..queue.clone() };
+        let run = move |work: &WorkerContext| thread_state.run(&thread_queue, work, listener);
         let worker = Worker::start("zk-latch", &queue.target.client, run)?;
-        Ok(Self { queue, shared, worker })
+        Ok(Self { queue, state, worker })
     }
 
     /// Whether this candidate leads now; see
@@ -108,7 +108,7 @@ impl Latch {
 
     /// Returns the fence of the leadership, or `None` if this candidate does not lead.
     pub fn fence(&self) -> Option<i64> {
-        let leadership = self.shared.leadership.lock();
+        let leadership = self.state.leadership.lock();
         leadership.as_ref().filter(|lead| lead.is_held()).map(|lead| lead.fence())
     }
 
@@ -130,7 +130,7 @@ impl Latch {
     pub fn wait_elected(&self, timeout: Duration) -> Result<()> {
         let deadline = Deadline::after(timeout);
         self.queue.target.run(deadline, ("wait_elected", "leadership"), |call| {
-            call.wait_until(&[&self.shared.leadership.waiters, self.worker.waiters()], || {
+            call.wait_until(&[&self.state.leadership.waiters, self.worker.waiters()], || {
                 if self.has_leadership() {
                     return Some(Ok(()));
                 }
@@ -159,7 +159,7 @@ impl Latch {
     /// Up to the client's call timeout (30 s by default), even if the listener is still running.
     /// It waits for a server only while the session is not [silent](Loss::Silence).
     pub fn close(self, mode: CloseMode) -> Result<()> {
-        self.close_by(mode, self.queue.target.deadline())
+        self.close_until(mode, self.queue.target.deadline())
     }
 
     /// Like [`close`](Self::close), but waits up to `timeout`.
@@ -167,11 +167,11 @@ impl Latch {
     /// # Errors
     /// See [`close`](Self::close).
     pub fn close_timeout(self, mode: CloseMode, timeout: Duration) -> Result<()> {
-        self.close_by(mode, Deadline::after(timeout))
+        self.close_until(mode, Deadline::after(timeout))
     }
 
-    fn close_by(&self, mode: CloseMode, deadline: Deadline) -> Result<()> {
-        self.shared.silent.store(mode == CloseMode::Silent, Ordering::SeqCst);
+    fn close_until(&self, mode: CloseMode, deadline: Deadline) -> Result<()> {
+        self.state.is_silent.store(mode == CloseMode::Silent, Ordering::SeqCst);
         self.stop();
         self.worker.wait_end(deadline, "the listener", self.path())
     }
@@ -181,9 +181,10 @@ impl Latch {
         if self.queue.target.client.shared().is_forked() {
             return;
         }
-        // First, or the thread would take the end of the term for a loss, and begin another.
+        // Close the worker first, or its thread would treat the stop as a loss, and begin another
+        // term.
         self.worker.close();
-        self.shared.stop.request();
+        self.state.stop.request();
     }
 }
 
@@ -193,7 +194,7 @@ impl Drop for Latch {
     }
 }
 
-impl Shared {
+impl LatchState {
     /// `queue` does not keep the client alive.
     fn run(
         &self,
@@ -201,23 +202,24 @@ impl Shared {
         work: &WorkerContext,
         listener: impl FnMut(Option<&Leadership>),
     ) -> Result<()> {
-        let mut earlier = Vec::new();
-        let closed = self.run_terms(queue, work, &mut earlier, listener);
+        let mut old_nodes = Vec::new();
+        let closed = self.run_terms(queue, work, &mut old_nodes, listener);
         let deadline = queue.target.deadline();
         let release =
-            |node: &ProtectedNode| unless_lost(node.release(deadline, "close", |_| false));
-        closed.and_then(|()| earlier.iter().try_for_each(release))
+            |node: &ProtectedNode| ignore_lost(node.release(deadline, "close", |_| false));
+        closed.and_then(|()| old_nodes.iter().try_for_each(release))
     }
 
-    /// `earlier` gets the nodes that are being deleted in the background.
+    /// Adds the nodes of finished terms, which are being deleted in the background, to `old_nodes`.
     fn run_terms(
         &self,
         queue: &LockQueue,
         work: &WorkerContext,
-        earlier: &mut Vec<ProtectedNode>,
+        old_nodes: &mut Vec<ProtectedNode>,
         mut listener: impl FnMut(Option<&Leadership>),
     ) -> Result<()> {
-        let (client, path) = (&queue.target.client, queue.path());
+        let client = &queue.target.client;
+        let path = queue.path();
         // After a panic the listener is called again the next time, like other callbacks.
         let mut notify = |leadership: Option<&Leadership>| {
             if work.run_user_code(|| listener(leadership)).is_err() {
@@ -229,16 +231,18 @@ impl Shared {
             let mut candidate = None;
             let elected = work.until_closed(client, "latch", path, |call| {
                 call.in_a_session(client, |session| {
-                    campaign(queue, session, &mut candidate, earlier, call)
+                    campaign(queue, session, &mut candidate, old_nodes, call)
                 })
             });
-            // `close` waits for this. Without a close, the drop deletes the node in the background.
+            // After a close, release the node here, so that `close` waits for it. Otherwise its
+            // drop deletes it in the background.
             if let Some(hold) = candidate.take_if(|_| work.is_closed()) {
-                return unless_lost(hold.release("close"));
+                return ignore_lost(hold.release("close"));
             }
-            earlier.extend(candidate.map(|hold| hold.own_node().clone()));
+            old_nodes.extend(candidate.map(|hold| hold.own_node().clone()));
             let leadership = match elected {
-                // Closed while the answer was on its way: the listener must not begin to lead now.
+                // The latch was closed while the reply was in flight, so the listener must not
+                // begin to lead now.
                 Ok(hold) if work.is_closed() => return Leadership(hold).resign(),
                 Ok(hold) => Arc::new(Leadership(hold)),
                 Err(error) => {
@@ -254,29 +258,31 @@ impl Shared {
                 }
             };
             work.after_round(Ok(()), may_renew)?;
-            // Before the listener, which may run for the whole term.
+            // Set the watch before the listener is called, because it may run for the whole term.
             leadership.held().watch();
             leadership.held().lose_at(self.stop.clone(), Loss::LatchClosed);
             self.set_leadership(Some(leadership.clone()));
             notify(Some(&leadership));
             leadership.wait_lost(Duration::MAX);
             self.set_leadership(None);
-            if !(work.is_closed() && self.silent.load(Ordering::SeqCst)) {
+            if !(work.is_closed() && self.is_silent.load(Ordering::SeqCst)) {
                 notify(None);
             }
             let node = leadership.own_node().clone();
-            // The only other reference was the one that `set_leadership` dropped.
-            if let (true, Some(leadership)) = (work.is_closed(), Arc::into_inner(leadership)) {
-                return leadership.resign();
+            if work.is_closed() {
+                // `set_leadership` has dropped the only other reference.
+                if let Some(leadership) = Arc::into_inner(leadership) {
+                    return leadership.resign();
+                }
             }
-            earlier.push(node);
+            old_nodes.push(node);
         }
         Ok(())
     }
 
     fn set_leadership(&self, leadership: Option<Arc<Leadership>>) {
         let before = self.leadership.change(|now| std::mem::replace(now, leadership));
-        // Not under the lock: it may be the last reference, and resign.
+        // Drop it outside the lock, because the drop of the last reference resigns.
         drop(before);
     }
 }
@@ -286,11 +292,11 @@ fn campaign(
     queue: &LockQueue,
     session: &Session,
     candidate: &mut Option<Hold>,
-    earlier: &mut Vec<ProtectedNode>,
+    old_nodes: &mut Vec<ProtectedNode>,
     call: &Call<'_>,
 ) -> Result<Hold> {
     *candidate = None;
-    forget_deleted(earlier, call)?;
+    forget_deleted(old_nodes, call)?;
     loop {
         *candidate = None;
         // While a server can reply, a close lets the create finish, so that the node is known.
@@ -298,8 +304,8 @@ fn campaign(
             ProtectedNode::create(session, &queue.new_node(), &call.deferring_cancel())?;
         let is_elected = queue.wait_for_turn(candidate.insert(Hold::new(node)), listed, call)?;
         if let Some(hold) = candidate.take_if(|_| is_elected) {
-            // They would be before it in the queue.
-            earlier.clear();
+            // The old nodes are gone, or they would be ahead of this node in the queue.
+            old_nodes.clear();
             return Ok(hold);
         }
     }
@@ -318,7 +324,7 @@ fn forget_deleted(nodes: &mut Vec<ProtectedNode>, call: &Call<'_>) -> Result<()>
 }
 
 /// A node that is lost needs no release.
-fn unless_lost(released: Result<()>) -> Result<()> {
+fn ignore_lost(released: Result<()>) -> Result<()> {
     released.or_else(|error| if error.is_lost() { Ok(()) } else { Err(error) })
 }
 

@@ -124,7 +124,7 @@ pub use observer::Observer;
 #[doc(alias = "LeaderSelector")]
 pub struct Election {
     queue: LockQueue,
-    /// What the next `cancel` requests of the leaders in `run` and `run_again`.
+    /// The stop request that the next `cancel` sends to the leaders in `run` and `run_again`.
     stop: Arc<Mutex<Arc<StopRequest>>>,
 }
 
@@ -279,7 +279,8 @@ impl Election {
     /// A leader in [`run`](Self::run) or [`run_again`](Self::run_again) can notice the cancel with
     /// [`should_stop`](Hold::should_stop).
     pub fn cancel(&self) {
-        // Under the lock: a `run_again` that begins now gets both signals, or neither.
+        // Hold the lock, so that a `run_again` that begins now gets both the cancel and the stop
+        // request, or neither.
         let mut stop = self.stop.lock();
         self.queue.target.cancel();
         std::mem::take(&mut *stop).request();
@@ -310,7 +311,8 @@ impl Election {
                 let Some(name) = observer::leader_among(&self.queue, &children) else {
                     return Ok(None);
                 };
-                // If there is none, it resigned meanwhile, and there may be another leader.
+                // If the node is gone, that leader has resigned meanwhile, so look for the next
+                // leader.
                 if let Some(leader) = children::read_one(target, call, name)? {
                     return Ok(Some(Contender::of(leader)));
                 }
@@ -346,7 +348,8 @@ impl Leadership {
     ///   leadership was lost.
     /// * [`Error::Timeout`](crate::Error::Timeout): the value may have been published.
     pub fn proclaim(&self, value: impl AsRef<[u8]>) -> Result<()> {
-        let (session, path) = (self.0.session(), self.0.path());
+        let session = self.0.session();
+        let path = self.0.path();
         let set = op::SetData::new(path, value.as_ref());
         session.new_call("proclaim", path).retry_until_deadline().run(|call| {
             match call.write(session, set, Repeat::Idempotent) {

@@ -1,4 +1,4 @@
-//! Watching from outside who leads.
+//! `Observer`: follows who leads, without being a candidate.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::proto::child_names::ChildNames;
-use crate::recipes::common::freshness::{Freshness, Reading};
+use crate::recipes::common::freshness::{Freshness, StateRead};
 use crate::recipes::common::protected_node::watch_other;
 use crate::recipes::common::waitable::Waitable;
 use crate::recipes::lock::queue::{Contender, LockQueue};
@@ -43,16 +43,16 @@ use crate::recipes::watch::try_recv::TryRecv;
 /// ```
 pub struct Observer {
     queue: LockQueue,
-    memory: Waitable<Option<Memory>>,
-    /// Not in the memory, which a waiting thread has.
+    last_seen: Waitable<Option<LastSeen>>,
+    /// Kept outside `last_seen`, because a waiting thread has taken that value out.
     freshness: Freshness,
 }
 
 #[derive(Default)]
-struct Memory {
+struct LastSeen {
     /// The leader that was returned last; `None` before the first.
     reported: Option<Option<Contender>>,
-    /// Has an event once there may be a change.
+    /// Fires when the leader may have changed.
     watch: Option<Watch>,
     /// `None` before the first read.
     reread: Option<Reread>,
@@ -62,7 +62,7 @@ impl Observer {
     pub(super) fn new(queue: LockQueue) -> Self {
         Self {
             queue,
-            memory: Waitable::new(Some(Memory::default())),
+            last_seen: Waitable::new(Some(LastSeen::default())),
             freshness: Freshness::default(),
         }
     }
@@ -93,7 +93,7 @@ impl Observer {
     /// # Errors
     /// Only the errors that every call can return; see [`Error`].
     pub fn try_recv(&self) -> Result<TryRecv<Contender>> {
-        self.queue.target.try_run("try_recv", |call| self.recv_by(call)).map(TryRecv::of)
+        self.queue.target.try_run("try_recv", |call| self.recv_in_call(call)).map(TryRecv::of)
     }
 
     /// Whether the client is connected, and no change was announced since the leader that was
@@ -103,27 +103,28 @@ impl Observer {
     }
 
     fn recv_until(&self, deadline: Deadline, op: &'static str) -> Result<Option<Contender>> {
-        self.queue.target.run(deadline, (op, "another leader"), |call| self.recv_by(call))
+        self.queue.target.run(deadline, (op, "another leader"), |call| self.recv_in_call(call))
     }
 
-    fn recv_by(&self, call: &Call<'_>) -> Result<Option<Contender>> {
-        self.memory.lend(call, |memory| self.next_leader(memory, call))
+    fn recv_in_call(&self, call: &Call<'_>) -> Result<Option<Contender>> {
+        self.last_seen.with_exclusive(call, |last_seen| self.next_leader(last_seen, call))
     }
 
-    fn next_leader(&self, memory: &mut Memory, call: &Call<'_>) -> Result<Option<Contender>> {
+    fn next_leader(&self, last_seen: &mut LastSeen, call: &Call<'_>) -> Result<Option<Contender>> {
         let scope = self.queue.target.client.scope();
         loop {
-            if let Some((watch, reread)) = memory.watch.as_ref().zip(memory.reread) {
+            if let Some((watch, reread)) = last_seen.watch.as_ref().zip(last_seen.reread) {
                 if scope.reread_reason(&reread, watch.has_news()).is_none() {
                     call.check_may_wait()?;
                     call.wait_for_reread(&[watch], reread, Deadline::NEVER)?;
                 }
             }
-            // Kept until there is a new one, so that a check without an event leaves it fresh.
-            let _last = memory.watch.take();
+            // Keep the old watch until the new watch is set, so that the observer stays fresh
+            // during a reread.
+            let _last = last_seen.watch.take();
             let session = call.session(&self.queue.target.client)?;
             let needs_sync =
-                memory.reread.is_some_and(|last| last.needs_sync(session.scope().connection()));
+                last_seen.reread.is_some_and(|last| last.needs_sync(session.scope().connection()));
             let caught_up = if needs_sync { call.catch_up(&session) } else { Ok(()) };
             match caught_up.and_then(|()| watch_leader(&self.queue, &session, call)) {
                 Err(Error::SessionExpired { .. }) => call.check()?,
@@ -131,12 +132,12 @@ impl Observer {
                 Ok(Some((leader, watch))) => {
                     let events = watch.events().clone();
                     self.freshness
-                        .prepare(Some(Reading { events, connection: scope.connection().number }));
+                        .prepare(Some(StateRead { events, connection: scope.connection().number }));
                     self.freshness.publish();
-                    memory.watch = Some(watch);
-                    memory.reread = Some(session.scope().schedule_reread(Coverage::Changes));
-                    if memory.reported.as_ref() != Some(&leader) {
-                        memory.reported = Some(leader.clone());
+                    last_seen.watch = Some(watch);
+                    last_seen.reread = Some(session.scope().schedule_reread(Coverage::Changes));
+                    if last_seen.reported.as_ref() != Some(&leader) {
+                        last_seen.reported = Some(leader.clone());
                         return Ok(leader);
                     }
                 }
@@ -146,8 +147,8 @@ impl Observer {
     }
 }
 
-/// Who leads, and a watch that has an event once that may change. `None` if the caller has to look
-/// again at once.
+/// Returns the leader, and a watch that fires when the leader may have changed. Returns `None` if
+/// the caller has to read again at once.
 fn watch_leader(
     queue: &LockQueue,
     session: &Session,
@@ -157,37 +158,31 @@ fn watch_leader(
     let children = match call.read(session, op::GetChildren::new(path)) {
         Err(error) if error.is_no_node() => {
             let (found, watch) = call.watch_exists(session, path)?;
-            return Ok(watch.filter(|_| !found.exists()).map(|watch| (None, watch)));
+            return Ok(if found.exists() { None } else { watch.map(|watch| (None, watch)) });
         }
         children => children?,
     };
     let Some(name) = leader_among(queue, &children) else {
         let read = |watcher| op::GetChildren::new(path).watcher(watcher);
-        let listed = call.watch(session, read);
-        let nobody = |children: &ChildNames| leader_among(queue, children).is_none();
-        return without_leader(listed.map(|(children, watch)| (nobody(&children), watch)));
+        return match call.watch(session, read) {
+            Ok((children, watch)) if leader_among(queue, &children).is_none() => {
+                Ok(Some((None, watch)))
+            }
+            Err(error) if !error.is_no_node() => Err(error),
+            // A candidate has appeared since the first list, or the parent was deleted.
+            _ => Ok(None),
+        };
     };
     // No later candidate can come before the leader, so its own node is all that has to be watched.
     let watched = watch_other(session, path, name, call)?;
     Ok(watched.map(|(leader, watch)| (Some(Contender::of(leader)), watch)))
 }
 
-/// No leader, if that was still so (`true`) when the watch was set.
-fn without_leader(seen: Result<(bool, Watch)>) -> Result<Option<(Option<Contender>, Watch)>> {
-    match seen {
-        Ok((true, watch)) => Ok(Some((None, watch))),
-        Ok((false, _)) => Ok(None),
-        // The parent was created or deleted in between.
-        Err(error) if error.is_no_node() => Ok(None),
-        Err(error) => Err(error),
-    }
-}
-
 pub(super) fn leader_among<'c>(queue: &LockQueue, children: &'c ChildNames) -> Option<&'c str> {
     let first = who_holds::ordered(children, queue.role.company()).first().copied()?;
     // A candidate whose number is exhausted never leads.
     let decision = who_holds::decide(children, first, queue.role.rivals(), 1);
-    (decision == Decision::Held).then_some(first)
+    if decision == Decision::Held { Some(first) } else { None }
 }
 
 impl fmt::Debug for Observer {

@@ -11,7 +11,7 @@ use crate::error::{Applied, Error, RecipeError, Result};
 use crate::proto::stat::Stat;
 use crate::recipes::common::stop::unless_silent;
 use crate::recipes::common::worker::{Worker, WorkerContext};
-use crate::recipes::lease::{Lease, is_overtaken};
+use crate::recipes::lease::{Lease, is_conflict};
 use crate::recipes::lock::guard::Hold;
 
 /// A held lease.
@@ -26,16 +26,16 @@ pub struct HeldLease {
     /// The data that was written.
     record: Vec<u8>,
     end: Instant,
-    /// The releases of the handle so far.
+    /// How often the handle had released a lease when this guard was created.
     releases: u64,
 }
 
 impl HeldLease {
     pub(super) fn new(lease: Lease, fence: i64, record: Vec<u8>, end: Instant) -> Self {
         let releases = {
-            let mut memory = lease.memory();
-            memory.end = Some(end);
-            memory.releases
+            let mut history = lease.history();
+            history.end = Some(end);
+            history.releases
         };
         Self { lease, fence, record, end, releases }
     }
@@ -44,7 +44,7 @@ impl HeldLease {
     /// lease was acquired, and the time that has passed in this process since. It does not ask a
     /// server. It returns false once a later guard of the same handle has released the lease.
     pub fn is_held(&self) -> bool {
-        Instant::now() < self.end && self.lease.memory().releases == self.releases
+        Instant::now() < self.end && self.lease.history().releases == self.releases
     }
 
     /// Returns the end of the lease.
@@ -87,7 +87,7 @@ impl HeldLease {
     pub fn release(self) -> Result<()> {
         let target = &self.lease.queue.target;
         let released = self.lease.run(target.deadline(), "release", |call| {
-            unless_silent(&target.client, call, |call| self.release_by(call))
+            unless_silent(&target.client, call, |call| self.release_in_call(call))
         });
         match released {
             Err(error @ Error::Timeout { .. }) if Instant::now() < self.end => {
@@ -97,19 +97,22 @@ impl HeldLease {
         }
     }
 
-    /// The release waits for the lease's lock, which background requests cannot do.
+    /// Continues the release on a thread. It waits for the lease's lock, which background requests
+    /// cannot do.
     fn release_in_background(mut self) -> Result<()> {
-        // It may be the last handle, whose drop closes the client.
+        // The thread must not own the client. This clone keeps the client alive until the thread
+        // has started.
         let target = self.lease.queue.target.clone();
         self.lease.queue.target = target.with_own_cancel().non_owning();
         let release = move |_: &WorkerContext| {
-            self.lease.run(Deadline(Some(self.end)), "release", |call| self.release_by(call))
+            self.lease.run(Deadline(Some(self.end)), "release", |call| self.release_in_call(call))
         };
-        // The drop does not end this call. It lets a `detach` wait for it.
+        // Dropping the worker does not end this call. It marks the thread as a clean-up, which a
+        // `detach` waits for.
         Worker::start("zk-release", &target.client, release).map(drop)
     }
 
-    fn release_by(&self, call: &Call<'_>) -> Result<()> {
+    fn release_in_call(&self, call: &Call<'_>) -> Result<()> {
         if self.lease.find_other_holder(call)?.is_some() {
             return Err(call.error(RecipeError::NotHeld));
         }
@@ -121,14 +124,14 @@ impl HeldLease {
                 Ok(None)
             }
             // The lock was lost.
-            Err(error) if is_overtaken(&error) => Ok(None),
-            // If an earlier attempt may have deleted the record, it did.
+            Err(error) if is_conflict(&error) => Ok(None),
+            // The record is not ours, and no earlier attempt of ours can have deleted it.
             Ok(false) if !is_unsure => Err(call.error(RecipeError::NotHeld)),
             deleted => deleted.map(|_| Some(())),
         })
     }
 
-    /// Deletes the record. `false` if it is gone, or of another holder.
+    /// Deletes the record. Returns false if it is gone, or belongs to another holder.
     fn delete(&self, lock: &Hold, call: &Call<'_>) -> Result<bool> {
         let node = self.lease.node();
         let session = lock.session();
@@ -139,16 +142,17 @@ impl HeldLease {
         if !self.owns(&data, &stat, lock, call)? {
             return Ok(false);
         }
-        let mut memory = self.lease.memory();
-        (memory.end, memory.releases) = (None, memory.releases + 1);
-        drop(memory);
+        let mut history = self.lease.history();
+        history.end = None;
+        history.releases = history.releases + 1;
+        drop(history);
         let delete =
             Transaction::new().check(lock.path(), Version::Any).delete(node.as_str(), stat.version);
         call.write(session, delete, Repeat::IfNotApplied).map(|_| true)
     }
 
-    /// Whether this is the guard's record, or the copy of it that was created together with a new
-    /// parent when the sequence numbers were used up.
+    /// Whether this is the guard's record. A copy counts too: when the lock's sequence numbers are
+    /// used up, the parent and the record are created again in one transaction.
     pub(super) fn owns(
         &self,
         data: &[u8],

@@ -62,7 +62,7 @@ use crate::proto::code::Code;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::lock::queue::LockQueue;
 use crate::recipes::lock::role::Role;
-use record::{NoRecord, Record};
+use record::{LeaseRecord, RecordError};
 use take::acquire_first;
 
 pub use held::HeldLease;
@@ -120,14 +120,14 @@ pub struct Lease {
     queue: LockQueue,
     identifier: String,
     duration: Duration,
-    /// By path: the slots of a [`MultiLease`] are clones of one handle.
-    memory: Arc<Mutex<BTreeMap<Arc<str>, Memory>>>,
+    /// The history by path, because the slots of a [`MultiLease`] are clones of one handle.
+    history: Arc<Mutex<BTreeMap<Arc<str>, LeaseHistory>>>,
 }
 
 /// What a handle, its clones and their guards have done.
 #[derive(Debug, Default)]
-struct Memory {
-    /// The end of the lease that they have acquired last, unless they have released it.
+struct LeaseHistory {
+    /// The end of the lease that was acquired last, unless it was released.
     end: Option<Instant>,
     releases: u64,
 }
@@ -149,7 +149,7 @@ pub struct LeaseHolder {
 
 impl LeaseHolder {
     #[allow(deprecated, reason = "programs still read `holder`")]
-    fn new(Record { holder, end }: Record, fence: i64) -> Self {
+    fn new(LeaseRecord { holder, end }: LeaseRecord, fence: i64) -> Self {
         Self { identifier: holder.clone(), holder, end_s: end, fence }
     }
 }
@@ -163,11 +163,11 @@ impl Lease {
     /// second or more than a hundred years.
     pub fn new(client: &Client, path: &str, duration: Duration) -> Result<Self> {
         let queue = LockQueue::new(client, path, Role::Lock, "lease")?;
-        let queue = LockQueue { record: Some(RECORD), ..queue };
-        if duration < Duration::from_secs(1) || duration > HUNDRED_YEARS {
+        let queue = LockQueue { record: Some(RECORD_NODE), ..queue };
+        if duration < Duration::from_secs(1) || duration > MAX_DURATION {
             return Err(Error::invalid("lease", path, "less than 1 s, or more than 100 years"));
         }
-        Ok(Self { queue, identifier: String::new(), duration, memory: Arc::default() }
+        Ok(Self { queue, identifier: String::new(), duration, history: Arc::default() }
             .identifier(""))
     }
 
@@ -182,7 +182,7 @@ impl Lease {
             identifier => identifier.to_owned(),
         };
         self.queue = self.queue.identifier(&self.identifier);
-        self.memory = Arc::default();
+        self.history = Arc::default();
         self
     }
 
@@ -193,16 +193,16 @@ impl Lease {
         self
     }
 
-    /// The same lease at another path. A cancel ends the waits of both.
+    /// Returns a handle with the same settings at another path. A cancel ends the waits of both.
     fn at(&self, path: String) -> Self {
         let mut lease = self.clone();
         lease.queue.target = lease.queue.target.at(path);
         lease
     }
 
-    fn memory(&self) -> MappedMutexGuard<'_, Memory> {
+    fn history(&self) -> MappedMutexGuard<'_, LeaseHistory> {
         let path = self.queue.target.path.clone();
-        MutexGuard::map(self.memory.lock(), |all| all.entry(path).or_default())
+        MutexGuard::map(self.history.lock(), |all| all.entry(path).or_default())
     }
 
     /// Returns the lease's path.
@@ -268,7 +268,7 @@ impl Lease {
             Err(error) if error.is_no_node() => Ok(None),
             read => {
                 let (data, stat) = read?;
-                let record = known(&data, call)?;
+                let record = parse_record(&data, call)?;
                 Ok(record.map(|record| LeaseHolder::new(record, stat.czxid)))
             }
         }
@@ -288,7 +288,7 @@ impl Lease {
     }
 
     fn node(&self) -> String {
-        self.queue.target.below(RECORD)
+        self.queue.target.below(RECORD_NODE)
     }
 }
 
@@ -303,22 +303,22 @@ impl fmt::Debug for Lease {
 
 /// Whether a transaction was refused because the lock was lost, or because somebody wrote the
 /// record without the lock.
-fn is_overtaken(error: &Error) -> bool {
+fn is_conflict(error: &Error) -> bool {
     let code = error.code();
     matches!(error, Error::Transaction { .. })
         && matches!(code, Some(Code::NoNode | Code::BadVersion | Code::NodeExists))
 }
 
 /// Parses the record. `None` if it has a newer version of the layout.
-fn known(data: &[u8], call: &Call<'_>) -> Result<Option<Record>> {
-    match Record::decode(data) {
+fn parse_record(data: &[u8], call: &Call<'_>) -> Result<Option<LeaseRecord>> {
+    match LeaseRecord::decode(data) {
         Ok(record) => Ok(Some(record)),
-        Err(NoRecord::Foreign) => Ok(None),
-        Err(NoRecord::Unreadable) => Err(call.error(RecipeError::Unreadable)),
+        Err(RecordError::Foreign) => Ok(None),
+        Err(RecordError::Unreadable) => Err(call.error(RecipeError::Unreadable)),
     }
 }
 
 /// Kazoo's name of the record.
-const RECORD: &str = "lease_holder";
+const RECORD_NODE: &str = "lease_holder";
 
-const HUNDRED_YEARS: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 24 * 3600);

@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::acl::Acl;
 use crate::recipes::common::target::Target;
-use crate::recipes::lease::record::Record;
+use crate::recipes::lease::record::LeaseRecord;
 use crate::recipes::lease::take::millis;
 use crate::recipes::lease::{HeldLease, Lease, acquire_first};
 
@@ -37,7 +37,7 @@ use crate::recipes::lease::{HeldLease, Lease, acquire_first};
 #[doc(alias = "MultiNonBlockingLease")]
 pub struct MultiLease {
     target: Target,
-    /// The lease of slot 0, from which the others are made when they are needed.
+    /// The lease of slot 0, from which the other leases are made when they are needed.
     first: Lease,
     count: u32,
 }
@@ -116,21 +116,24 @@ impl MultiLease {
         self.target.run(deadline, task, |call| acquire_first(call, || self.leases(call)))
     }
 
-    /// The leases in the order in which to try them. One that this holder has goes first: a slot
-    /// before it may have become free, and a renewal must not take a second slot. Those that are
-    /// running go last, because each attempt costs round trips.
+    /// Returns the leases in the order in which to try them. The holder's own lease goes first, so
+    /// that a renewal does not take a second slot. The running leases of other holders go last,
+    /// because each attempt costs round trips.
     fn leases(&self, call: &Call<'_>) -> Result<impl Iterator<Item = Lease> + '_> {
-        // An earlier process of this holder may have taken one a moment ago.
+        // An earlier process of this holder may have taken a lease a moment ago.
         let mut records = call.up_to_date(&self.target.client, || self.read_records(call))?;
         let own = records.iter().find(|(_, record)| self.is_own(record));
         let own = own.map(|(slot, _)| *slot);
-        let first_end = records.get(&0).filter(|_| own.is_none()).map(|first| first.end * 1000);
+        let first_end = match records.get(&0) {
+            Some(first) if own.is_none() => Some(first.end * 1000),
+            _ => None,
+        };
         let mut now_ms = i64::MAX;
-        // The time that the first lease has left shows the leader's clock.
+        // Derive the leader's clock from the end of the first lease and the time that it has left.
         if let Some(end_ms) = first_end {
-            if let Some((_, over)) = self.first.find_other_holder(call)? {
+            if let Some((_, end)) = self.first.find_other_holder(call)? {
                 now_ms =
-                    end_ms.saturating_sub(millis(over.saturating_duration_since(Instant::now())));
+                    end_ms.saturating_sub(millis(end.saturating_duration_since(Instant::now())));
             }
         }
         records.retain(|_, record| record.end * 1000 > now_ms);
@@ -139,19 +142,22 @@ impl MultiLease {
         Ok(own.into_iter().chain(free).chain(running).map(|slot| self.lease(slot)))
     }
 
-    /// Returns the records by their slots, up to that of this holder.
-    fn read_records(&self, call: &Call<'_>) -> Result<BTreeMap<u32, Record>> {
+    /// Returns the records by their slots, up to this holder's record.
+    fn read_records(&self, call: &Call<'_>) -> Result<BTreeMap<u32, LeaseRecord>> {
         let mut records = BTreeMap::new();
-        for first in (0..self.count).step_by(AT_ONCE) {
+        for first in (0..self.count).step_by(READ_BATCH_LEN) {
             let has_own = call.repeat(&self.target.client, Repeat::Read, |client| {
                 let submit = |slot| {
                     Ok((slot, call.submit(client, op::GetData::new(self.lease(slot).node()))?))
                 };
-                let reads: Result<Vec<_>> = (first..self.count).take(AT_ONCE).map(submit).collect();
+                let reads: Result<Vec<_>> =
+                    (first..self.count).take(READ_BATCH_LEN).map(submit).collect();
                 for (slot, read) in reads? {
                     match call.wait(read) {
                         Err(error) if error.is_no_node() => {}
-                        read => records.extend(Record::decode(&read?.0).ok().map(|it| (slot, it))),
+                        read => {
+                            records.extend(LeaseRecord::decode(&read?.0).ok().map(|it| (slot, it)))
+                        }
                     }
                     if records.get(&slot).is_some_and(|record| self.is_own(record)) {
                         return Ok(true);
@@ -166,7 +172,7 @@ impl MultiLease {
         Ok(records)
     }
 
-    fn is_own(&self, record: &Record) -> bool {
+    fn is_own(&self, record: &LeaseRecord) -> bool {
         record.holder == self.first.identifier
     }
 
@@ -176,4 +182,4 @@ impl MultiLease {
 }
 
 /// How many records are read in one round trip.
-const AT_ONCE: usize = 256;
+const READ_BATCH_LEN: usize = 256;

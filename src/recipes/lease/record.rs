@@ -15,7 +15,7 @@ use crate::recipes::common::json::{self, Value};
 
 /// Who has a lease, and until when.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Record {
+pub(super) struct LeaseRecord {
     pub(super) holder: String,
     /// Seconds since the Unix epoch.
     pub(super) end: i64,
@@ -23,19 +23,21 @@ pub(super) struct Record {
 
 /// Why the data is not a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NoRecord {
-    /// It has a newer version: leave it alone.
+pub(super) enum RecordError {
+    /// The record has a newer format version, and must not be changed.
     Foreign,
     Unreadable,
 }
 
-impl Record {
+impl LeaseRecord {
     pub(super) fn encode(&self) -> String {
         let mut text = format!("{{\"version\": {VERSION}, \"holder\": ");
         json::write_text(&self.holder, &mut text);
-        let (days, second) = (self.end.div_euclid(DAY), self.end.rem_euclid(DAY));
-        let (year, month, day) = date(days);
-        let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+        let (year, month, day) = date(self.end.div_euclid(SECONDS_PER_DAY));
+        let second_of_day = self.end.rem_euclid(SECONDS_PER_DAY);
+        let hour = second_of_day / 3600;
+        let minute = second_of_day / 60 % 60;
+        let second = second_of_day % 60;
         // Writing to a String cannot fail.
         let _ = write!(
             text,
@@ -44,58 +46,58 @@ impl Record {
         text
     }
 
-    pub(super) fn decode(data: &[u8]) -> Result<Self, NoRecord> {
-        let text = std::str::from_utf8(data).map_err(|_| NoRecord::Unreadable)?;
-        let members = json::object(text).ok_or(NoRecord::Unreadable)?;
-        // Of two members of the same name the last one counts, as in Python.
+    pub(super) fn decode(data: &[u8]) -> Result<Self, RecordError> {
+        let text = std::str::from_utf8(data).map_err(|_| RecordError::Unreadable)?;
+        let members = json::object(text).ok_or(RecordError::Unreadable)?;
+        // If two members have the same name, the last counts, as in Python.
         let find = |name| members.iter().rev().find(|(known, _)| known == name).map(|(_, it)| it);
         match find("version") {
             Some(Value::Other(number)) if *number == VERSION => {}
-            Some(_) => return Err(NoRecord::Foreign),
-            None => return Err(NoRecord::Unreadable),
+            Some(_) => return Err(RecordError::Foreign),
+            None => return Err(RecordError::Unreadable),
         }
-        let (Some(Value::Text(holder)), Some(Value::Text(end))) = (find("holder"), find("end"))
-        else {
-            return Err(NoRecord::Unreadable);
-        };
-        let end = time(end).ok_or(NoRecord::Unreadable)?;
+        let Some(Value::Text(holder)) = find("holder") else { return Err(RecordError::Unreadable) };
+        let Some(Value::Text(end)) = find("end") else { return Err(RecordError::Unreadable) };
+        let end = parse_time(end).ok_or(RecordError::Unreadable)?;
         Ok(Self { holder: holder.clone(), end })
     }
 }
 
 const VERSION: &str = "1";
 
-const DAY: i64 = 24 * 3600;
+const SECONDS_PER_DAY: i64 = 24 * 3600;
 
-/// The seconds since the epoch of a text like `2026-11-26T13:00:00`.
-fn time(text: &str) -> Option<i64> {
+/// Converts a text like `2026-11-26T13:00:00` to seconds since the epoch.
+fn parse_time(text: &str) -> Option<i64> {
     let (date, clock) = text.split_once('T')?;
-    let [year, month, day] = numbers(date, '-')?;
-    let [hour, minute, second] = numbers(clock, ':')?;
-    let sound = (1..=9999).contains(&year)
+    let [year, month, day] = split_numbers(date, '-')?;
+    let [hour, minute, second] = split_numbers(clock, ':')?;
+    let is_valid = (1..=9999).contains(&year)
         && (1..=12).contains(&month)
-        && (1..=days_of(year, month)).contains(&day)
+        && (1..=days_in_month(year, month)).contains(&day)
         && hour < 24
         && minute < 60
         && second < 60;
-    sound.then(|| days_since_epoch(year, month, day) * DAY + hour * 3600 + minute * 60 + second)
+    if !is_valid {
+        return None;
+    }
+    Some(days_since_epoch(year, month, day) * SECONDS_PER_DAY + hour * 3600 + minute * 60 + second)
 }
 
-fn numbers(text: &str, between: char) -> Option<[i64; 3]> {
-    let mut parts = text.split(between).map(|part| {
-        let digits = !part.is_empty() && part.len() <= 4;
-        let all = digits && part.bytes().all(|b| b.is_ascii_digit());
-        all.then(|| part.parse().ok()).flatten()
+fn split_numbers(text: &str, separator: char) -> Option<[i64; 3]> {
+    let mut parts = text.split(separator).map(|part| {
+        let is_number = (1..=4).contains(&part.len()) && part.bytes().all(|b| b.is_ascii_digit());
+        if is_number { part.parse().ok() } else { None }
     });
     let numbers = [parts.next()??, parts.next()??, parts.next()??];
-    parts.next().is_none().then_some(numbers)
+    if parts.next().is_none() { Some(numbers) } else { None }
 }
 
 fn is_leap(year: i64) -> bool {
     year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
 }
 
-fn days_of(year: i64, month: i64) -> i64 {
+fn days_in_month(year: i64, month: i64) -> i64 {
     match month {
         2 if is_leap(year) => 29,
         2 => 28,
@@ -105,13 +107,14 @@ fn days_of(year: i64, month: i64) -> i64 {
 }
 
 /// The days from 1970-01-01 to the first of January of `year`.
-fn days_before(year: i64) -> i64 {
+fn days_before_year(year: i64) -> i64 {
     let leaps = |year: i64| year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
     (year - 1970) * 365 + leaps(year - 1) - leaps(1969)
 }
 
 fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
-    days_before(year) + (1..month).map(|month| days_of(year, month)).sum::<i64>() + day - 1
+    days_before_year(year) + (1..month).map(|month| days_in_month(year, month)).sum::<i64>() + day
+        - 1
 }
 
 /// The year, month and day of a number of days since the epoch.
@@ -119,13 +122,13 @@ fn date(days: i64) -> (i64, i64, i64) {
     // A year has 365 or 366 days, so the first guess is never too late, and at most a little too
     // early.
     let mut year = 1970 + days.div_euclid(if days < 0 { 365 } else { 366 });
-    while days_before(year + 1) <= days {
+    while days_before_year(year + 1) <= days {
         year += 1;
     }
-    let mut left = days - days_before(year);
+    let mut left = days - days_before_year(year);
     let mut month = 1;
-    while left >= days_of(year, month) {
-        left -= days_of(year, month);
+    while left >= days_in_month(year, month) {
+        left -= days_in_month(year, month);
         month += 1;
     }
     (year, month, left + 1)
@@ -137,8 +140,8 @@ mod tests {
 
     use super::*;
 
-    fn record(holder: &str, end: i64) -> Record {
-        Record { holder: holder.into(), end }
+    fn record(holder: &str, end: i64) -> LeaseRecord {
+        LeaseRecord { holder: holder.into(), end }
     }
 
     #[test]
@@ -164,7 +167,11 @@ mod tests {
             " {\n\"more\": [1, {\"a\": [null, true]}, \"]}\"], \"version\" : 1 ,\"holder\":\"\\u0068\", \"end\": \"2024-1-1T0:0:0\"} ",
             r#"{"version": 2, "version": 1, "holder": "h", "end": "2024-01-01T00:00:00"}"#,
         ] {
-            assert_eq!(Record::decode(text.as_bytes()), Ok(record("h", 1_704_067_200)), "{text}");
+            assert_eq!(
+                LeaseRecord::decode(text.as_bytes()),
+                Ok(record("h", 1_704_067_200)),
+                "{text}"
+            );
         }
     }
 
@@ -172,7 +179,7 @@ mod tests {
     fn record_of_another_version_is_foreign_whatever_else_it_says() {
         for text in [r#"{"version": 2}"#, r#"{"version": "1", "holder": 3}"#, r#"{"version":null}"#]
         {
-            assert_eq!(Record::decode(text.as_bytes()), Err(NoRecord::Foreign), "{text}");
+            assert_eq!(LeaseRecord::decode(text.as_bytes()), Err(RecordError::Foreign), "{text}");
         }
     }
 
@@ -191,30 +198,34 @@ mod tests {
             r#"{"version": 1, "holder": "h", "end": "2024-01-01T00:00:00"} x"#,
             r#"{"version": 1, "holder": "\ud83d", "end": "2024-01-01T00:00:00"}"#,
         ] {
-            assert_eq!(Record::decode(text.as_bytes()), Err(NoRecord::Unreadable), "{text}");
+            assert_eq!(
+                LeaseRecord::decode(text.as_bytes()),
+                Err(RecordError::Unreadable),
+                "{text}"
+            );
         }
     }
 
     proptest! {
         #[test]
         fn what_is_written_is_read_again(holder: String, end in 0_i64..253_402_300_800) {
-            let record = Record { holder, end };
+            let record = LeaseRecord { holder, end };
             let text = record.encode();
             prop_assert!(text.is_ascii());
-            prop_assert_eq!(Record::decode(text.as_bytes()), Ok(record));
+            prop_assert_eq!(LeaseRecord::decode(text.as_bytes()), Ok(record));
         }
 
         #[test]
         fn nothing_panics(data: Vec<u8>, text: String) {
-            let _ = Record::decode(&data);
-            let _ = Record::decode(text.as_bytes());
+            let _ = LeaseRecord::decode(&data);
+            let _ = LeaseRecord::decode(text.as_bytes());
         }
 
         #[test]
         fn days_and_dates_agree(days in -719_162_i64..2_932_896) {
             let (year, month, day) = date(days);
             prop_assert_eq!(days_since_epoch(year, month, day), days);
-            prop_assert!((1..=12).contains(&month) && (1..=days_of(year, month)).contains(&day));
+            prop_assert!((1..=12).contains(&month) && (1..=days_in_month(year, month)).contains(&day));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Taking a lease: the look at its record, and the write under the lock.
+//! Takes a lease: reads its record, and replaces the record under the lock.
 
 use std::time::{Duration, Instant};
 
@@ -13,27 +13,28 @@ use crate::error::{Error, Result};
 use crate::proto::stat::Stat;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::target::Target;
-use crate::recipes::lease::record::Record;
-use crate::recipes::lease::{HUNDRED_YEARS, HeldLease, Lease, is_overtaken, known};
+use crate::recipes::lease::record::LeaseRecord;
+use crate::recipes::lease::{HeldLease, Lease, MAX_DURATION, is_conflict, parse_record};
 use crate::recipes::lock::guard::Hold;
 
 impl Lease {
     /// Takes the lease if this holder may have it. To renew a lease, `renewed` is its guard: then
-    /// only that one is taken. A refusal has a watch if `armed`.
+    /// no other record is replaced. If another client has the lease and `sets_watch` is true, the
+    /// result has a watch on its record.
     pub(super) fn take(
         &self,
         renewed: Option<&HeldLease>,
-        armed: bool,
+        sets_watch: bool,
         call: &Call<'_>,
-    ) -> Result<Result<HeldLease, Refusal>> {
-        if let Some((fence, over)) = self.find_other_holder(call)? {
-            return self.refusal(fence, over, armed, call).map(Err);
+    ) -> Result<Result<HeldLease, LeaseTaken>> {
+        if let Some((fence, retry_at)) = self.find_other_holder(call)? {
+            return self.taken_until(fence, retry_at, sets_watch, call).map(Err);
         }
         let mut lost = None;
         let taken = self.queue.while_held(call, |lock| {
-            match self.take_under(&lock, renewed, &mut lost, armed, call) {
-                // The renewal may have been done. Another attempt would see its new fence, and take
-                // the lease for another client's.
+            match self.take_under_lock(&lock, renewed, &mut lost, sets_watch, call) {
+                // The renewal may have been done. Another attempt would see the new fence, and
+                // conclude that another client has the lease.
                 Err(error @ Error::SessionExpired { .. }) if renewed.is_some() => {
                     Ok(Some(Err(error)))
                 }
@@ -50,13 +51,13 @@ impl Lease {
         &self,
         call: &Call<'_>,
     ) -> Result<Option<(Option<i64>, Instant)>> {
-        if self.memory().end.is_some_and(|end| Instant::now() < end) {
+        if self.history().end.is_some_and(|end| Instant::now() < end) {
             return Ok(None);
         }
         let Target { client, acl, .. } = &self.queue.target;
         let end_of_other = |data: &[u8]| {
             let record =
-                Record::decode(data).ok().filter(|record| record.holder != self.identifier);
+                LeaseRecord::decode(data).ok().filter(|record| record.holder != self.identifier);
             record.map(|record| record.end * 1000)
         };
         match call.up_to_date(client, || call.read(client, op::GetData::new(self.node()))) {
@@ -64,68 +65,72 @@ impl Lease {
             Err(error) if !error.is_no_node() => return Err(error),
             _ => return Ok(None),
         }
-        // No other client ever sees this node.
+        // This transaction only reads the leader's clock: it creates, writes and deletes a node.
         let path = self.queue.target.below(&NameStyle::Kazoo.unique("__clock__"));
         let create = op::Create::new(path.as_str()).acl(acl.iter().cloned());
         let stamp = Transaction::new().op(create).set_data(&*path, "", 0).delete(&*path, 1);
         let time = |results: Vec<OpResult>| Some(results.get(1)?.stat()?.mtime_ms);
-        Ok(self.read_with_time(client, stamp, time, call)?.and_then(|seen| {
-            let end_ms = end_of_other(&seen.data).filter(|end_ms| *end_ms > seen.now_ms)?;
-            Some((seen.stat.map(|stat| stat.czxid), seen.until(end_ms)))
+        Ok(self.read_with_time(client, stamp, time, call)?.and_then(|current| {
+            let end_ms = end_of_other(&current.data).filter(|end_ms| *end_ms > current.now_ms)?;
+            Some((current.stat.map(|stat| stat.czxid), current.instant_of(end_ms)))
         }))
     }
 
     /// `None` if the lock was lost meanwhile.
-    fn take_under(
+    fn take_under_lock(
         &self,
         lock: &Hold,
         renewed: Option<&HeldLease>,
         lost: &mut Option<LostWrite>,
-        armed: bool,
+        sets_watch: bool,
         call: &Call<'_>,
-    ) -> Result<Option<Result<HeldLease, Refusal>>> {
+    ) -> Result<Option<Result<HeldLease, LeaseTaken>>> {
         loop {
-            // This write changes nothing.
+            // This write changes no data. Its reply shows the leader's clock.
             let stamp = op::SetData::new(lock.path(), &*self.queue.identifier);
-            let seen =
+            let current =
                 self.read_with_time(lock.session(), stamp, |stat| Some(stat.mtime_ms), call)?;
-            let Some(seen) = seen else { return Ok(None) };
+            let Some(current) = current else { return Ok(None) };
             call.resolved();
-            let fence = seen.stat.map(|stat| stat.czxid);
+            let fence = current.stat.map(|stat| stat.czxid);
             if let Some(LostWrite { before, data, until }) = lost.take() {
-                // The write whose answer was lost had been done.
-                if fence != before && data == seen.data {
-                    return Ok(fence.map(|fence| Ok(self.held(fence, data, until))));
+                // The write whose reply was lost has been applied.
+                if fence != before && data == current.data {
+                    return Ok(fence.map(|fence| Ok(self.new_guard(fence, data, until))));
                 }
             }
-            let record = match seen.stat {
-                Some(_) => Some(known(&seen.data, call)?),
+            let record = match current.stat {
+                Some(_) => Some(parse_record(&current.data, call)?),
                 None => None,
             };
             let may_take = match (&record, renewed) {
-                (_, Some(renewed)) => match &seen.stat {
-                    Some(stat) => renewed.owns(&seen.data, stat, lock, call)?,
+                (_, Some(renewed)) => match &current.stat {
+                    Some(stat) => renewed.owns(&current.data, stat, lock, call)?,
                     None => false,
                 },
                 (None, None) => true,
                 (Some(None), None) => false,
                 (Some(Some(record)), None) => {
-                    record.holder == self.identifier || record.end * 1000 <= seen.now_ms
+                    record.holder == self.identifier || record.end * 1000 <= current.now_ms
                 }
             };
             if !may_take {
                 let end = record.flatten().map_or(i64::MAX, |record| record.end * 1000);
-                return self.refusal(fence, seen.until(end), armed, call).map(|it| Some(Err(it)));
+                return self
+                    .taken_until(fence, current.instant_of(end), sets_watch, call)
+                    .map(|it| Some(Err(it)));
             }
-            // Cut to the second, as Kazoo does. So it is never longer than asked for.
-            let end_ms = seen.now_ms.saturating_add(millis(self.duration));
-            let record = Record { holder: self.identifier.clone(), end: end_ms.div_euclid(1000) };
-            let until = seen.until(record.end * 1000);
+            // Round down to the second, as Kazoo does, so that the lease is never longer than
+            // requested.
+            let end_ms = current.now_ms.saturating_add(millis(self.duration));
+            let record =
+                LeaseRecord { holder: self.identifier.clone(), end: end_ms.div_euclid(1000) };
+            let until = current.instant_of(record.end * 1000);
             let data = record.encode().into_bytes();
-            match self.write(lock, &seen, &data, call) {
-                Ok(Some(fence)) => return Ok(Some(Ok(self.held(fence, data, until)))),
+            match self.write(lock, &current, &data, call) {
+                Ok(Some(fence)) => return Ok(Some(Ok(self.new_guard(fence, data, until)))),
                 Ok(None) => return Ok(None),
-                Err(error) if is_overtaken(&error) => return Ok(None),
+                Err(error) if is_conflict(&error) => return Ok(None),
                 Err(error) if error.is_transient() => {
                     *lost = Some(LostWrite { before: fence, data, until })
                 }
@@ -134,18 +139,18 @@ impl Lease {
         }
     }
 
-    /// Reads the record and the leader's clock, in one round trip. The `time` is in the reply to
-    /// the write `stamp`. `None` if that finds no node.
+    /// Reads the record and the leader's clock, in one round trip. `time` extracts the clock from
+    /// the reply to the write `stamp`. Returns `None` if that write finds no node.
     fn read_with_time<O: Operation + Clone>(
         &self,
         client: &Client,
         stamp: O,
         time: impl Fn(O::Reply) -> Option<i64>,
         call: &Call<'_>,
-    ) -> Result<Option<Seen>> {
+    ) -> Result<Option<TimedRecord>> {
         let node = self.node();
         call.repeat(client, Repeat::Read, |session| {
-            let asked = Instant::now();
+            let sent_at = Instant::now();
             let stamp = call.submit_auxiliary(session, stamp.clone())?;
             let read = call.submit(session, op::GetData::new(node.as_str()))?;
             let now_ms = match call.wait(stamp) {
@@ -157,15 +162,21 @@ impl Lease {
                 Err(error) if error.is_no_node() => (Vec::new(), None),
                 read => read.map(|(data, stat)| (data, Some(stat)))?,
             };
-            Ok(Some(Seen { data, stat, now_ms, asked }))
+            Ok(Some(TimedRecord { data, stat, now_ms, sent_at }))
         })
     }
 
     /// Replaces the record that was seen, and returns the fence of the new one.
-    fn write(&self, lock: &Hold, seen: &Seen, data: &[u8], call: &Call<'_>) -> Result<Option<i64>> {
+    fn write(
+        &self,
+        lock: &Hold,
+        current: &TimedRecord,
+        data: &[u8],
+        call: &Call<'_>,
+    ) -> Result<Option<i64>> {
         let node = self.node();
         let mut change = Transaction::new().check(lock.path(), Version::Any);
-        if let Some(stat) = seen.stat {
+        if let Some(stat) = current.stat {
             change = change.delete(node.as_str(), stat.version);
         }
         let create = op::Create::new(node.as_str()).data(data);
@@ -174,33 +185,34 @@ impl Lease {
         Ok(results.iter().find_map(OpResult::created).map(|created| created.zxid))
     }
 
-    /// What to wait for after the record with this `fence` refused the lease until `over`.
-    fn refusal(
+    /// Returns what to wait for while the record with this `fence` holds the lease until
+    /// `retry_at`.
+    fn taken_until(
         &self,
         fence: Option<i64>,
-        over: Instant,
-        armed: bool,
+        retry_at: Instant,
+        sets_watch: bool,
         call: &Call<'_>,
-    ) -> Result<Refusal> {
-        if !armed {
-            return Ok(Refusal { over, watch: None });
+    ) -> Result<LeaseTaken> {
+        if !sets_watch {
+            return Ok(LeaseTaken { retry_at, watch: None });
         }
         let node = self.node();
         let read = |watcher| op::GetData::new(node.as_str()).watcher(watcher);
         match call.watch(&self.queue.target.client, read) {
             Ok(((_, stat), watch)) if Some(stat.czxid) == fence => {
-                return Ok(Refusal { over, watch: Some(watch) });
+                return Ok(LeaseTaken { retry_at, watch: Some(watch) });
             }
             Err(error) if !error.is_no_node() => {
                 return Err(error);
             }
             _ => {}
         }
-        // The record may have changed since: look again at once.
-        Ok(Refusal { over: Instant::now(), watch: None })
+        // The record may have changed since: read it again at once.
+        Ok(LeaseTaken { retry_at: Instant::now(), watch: None })
     }
 
-    fn held(&self, fence: i64, record: Vec<u8>, until: Instant) -> HeldLease {
+    fn new_guard(&self, fence: i64, record: Vec<u8>, until: Instant) -> HeldLease {
         let mut lease = self.clone();
         // A cancel of the waits for a lease does not affect a holder that releases it.
         lease.queue.target = lease.queue.target.with_own_cancel();
@@ -214,40 +226,41 @@ pub(super) fn acquire_first<L: Iterator<Item = Lease>>(
     leases: impl Fn() -> Result<L>,
 ) -> Result<HeldLease> {
     loop {
-        let (mut over, mut watches) = (Instant::now() + HUNDRED_YEARS, Vec::new());
+        let mut retry_at = Instant::now() + MAX_DURATION;
+        let mut watches = Vec::new();
         for lease in leases()? {
             match lease.take(None, true, call)? {
                 Ok(held) => return Ok(held),
-                Err(refusal) => {
-                    over = over.min(refusal.over);
-                    watches.extend(refusal.watch);
+                Err(taken) => {
+                    retry_at = retry_at.min(taken.retry_at);
+                    watches.extend(taken.watch);
                 }
             }
         }
-        // All clients wait for the same moment. This spreads them.
-        let until = over + SPREAD.mul_f64(fastrand::f64());
+        // Add jitter, because all clients wait for the same moment.
+        let until = retry_at + MAX_JITTER.mul_f64(fastrand::f64());
         call.wait_for_until(&watches.iter().collect::<Vec<_>>(), Deadline(Some(until)))?;
     }
 }
 
 /// The record, and the leader's time.
-struct Seen {
+struct TimedRecord {
     data: Vec<u8>,
     /// `None` if there is no record.
     stat: Option<Stat>,
-    /// The leader's clock, some time after `asked`.
+    /// The leader's clock, some time after `sent_at`.
     now_ms: i64,
-    asked: Instant,
+    sent_at: Instant,
 }
 
-impl Seen {
-    /// The earliest moment at which the leader's clock can show `ms`.
-    fn until(&self, ms: i64) -> Instant {
+impl TimedRecord {
+    /// Returns the earliest moment at which the leader's clock can show `ms`.
+    fn instant_of(&self, ms: i64) -> Instant {
         // The time in a reply is rounded down.
         let now_ms = self.now_ms.saturating_add(1);
         let left = u64::try_from(ms.saturating_sub(now_ms)).unwrap_or(0);
-        let left = Duration::from_millis(left).min(HUNDRED_YEARS);
-        self.asked.checked_add(left).unwrap_or(self.asked)
+        let left = Duration::from_millis(left).min(MAX_DURATION);
+        self.sent_at.checked_add(left).unwrap_or(self.sent_at)
     }
 }
 
@@ -260,10 +273,10 @@ struct LostWrite {
 }
 
 /// Another client has the lease.
-pub(super) struct Refusal {
+pub(super) struct LeaseTaken {
     /// When to try again if nothing happens before.
-    over: Instant,
-    /// Has an event when the record changes.
+    retry_at: Instant,
+    /// Fires when the record changes.
     watch: Option<Watch>,
 }
 
@@ -271,5 +284,5 @@ pub(super) fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// The time over which the clients spread that wait for the end of the same lease.
-const SPREAD: Duration = Duration::from_millis(20);
+/// The longest random delay after the end of a lease.
+const MAX_JITTER: Duration = Duration::from_millis(20);

@@ -22,7 +22,9 @@ use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::event::EventKind;
 use crate::proto::stat::Stat;
-use crate::recipes::membership::keeper_state::{Kept, Kind, Node, Plan, is_refusal};
+use crate::recipes::membership::keeper_state::{
+    CreatedNode, KeeperShared, NodeLifetime, RoundPlan, is_refusal,
+};
 
 pub(super) struct KeeperRound {
     step: KeeperStep,
@@ -31,8 +33,8 @@ pub(super) struct KeeperRound {
 
 enum KeeperStep {
     Begin,
-    /// Looks for a persistent node to take over. If taking over fails, the node must not be deleted.
-    /// So this comes first: after a create without a reply, nobody knows whose node it is.
+    /// Looks for a persistent node to take over. If taking over fails, the node must not be
+    /// deleted. So this comes first: after a create without a reply, nobody knows whose node it is.
     FindExisting(ExistsRequest),
     Create(TaskRequest<Created>),
     /// Creates a container together with its child that has the TTL. Servers would keep a container
@@ -57,11 +59,12 @@ enum KeeperStep {
 
 /// What a round has found and done so far.
 struct RoundState {
-    kept: Arc<Kept>,
+    shared: Arc<KeeperShared>,
     session: Session,
-    plan: Plan,
-    /// The [lost write](super::keeper_state::State::lost_write) before this round's create.
-    earlier_lost_write: Option<Session>,
+    plan: RoundPlan,
+    /// The [unconfirmed create](super::keeper_state::KeeperState::unconfirmed_create) from before
+    /// this round's create.
+    earlier_unconfirmed_create: Option<Session>,
     /// The transaction in which this round has created the node.
     created_in: Option<i64>,
     /// The czxid of the node whose data this round has written.
@@ -72,12 +75,12 @@ struct RoundState {
 }
 
 impl KeeperRound {
-    pub(super) fn new(kept: &Arc<Kept>, session: Session) -> Self {
+    pub(super) fn new(shared: &Arc<KeeperShared>, session: Session) -> Self {
         let state = RoundState {
-            plan: kept.plan(),
-            kept: kept.clone(),
+            plan: shared.plan(),
+            shared: shared.clone(),
             session,
-            earlier_lost_write: None,
+            earlier_unconfirmed_create: None,
             created_in: None,
             written_to: None,
             found: Existence::Absent,
@@ -86,7 +89,7 @@ impl KeeperRound {
         Self { step: KeeperStep::Begin, state }
     }
 
-    pub(super) fn plan(&self) -> &Plan {
+    pub(super) fn plan(&self) -> &RoundPlan {
         &self.state.plan
     }
 
@@ -121,9 +124,9 @@ impl KeeperRound {
 
 impl RoundState {
     fn begin(&mut self, turn: &Turn<'_>) -> Result<KeeperStep> {
-        if self.plan.known.is_some() {
+        if self.plan.known_czxid.is_some() {
             Ok(KeeperStep::Watch(TaskRequest::default()))
-        } else if self.kept.kind == Kind::Persistent {
+        } else if self.shared.lifetime == NodeLifetime::Persistent {
             Ok(KeeperStep::FindExisting(TaskRequest::default()))
         } else {
             self.begin_create(turn)
@@ -135,7 +138,7 @@ impl RoundState {
         request: &mut ExistsRequest,
         turn: &mut Turn<'_>,
     ) -> Polled<KeeperStep> {
-        if request.exists(turn, &self.session, &self.kept.path)??.exists() {
+        if request.exists(turn, &self.session, &self.shared.path)??.exists() {
             return Ok(KeeperStep::Watch(TaskRequest::default()));
         }
         Ok(self.begin_create(turn)?)
@@ -144,14 +147,17 @@ impl RoundState {
     fn begin_create(&mut self, turn: &Turn<'_>) -> Result<KeeperStep> {
         // If the keeper is closed here, it has sent nothing.
         turn.call.throttle(&self.session)?;
-        self.earlier_lost_write = self.kept.state.lock().lost_write.replace(self.session.clone());
+        self.earlier_unconfirmed_create =
+            self.shared.state.lock().unconfirmed_create.replace(self.session.clone());
         Ok(self.create_step())
     }
 
     fn create_step(&self) -> KeeperStep {
-        match self.kept.kind {
-            Kind::Ephemeral | Kind::Persistent => KeeperStep::Create(TaskRequest::default()),
-            Kind::Ttl(ttl) => KeeperStep::CreateContainer(TaskRequest::default(), ttl),
+        match self.shared.lifetime {
+            NodeLifetime::Ephemeral | NodeLifetime::Persistent => {
+                KeeperStep::Create(TaskRequest::default())
+            }
+            NodeLifetime::Ttl(ttl) => KeeperStep::CreateContainer(TaskRequest::default(), ttl),
         }
     }
 
@@ -160,7 +166,7 @@ impl RoundState {
         request: &mut TaskRequest<Created>,
         turn: &mut Turn<'_>,
     ) -> Polled<KeeperStep> {
-        let is_ephemeral = self.kept.kind == Kind::Ephemeral;
+        let is_ephemeral = self.shared.lifetime == NodeLifetime::Ephemeral;
         let mode = if is_ephemeral { CreateMode::Ephemeral } else { CreateMode::Persistent };
         let reply = request.write(turn, &self.session, || self.create_node_op(mode))?;
         Ok(self.after_create(reply.map(|created| Some(created.zxid)))?)
@@ -193,7 +199,8 @@ impl RoundState {
                 Ok(KeeperStep::Watch(TaskRequest::default()))
             }
             Err(error) if error.is_no_node() => {
-                let parents = ParentCreation::above(&self.session, &self.kept.path, &self.kept.acl);
+                let parents =
+                    ParentCreation::above(&self.session, &self.shared.path, &self.shared.acl);
                 Ok(KeeperStep::CreateParents(Box::new(parents)))
             }
             Err(error) => self.after_failed_create(error),
@@ -203,9 +210,11 @@ impl RoundState {
     fn after_failed_create(&mut self, error: Error) -> Result<KeeperStep> {
         // Servers check the ACL first, so a refusal does not say that an earlier create has failed.
         // An ephemeral node that exists may be ours, which its owner will show.
-        let may_be_own = error.is_node_exists() && self.kept.kind == Kind::Ephemeral;
+        let may_be_own = error.is_node_exists() && self.shared.lifetime == NodeLifetime::Ephemeral;
         if is_refusal(&error) && error.applied() == Applied::No && !may_be_own {
-            self.kept.state.change(|state| state.lost_write = self.earlier_lost_write.take());
+            self.shared
+                .state
+                .change(|state| state.unconfirmed_create = self.earlier_unconfirmed_create.take());
         }
         if error.is_node_exists() {
             Ok(KeeperStep::Watch(TaskRequest::default()))
@@ -217,7 +226,7 @@ impl RoundState {
     /// Records that the data of the plan may have reached the node, unless `reply` rules that out.
     fn note_data_sent<T>(&self, reply: &Result<T>) {
         if !reply.as_ref().is_err_and(|error| error.applied() == Applied::No) {
-            self.kept.state.lock().sent = Some(self.plan.given);
+            self.shared.state.lock().sent_version = Some(self.plan.data_version);
         }
     }
 
@@ -226,7 +235,7 @@ impl RoundState {
         request: &mut WatchRequest<Option<Stat>>,
         turn: &mut Turn<'_>,
     ) -> Polled<KeeperStep> {
-        let exists = |watcher| op::Exists::new(&*self.kept.path).watcher(watcher);
+        let exists = |watcher| op::Exists::new(&*self.shared.path).watcher(watcher);
         match request.watch(turn, &self.session, exists)? {
             Ok((stat, watch)) => {
                 self.found = Existence::of(Ok(stat))?;
@@ -247,8 +256,8 @@ impl RoundState {
         request: &mut WatchRequest<ChildNames>,
         turn: &mut Turn<'_>,
     ) -> Polled<KeeperStep> {
-        let parent = path::parent(&self.kept.path).unwrap_or("/");
-        let name = path::name(&self.kept.path);
+        let parent = path::parent(&self.shared.path).unwrap_or("/");
+        let name = path::name(&self.shared.path);
         let list = |watcher| op::GetChildren::new(parent).watcher(watcher);
         match request.watch(turn, &self.session, list)? {
             Ok((names, watch)) if names.contains(name) => self.watch = Some(watch),
@@ -264,19 +273,19 @@ impl RoundState {
         if let Some(czxid) = self.written_to {
             return if self.found.may_be(czxid) { self.report_present() } else { KeeperStep::Done };
         }
-        let is_taken = match (self.found, self.kept.kind) {
+        let is_taken = match (self.found, self.shared.lifetime) {
             (Existence::Absent, _) => {
-                self.kept.state.change(|state| {
+                self.shared.state.change(|state| {
                     state.node = None;
-                    state.lost_write = None;
+                    state.unconfirmed_create = None;
                 });
                 return KeeperStep::Done;
             }
-            (Existence::Hidden, Kind::Ephemeral) => {
+            (Existence::Hidden, NodeLifetime::Ephemeral) => {
                 return KeeperStep::FindOwner(TaskRequest::default());
             }
             (Existence::Hidden, _) => false,
-            (Existence::Present(stat), Kind::Ephemeral) => {
+            (Existence::Present(stat), NodeLifetime::Ephemeral) => {
                 stat.ephemeral_owner != self.session.id()
             }
             (Existence::Present(stat), _) => stat.is_ephemeral(),
@@ -289,7 +298,7 @@ impl RoundState {
         request: &mut TaskRequest<Vec<String>>,
         turn: &mut Turn<'_>,
     ) -> Polled<KeeperStep> {
-        let path = &*self.kept.path;
+        let path = &*self.shared.path;
         let ephemerals = request.read(turn, &self.session, || op::GetEphemerals::new(path))??;
         let is_own = ephemerals.iter().any(|ephemeral| ephemeral == path);
         Ok(self.after_owner(!is_own))
@@ -298,11 +307,11 @@ impl RoundState {
     /// The node exists. It `is_taken` if another session owns it.
     fn after_owner(&mut self, is_taken: bool) -> KeeperStep {
         if is_taken {
-            self.kept.state.change(|state| state.node = None);
+            self.shared.state.change(|state| state.node = None);
             return KeeperStep::WatchOther(TaskRequest::default());
         }
-        match (self.kept.kind, self.created_in) {
-            (Kind::Ttl(ttl), None) => KeeperStep::Touch(TaskRequest::default(), ttl),
+        match (self.shared.lifetime, self.created_in) {
+            (NodeLifetime::Ttl(ttl), None) => KeeperStep::Touch(TaskRequest::default(), ttl),
             _ => self.write_data_if_new(),
         }
     }
@@ -353,7 +362,7 @@ impl RoundState {
         request: &mut WatchRequest<(Vec<u8>, Stat)>,
         turn: &mut Turn<'_>,
     ) -> Polled<KeeperStep> {
-        let read = |watcher| op::GetData::new(&*self.kept.path).watcher(watcher);
+        let read = |watcher| op::GetData::new(&*self.shared.path).watcher(watcher);
         let coverage = match request.watch(turn, &self.session, read)? {
             Ok((_, watch)) => {
                 self.watch = Some(watch);
@@ -364,10 +373,10 @@ impl RoundState {
             Err(error) if error.code() == Some(Code::NoAuth) => Coverage::Nothing,
             Err(error) => return Err(error.into()),
         };
-        self.kept.state.change(|state| {
+        self.shared.state.change(|state| {
             state.is_taken = true;
-            state.lost_write = None;
-            state.failed = None;
+            state.unconfirmed_create = None;
+            state.last_error = None;
         });
         Ok(KeeperStep::Sleep(self.session.scope().schedule_reread(coverage)))
     }
@@ -379,7 +388,7 @@ impl RoundState {
     ) -> Polled<KeeperStep> {
         // The version keeps a late request from replacing newer data.
         let version = self.found.stat().map_or(Version::Any, |stat| stat.version.into());
-        let set = || op::SetData::new(&*self.kept.path, &*self.plan.data).version(version);
+        let set = || op::SetData::new(&*self.shared.path, &*self.plan.data).version(version);
         let reply = request.write(turn, &self.session, set)?;
         self.note_data_sent(&reply);
         let written = match reply {
@@ -395,7 +404,7 @@ impl RoundState {
                 self.session.label(),
                 "{} was deleted during a write, which has replaced the data of session 0x{:x}; \
                  delete the node again",
-                self.kept.path,
+                self.shared.path,
                 written.ephemeral_owner
             );
         }
@@ -405,35 +414,36 @@ impl RoundState {
 
     /// Reports that the node exists, with the data of the plan.
     fn report_present(&self) -> KeeperStep {
-        let Self { kept, plan, found, .. } = self;
-        kept.state.change(|state| {
+        let Self { shared, plan, found, .. } = self;
+        shared.state.change(|state| {
             // A create whose reply was lost may have replaced the node that was created last.
-            let may_be_replaced = kept.kind == Kind::Persistent && state.lost_write.is_some();
-            let last_czxid = if may_be_replaced { None } else { state.last_made };
+            let may_be_replaced =
+                shared.lifetime == NodeLifetime::Persistent && state.unconfirmed_create.is_some();
+            let last_czxid = if may_be_replaced { None } else { state.last_czxid };
             let czxid = found.stat().map(|stat| stat.czxid);
             let czxid = czxid.or(self.created_in).or(last_czxid).unwrap_or(UNKNOWN_CZXID);
             // A persistent node is still the same in the next session.
-            if state.last_made != Some(czxid) {
-                state.last_made = Some(czxid);
-                state.made += 1;
+            if state.last_czxid != Some(czxid) {
+                state.last_czxid = Some(czxid);
+                state.creations += 1;
             }
             state.is_hidden = *found == Existence::Hidden;
-            state.is_own |= state.lost_write.is_some() || !kept.is_awaited;
-            state.node = Some(Node { session: self.session.clone(), czxid });
-            state.lost_write = None;
-            state.outlives = true;
+            state.is_own |= state.unconfirmed_create.is_some() || !shared.is_awaited;
+            state.node = Some(CreatedNode { session: self.session.clone(), czxid });
+            state.unconfirmed_create = None;
+            state.may_outlive_session = true;
             state.is_taken = false;
-            state.failed = None;
-            state.written = Some(plan.given);
-            state.before = plan.data.clone();
+            state.last_error = None;
+            state.written_version = Some(plan.data_version);
+            state.written_data = plan.data.clone();
         });
         KeeperStep::Sleep(self.session.scope().schedule_reread(self.coverage()))
     }
 
     fn coverage(&self) -> Coverage {
         let is_watched = self.watch.is_some();
-        match self.kept.kind {
-            Kind::Ttl(ttl) if is_watched || ttl / 2 < UNREADABLE_POLL_INTERVAL => {
+        match self.shared.lifetime {
+            NodeLifetime::Ttl(ttl) if is_watched || ttl / 2 < UNREADABLE_POLL_INTERVAL => {
                 Coverage::DeletionEvery(ttl / 2)
             }
             _ if is_watched => Coverage::Deletion,
@@ -442,7 +452,7 @@ impl RoundState {
     }
 
     fn sleep(&self, reread: &Reread) -> Polled<KeeperStep> {
-        let has_new_data = self.kept.state.lock().given != self.plan.given;
+        let has_new_data = self.shared.state.lock().data_version != self.plan.data_version;
         let has_event = self.watch.as_ref().is_some_and(Watch::has_news);
         if !has_new_data && self.session.scope().reread_reason(reread, has_event).is_none() {
             return Err(Suspend::Wait(reread.deadline()));
@@ -450,22 +460,22 @@ impl RoundState {
         // The watch of a hidden node is on its parent's children.
         let may_remain = |kind| matches!(kind, EventKind::DataChanged | EventKind::ChildrenChanged);
         if !self.watch.iter().flat_map(Watch::try_iter).all(|event| may_remain(event.kind)) {
-            self.kept.state.change(|state| state.node = None);
+            self.shared.state.change(|state| state.node = None);
         }
         Ok(KeeperStep::Done)
     }
 
     fn create_node_op(&self, mode: CreateMode) -> op::Create<'_> {
-        let create = op::Create::new(&*self.kept.path).data(&*self.plan.data).mode(mode);
-        create.acl(self.kept.acl.iter().cloned())
+        let create = op::Create::new(&*self.shared.path).data(&*self.plan.data).mode(mode);
+        create.acl(self.shared.acl.iter().cloned())
     }
 
     fn create_child_op(&self, ttl: Duration) -> op::Create<'static> {
-        op::Create::new(self.child_path()).ttl(ttl).acl(self.kept.acl.iter().cloned())
+        op::Create::new(self.child_path()).ttl(ttl).acl(self.shared.acl.iter().cloned())
     }
 
     fn child_path(&self) -> String {
-        path::join(&self.kept.path, TTL_CHILD_NAME)
+        path::join(&self.shared.path, TTL_CHILD_NAME)
     }
 }
 

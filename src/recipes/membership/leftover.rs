@@ -16,32 +16,34 @@ use crate::session::state::SessionState;
 
 /// A node that is no longer kept, and has to be deleted.
 pub(crate) enum Leftover {
-    /// Deleted with its session at the latest.
+    /// The servers delete this node with its session at the latest.
     Ephemeral { session: Session, path: Arc<str> },
-    /// Outlives the session that created it: if that ends first, the next one deletes the node.
-    Persistent { client: Client, node: PersistentRecord },
+    /// This node outlives its session. If the session ends first, the delete continues in the next
+    /// session.
+    Persistent { client: Client, node: PersistentLeftover },
 }
 
-/// A persistent node.
+/// Identifies a persistent node that has to be deleted.
 #[derive(Clone)]
-pub(crate) struct PersistentRecord {
+pub(crate) struct PersistentLeftover {
     pub(super) path: Arc<str>,
-    /// The transaction that created it. `None` if that is not known, because the answer is missing.
+    /// The transaction that created it. `None` if the create got no reply.
     pub(super) czxid: Option<i64>,
-    /// Whether it was [hidden](Existence::Hidden) when the keeper looked last.
+    /// Whether it was [hidden](Existence::Hidden) when the keeper read it last.
     pub(super) is_hidden: bool,
 }
 
-impl PersistentRecord {
-    /// Whether it is this node, and not one that another client has created in its place.
-    fn is(&self, stat: &Stat) -> bool {
+impl PersistentLeftover {
+    /// Whether `stat` belongs to this node, and not to a replacement that another client has
+    /// created.
+    fn matches(&self, stat: &Stat) -> bool {
         stat.ephemeral_owner == NO_OWNER && self.czxid.is_none_or(|czxid| stat.czxid == czxid)
     }
 }
 
 impl Leftover {
-    /// Deletes the node and waits for the server, unless the session is silent. `NotHeld` if there
-    /// is none, or it is another session's.
+    /// Deletes the node and waits for the server, unless the session is silent. Fails with
+    /// `NotHeld` if the node is missing, or belongs to another session.
     pub(crate) fn remove(&self, call: &Call<'_>) -> Result<()> {
         let (client, node) = match self {
             Self::Ephemeral { session, path } => {
@@ -50,50 +52,52 @@ impl Leftover {
             }
             Self::Persistent { client, node } => (client, node),
         };
-        // It waits for the next session only if this one ends meanwhile.
+        // Fail at once if the session is already silent. Only a later expiry waits for the next
+        // session.
         unless_silent(client, call, |call| call.check())?;
-        let mut is_repeated = false;
+        let mut has_lost_delete = false;
         call.in_a_session(client, |session| {
             let is_own = |found: Existence, call: &Call<'_>| match found.stat() {
-                Some(stat) => Ok(node.is(&stat)),
+                Some(stat) => Ok(node.matches(&stat)),
                 None if node.is_hidden => Ok(true),
-                // It was hidden since the keeper looked, or is another client's. Unless that has
-                // passed, the refusal is the result.
+                // The node has become hidden since the keeper read it, or belongs to another
+                // client. Try to read it, and fail with `NoAuth` if it is still hidden.
                 None => match call.read(session, op::GetData::new(&*node.path)) {
                     Err(error) if error.is_no_node() => Ok(false),
-                    read => Ok(node.is(&read?.1)),
+                    read => Ok(node.matches(&read?.1)),
                 },
             };
             match remove_unless_silent(session, &node.path, is_own, call) {
-                // The delete whose reply was lost with the session had been done.
-                Err(Error::Recipe { why: RecipeError::NotHeld, .. }) if is_repeated => Ok(()),
-                removed => {
-                    removed.inspect_err(|error| is_repeated |= error.applied() == Applied::Unknown)
-                }
+                // The delete whose reply was lost with the session has been applied.
+                Err(Error::Recipe { why: RecipeError::NotHeld, .. }) if has_lost_delete => Ok(()),
+                removed => removed
+                    .inspect_err(|error| has_lost_delete |= error.applied() == Applied::Unknown),
             }
         })
     }
 
-    /// As [`remove_behind`](Self::remove_behind), for a node that is there. One that outlives its
-    /// session is deleted by one request, which is still sent if the client is closed right after
-    /// this: nobody would delete it later. But without a connection nobody knows what is there when
-    /// the request arrives.
-    pub(crate) fn remove_at_once(self) {
+    /// Like [`remove_in_background`](Self::remove_in_background), for a node that is known to
+    /// exist. A persistent node is deleted without a read first, so that the delete is still sent
+    /// if the client is closed right afterwards. That needs a connection: after an outage, the name
+    /// may belong to another node.
+    pub(crate) fn remove_existing(self) {
         match self {
             Self::Persistent { client, node } if client.state() == SessionState::Connected => {
                 let path = node.path.clone();
-                Background::of(&client).delete_own(path, Box::new(move |_, stat| node.is(stat)));
+                Background::of(&client)
+                    .delete_own(path, Box::new(move |_, stat| node.matches(stat)));
             }
-            other => other.remove_behind(),
+            other => other.remove_in_background(),
         }
     }
 
-    pub(crate) fn remove_behind(self) {
+    pub(crate) fn remove_in_background(self) {
         match self {
             Self::Ephemeral { session, path } => Background::of(&session).delete_ephemeral(path),
             Self::Persistent { client, node } => {
                 let path = node.path.clone();
-                Background::of(&client).delete_if_own(path, Box::new(move |_, stat| node.is(stat)));
+                Background::of(&client)
+                    .delete_if_own(path, Box::new(move |_, stat| node.matches(stat)));
             }
         }
     }
@@ -110,7 +114,7 @@ fn remove_unless_silent(
     })
 }
 
-/// Whether the node that was `found` at `path` is an ephemeral one of `session`.
+/// Whether the node that was `found` at `path` is an ephemeral node of `session`.
 fn is_of_session(found: Existence, session: &Session, path: &str, call: &Call<'_>) -> Result<bool> {
     match found.stat() {
         Some(stat) => Ok(stat.ephemeral_owner == session.id()),

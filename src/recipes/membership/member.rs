@@ -8,8 +8,8 @@ use crate::recipes::common::target::Target;
 /// node is not a member.
 pub(super) type Identify = fn(&str, &[u8]) -> Option<Vec<u8>>;
 
-/// A member of a [`Party`](super::Party) or of a group ([`GroupMember`](super::GroupMember)). (Clients that hold
-/// a lock or wait for it are [`Contender`](crate::recipes::lock::Contender)s.)
+/// A member of a [`Party`](super::Party) or of a group ([`GroupMember`](super::GroupMember)).
+/// (Clients that hold a lock or wait for it are [`Contender`](crate::recipes::lock::Contender)s.)
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Member {
@@ -17,8 +17,8 @@ pub struct Member {
     pub node: String,
     /// The identifier that the member has chosen.
     pub identifier: Vec<u8>,
-    /// The data of the member's node. In a [`Party`](super::Party), that is the identifier. Empty if this client
-    /// has no permission to read it.
+    /// The data of the member's node. In a [`Party`](super::Party), that is the identifier. Empty
+    /// if this client has no permission to read it.
     pub data: Vec<u8>,
     /// The session that holds the node. 0 without permission to read the node, since ZooKeeper
     /// 3.8.4 and 3.9.2.

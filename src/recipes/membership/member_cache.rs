@@ -90,11 +90,11 @@ impl MemberCache {
     #[must_use = "dropping it drops the events"]
     pub fn subscribe(&self) -> MemberEvents {
         let (nodes, events) = self.cache.subscribe_with_snapshot();
-        let mut reported = Reported::default();
+        let mut tracker = MemberTracker::default();
         for (path, node) in nodes {
-            reported.note(self, CacheEvent::Created { path, node });
+            tracker.apply(self, CacheEvent::Created { path, node });
         }
-        MemberEvents { members: self.clone(), events, reported: Mutex::new(reported) }
+        MemberEvents { members: self.clone(), events, tracker: Mutex::new(tracker) }
     }
 
     /// Ends all current waits on this cache, its clones and their events.
@@ -103,7 +103,10 @@ impl MemberCache {
     }
 
     fn member(&self, path: &str, node: &NodeData) -> Option<Member> {
-        let name = (path::parent(path)? == self.cache.path()).then(|| path::name(path))?;
+        if path::parent(path)? != self.cache.path() {
+            return None;
+        }
+        let name = path::name(path);
         Some(Member {
             identifier: (self.identify)(name, &node.data)?,
             node: name.to_owned(),
@@ -117,12 +120,12 @@ impl MemberCache {
 pub struct MemberEvents {
     members: MemberCache,
     events: CacheEvents,
-    reported: Mutex<Reported>,
+    tracker: Mutex<MemberTracker>,
 }
 
-/// What was made of the events of the cache so far.
+/// Turns the events of the cache into events of members.
 #[derive(Default)]
-struct Reported {
+struct MemberTracker {
     members: BTreeMap<Arc<str>, Member>,
     queue: VecDeque<MemberEvent>,
 }
@@ -160,27 +163,30 @@ impl MemberEvents {
     }
 
     fn next(&self) -> Option<MemberEvent> {
-        let mut reported = self.reported.lock();
-        while reported.queue.is_empty() {
-            reported.note(&self.members, self.events.try_iter().next()?);
+        let mut tracker = self.tracker.lock();
+        while tracker.queue.is_empty() {
+            tracker.apply(&self.members, self.events.try_iter().next()?);
         }
-        reported.queue.pop_front()
+        tracker.queue.pop_front()
     }
 }
 
-impl Reported {
-    fn note(&mut self, cache: &MemberCache, event: CacheEvent) {
-        let (path, node, is_same) = match event {
+impl MemberTracker {
+    fn apply(&mut self, cache: &MemberCache, event: CacheEvent) {
+        let (path, node, is_data_change) = match event {
             CacheEvent::Created { path, node } => (path, Some(node), false),
             CacheEvent::Changed { path, node, .. } => (path, Some(node), true),
             CacheEvent::Deleted { path, .. } => (path, None, false),
         };
-        // A cache has no event for the deletion of a node that was created again.
-        let left = self.members.remove(&path).filter(|_| !is_same);
-        self.queue.extend(left.map(MemberEvent::Left));
+        // If a node is deleted and created again, the cache only reports the creation. So a
+        // creation implies that the old member has left.
+        let before = self.members.remove(&path);
+        if !is_data_change {
+            self.queue.extend(before.map(MemberEvent::Left));
+        }
         if let Some(member) = node.and_then(|node| cache.member(&path, &node)) {
             self.members.insert(path, member.clone());
-            let event = if is_same { MemberEvent::Changed } else { MemberEvent::Joined };
+            let event = if is_data_change { MemberEvent::Changed } else { MemberEvent::Joined };
             self.queue.push_back(event(member));
         }
     }

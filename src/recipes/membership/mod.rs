@@ -22,9 +22,9 @@
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```
 //!
-//! `join` waits for the servers. [`start`](Party::start) returns at once and joins in the background,
-//! so that a service can start while no server can be reached. All members of one client use its
-//! [shared thread](crate::recipes#the-shared-thread).
+//! `join` waits for the servers. [`start`](Party::start) returns at once and joins in the
+//! background, so that a service can start while no server can be reached. All members of one
+//! client use its [shared thread](crate::recipes#the-shared-thread).
 //!
 //! # What they promise
 //! A member joins again automatically if its session expires, or if somebody deletes its node.

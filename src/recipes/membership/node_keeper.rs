@@ -8,8 +8,8 @@
 //!                          └─ another session has the name: watch that ┘
 //! ```
 //!
-//! Each pass is a [`KeeperRound`]. The keeper sleeps until something happens, for up to 20 s, and does not
-//! keep the client alive.
+//! Each pass is a [`KeeperRound`]. The keeper sleeps until something happens, for up to 20 s, and
+//! does not keep the client alive.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,30 +19,40 @@ use crate::client::task::{Polled, Suspend, Task, TaskHandle, Turn};
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::io::logging::client_log;
-use crate::recipes::common::worker::FAILED;
+use crate::recipes::common::worker::FAILURE_BACKOFF;
 use crate::recipes::membership::keeper_round::KeeperRound;
-use crate::recipes::membership::keeper_state::{Kept, Kind, Plan};
+use crate::recipes::membership::keeper_state::{KeeperShared, NodeLifetime, RoundPlan};
 
 /// Starts the keeper for the method `op`. It also ends with the client.
-pub(crate) fn start(kept: &Arc<Kept>, client: &Client, op: &'static str) -> Result<TaskHandle> {
+pub(crate) fn start(
+    shared: &Arc<KeeperShared>,
+    client: &Client,
+    op: &'static str,
+) -> Result<TaskHandle> {
     let keeper = NodeKeeper {
-        kept: kept.clone(),
+        shared: shared.clone(),
         client: client.non_owning(),
         round: None,
-        pause: Duration::ZERO,
-        paused: None,
+        backoff: Duration::ZERO,
+        running_backoff: None,
     };
-    TaskHandle::start(client, op, &kept.path, keeper)
+    TaskHandle::start(client, op, &shared.path, keeper)
 }
 
 struct NodeKeeper {
-    kept: Arc<Kept>,
+    shared: Arc<KeeperShared>,
     client: Client,
     round: Option<KeeperRound>,
-    /// The last pause after a failure. It grows until a round succeeds.
-    pause: Duration,
-    /// When that pause ends, unless the data is no longer this one, by its count.
-    paused: Option<(Deadline, u64)>,
+    /// The last backoff after a failure. It grows until a round succeeds.
+    backoff: Duration,
+    running_backoff: Option<KeeperBackoff>,
+}
+
+/// The backoff after a failed round. New data ends it early.
+#[derive(Clone, Copy)]
+struct KeeperBackoff {
+    until: Deadline,
+    data_version: u64,
 }
 
 impl Task for NodeKeeper {
@@ -57,23 +67,28 @@ impl Task for NodeKeeper {
             match (failed, self.round.take()) {
                 (Some(error), _) if self.client.scope().is_renewed_after(&error) => {}
                 (Some(error), None) => return Err(error),
-                (Some(error), Some(round)) if !self.kept.gives_up(round.plan(), &error) => {
+                (Some(error), Some(round))
+                    if !self.shared.revert_refused_data(round.plan(), &error) =>
+                {
                     self.after_failure(error, round.plan())?;
                 }
-                _ => self.pause = Duration::ZERO,
+                _ => self.backoff = Duration::ZERO,
             }
         }
     }
 
     fn end(&mut self, error: Option<Error>) {
         self.round = None;
-        let is_dropped = self.kept.state.change(|state| {
-            (state.is_ended, state.failed) = (true, error.or_else(|| state.failed.take()));
+        let is_dropped = self.shared.state.change(|state| {
+            state.is_ended = true;
+            state.last_error = error.or_else(|| state.last_error.take());
             state.is_dropped
         });
-        if let Some(leftover) = is_dropped.then(|| self.kept.take_leftover(&self.client)).flatten()
-        {
-            leftover.remove_behind();
+        if !is_dropped {
+            return;
+        }
+        if let Some(leftover) = self.shared.take_leftover(&self.client) {
+            leftover.remove_in_background();
         }
     }
 }
@@ -83,34 +98,41 @@ impl NodeKeeper {
         if let Some(round) = &mut self.round {
             return round.run(turn);
         }
-        if let Some((until, _)) = self.paused.filter(|it| it.1 == self.kept.state.lock().given) {
-            turn.sleep_until(until)?;
+        if let Some(backoff) = self.running_backoff {
+            if backoff.data_version == self.shared.state.lock().data_version {
+                turn.sleep_until(backoff.until)?;
+            }
         }
-        self.paused = None;
-        self.round.insert(KeeperRound::new(&self.kept, turn.session()?)).run(turn)
+        self.running_backoff = None;
+        self.round.insert(KeeperRound::new(&self.shared, turn.session()?)).run(turn)
     }
 
-    /// Begins a pause: what a server refuses now it may allow later. Fails if the keeper has to end.
-    fn after_failure(&mut self, error: Error, plan: &Plan) -> Result<()> {
+    /// Begins a backoff, because a server may later allow what it refuses now. Fails if the keeper
+    /// has to end.
+    fn after_failure(&mut self, error: Error, plan: &RoundPlan) -> Result<()> {
         if error.is_terminal() || error.is_lost() {
             return Err(error);
         }
         let error = error.with_unsure(false);
-        client_log!(Warn, self.client.label(), "cannot keep {}: {error}", self.kept.path);
-        let never_made = self.kept.state.change(|state| {
-            // It may still exist, and then has to be deleted in the end. A persistent one is known
-            // by its czxid.
+        client_log!(Warn, self.client.label(), "cannot keep {}: {error}", self.shared.path);
+        let was_never_created = self.shared.state.change(|state| {
+            // The node may still exist, and has to be deleted in the end. Remember the session of
+            // an ephemeral node. A persistent node is found by its czxid.
             let session = state.node.take().map(|node| node.session);
-            let session = session.filter(|_| self.kept.kind == Kind::Ephemeral);
-            state.lost_write = session.or_else(|| state.lost_write.take());
-            state.failed = Some(error.clone());
-            state.made == 0
+            if session.is_some() && self.shared.lifetime == NodeLifetime::Ephemeral {
+                state.unconfirmed_create = session;
+            }
+            state.last_error = Some(error.clone());
+            state.creations == 0
         });
-        if never_made && self.kept.is_awaited {
+        if was_never_created && self.shared.is_awaited {
             return Err(error);
         }
-        self.pause = FAILED.after(self.pause);
-        self.paused = Some((Deadline::after(self.pause), plan.given));
+        self.backoff = FAILURE_BACKOFF.after(self.backoff);
+        self.running_backoff = Some(KeeperBackoff {
+            until: Deadline::after(self.backoff),
+            data_version: plan.data_version,
+        });
         Ok(())
     }
 }

@@ -65,16 +65,14 @@ impl<T> Partition<T> {
     ///
     /// Watches the node of each item, as [`Hold::wait_lost`] does.
     pub fn wait_change(&self, known: &PartitionState, timeout: Duration) -> Option<PartitionState> {
-        // `None` inside if there will be no change.
-        let changed = || match self.state() {
-            state if state != *known => Some(Some(state)),
-            state => (state == PartitionState::Failure).then_some(None),
-        };
+        // `Failure` is final, so it ends the wait even if the caller knows it already.
+        let poll =
+            || Some(self.state()).filter(|now| now != known || *now == PartitionState::Failure);
         let until = Deadline::after(timeout);
         loop {
-            let found = self.wait(until.min(self.party.next_refresh()), changed);
-            if found.is_some() || until.is_over() {
-                return found.flatten();
+            let state = self.wait(until.min(self.party.next_refresh()), poll);
+            if state.is_some() || until.is_over() {
+                return state.filter(|state| state != known);
             }
         }
     }
@@ -104,7 +102,8 @@ impl<T> Partition<T> {
 
     /// Returns the time until which the items are certainly held; see [`Hold::deadline`].
     pub fn deadline(&self) -> Option<Instant> {
-        self.session.deadline().filter(|_| self.is_held())
+        let deadline = self.session.deadline()?;
+        if self.is_held() { Some(deadline) } else { None }
     }
 
     /// Returns the items, sorted.
@@ -123,7 +122,7 @@ impl<T> Partition<T> {
     where
         T: PartialEq,
     {
-        self.iter().find_map(|(held, hold)| (held == item).then_some(hold))
+        self.iter().find(|(held, _)| *held == item).map(|(_, hold)| hold)
     }
 
     /// Returns the number of items.

@@ -1,7 +1,8 @@
 //! `Partitioner`: a set of items that is divided among the members of a party.
 //!
-//! The party decides who should have which item, the locks who has it. Members that see the party
-//! differently for a while wait for each other, and never have the same item.
+//! The party decides which member should have each item. The locks decide which member has it.
+//! Members that see the party differently for a while wait for each other, and never have the same
+//! item.
 
 use std::collections::HashSet;
 use std::fmt::{self, Display};
@@ -96,7 +97,7 @@ pub struct Partitioner<T> {
     items: Arc<[T]>,
     settle: Duration,
     /// The members as they were listed last, and since when no change was seen.
-    unchanged: Arc<Mutex<Option<(ChildNames, Instant)>>>,
+    stable_members: Arc<Mutex<Option<(ChildNames, Instant)>>>,
 }
 
 impl<T: Ord + Clone + Display> Partitioner<T> {
@@ -115,7 +116,7 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
         items: impl IntoIterator<Item = T>,
     ) -> Result<Self> {
         let target = Target::new(client, "partitioner", path)?;
-        let party = ShallowParty::new(client, &target.below(PARTY), identifier)?;
+        let party = ShallowParty::new(client, &target.below(PARTY_NODE), identifier)?;
         let mut items: Vec<_> = items.into_iter().collect();
         items.sort();
         items.dedup();
@@ -128,8 +129,16 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
                 return Err(Error::invalid("partitioner", &path, why));
             }
         }
-        let (identifier, items) = (identifier.into(), items.into());
-        Ok(Self { target, party, identifier, items, settle: SETTLE, unchanged: Arc::default() })
+        let identifier = identifier.into();
+        let items = items.into();
+        Ok(Self {
+            target,
+            party,
+            identifier,
+            items,
+            settle: DEFAULT_SETTLE_TIME,
+            stable_members: Arc::default(),
+        })
     }
 
     /// Sets the ACL of the nodes that this creates, parents included. Defaults to all permissions
@@ -196,30 +205,30 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
         self.target.cancel();
     }
 
-    /// Returns when a party with these members will have settled. Earlier calls count, or those
-    /// with a short timeout would never succeed.
-    fn settled(&self, members: ChildNames) -> Deadline {
-        let mut unchanged = self.unchanged.lock();
-        let same = unchanged.take().filter(|(before, _)| *before == members);
-        let (_, since) = unchanged.insert(same.unwrap_or_else(|| (members, Instant::now())));
+    /// Returns when a party with these members will have settled. The time runs across calls, or
+    /// calls with a short timeout would never succeed.
+    fn settle_deadline(&self, members: ChildNames) -> Deadline {
+        let mut stable_members = self.stable_members.lock();
+        let same = stable_members.take().filter(|(before, _)| *before == members);
+        let (_, since) = stable_members.insert(same.unwrap_or_else(|| (members, Instant::now())));
         Deadline(since.checked_add(self.settle))
     }
 
-    /// The lock of an item.
+    /// Returns the lock of an item.
     fn queue(&self, item: &T) -> Result<LockQueue> {
         let path = lock_path(&self.target, item);
         let queue = LockQueue::new(&self.target.client, &path, Role::Lock, "partitioner")?;
         Ok(queue.acl(self.target.acl.iter().cloned()))
     }
 
-    /// The items of this member, whose node is `node`, if these are the children of the party.
-    /// `None` if the node does not exist, or if another member has the same identifier: mostly this
-    /// process's former self, whose session has not expired yet.
+    /// Returns the items of the member whose node is `node`, given the `children` of the party.
+    /// Returns `None` if that node is missing, or if another member has the same identifier. That
+    /// is usually an earlier run of this process, whose session has not expired yet.
     fn share(&self, children: &ChildNames, node: &str) -> Option<Vec<&T>> {
         let mut members: Vec<_> = children.iter().map(identifier_in).collect();
         members.sort_unstable();
-        let alike = members.iter().filter(|member| **member == &*self.identifier).count();
-        if alike != 1 || !children.iter().any(|child| child == node) {
+        let namesakes = members.iter().filter(|member| **member == &*self.identifier).count();
+        if namesakes != 1 || !children.iter().any(|child| child == node) {
             return None;
         }
         let first = members.binary_search(&&*self.identifier).ok()?;
@@ -269,7 +278,8 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn try_acquire(&self) -> Result<Option<Partition<T>>> {
-        let (target, node) = (&self.partitioner.target, path::name(self.path()));
+        let target = &self.partitioner.target;
+        let node = path::name(self.path());
         target.run(target.deadline(), "try_acquire", |call| {
             call.in_a_session(&target.client, |session| self.try_in(session, node, call))
         })
@@ -301,7 +311,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
                 }
             }
         }
-        // While it asked for the last item, the first may have been lost.
+        // The first lock may have been lost while the last lock was acquired.
         Ok(Some(Partition::new(session, watch, held)).filter(Partition::is_held))
     }
 
@@ -331,9 +341,9 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
     fn acquire_in(&self, session: &Session, call: &Call<'_>) -> Result<Partition<T>> {
         loop {
             let (share, watch) = self.await_share(session, call)?;
-            if let Some(held) = self.take(share, &watch, session, call)? {
+            if let Some(held) = self.acquire_locks(share, &watch, session, call)? {
                 let partition = Partition::new(session, watch, held);
-                // While it waited for the last item, the first may have been lost.
+                // The first lock may have been lost during the wait for the last lock.
                 if partition.is_held() {
                     return Ok(partition);
                 }
@@ -348,17 +358,18 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         let node = path::name(self.path());
         loop {
             let (children, watch) = match self.watch_party(session, call) {
-                // Somebody deleted it. The membership creates it again, or this does.
+                // Somebody has deleted the party's node. Create it again, so that it can be
+                // watched.
                 Err(error) if error.is_no_node() => {
                     let target = &self.partitioner.target;
-                    target.ensure(call, &target.below(PARTY))?;
+                    target.ensure(call, &target.below(PARTY_NODE))?;
                     continue;
                 }
                 listed => listed?,
             };
             let share = self.partitioner.share(&children, node);
             let settled = match share {
-                Some(_) => self.partitioner.settled(children.clone()),
+                Some(_) => self.partitioner.settle_deadline(children.clone()),
                 None => Deadline::NEVER,
             };
             match (call.wait_for_until(&[&watch], settled)?, share) {
@@ -366,9 +377,9 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
                     return Ok((share, PartyWatch::new(session, children, watch)));
                 }
                 (WakeReason::Event, _) => {
-                    *self.partitioner.unchanged.lock() = None;
+                    *self.partitioner.stable_members.lock() = None;
                     // Otherwise each of N members that start together would list N names N times.
-                    call.pause((self.partitioner.settle / 10).min(LONGEST_PAUSE))?;
+                    call.pause((self.partitioner.settle / 10).min(MAX_RELIST_DELAY))?;
                 }
                 _ => {}
             }
@@ -377,17 +388,17 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
 
     /// Acquires the locks of these items one by one. Releases them and returns `None` as soon as
     /// the party changes: a member that holds one of them may be waiting for another.
-    fn take(
+    fn acquire_locks(
         &self,
         share: Vec<&T>,
         watch: &PartyWatch,
         session: &Session,
         call: &Call<'_>,
     ) -> Result<Option<Vec<(T, Hold)>>> {
-        let while_same = call.interrupted_by(watch);
+        let until_change = call.interrupted_by(watch);
         let mut held = Vec::with_capacity(share.len());
         for item in share {
-            match self.partitioner.queue(item)?.acquire_in(session, &while_same) {
+            match self.partitioner.queue(item)?.acquire_in(session, &until_change) {
                 Ok(hold) => held.push((item.clone(), hold)),
                 Err(error) => {
                     call.check()?;
@@ -395,7 +406,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
                 }
             }
         }
-        Ok((!watch.is_set()).then_some(held))
+        Ok(if watch.is_set() { None } else { Some(held) })
     }
 
     fn watch_party(&self, session: &Session, call: &Call<'_>) -> Result<(ChildNames, Watch)> {
@@ -405,17 +416,17 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
 }
 
 /// Kazoo's names.
-const PARTY: &str = "party";
-const LOCKS: &str = "locks";
+const PARTY_NODE: &str = "party";
+const LOCKS_NODE: &str = "locks";
 
 /// The default of [`Partitioner::settle`].
-const SETTLE: Duration = Duration::from_secs(1);
+const DEFAULT_SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// The longest time between a change of the party and the next list.
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const MAX_RELIST_DELAY: Duration = Duration::from_secs(1);
 
 fn lock_path(target: &Target, item: &impl Display) -> String {
-    path::join(&target.below(LOCKS), &item.to_string())
+    path::join(&target.below(LOCKS_NODE), &item.to_string())
 }
 
 impl<T> Deref for PartitionMember<T> {

@@ -14,7 +14,7 @@ use crate::recipes::membership::member::Member;
 use crate::recipes::membership::member_cache::MemberCache;
 use crate::recipes::membership::persistent_node::{KeptNode, PersistentNode};
 
-/// Writes the methods that all parties have, for a type with the fields `target` and `identifier`
+/// Defines the methods that all parties have, for a type with the fields `target` and `identifier`
 /// and the methods `node` and `identify`.
 macro_rules! party_methods {
     ($name:ident, $(#[$join:meta])*) => {
@@ -167,11 +167,11 @@ impl Party {
     }
 
     fn identify(name: &str, data: &[u8]) -> Option<Vec<u8>> {
-        name.contains(MARK).then(|| data.to_vec())
+        if name.contains(MEMBER_NAME_MARK) { Some(data.to_vec()) } else { None }
     }
 
     pub(crate) fn node(&self) -> PersistentNode {
-        let name = self.target.below(&format!("{}{MARK}", NameStyle::Kazoo.unique("")));
+        let name = self.target.below(&format!("{}{MEMBER_NAME_MARK}", NameStyle::Kazoo.unique("")));
         PersistentNode::of(self.target.at(name), self.identifier.clone())
     }
 }
@@ -221,8 +221,8 @@ party_methods! {
     /// Adds a member, which stays until the returned handle is dropped. Each call adds another one.
 }
 
-/// The part of a node's name after the first `-`; the whole name if there is none, as Kazoo reads
-/// it.
+/// Returns the part of a node's name after the first `-`. Like Kazoo, returns the whole name if it
+/// has no `-`.
 pub(crate) fn identifier_in(name: &str) -> &str {
     name.split_once('-').map_or(name, |(_, identifier)| identifier)
 }
@@ -256,7 +256,7 @@ impl Deref for Membership {
 }
 
 /// Part of the names of a party's members.
-const MARK: &str = "__party__";
+const MEMBER_NAME_MARK: &str = "__party__";
 
 #[cfg(test)]
 mod tests {

@@ -13,7 +13,9 @@ use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::proto::acl::Acl;
 use crate::recipes::common::target::Target;
-use crate::recipes::membership::keeper_state::{Kept, Kind, State, is_refusal};
+use crate::recipes::membership::keeper_state::{
+    KeeperShared, KeeperState, NodeLifetime, is_refusal,
+};
 use crate::recipes::membership::node_keeper;
 
 /// A node that exists until its handle is dropped: whenever it is missing, it is created again.
@@ -60,7 +62,7 @@ use crate::recipes::membership::node_keeper;
 pub struct PersistentNode {
     target: Target,
     data: Arc<[u8]>,
-    kind: Kind,
+    lifetime: NodeLifetime,
 }
 
 impl PersistentNode {
@@ -72,9 +74,9 @@ impl PersistentNode {
         Ok(Self::of(Target::new(client, "persistent_node", path)?, [].into()))
     }
 
-    /// An ephemeral node of another recipe.
+    /// Creates a handle for the ephemeral node of another recipe.
     pub(crate) fn of(target: Target, data: Arc<[u8]>) -> Self {
-        Self { target, data, kind: Kind::Ephemeral }
+        Self { target, data, lifetime: NodeLifetime::Ephemeral }
     }
 
     /// Sets the data of the node. Empty by default.
@@ -95,7 +97,7 @@ impl PersistentNode {
     /// over. If `keep` fails, or a [started](Self::start) handle is dropped before it has taken the
     /// node over, that node stays.
     pub fn persistent(mut self) -> Self {
-        self.kind = Kind::Persistent;
+        self.lifetime = NodeLifetime::Persistent;
         self
     }
 
@@ -111,7 +113,7 @@ impl PersistentNode {
     /// servers, `keep` fails.
     #[doc(alias("PersistentTtlNode"))]
     pub fn ttl(mut self, ttl: Duration) -> Self {
-        self.kind = Kind::Ttl(ttl);
+        self.lifetime = NodeLifetime::Ttl(ttl);
         self
     }
 
@@ -171,12 +173,12 @@ impl PersistentNode {
         self.target.cancel();
     }
 
-    /// As [`keep`](Self::keep), as the operation of another recipe.
+    /// Like [`keep`](Self::keep), for another recipe. Errors name the method `op`.
     pub(crate) fn keep_as(&self, op: &'static str, deadline: Deadline) -> Result<KeptNode> {
         self.target.run(deadline, op, |call| {
             call.check()?;
             let node = self.start_keeper(op, true)?;
-            node.await_made(call, false)?;
+            node.await_creation(call, false)?;
             Ok(node)
         })
     }
@@ -185,19 +187,19 @@ impl PersistentNode {
         self.target.run(self.target.deadline(), op, |call| {
             call.check()?;
             let node = self.start_keeper(op, true)?;
-            Ok(node.await_made(call, true)?.then_some(node))
+            Ok(if node.await_creation(call, true)? { Some(node) } else { None })
         })
     }
 
     /// Starts the task that creates the node. Dropping the handle ends it and deletes the node.
     fn start_keeper(&self, op: &'static str, is_awaited: bool) -> Result<KeptNode> {
-        if let Kind::Ttl(ttl) = self.kind {
-            // Before the keeper starts and creates the parents.
+        if let NodeLifetime::Ttl(ttl) = self.lifetime {
+            // Validate the TTL here, before the keeper creates any parent.
             op::Create::new(self.path()).ttl(ttl).check(&self.target.client.scope().chroot)?;
         }
-        let kept = Kept::new(&self.target, self.kind, self.data.clone(), is_awaited);
-        let keeper = node_keeper::start(&kept, &self.target.client, op)?;
-        Ok(KeptNode { target: self.target.with_own_cancel(), kept, keeper })
+        let shared = KeeperShared::new(&self.target, self.lifetime, self.data.clone(), is_awaited);
+        let keeper = node_keeper::start(&shared, &self.target.client, op)?;
+        Ok(KeptNode { target: self.target.with_own_cancel(), shared, keeper })
     }
 }
 
@@ -209,7 +211,7 @@ impl PersistentNode {
 #[must_use = "dropping the handle deletes the node"]
 pub struct KeptNode {
     target: Target,
-    kept: Arc<Kept>,
+    shared: Arc<KeeperShared>,
     keeper: TaskHandle,
 }
 
@@ -236,14 +238,19 @@ impl KeptNode {
     /// Returns what this process knows about the node. It may already be out of date when you read
     /// it.
     pub fn presence(&self) -> Presence {
-        self.kept.state.lock().presence()
+        self.shared.state.lock().presence()
     }
 
     /// Whether the node exists, as far as this process knows. Returns false while its session is
     /// not [sure](crate::Session::is_sure), because the servers may have expired it.
     pub fn is_present(&self) -> bool {
         // The session may have survived an earlier silence.
-        self.kept.state.lock().node.as_ref().is_some_and(|node| node.session.refreshed().is_sure())
+        self.shared
+            .state
+            .lock()
+            .node
+            .as_ref()
+            .is_some_and(|node| node.session.refreshed().is_sure())
     }
 
     /// Whether [`presence`](Self::presence) is up to date: the client is connected, and has found
@@ -254,8 +261,8 @@ impl KeptNode {
             return false;
         }
         let is_taken = {
-            let state = self.kept.state.lock();
-            state.is_taken && !state.is_ended && state.failed.is_none()
+            let state = self.shared.state.lock();
+            state.is_taken && !state.is_ended && state.last_error.is_none()
         };
         is_taken || self.is_present()
     }
@@ -264,10 +271,9 @@ impl KeptNode {
     /// returns it: the node was lost, or created again. Returns `None` if nothing has changed, or
     /// as soon as the client is closed.
     pub fn wait_change(&self, known: &Presence, timeout: Duration) -> Option<Presence> {
-        let found = self.kept.state.wait_timeout(&self.target.client, timeout, |state| {
+        let found = self.shared.state.wait_timeout(&self.target.client, timeout, |state| {
             let presence = state.presence();
-            let is_last = state.is_ended;
-            (is_last || presence != *known).then_some(presence)
+            if state.is_ended || presence != *known { Some(presence) } else { None }
         });
         found.filter(|presence| presence != known)
     }
@@ -276,7 +282,7 @@ impl KeptNode {
     /// client keeps trying, at least every 30 s.
     pub fn failure(&self) -> Option<Error> {
         let forked = self.target.client.check_fork("keep", self.path()).err();
-        forked.or_else(|| self.kept.state.lock().failed.clone())
+        forked.or_else(|| self.shared.state.lock().last_error.clone())
     }
 
     /// Sets the data of the node, and waits until it is written. If the node has to be created
@@ -292,27 +298,28 @@ impl KeptNode {
     /// * [`Error::Closed`].
     pub fn set_data(&self, data: impl AsRef<[u8]>) -> Result<()> {
         let data: Arc<[u8]> = data.as_ref().into();
-        let wanted = self.kept.state.change(|state| {
-            (state.data, state.failed) = (data, None);
-            state.given += 1;
-            state.given
+        let wanted = self.shared.state.change(|state| {
+            state.data = data;
+            state.last_error = None;
+            state.data_version += 1;
+            state.data_version
         });
         self.keeper.wake();
         self.target.run(self.target.deadline(), "set_data", |call| {
-            let written = self.kept.state.wait(call, |state| {
+            let written = self.shared.state.wait(call, |state| {
                 let refused = state.refused.as_ref().filter(|refused| refused.0 >= wanted);
                 if let Some((_, error)) = refused {
                     return Some(Err(error.clone().moved_to(call.at())));
                 }
-                if state.written.is_some_and(|written| written >= wanted) {
+                if state.written_version.is_some_and(|written| written >= wanted) {
                     return Some(Ok(()));
                 }
-                // Any other refusal is that of earlier data, and this data is still to be tried.
-                let has_failed = state.failed.as_ref().is_some_and(|error| !is_refusal(error));
-                (has_failed || state.is_ended).then(|| Err(state.failure(call)))
+                // Any other refusal concerns earlier data, and the keeper will still try this data.
+                let has_failed = state.last_error.as_ref().is_some_and(|error| !is_refusal(error));
+                if has_failed || state.is_ended { Some(Err(state.failure(call))) } else { None }
             });
             match written {
-                // The keeper may have sent it, or will.
+                // The keeper may have sent the write, or will send it later.
                 Err(Error::Timeout { at, .. }) => Err(Error::Timeout { sent: true, at }),
                 written => written,
             }
@@ -329,22 +336,24 @@ impl KeptNode {
     ///
     /// # Blocking
     /// Up to the client's call timeout, and only while the session is not
-    /// [silent](crate::Loss::Silence). So it waits for a brief reconnect, but returns at once during
-    /// a long outage.
+    /// [silent](crate::Loss::Silence). So it waits for a brief reconnect, but returns at once
+    /// during a long outage.
     pub fn close(self) -> Result<()> {
         self.close_as("close")
     }
 
-    /// As [`close`](Self::close), as the operation of another recipe.
+    /// Like [`close`](Self::close), for another recipe. Errors name the method `op`.
     pub(crate) fn close_as(self, op: &'static str) -> Result<()> {
         self.keeper.close();
         let closed = self.target.run(self.target.deadline(), op, |call| {
-            let ended = |state: &mut State| state.is_ended.then(|| state.failed.clone());
-            let failed = self.kept.state.wait(call, ended)?;
-            if matches!(self.kept.kind, Kind::Ttl(_)) {
+            let ended = |state: &mut KeeperState| {
+                if state.is_ended { Some(state.last_error.clone()) } else { None }
+            };
+            let failed = self.shared.state.wait(call, ended)?;
+            if matches!(self.shared.lifetime, NodeLifetime::Ttl(_)) {
                 return Ok(());
             }
-            let Some(leftover) = self.kept.take_leftover(&self.target.client) else {
+            let Some(leftover) = self.shared.take_leftover(&self.target.client) else {
                 // The keeper may not have noticed yet that the client was closed.
                 let ended = self.target.client.session().err().filter(Error::is_terminal);
                 return Err(match ended.or(failed) {
@@ -355,17 +364,18 @@ impl KeptNode {
             let removed = leftover.remove(call);
             match removed {
                 Ok(()) | Err(Error::Recipe { why: RecipeError::NotHeld, .. }) => {}
-                // Does no harm if the client is closed.
-                Err(_) => leftover.remove_behind(),
+                // If the client is closed, this does nothing.
+                Err(_) => leftover.remove_in_background(),
             }
             removed
         });
         closed.map_err(Error::continued)
     }
 
-    /// Waits until the node exists. `false` if this is a try and another session has the name.
-    fn await_made(&self, call: &Call<'_>, is_try: bool) -> Result<bool> {
-        let made = self.kept.state.wait(call, |state| {
+    /// Waits until the node exists. With `is_try`, returns false as soon as another session has the
+    /// name.
+    fn await_creation(&self, call: &Call<'_>, is_try: bool) -> Result<bool> {
+        let made = self.shared.state.wait(call, |state| {
             if state.node.is_some() {
                 state.is_own = true;
                 return Some(Ok(true));
@@ -373,10 +383,10 @@ impl KeptNode {
             if state.is_ended {
                 return Some(Err(state.failure(call)));
             }
-            (state.is_taken && is_try).then_some(Ok(false))
+            if state.is_taken && is_try { Some(Ok(false)) } else { None }
         });
         match made {
-            Err(Error::Timeout { at, .. }) if self.kept.state.lock().is_taken => {
+            Err(Error::Timeout { at, .. }) if self.shared.state.lock().is_taken => {
                 Err(Error::Recipe { why: RecipeError::TimedOut { awaited: "the name" }, at })
             }
             made => made?,
@@ -386,34 +396,34 @@ impl KeptNode {
 
 impl Drop for KeptNode {
     fn drop(&mut self) {
-        self.kept.state.change(|state| state.is_dropped = true);
-        let is_there = self.presence().czxid.is_some();
-        let leftover = self.kept.take_leftover(&self.target.client);
-        // Only now, or the keeper might end first, and delete the node too late for a client that
-        // is closed right after this.
+        self.shared.state.change(|state| state.is_dropped = true);
+        let exists = self.presence().czxid.is_some();
+        let leftover = self.shared.take_leftover(&self.target.client);
+        // Close the keeper only now. Otherwise it might take the leftover itself, and delete the
+        // node too late for a client that is closed right afterwards.
         self.keeper.close();
         match leftover {
-            Some(leftover) if is_there => leftover.remove_at_once(),
-            Some(leftover) => leftover.remove_behind(),
+            Some(leftover) if exists => leftover.remove_existing(),
+            Some(leftover) => leftover.remove_in_background(),
             None => {}
         }
     }
 }
 
-impl State {
+impl KeeperState {
     fn presence(&self) -> Presence {
         let node = self.node.as_ref();
         Presence {
             czxid: node.map(|node| node.czxid),
             session_id: node.map(|node| node.session.id()),
-            made: self.made,
+            made: self.creations,
         }
     }
 
-    /// Why the keeper got nowhere: `Closed` if it ended without an error.
+    /// Returns the keeper's last error, or `Closed` if it ended without an error.
     fn failure(&self, call: &Call<'_>) -> Error {
         let closed = || Error::Closed { sent: false, at: call.at() };
-        self.failed.clone().map_or_else(closed, |error| error.moved_to(call.at()))
+        self.last_error.clone().map_or_else(closed, |error| error.moved_to(call.at()))
     }
 }
 
@@ -421,7 +431,7 @@ impl fmt::Debug for PersistentNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PersistentNode")
             .field("path", &self.target.path)
-            .field("kind", &self.kind)
+            .field("kind", &self.lifetime)
             .finish_non_exhaustive()
     }
 }

@@ -16,58 +16,60 @@ use crate::client::rules::reread::{Coverage, Reread};
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::error::Result;
-use crate::recipes::common::freshness::{Freshness, Reading};
+use crate::recipes::common::freshness::{Freshness, StateRead};
 use crate::recipes::common::target::Target;
 use crate::recipes::common::waitable::Waitable;
-use crate::recipes::watch::snapshot::{Mark, Snapshot};
+use crate::recipes::watch::snapshot::{Mark, WatchedPart};
 
-pub(crate) struct BlockingWatch<S: Snapshot> {
+pub(crate) struct BlockingWatch<S: WatchedPart> {
     pub(crate) target: Target,
     /// Fails with `NoNode` instead of waiting for the node to be created.
     pub(crate) existing: bool,
-    /// `None` while a thread uses it: one reads at a time, the others wait for their turn.
-    memory: Arc<Waitable<Option<Memory>>>,
-    /// Not in the memory, which a waiting thread has.
+    /// `None` while a thread has taken it out. One thread reads at a time, and the other threads
+    /// wait.
+    last_read: Arc<Waitable<Option<LastRead>>>,
+    /// Kept outside `last_read`, because a waiting thread has taken that value out.
     pub(crate) freshness: Arc<Freshness>,
-    snapshot: PhantomData<fn() -> S>,
+    part: PhantomData<fn() -> S>,
 }
 
 #[derive(Debug, Default)]
-struct Memory {
+struct LastRead {
     /// Reports that the state has changed. `None` if the node has to be read first.
     watch: Option<Watch>,
     /// `None` before the first read.
     reread: Option<Reread>,
-    /// The state returned last: none yet, no node, or a node.
+    /// Identifies the state that was returned last. `Some(None)` stands for a missing node.
     delivered: Option<Option<Mark>>,
-    /// The state read with the watch was not returned: the call ended before, while it settled.
+    /// Whether the last read has found a state that was not returned, because `wait_settled` ended
+    /// first.
     is_undelivered: bool,
 }
 
-impl<S: Snapshot> BlockingWatch<S> {
+impl<S: WatchedPart> BlockingWatch<S> {
     pub(crate) fn new(client: &Client, recipe: &'static str, path: &str) -> Result<Self> {
         let target = match path {
             "/" => Target::of(client.clone(), path.into(), [].into()),
             _ => Target::new(client, recipe, path)?,
         };
-        let memory = Arc::new(Waitable::new(Some(Memory::default())));
+        let last_read = Arc::new(Waitable::new(Some(LastRead::default())));
         Ok(Self {
             target,
             existing: false,
-            memory,
+            last_read,
             freshness: Arc::default(),
-            snapshot: PhantomData,
+            part: PhantomData,
         })
     }
 
     /// Waits until the state differs from the one returned last.
     pub(crate) fn recv(&self, deadline: Deadline) -> Result<Option<S::State>> {
         self.target.run(deadline, ("recv", "a change"), |call| {
-            self.memory.lend(call, |memory| {
+            self.last_read.with_exclusive(call, |last_read| {
                 loop {
-                    memory.await_change(call)?;
-                    let (state, mark) = self.read(memory, call)?;
-                    if self.deliver(memory, mark) {
+                    last_read.await_change(call)?;
+                    let (state, mark) = self.read(last_read, call)?;
+                    if self.deliver(last_read, mark) {
                         return Ok(state);
                     }
                 }
@@ -78,21 +80,20 @@ impl<S: Snapshot> BlockingWatch<S> {
     /// Returns the state if it differs from the one returned last, else `None`. Sends nothing if
     /// the watch has not reported a change.
     pub(crate) fn try_recv(&self) -> Result<Option<Option<S::State>>> {
-        // A thread that is waiting has the memory, and gets the next state.
+        // If another thread is waiting, that thread gets the next state.
         let tried = self.target.try_run("try_recv", |call| {
-            self.memory.lend(call, |memory| {
-                if memory.is_unchanged(&self.target.client) {
+            self.last_read.with_exclusive(call, |last_read| {
+                if last_read.is_unchanged(&self.target.client) {
                     return Ok(None);
                 }
-                let (state, mark) = self.read(memory, call)?;
-                Ok(self.deliver(memory, mark).then_some(state))
+                let (state, mark) = self.read(last_read, call)?;
+                Ok(if self.deliver(last_read, mark) { Some(state) } else { None })
             })
         });
         tried.map(Option::flatten)
     }
 
-    /// As [`recv`](Self::recv), but waits until the state has stayed the same for the time of
-    /// `quiet`.
+    /// Like [`recv`](Self::recv), but waits until the state has stayed the same for `quiet`.
     pub(crate) fn wait_settled(
         &self,
         quiet: Duration,
@@ -100,24 +101,24 @@ impl<S: Snapshot> BlockingWatch<S> {
     ) -> Result<Option<S::State>> {
         let deadline = Deadline::after(timeout);
         self.target.run(deadline, ("wait_settled", "a change that lasts"), |call| {
-            self.memory.lend(call, |memory| {
+            self.last_read.with_exclusive(call, |last_read| {
                 loop {
-                    memory.await_change(call)?;
-                    let (mut state, mut mark) = self.read(memory, call)?;
+                    last_read.await_change(call)?;
+                    let (mut state, mut mark) = self.read(last_read, call)?;
                     let mut settled = Deadline::after(quiet);
                     loop {
                         let woken =
-                            call.wait_for_until(memory.watch.as_ref().as_slice(), settled)?;
+                            call.wait_for_until(last_read.watch.as_ref().as_slice(), settled)?;
                         if woken == WakeReason::Time {
                             break;
                         }
                         let before = mark;
-                        (state, mark) = self.read(memory, call)?;
+                        (state, mark) = self.read(last_read, call)?;
                         if woken == WakeReason::Event || mark != before {
                             settled = Deadline::after(quiet);
                         }
                     }
-                    if self.deliver(memory, mark) {
+                    if self.deliver(last_read, mark) {
                         return Ok(state);
                     }
                 }
@@ -128,13 +129,14 @@ impl<S: Snapshot> BlockingWatch<S> {
     /// Reads the node and sets the watch.
     fn read(
         &self,
-        memory: &mut Memory,
+        last_read: &mut LastRead,
         call: &Call<'_>,
     ) -> Result<(Option<S::State>, Option<Mark>)> {
-        // Kept until there is a new one, so that a check without an event leaves the state fresh.
-        let _last = memory.watch.take();
-        let read = self.read_in_one_session(memory, call);
-        if read.is_err() || memory.is_undelivered {
+        // Keep the old watch until the new watch is set, so that the state stays fresh during a
+        // reread.
+        let _last = last_read.watch.take();
+        let read = self.read_in_one_session(last_read, call);
+        if read.is_err() || last_read.is_undelivered {
             self.freshness.clear();
         } else {
             self.freshness.publish();
@@ -142,46 +144,46 @@ impl<S: Snapshot> BlockingWatch<S> {
         read
     }
 
-    /// Whether this state was not the last that was returned; it is from now on.
-    fn deliver(&self, memory: &mut Memory, mark: Option<Mark>) -> bool {
+    /// Records this state as returned. Returns whether it differs from the previous state.
+    fn deliver(&self, last_read: &mut LastRead, mark: Option<Mark>) -> bool {
         self.freshness.publish();
-        memory.is_undelivered = false;
-        let before = memory.delivered.replace(mark);
-        before != memory.delivered
+        last_read.is_undelivered = false;
+        let before = last_read.delivered.replace(mark);
+        before != last_read.delivered
     }
 
     /// Takes the watch that the last read has set.
     pub(crate) fn take_watch(&self) -> Option<Watch> {
-        self.memory.lock().as_mut()?.watch.take()
+        self.last_read.lock().as_mut()?.watch.take()
     }
 
     fn read_in_one_session(
         &self,
-        memory: &mut Memory,
+        last_read: &mut LastRead,
         call: &Call<'_>,
     ) -> Result<(Option<S::State>, Option<Mark>)> {
         let client = &self.target.client;
         loop {
             let before = client.scope().connection();
-            if memory.reread.is_some_and(|reread| reread.needs_sync(before)) {
+            if last_read.reread.is_some_and(|reread| reread.needs_sync(before)) {
                 call.catch_up(client)?;
             }
-            let (state, watch) = self.read_as_it_is(call)?;
+            let (state, watch) = self.read_and_watch(call)?;
             let connection = client.scope().connection();
             if connection.epoch == before.epoch {
                 let mark = state.as_ref().map(S::mark);
                 let events = watch.events().clone();
-                self.freshness.prepare(Some(Reading { events, connection: connection.number }));
-                memory.watch = Some(watch);
-                memory.reread =
+                self.freshness.prepare(Some(StateRead { events, connection: connection.number }));
+                last_read.watch = Some(watch);
+                last_read.reread =
                     Some(Reread::after_read(Coverage::Changes, connection, Instant::now()));
-                memory.is_undelivered = memory.delivered.as_ref() != Some(&mark);
+                last_read.is_undelivered = last_read.delivered.as_ref() != Some(&mark);
                 return Ok((state, mark));
             }
         }
     }
 
-    fn read_as_it_is(&self, call: &Call<'_>) -> Result<(Option<S::State>, Watch)> {
+    fn read_and_watch(&self, call: &Call<'_>) -> Result<(Option<S::State>, Watch)> {
         let path = &*self.target.path;
         loop {
             match call.watch(&self.target.client, |watcher| S::read(path, watcher)) {
@@ -198,7 +200,7 @@ impl<S: Snapshot> BlockingWatch<S> {
     }
 }
 
-impl Memory {
+impl LastRead {
     /// Returns the watch and the schedule of the state that was returned last. `None` if the node
     /// has to be read first.
     fn watched(&self) -> Option<(&Watch, Reread)> {
@@ -220,20 +222,21 @@ impl Memory {
     }
 }
 
-impl<S: Snapshot> Clone for BlockingWatch<S> {
+impl<S: WatchedPart> Clone for BlockingWatch<S> {
     fn clone(&self) -> Self {
-        let (target, memory) = (self.target.clone(), self.memory.clone());
+        let target = self.target.clone();
+        let last_read = self.last_read.clone();
         Self {
             target,
             existing: self.existing,
-            memory,
+            last_read,
             freshness: self.freshness.clone(),
-            snapshot: PhantomData,
+            part: PhantomData,
         }
     }
 }
 
-impl<S: Snapshot> fmt::Debug for BlockingWatch<S> {
+impl<S: WatchedPart> fmt::Debug for BlockingWatch<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("BlockingWatch").field("path", &self.target.path).finish_non_exhaustive()
     }

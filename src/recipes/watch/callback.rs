@@ -9,8 +9,8 @@
 //! ```
 //!
 //! Everything runs on the event thread and never waits, so a callback costs no thread. Each step
-//! sends a request and returns; the answer, or the event, starts the next step. Requests are kept
-//! while there is no connection, so no step has to handle one that is lost.
+//! sends a request and returns; the reply, or the event, starts the next step. A request waits
+//! while there is no connection.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
@@ -33,14 +33,14 @@ use crate::io::handoff::event::Event;
 use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::recipes::common::freshness::{Freshness, Reading};
-use crate::recipes::watch::snapshot::{Mark, Snapshot};
+use crate::recipes::common::freshness::{Freshness, StateRead};
+use crate::recipes::watch::snapshot::{Mark, WatchedPart};
 
-/// Called with a node's state, with `None` for no node, with an error when the node cannot be read
-/// for now, and at last with the error that ended the watch.
-pub(crate) type Callback<S> = Box<dyn FnMut(Result<Option<<S as Snapshot>::State>>) + Send>;
+/// Gets each state of the node, or `None` if the node does not exist. It gets an error when the
+/// node becomes unreadable, and when the watch ends.
+pub(crate) type NodeCallback<S> = Box<dyn FnMut(Result<Option<<S as WatchedPart>::State>>) + Send>;
 
-/// Which answers end a callback, besides the end of the client.
+/// Which errors end a callback, besides the end of the client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EndsAt {
     /// `NoNode`. Otherwise the watch waits for the node to be created.
@@ -49,60 +49,61 @@ pub(crate) struct EndsAt {
     pub(crate) large_reply: bool,
 }
 
-pub(crate) struct CallbackWatch<S: Snapshot> {
+pub(crate) struct CallbackWatch<S: WatchedPart> {
     /// Does not keep the client alive.
     client: Client,
     path: Box<str>,
     ends_at: EndsAt,
-    stopped: AtomicBool,
+    is_stopped: AtomicBool,
     freshness: Arc<Freshness>,
-    progress: Mutex<Progress<S>>,
+    inner: Mutex<CallbackState<S>>,
 }
 
-struct Progress<S: Snapshot> {
+struct CallbackState<S: WatchedPart> {
     armed: Option<ArmedWatch>,
-    /// Compares the state after each reconnect: the watch does not report data that went back.
+    /// Compares the state after each reconnect, because the watch does not report a restore.
     listener: Option<StateListener>,
-    /// The request that sets the watch, or the `sync` before it, has not been answered yet.
+    /// Whether the request that sets the watch, or the `sync` before it, is in flight.
     is_reading: bool,
     pacer: RetryPacer,
     /// The backoff before the next read, while the node is unreadable. Otherwise zero.
     unreadable_backoff: Duration,
-    delivered: Option<Delivered>,
+    delivered: Option<LastDelivery>,
     /// When to compare the state with the servers, and in which session it was read.
     reread: Reread,
-    /// The connection that the event thread was notified of last. Its replies come after that.
+    /// The last connection that the event thread was notified of. The replies on a connection
+    /// follow its notification.
     connection: u64,
-    /// `None` while it runs.
-    callback: Option<Callback<S>>,
+    /// `None` while the callback runs, and after the end.
+    callback: Option<NodeCallback<S>>,
 }
 
 /// What the callback was called with last.
 #[derive(Debug, PartialEq, Eq)]
-enum Delivered {
+enum LastDelivery {
     /// No node, or a node.
     State(Option<Mark>),
     /// The node cannot be read for now.
     Refused,
 }
 
-impl<S: Snapshot> CallbackWatch<S> {
-    /// Reads the node; the result is the first thing that the callback is called with. The
-    /// callback may publish a state in `freshness` before it returns.
+impl<S: WatchedPart> CallbackWatch<S> {
+    /// Reads the node, and calls the callback with the result first. The callback may publish a
+    /// state in `freshness` before it returns.
     pub(crate) fn start(
         client: &Client,
         path: &str,
         ends_at: EndsAt,
         freshness: Arc<Freshness>,
-        callback: Callback<S>,
+        callback: NodeCallback<S>,
     ) -> Result<Arc<Self>> {
         let watch = Arc::new(Self {
             client: client.non_owning(),
             path: path.into(),
             ends_at,
-            stopped: AtomicBool::new(false),
+            is_stopped: AtomicBool::new(false),
             freshness,
-            progress: Mutex::new(Progress {
+            inner: Mutex::new(CallbackState {
                 connection: 0,
                 armed: None,
                 listener: None,
@@ -114,17 +115,16 @@ impl<S: Snapshot> CallbackWatch<S> {
                 callback: Some(callback),
             }),
         });
-        let compared = Arc::downgrade(&watch);
-        let listener = client.add_listener(move |state| {
-            if let Some(watch) = compared.upgrade().filter(|_| state.is_connected()) {
-                watch.after_reconnect();
-            }
+        let weak = Arc::downgrade(&watch);
+        let listener = client.add_listener(move |state| match weak.upgrade() {
+            Some(watch) if state.is_connected() => watch.after_reconnect(),
+            _ => {}
         });
-        watch.progress.lock().listener = Some(listener);
+        watch.inner.lock().listener = Some(listener);
         watch.note_connection();
         watch.submit_read()?;
-        let checked = Arc::downgrade(&watch);
-        let check = move || checked.upgrade().is_some_and(|watch| watch.check());
+        let weak = Arc::downgrade(&watch);
+        let check = move || weak.upgrade().is_some_and(|watch| watch.check());
         // If the event thread has ended, the callback is called for the last time.
         let _ = watch.client.shared().events.send(Event::Repeat(Box::new(check)));
         Ok(watch)
@@ -140,60 +140,60 @@ impl<S: Snapshot> CallbackWatch<S> {
     }
 
     pub(crate) fn stop(&self) {
-        self.stopped.store(true, Ordering::SeqCst);
-        let mut progress = self.progress.lock();
-        // Until the request is answered there is no watch that could be removed.
-        let armed = if progress.is_reading { None } else { progress.armed.take() };
-        let garbage = (armed, progress.callback.take(), progress.listener.take());
-        // Dropping what the user's callback owns may run any code, so not under the lock.
-        drop(progress);
-        drop(garbage);
+        self.is_stopped.store(true, Ordering::SeqCst);
+        let mut inner = self.inner.lock();
+        // While the read is in flight, its watch cannot be removed yet. `note_reply` removes it.
+        let armed = if inner.is_reading { None } else { inner.armed.take() };
+        let to_drop = (armed, inner.callback.take(), inner.listener.take());
+        // Release the lock first, because dropping the caller's callback may run any code.
+        drop(inner);
+        drop(to_drop);
     }
 
     /// Compares the state with the servers if that is due. Does not wait. Returns false once the
     /// watch has ended.
     fn check(self: &Arc<Self>) -> bool {
-        let is_due =
-            self.client.scope().reread_reason(&self.progress.lock().reread, false).is_some();
+        let is_due = self.client.scope().reread_reason(&self.inner.lock().reread, false).is_some();
         if is_due && self.client.state().is_connected() {
             self.compare();
         }
         !self.is_stopped()
     }
 
-    /// Finds out whether the servers were restored from a copy. Does not wait.
+    /// Finds out whether the servers were restored from a backup. Does not wait.
     fn after_reconnect(self: &Arc<Self>) {
         self.note_connection();
-        if S::IS_DATED { self.compare() } else { self.read() }
+        if S::HAS_CHANGE_TIME { self.compare() } else { self.read() }
     }
 
     fn note_connection(&self) {
-        let mut progress = self.progress.lock();
-        progress.connection = self.client.shared().connection();
+        let mut inner = self.inner.lock();
+        inner.connection = self.client.shared().connection();
     }
 
     /// Reads the node again if its stat differs from what was delivered. Does not wait.
     fn compare(self: &Arc<Self>) {
-        let mut progress = self.progress.lock();
-        if progress.is_reading || self.is_stopped() {
+        let mut inner = self.inner.lock();
+        if inner.is_reading || self.is_stopped() {
             return;
         }
-        progress.reread.postpone(Instant::now());
-        drop(progress);
-        let again = self.clone();
+        inner.reread.postpone(Instant::now());
+        drop(inner);
+        let watch = self.clone();
         let exists = op::Exists::new(self.path.to_string());
         let compare = move |found: Result<Option<Stat>>| {
-            let progress = again.progress.lock();
-            let (is_reading, connection) = (progress.is_reading, progress.connection);
-            drop(progress);
+            let inner = watch.inner.lock();
+            let is_reading = inner.is_reading;
+            let connection = inner.connection;
+            drop(inner);
             if is_reading {
                 return;
             }
-            if again.is_missed(&found) {
-                again.freshness.clear();
-                again.read();
+            if watch.differs_from_delivered(&found) {
+                watch.freshness.clear();
+                watch.read();
             } else if found.is_ok() {
-                again.freshness.confirm(connection);
+                watch.freshness.confirm(connection);
             }
         };
         // Fails only if the client or the session has ended, which the watch reports too.
@@ -201,11 +201,11 @@ impl<S: Snapshot> CallbackWatch<S> {
     }
 
     /// Whether the node differs from what was delivered.
-    fn is_missed(&self, found: &Result<Option<Stat>>) -> bool {
-        let progress = self.progress.lock();
-        let is_known = match (&progress.delivered, found) {
-            (Some(Delivered::State(Some(mark))), Ok(Some(stat))) => S::is_at(mark, stat),
-            (Some(Delivered::State(None)), Ok(None)) => true,
+    fn differs_from_delivered(&self, found: &Result<Option<Stat>>) -> bool {
+        let inner = self.inner.lock();
+        let is_known = match (&inner.delivered, found) {
+            (Some(LastDelivery::State(Some(mark))), Ok(Some(stat))) => S::matches_stat(mark, stat),
+            (Some(LastDelivery::State(None)), Ok(None)) => true,
             // Newer servers refuse `exists` for a node that may not be read.
             (_, Err(error)) => error.code() != Some(Code::NoAuth),
             _ => false,
@@ -214,17 +214,17 @@ impl<S: Snapshot> CallbackWatch<S> {
     }
 
     fn is_stopped(&self) -> bool {
-        self.stopped.load(Ordering::SeqCst)
+        self.is_stopped.load(Ordering::SeqCst)
     }
 
-    /// Does nothing while a request is in flight. Its answer comes after the event that asks for a
-    /// read, and its watch cannot be removed until then.
+    /// Reads the node, unless a read is in flight. That read's reply comes after the event, so it
+    /// shows the change too.
     fn read(self: &Arc<Self>) {
-        if self.is_stopped() || self.progress.lock().is_reading {
+        if self.is_stopped() || self.inner.lock().is_reading {
             return;
         }
         let connection = self.client.scope().connection();
-        let needs_sync = self.progress.lock().reread.needs_sync(connection);
+        let needs_sync = self.inner.lock().reread.needs_sync(connection);
         let submitted = if needs_sync { self.submit_sync(connection) } else { self.submit_read() };
         if let Err(error) = submitted {
             self.end(error);
@@ -236,58 +236,59 @@ impl<S: Snapshot> CallbackWatch<S> {
         let watch = self.clone();
         let on_reply = move |reply: Result<String>| {
             let reply = caught_up(reply);
-            let mut progress = watch.progress.lock();
-            progress.is_reading = false;
-            progress.pacer.note_reply(&reply);
-            progress.unreadable_backoff = Duration::ZERO;
+            let mut inner = watch.inner.lock();
+            inner.is_reading = false;
+            inner.pacer.note_reply(&reply);
+            inner.unreadable_backoff = Duration::ZERO;
             if reply.is_ok() {
                 let coverage = Coverage::ChangesAndReconnects;
-                progress.reread = Reread::after_read(coverage, connection, Instant::now());
+                inner.reread = Reread::after_read(coverage, connection, Instant::now());
             }
-            drop(progress);
+            drop(inner);
             match reply {
                 Ok(()) => watch.read(),
                 Err(error) => watch.on_error(error),
             }
         };
         let sync = op::Sync::new(self.path.to_string());
-        let mut progress = self.progress.lock();
-        progress.is_reading = true;
-        let delay = self.next_delay(&mut progress);
-        drop(progress);
+        let mut inner = self.inner.lock();
+        inner.is_reading = true;
+        let delay = self.next_delay(&mut inner);
+        drop(inner);
         Background::submit_with(&self.client, delay, sync, on_reply).map(drop)
     }
 
     /// Returns the delay before the request that is about to be sent.
-    fn next_delay(&self, progress: &mut Progress<S>) -> Duration {
-        match self.client.scope().take_backoff(&mut progress.pacer) {
+    fn next_delay(&self, inner: &mut CallbackState<S>) -> Duration {
+        match self.client.scope().take_backoff(&mut inner.pacer) {
             Some(backoff) => backoff.delay,
-            None => progress.unreadable_backoff,
+            None => inner.unreadable_backoff,
         }
     }
 
     fn submit_read(self: &Arc<Self>) -> Result<()> {
-        let (on_event, on_answer) = (self.clone(), self.clone());
+        let on_event = self.clone();
+        let on_reply = self.clone();
         let (watcher, events) = Watcher::tracked(move |_| on_event.read());
-        self.submit(S::read(&self.path, watcher), move |reply| on_answer.on_read(reply, events))
+        self.submit(S::read(&self.path, watcher), move |reply| on_reply.on_read(reply, events))
     }
 
-    /// Submits a read with a watch. The lock is held meanwhile: the answer, which another thread
-    /// handles, has to find the watch that belongs to it.
+    /// Submits a read with a watch. The lock is held meanwhile: the event thread must find the new
+    /// watch when it handles the reply.
     fn submit<O: Operation>(
         &self,
         read: O,
         done: impl FnOnce(Result<O::Reply>) + Send + 'static,
     ) -> Result<()> {
-        let mut progress = self.progress.lock();
+        let mut inner = self.inner.lock();
         if self.is_stopped() {
             return Ok(());
         }
-        let before = progress.armed.take();
-        let delay = self.next_delay(&mut progress);
-        progress.armed = Background::submit_with(&self.client, delay, read, done)?;
-        progress.is_reading = true;
-        drop(progress);
+        let before = inner.armed.take();
+        let delay = self.next_delay(&mut inner);
+        inner.armed = Background::submit_with(&self.client, delay, read, done)?;
+        inner.is_reading = true;
+        drop(inner);
         drop(before);
         Ok(())
     }
@@ -297,12 +298,12 @@ impl<S: Snapshot> CallbackWatch<S> {
         reply: Result<<S::Read as Operation>::Reply>,
         events: WatchEvents,
     ) {
-        self.note_answer(&reply);
+        self.note_reply(&reply);
         match reply {
             Ok(reply) => {
                 let state = S::state(reply);
                 let mark = S::mark(&state);
-                self.deliver(Ok(Some(state)), Delivered::State(Some(mark)), Some(events));
+                self.deliver(Ok(Some(state)), LastDelivery::State(Some(mark)), Some(events));
             }
             Err(error) if error.is_no_node() && !self.ends_at.no_node => {
                 self.await_creation();
@@ -312,16 +313,17 @@ impl<S: Snapshot> CallbackWatch<S> {
     }
 
     fn await_creation(self: &Arc<Self>) {
-        let (on_event, on_answer) = (self.clone(), self.clone());
+        let on_event = self.clone();
+        let on_reply = self.clone();
         let (watcher, events) = Watcher::tracked(move |_| on_event.read());
         let exists = op::Exists::new(self.path.to_string()).watcher(watcher);
         let submitted = self.submit(exists, move |found| {
-            on_answer.note_answer(&found);
+            on_reply.note_reply(&found);
             match found {
-                Ok(None) => on_answer.deliver(Ok(None), Delivered::State(None), Some(events)),
-                // Created since the read.
-                Ok(Some(_)) => on_answer.read(),
-                Err(error) => on_answer.on_error(error),
+                Ok(None) => on_reply.deliver(Ok(None), LastDelivery::State(None), Some(events)),
+                // The node was created after the read.
+                Ok(Some(_)) => on_reply.read(),
+                Err(error) => on_reply.on_error(error),
             }
         });
         if let Err(error) = submitted {
@@ -333,72 +335,73 @@ impl<S: Snapshot> CallbackWatch<S> {
         match error {
             error if self.client.scope().is_retryable(&error) => self.read(),
             // Send the next read first, because a callback that panics ends this step.
-            error if self.may_pass(&error) => {
+            error if self.is_unreadable_for_now(&error) => {
                 self.read();
-                self.deliver(Err(error), Delivered::Refused, None);
+                self.deliver(Err(error), LastDelivery::Refused, None);
             }
             error => self.end(error),
         }
     }
 
     /// Whether the node cannot be read now, but perhaps later.
-    fn may_pass(&self, error: &Error) -> bool {
+    fn is_unreadable_for_now(&self, error: &Error) -> bool {
         let is_large = matches!(error, Error::TooLarge { .. });
         error.code() == Some(Code::NoAuth) || (is_large && !self.ends_at.large_reply)
     }
 
-    /// `events` are those of the watch that was set with the read.
+    /// Calls the callback, unless it has this state already. `events` belongs to the watch that the
+    /// read has set.
     fn deliver(
         &self,
         state: Result<Option<S::State>>,
-        mark: Delivered,
+        mark: LastDelivery,
         events: Option<WatchEvents>,
     ) {
-        let mut progress = self.progress.lock();
-        let connection = progress.connection;
-        self.freshness.prepare(events.map(|events| Reading { events, connection }));
-        if progress.delivered.as_ref() == Some(&mark) {
+        let mut inner = self.inner.lock();
+        let connection = inner.connection;
+        self.freshness.prepare(events.map(|events| StateRead { events, connection }));
+        if inner.delivered.as_ref() == Some(&mark) {
             return self.freshness.publish();
         }
-        let Some(mut callback) = progress.callback.take() else { return };
-        progress.delivered = Some(mark);
-        drop(progress);
+        let Some(mut callback) = inner.callback.take() else { return };
+        inner.delivered = Some(mark);
+        drop(inner);
         // A callback that panics is called again the next time, as other callbacks are.
         let ran = catch_unwind(AssertUnwindSafe(|| callback(state)));
         self.freshness.publish();
-        let mut progress = self.progress.lock();
-        let garbage =
-            if self.is_stopped() { Some(callback) } else { progress.callback.replace(callback) };
-        drop(progress);
-        drop(garbage);
+        let mut inner = self.inner.lock();
+        let to_drop =
+            if self.is_stopped() { Some(callback) } else { inner.callback.replace(callback) };
+        drop(inner);
+        drop(to_drop);
         if let Err(payload) = ran {
             resume_unwind(payload);
         }
     }
 
-    /// Notes that the last request was answered. If this was stopped before, the request has set a
-    /// watch all the same, which is removed here.
-    fn note_answer<T>(&self, answer: &Result<T>) {
-        let mut progress = self.progress.lock();
-        progress.is_reading = false;
-        progress.reread.postpone(Instant::now());
-        progress.pacer.note_reply(answer);
-        progress.unreadable_backoff = match answer {
-            Err(error) if self.may_pass(error) => {
-                UNREADABLE_BACKOFF.after(progress.unreadable_backoff)
+    /// Records the reply to the last read. If the callback was stopped meanwhile, removes the watch
+    /// that the read has set.
+    fn note_reply<T>(&self, reply: &Result<T>) {
+        let mut inner = self.inner.lock();
+        inner.is_reading = false;
+        inner.reread.postpone(Instant::now());
+        inner.pacer.note_reply(reply);
+        inner.unreadable_backoff = match reply {
+            Err(error) if self.is_unreadable_for_now(error) => {
+                UNREADABLE_BACKOFF.after(inner.unreadable_backoff)
             }
             _ => Duration::ZERO,
         };
-        let armed = if self.is_stopped() { progress.armed.take() } else { None };
-        drop(progress);
+        let armed = if self.is_stopped() { inner.armed.take() } else { None };
+        drop(inner);
         drop(armed);
     }
 
     /// Calls the callback for the last time.
     fn end(&self, error: Error) {
         self.freshness.prepare(None);
-        let callback = self.progress.lock().callback.take();
-        self.stopped.store(true, Ordering::SeqCst);
+        let callback = self.inner.lock().callback.take();
+        self.is_stopped.store(true, Ordering::SeqCst);
         if let Some(mut callback) = callback {
             callback(Err(error));
         }

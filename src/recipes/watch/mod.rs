@@ -29,7 +29,7 @@
 //!   no change is missed in between.
 //! * Each state is delivered once. Every write counts as a new state, even if the bytes are the
 //!   same. A reconnect does not count as a new state.
-//! * If the servers are restored from a copy, or lose their data, their new state is delivered
+//! * If the servers are restored from a backup, or lose their data, their new state is delivered
 //!   after the reconnect, even if it is older. So each reconnect costs a request.
 //! * `is_fresh` returns false while the state that was delivered last may be out of date: during an
 //!   outage, and from a change until its delivery.

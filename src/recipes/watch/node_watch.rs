@@ -13,7 +13,7 @@ use crate::recipes::watch::snapshot::{Children, Data, NodeChildren, NodeData};
 use crate::recipes::watch::subscription::Subscription;
 use crate::recipes::watch::try_recv::TryRecv;
 
-/// Writes both types: they differ only in what they read.
+/// Defines a watch type. The two types differ only in what they read.
 macro_rules! node_watch {
     ($(#[$doc:meta])* $name:ident, $snapshot:ident, $state:ident, $recipe:literal) => {
         $(#[$doc])*
@@ -124,14 +124,15 @@ macro_rules! node_watch {
                 &self,
                 callback: impl FnMut(Result<Option<$state>>) + Send + 'static,
             ) -> Result<Subscription> {
-                let (client, path) = (&self.0.target.client, self.path());
+                let client = &self.0.target.client;
+                let path = self.path();
                 let ends_at = EndsAt { no_node: self.0.existing, large_reply: true };
                 let callback = Box::new(callback);
-                let fresh = Arc::default();
+                let freshness = Arc::default();
                 let watch =
-                    CallbackWatch::<$snapshot>::start(client, path, ends_at, fresh, callback)?;
-                let asked = watch.clone();
-                Ok(Subscription::new(path, move || asked.is_fresh(), move || watch.stop()))
+                    CallbackWatch::<$snapshot>::start(client, path, ends_at, freshness, callback)?;
+                let freshness_source = watch.clone();
+                Ok(Subscription::new(path, move || freshness_source.is_fresh(), move || watch.stop()))
             }
         }
 

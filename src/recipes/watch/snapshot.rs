@@ -7,13 +7,13 @@ use crate::proto::child_names::ChildNames;
 use crate::proto::stat::Stat;
 
 /// One way to read a node: its data, or its children.
-pub(crate) trait Snapshot: Send + Sync + 'static {
+pub(crate) trait WatchedPart: Send + Sync + 'static {
     /// What the watch returns for a node that exists.
     type State: Send + 'static;
     type Read: Read;
     /// Whether the stat has the time of the last change. If not, servers that were restored from a
-    /// copy may have another state with the same stat.
-    const IS_DATED: bool;
+    /// backup may have another state with the same stat.
+    const HAS_CHANGE_TIME: bool;
 
     fn read(path: &str, watcher: Watcher) -> Self::Read;
 
@@ -22,7 +22,7 @@ pub(crate) trait Snapshot: Send + Sync + 'static {
     fn mark(state: &Self::State) -> Mark;
 
     /// Whether the node with this stat is still in the state with this mark.
-    fn is_at(mark: &Mark, stat: &Stat) -> bool;
+    fn matches_stat(mark: &Mark, stat: &Stat) -> bool;
 }
 
 /// Identifies a state of a node: two reads with equal marks have read the same state.
@@ -31,9 +31,9 @@ pub(crate) trait Snapshot: Send + Sync + 'static {
 /// servers that have lost their data use it again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
-    /// The creation of the node: after a deletion the next node has another one.
+    /// The czxid and ctime, which differ if the node is deleted and created again.
     created: (i64, i64),
-    /// The last change.
+    /// The mzxid and mtime. For children, the pzxid and cversion.
     changed: (i64, i64),
     /// The names of the children, since `pzxid` stops changing once the parent has counted 2^31 of
     /// them. Empty for data.
@@ -42,7 +42,8 @@ pub(crate) struct Mark {
 
 impl Mark {
     pub(crate) fn of_data(stat: &Stat) -> Self {
-        let (created, changed) = ((stat.czxid, stat.ctime_ms), (stat.mzxid, stat.mtime_ms));
+        let created = (stat.czxid, stat.ctime_ms);
+        let changed = (stat.mzxid, stat.mtime_ms);
         Self { created, changed, names: Vec::new() }
     }
 
@@ -52,12 +53,12 @@ impl Mark {
     }
 }
 
-/// Whether both stats are of one node, which was not deleted in between.
+/// Whether both stats belong to one node, which was not deleted in between.
 pub(crate) fn is_same_node(one: &Stat, other: &Stat) -> bool {
     Mark::of_data(one).created == Mark::of_data(other).created
 }
 
-/// Whether both stats are of one node, whose data was not set in between.
+/// Whether both stats belong to one node, whose data was not set in between.
 pub(crate) fn is_same_data(one: &Stat, other: &Stat) -> bool {
     Mark::of_data(one) == Mark::of_data(other)
 }
@@ -86,10 +87,10 @@ pub struct NodeChildren {
 #[derive(Debug)]
 pub(crate) struct Data;
 
-impl Snapshot for Data {
+impl WatchedPart for Data {
     type State = NodeData;
     type Read = op::GetData<'static>;
-    const IS_DATED: bool = true;
+    const HAS_CHANGE_TIME: bool = true;
 
     fn read(path: &str, watcher: Watcher) -> Self::Read {
         op::GetData::new(path.to_owned()).watcher(watcher)
@@ -103,7 +104,7 @@ impl Snapshot for Data {
         Mark::of_data(&state.stat)
     }
 
-    fn is_at(mark: &Mark, stat: &Stat) -> bool {
+    fn matches_stat(mark: &Mark, stat: &Stat) -> bool {
         *mark == Mark::of_data(stat)
     }
 }
@@ -111,10 +112,10 @@ impl Snapshot for Data {
 #[derive(Debug)]
 pub(crate) struct Children;
 
-impl Snapshot for Children {
+impl WatchedPart for Children {
     type State = NodeChildren;
     type Read = op::GetChildrenWithStat<'static>;
-    const IS_DATED: bool = false;
+    const HAS_CHANGE_TIME: bool = false;
 
     fn read(path: &str, watcher: Watcher) -> Self::Read {
         op::GetChildrenWithStat::new(path.to_owned()).watcher(watcher)
@@ -129,7 +130,7 @@ impl Snapshot for Children {
         Mark { names: state.names.clone(), ..Mark::of_children(&state.stat) }
     }
 
-    fn is_at(mark: &Mark, stat: &Stat) -> bool {
+    fn matches_stat(mark: &Mark, stat: &Stat) -> bool {
         let now = Mark::of_children(stat);
         (mark.created, mark.changed) == (now.created, now.changed)
     }

@@ -28,7 +28,7 @@ pub enum TryRecv<T> {
 }
 
 impl<T> TryRecv<T> {
-    /// From what `recv` would return, if it would return now.
+    /// Converts the result that `recv` would return now. `None` means that `recv` would wait.
     pub(crate) fn of(received: Option<Option<T>>) -> Self {
         match received {
             None => Self::Unchanged,

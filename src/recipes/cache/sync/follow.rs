@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use super::one_shot_watches::OneShotWatches;
 use super::persistent_watch::PersistentWatch;
-use super::{Tree, TreeSync};
+use super::{RootAccess, Tree, TreeSync};
 use crate::client::rules::reread::{Coverage, Reread, RereadReason};
 use crate::client::session::Session;
 use crate::client::task::{Polled, Suspend, Turn};
@@ -17,87 +17,92 @@ use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::event::EventKind;
 
 pub(super) struct Follower {
-    watches: Watches,
-    state: State,
-    /// Whether the nodes of an earlier report were read.
-    has_read: bool,
+    watches: TreeWatches,
+    state: FollowState,
+    /// Whether the nodes of an earlier batch of events were read.
+    has_read_batch: bool,
     /// When to compare every node with the server.
     reread: Reread,
 }
 
-enum State {
+enum FollowState {
     /// Reads everything for the first time in this session.
     Filling(Session),
     /// Takes the events that have arrived.
-    Reporting,
-    /// Reads the nodes of a report, which has the events of all transactions up to `seen`.
-    Reading { session: Session, seen: i64, compares_all: bool },
-    /// Until there is news, or it is time to read without any.
+    Draining,
+    /// Reads the nodes of a batch, which has the events of all transactions up to `seen_zxid`.
+    Reading { session: Session, seen_zxid: i64, compares_all: bool },
+    /// Waits for an event, at most until this time.
     Waiting(Deadline),
 }
 
-enum Watches {
+enum TreeWatches {
     OneShot(OneShotWatches),
     Persistent(PersistentWatch),
 }
 
-/// What the watches have reported since the last look.
+/// The events that were taken from the queue together.
 #[derive(Default)]
-struct Report {
+struct EventBatch {
     /// The nodes to read.
     changed: BTreeSet<Arc<str>>,
     /// The connection was lost: events may be missing.
     is_incomplete: bool,
     /// The session has ended.
-    is_last: bool,
+    has_session_ended: bool,
 }
 
-impl Report {
+impl EventBatch {
     fn is_empty(&self) -> bool {
-        self.changed.is_empty() && !self.is_incomplete && !self.is_last
+        self.changed.is_empty() && !self.is_incomplete && !self.has_session_ended
     }
 }
 
 impl Follower {
     /// Follows the tree with the recursive `watch` on its root.
     pub(super) fn persistent(sync: &TreeSync, session: &Session, watch: Watch) -> Self {
-        Self::new(sync, session, Watches::Persistent(PersistentWatch::new(watch)))
+        Self::new(sync, session, TreeWatches::Persistent(PersistentWatch::new(watch)))
     }
 
     /// Follows the tree with two one-shot watches for each node.
     pub(super) fn one_shot(sync: &TreeSync, session: &Session, turn: &Turn<'_>) -> Self {
-        Self::new(sync, session, Watches::OneShot(OneShotWatches::new(session, turn)))
+        Self::new(sync, session, TreeWatches::OneShot(OneShotWatches::new(session, turn)))
     }
 
-    fn new(sync: &TreeSync, session: &Session, mut watches: Watches) -> Self {
+    fn new(sync: &TreeSync, session: &Session, mut watches: TreeWatches) -> Self {
         watches.compare_all(sync);
         let reread = watches.schedule_reread(sync);
-        Self { watches, state: State::Filling(session.clone()), has_read: false, reread }
+        Self {
+            watches,
+            state: FollowState::Filling(session.clone()),
+            has_read_batch: false,
+            reread,
+        }
     }
 
     /// Succeeds when the session has ended.
     pub(super) fn run(&mut self, sync: &TreeSync, turn: &mut Turn<'_>) -> Polled<()> {
         loop {
             match &self.state {
-                State::Filling(session) => {
+                FollowState::Filling(session) => {
                     self.watches.run(sync, session, turn)?;
                     sync.tree.change(|tree| tree.queue = Some(self.watches.events().clone()));
                     self.reread = self.watches.schedule_reread(sync);
                 }
-                State::Reporting => {}
-                &State::Reading { ref session, seen, compares_all } => {
+                FollowState::Draining => {}
+                &FollowState::Reading { ref session, seen_zxid, compares_all } => {
                     self.watches.run(sync, session, turn)?;
                     if compares_all {
                         self.reread = self.watches.schedule_reread(sync);
                     }
-                    sync.tree.change(|tree| tree.complete_up_to(seen));
-                    // Only the second pass settles what the first one has read.
-                    if std::mem::replace(&mut self.has_read, true) {
-                        sync.tree.change(Tree::filled);
-                        sync.refused.set(Some(false));
+                    sync.tree.change(|tree| tree.complete_up_to(seen_zxid));
+                    // The transactions that one pass has seen are settled only after the next pass.
+                    if std::mem::replace(&mut self.has_read_batch, true) {
+                        sync.tree.change(Tree::note_filled);
+                        sync.root_access.set(RootAccess::Granted);
                     }
                 }
-                State::Waiting(until) => {
+                FollowState::Waiting(until) => {
                     let has_event = self.watches.events().has_news();
                     let reason = sync.client.scope().reread_reason(&self.reread, has_event);
                     if reason.is_none() && !until.is_over() {
@@ -105,54 +110,54 @@ impl Follower {
                     }
                 }
             }
-            self.state = State::Reporting;
-            // A busy tree never has to wait.
+            self.state = FollowState::Draining;
+            // A busy tree never waits, so it has to yield to the other tasks here.
             turn.count_step()?;
-            let Some(state) = self.take_report(sync)? else { return Ok(()) };
+            let Some(state) = self.take_batch(sync)? else { return Ok(()) };
             self.state = state;
         }
     }
 
     /// Returns what to do about the events that have arrived, or `None` if the session has ended.
-    fn take_report(&mut self, sync: &TreeSync) -> Polled<Option<State>> {
-        // The events of all transactions up to this one are in the queue already.
-        let seen = sync.seen.get();
+    fn take_batch(&mut self, sync: &TreeSync) -> Polled<Option<FollowState>> {
+        // The events of all transactions up to this zxid are in the queue already.
+        let seen_zxid = sync.seen_zxid.get();
         let connection = sync.client.shared().connection();
         let reason = sync.client.scope().reread_reason(&self.reread, false);
-        // Under one lock: a change that was announced is in the queue, or the tree is not fresh.
-        let mut report = sync.tree.change(|tree| {
-            let mut report = self.watches.report();
-            report.is_incomplete |= reason == Some(RereadReason::Reconnect);
-            tree.is_fresh &= report.is_empty();
-            report
+        // Drain under the tree's lock, so that a reader finds either the event or a stale tree.
+        let mut batch = sync.tree.change(|tree| {
+            let mut batch = self.watches.drain_events();
+            batch.is_incomplete |= reason == Some(RereadReason::Reconnect);
+            tree.is_fresh &= batch.is_empty();
+            batch
         });
-        // The servers report what is below a node that may not be read, if it may be read itself.
-        report.changed.retain(|path| sync.concerns(path) && !sync.is_below_skipped(path));
-        if report.is_last {
+        // Servers also report readable nodes below an unreadable node. Ignore those events.
+        batch.changed.retain(|path| sync.is_relevant(path) && !sync.is_below_skipped(path));
+        if batch.has_session_ended {
             return Ok(None);
         }
         let skipped = sync.unreadable.borrow_mut().due(Instant::now());
-        let compares_all = report.is_incomplete || reason.is_some();
-        if report.is_empty() && skipped.is_empty() && !compares_all {
-            sync.tree.change(|tree| tree.fresh(seen, connection));
-            sync.refused.set(Some(false));
-            let again = Deadline(sync.unreadable.borrow().at);
-            return Ok(Some(State::Waiting(again.min(self.reread.deadline()))));
+        let compares_all = batch.is_incomplete || reason.is_some();
+        if batch.is_empty() && skipped.is_empty() && !compares_all {
+            sync.tree.change(|tree| tree.note_fresh(seen_zxid, connection));
+            sync.root_access.set(RootAccess::Granted);
+            let retry_at = Deadline(sync.unreadable.borrow().retry_at);
+            return Ok(Some(FollowState::Waiting(retry_at.min(self.reread.deadline()))));
         }
-        report.changed.extend(skipped);
+        batch.changed.extend(skipped);
         let session = sync.client.session()?;
         if compares_all {
             self.watches.compare_all(sync);
         }
         match &mut self.watches {
-            Watches::OneShot(watches) => watches.read(report.changed),
-            Watches::Persistent(watch) => watch.read(report.changed),
+            TreeWatches::OneShot(watches) => watches.read(batch.changed),
+            TreeWatches::Persistent(watch) => watch.read(batch.changed),
         }
-        Ok(Some(State::Reading { session, seen, compares_all }))
+        Ok(Some(FollowState::Reading { session, seen_zxid, compares_all }))
     }
 }
 
-impl Watches {
+impl TreeWatches {
     /// Schedules the next comparison of all nodes, after one has ended.
     fn schedule_reread(&self, sync: &TreeSync) -> Reread {
         let nodes = sync.tree.lock().nodes.len();
@@ -173,7 +178,7 @@ impl Watches {
         }
     }
 
-    /// Succeeds when all nodes that are to be read or compared have been.
+    /// Succeeds when all planned reads and comparisons are done.
     fn run(&mut self, sync: &TreeSync, session: &Session, turn: &mut Turn<'_>) -> Polled<()> {
         match self {
             Self::OneShot(watches) => watches.run(sync, session, turn),
@@ -189,18 +194,18 @@ impl Watches {
     }
 
     /// Takes out the events that have arrived.
-    fn report(&mut self) -> Report {
-        let mut report = Report::default();
+    fn drain_events(&mut self) -> EventBatch {
+        let mut batch = EventBatch::default();
         loop {
             let event = match self {
                 Self::Persistent(watch) => watch.try_recv(),
                 Self::OneShot(watches) => watches.try_recv(),
             };
-            let Some(event) = event else { return report };
+            let Some(event) = event else { return batch };
             match event.kind {
-                EventKind::Ended => report.is_last = true,
-                EventKind::Resync => report.is_incomplete = true,
-                _ => drop(report.changed.insert(event.path)),
+                EventKind::Ended => batch.has_session_ended = true,
+                EventKind::Resync => batch.is_incomplete = true,
+                _ => drop(batch.changed.insert(event.path)),
             }
         }
     }

@@ -8,8 +8,7 @@
 //! ```
 //!
 //! An event only says *that* a node has changed. The node is then read, whatever the event was, and
-//! the result counts. So events that come late or together do no harm, and a node that is missing
-//! was deleted.
+//! only the reply updates the tree. So late or merged events do no harm.
 //!
 //! Servers send no event for a node that this client may not read at that moment. So every node is
 //! also compared with the server now and then.
@@ -43,13 +42,13 @@ use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::recipes::cache::nodes::Known;
-use crate::recipes::cache::pattern::Pattern;
+use crate::recipes::cache::nodes::StoredInfo;
+use crate::recipes::cache::pattern::GlobPattern;
 use crate::recipes::common::waitable::Waitable;
 use crate::session::features::ServerFeature;
 use crate::session::state::SessionState;
 use follow::Follower;
-use unreadable::Unreadable;
+use unreadable::UnreadableNodes;
 
 pub use tree::CacheEvent;
 pub(crate) use tree::Tree;
@@ -60,21 +59,30 @@ pub(crate) struct TreeSync {
     /// Does not keep the client alive.
     client: Client,
     root: Arc<str>,
-    pattern: Option<Arc<Pattern>>,
-    /// The last transaction that an answer of this session has shown.
-    seen: Cell<i64>,
-    /// Whether the root has been refused since everything was read; `None` while a call waits for
-    /// that.
-    refused: Cell<Option<bool>>,
-    unreadable: RefCell<Unreadable>,
+    pattern: Option<Arc<GlobPattern>>,
+    /// The highest zxid in the stats that this session has read.
+    seen_zxid: Cell<i64>,
+    root_access: Cell<RootAccess>,
+    unreadable: RefCell<UnreadableNodes>,
+}
+
+/// What a `NoAuth` for the root means.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RootAccess {
+    /// A call waits for the first read of the tree. A refusal ends the task, and fails that call.
+    Awaited,
+    /// A refusal is logged, and the task tries again.
+    Granted,
+    /// The last attempt was refused, and that is already logged.
+    Refused,
 }
 
 struct SyncTask {
     sync: TreeSync,
-    phase: Phase,
+    phase: SyncPhase,
 }
 
-enum Phase {
+enum SyncPhase {
     /// Waits for this time, and then for a session.
     Idle(Deadline),
     /// Waits until the server has caught up.
@@ -89,23 +97,23 @@ enum Phase {
 impl Task for SyncTask {
     fn run(&mut self, turn: &mut Turn<'_>) -> Result<Deadline> {
         loop {
-            let pause = match self.follow_session(turn) {
+            let delay = match self.follow_session(turn) {
                 Ok(()) => Duration::ZERO,
                 Err(Suspend::Wait(until)) => return Ok(until),
-                Err(Suspend::Failed(error)) => self.sync.pause_after(error)?,
+                Err(Suspend::Failed(error)) => self.sync.delay_after(error)?,
             };
-            self.phase = Phase::Idle(Deadline::after(pause));
-            self.sync.tree.change(Tree::session_ended);
+            self.phase = SyncPhase::Idle(Deadline::after(delay));
+            self.sync.tree.change(Tree::note_session_ended);
         }
     }
 
     fn end(&mut self, error: Option<Error>) {
         let TreeSync { tree, root, client, .. } = &self.sync;
-        self.phase = Phase::Idle(Deadline::NEVER);
+        self.phase = SyncPhase::Idle(Deadline::NEVER);
         let closed =
             || Error::Recipe { why: RecipeError::Cancelled, at: At::new("cache", &**root) };
         tree.change(|tree| tree.end(error.clone().unwrap_or_else(closed)));
-        // Those who only read the cache would not notice.
+        // Log the error, because a caller that only reads the cache would not notice it.
         if let Some(error) = error.filter(|error| !error.is_terminal()) {
             client_log!(Warn, client.label(), "the cache of {root} gets no more updates: {error}");
         }
@@ -118,36 +126,37 @@ impl SyncTask {
         let sync = &self.sync;
         loop {
             self.phase = match &mut self.phase {
-                Phase::Idle(until) => {
+                SyncPhase::Idle(until) => {
                     turn.sleep_until(*until)?;
-                    sync.seen.set(0);
-                    // Or nodes that the server does not have yet would be reported as deleted.
-                    let catches_up = sync.pattern.is_some() || sync.tree.lock().nodes.len() > 0;
+                    sync.seen_zxid.set(0);
+                    // Without a `sync`, nodes that a lagging server lacks would be reported as
+                    // deleted. A `Glob` also needs the servers' latest zxid.
+                    let needs_sync = sync.pattern.is_some() || sync.tree.lock().nodes.len() > 0;
                     let session = turn.session()?;
-                    if catches_up {
-                        Phase::CatchUp(session, TaskRequest::default())
+                    if needs_sync {
+                        SyncPhase::CatchUp(session, TaskRequest::default())
                     } else {
-                        Phase::ChooseWatches(session)
+                        SyncPhase::ChooseWatches(session)
                     }
                 }
-                Phase::CatchUp(session, request) => {
+                SyncPhase::CatchUp(session, request) => {
                     request.catch_up(turn, session)??;
                     if let Some(zxid) = latest_zxid(session) {
-                        sync.tree.change(|tree| tree.servers_are_at(zxid));
+                        sync.tree.change(|tree| tree.note_server_zxid(zxid));
                     }
-                    Phase::ChooseWatches(session.clone())
+                    SyncPhase::ChooseWatches(session.clone())
                 }
-                Phase::ChooseWatches(session) => {
+                SyncPhase::ChooseWatches(session) => {
                     if session.knows(ServerFeature::PersistentWatches) {
-                        Phase::AddWatch(session.clone(), TaskRequest::default())
+                        SyncPhase::AddWatch(session.clone(), TaskRequest::default())
                     } else {
-                        Phase::Follow(Box::new(Follower::one_shot(sync, session, turn)))
+                        SyncPhase::Follow(Box::new(Follower::one_shot(sync, session, turn)))
                     }
                 }
-                Phase::AddWatch(session, request) => {
+                SyncPhase::AddWatch(session, request) => {
                     let add =
                         |watcher| op::AddWatch::with(&*sync.root, WatchMode::Recursive, watcher);
-                    Phase::Follow(Box::new(match request.watch(turn, session, add)? {
+                    SyncPhase::Follow(Box::new(match request.watch(turn, session, add)? {
                         Ok(((), watch)) => Follower::persistent(sync, session, watch),
                         Err(error) if error.code() == Some(Code::Unimplemented) => {
                             Follower::one_shot(sync, session, turn)
@@ -155,7 +164,7 @@ impl SyncTask {
                         Err(error) => return Err(error.into()),
                     }))
                 }
-                Phase::Follow(follower) => return follower.run(sync, turn),
+                SyncPhase::Follow(follower) => return follower.run(sync, turn),
             };
         }
     }
@@ -168,7 +177,7 @@ impl TreeSync {
         client: &Client,
         root: &Arc<str>,
         tree: Arc<Waitable<Tree>>,
-        pattern: Option<Arc<Pattern>>,
+        pattern: Option<Arc<GlobPattern>>,
         is_awaited: bool,
     ) -> Result<Arc<TaskHandle>> {
         let sync = Self {
@@ -176,25 +185,30 @@ impl TreeSync {
             client: client.non_owning(),
             root: root.clone(),
             pattern,
-            seen: Cell::new(0),
-            refused: Cell::new((!is_awaited).then_some(false)),
+            seen_zxid: Cell::new(0),
+            root_access: Cell::new(if is_awaited {
+                RootAccess::Awaited
+            } else {
+                RootAccess::Granted
+            }),
             unreadable: RefCell::default(),
         };
-        let task = SyncTask { sync, phase: Phase::Idle(Deadline::after(Duration::ZERO)) };
+        let task = SyncTask { sync, phase: SyncPhase::Idle(Deadline::after(Duration::ZERO)) };
         TaskHandle::start(client, if is_awaited { "open" } else { "start" }, root, task)
             .map(Arc::new)
     }
 
-    /// Returns the pause before the task begins again, or `error` if that ends it.
-    fn pause_after(&self, error: Error) -> Result<Duration> {
+    /// Returns the delay before the task begins again, or `error` if that ends it.
+    fn delay_after(&self, error: Error) -> Result<Duration> {
         if self.client.scope().is_renewed_after(&error) {
             return Ok(Duration::ZERO);
         }
-        // What could be read before may be allowed again, and nobody would start over.
-        if error.code() != Some(Code::NoAuth) || self.refused.get().is_none() {
+        // Keep trying after `NoAuth`: the ACL may be corrected, and nobody else would restart the
+        // task.
+        if error.code() != Some(Code::NoAuth) || self.root_access.get() == RootAccess::Awaited {
             return Err(error);
         }
-        if self.refused.replace(Some(true)) == Some(false) {
+        if self.root_access.replace(RootAccess::Refused) == RootAccess::Granted {
             let Self { client, root, .. } = self;
             client_log!(Warn, client.label(), "the cache of {root} gets no updates now: {error}");
         }
@@ -202,23 +216,23 @@ impl TreeSync {
     }
 
     /// Whether the node is to be read.
-    fn concerns(&self, path: &str) -> bool {
-        self.pattern.as_ref().is_none_or(|pattern| pattern.concerns(path))
+    fn is_relevant(&self, path: &str) -> bool {
+        self.pattern.as_ref().is_none_or(|pattern| pattern.is_relevant(path))
     }
 
     /// Whether nodes below this one may have to be read.
-    fn leads(&self, path: &str) -> bool {
-        self.pattern.as_ref().is_none_or(|pattern| pattern.leads(path))
+    fn may_match_below(&self, path: &str) -> bool {
+        self.pattern.as_ref().is_none_or(|pattern| pattern.may_match_below(path))
     }
 
     /// Stores the data of a node.
     fn put(&self, tree: &mut Tree, path: &Arc<str>, data: Vec<u8>, stat: Stat) {
-        self.note(&stat);
+        self.note_zxid(&stat);
         tree.put(path, data, stat);
     }
 
-    /// Skips a node that this client may not read, until it may. Fails if that is the root: then
-    /// there is nothing to keep.
+    /// Skips an unreadable node until this client may read it again. Fails for the root, without
+    /// which there is nothing to cache.
     fn skip(&self, path: &Arc<str>, refused: Error) -> Result<()> {
         if *path == self.root {
             return Err(refused);
@@ -231,27 +245,31 @@ impl TreeSync {
         Ok(())
     }
 
-    /// Whether a node above this one is skipped. Its events are ignored, so it must not be stored.
+    /// Whether an ancestor of the node is skipped. Then the node's events are ignored, so the node
+    /// must not be stored.
     fn is_below_skipped(&self, path: &str) -> bool {
         self.unreadable.borrow().is_above(path)
     }
 
     /// Notes that a node was read, or does not exist. Returns whether it was skipped before.
-    fn was_skipped(&self, path: &str) -> bool {
+    fn clear_skipped(&self, path: &str) -> bool {
         self.unreadable.borrow_mut().remove(path)
     }
 
-    /// Splits paths into those that are to be listed before they are read, and the others. A `Glob`
-    /// needs the stat of the list itself.
-    fn listed_first(&self, paths: Vec<Arc<str>>) -> (Vec<Arc<str>>, Vec<Arc<str>>) {
+    /// Splits `paths` into the large nodes, which are listed before their data is read, and the
+    /// small nodes. A `Glob` lists every node first, because it needs the stat that comes with the
+    /// list.
+    fn split_by_size(&self, paths: Vec<Arc<str>>) -> (Vec<Arc<str>>, Vec<Arc<str>>) {
         if self.pattern.is_some() {
             return (paths, Vec::new());
         }
         let mut is_large = Vec::with_capacity(paths.len());
-        // Not all at once, so that those who use the tree do not wait long.
-        for paths in paths.chunks(WINDOW) {
-            let known = self.tree.lock().nodes.known(paths.iter().map(|path| &**path));
-            let of_node = |known: Known| known.stat.is_some_and(|stat| stat.data_length > LARGE);
+        // Lock the tree for one chunk at a time, so that its readers do not wait long.
+        for paths in paths.chunks(MAX_READS_IN_FLIGHT) {
+            let known = self.tree.lock().nodes.look_up(paths.iter().map(|path| &**path));
+            let of_node = |known: StoredInfo| {
+                known.stat.is_some_and(|stat| stat.data_length > LARGE_DATA_LEN)
+            };
             is_large.extend(known.into_iter().map(of_node));
         }
         let (listed, others): (Vec<_>, Vec<_>) =
@@ -261,9 +279,9 @@ impl TreeSync {
     }
 
     /// Notes that the children of a node were listed.
-    fn listed(&self, tree: &mut Tree, path: &Arc<str>, stat: &Stat) {
-        self.note(stat);
-        tree.listed(path, stat);
+    fn note_listed(&self, tree: &mut Tree, path: &Arc<str>, stat: &Stat) {
+        self.note_zxid(stat);
+        tree.note_listed(path, stat);
     }
 
     /// Returns the children that have to be read.
@@ -277,17 +295,17 @@ impl TreeSync {
         names.iter().filter_map(move |name| {
             child.truncate(parent);
             child.push_str(name);
-            self.concerns(&child).then(|| child.as_str().into())
+            if self.is_relevant(&child) { Some(child.as_str().into()) } else { None }
         })
     }
 
-    fn note(&self, stat: &Stat) {
+    fn note_zxid(&self, stat: &Stat) {
         let zxid = stat.czxid.max(stat.mzxid).max(stat.pzxid);
-        self.seen.set(self.seen.get().max(zxid));
+        self.seen_zxid.set(self.seen_zxid.get().max(zxid));
     }
 
-    /// Those of the nodes that a `Glob` which is being opened has not read.
-    fn unread_by_glob(&self, paths: &[Arc<str>]) -> Vec<Arc<str>> {
+    /// Returns the `paths` that are not stored yet, while a `Glob` is being opened.
+    fn missing_from_opening_glob(&self, paths: &[Arc<str>]) -> Vec<Arc<str>> {
         let tree = self.tree.lock();
         if self.pattern.is_none() || tree.is_filled {
             return Vec::new();
@@ -300,11 +318,11 @@ impl TreeSync {
 /// quorum does not know it.
 pub(super) fn latest_zxid(client: &Client) -> Option<i64> {
     let zxid = client.last_zxid();
-    (client.state() == SessionState::Connected && zxid > 0).then_some(zxid)
+    if client.state() == SessionState::Connected && zxid > 0 { Some(zxid) } else { None }
 }
 
 /// The number of nodes that are read at a time.
-const WINDOW: usize = 1024;
+const MAX_READS_IN_FLIGHT: usize = 1024;
 
 /// The size in bytes from which data is not read again to find out whether it has changed.
-const LARGE: i32 = 1024;
+const LARGE_DATA_LEN: i32 = 1024;

@@ -1,20 +1,20 @@
 //! Two one-shot watches for each node, for servers without persistent watches: one on its data, one
 //! on its children. If the root does not exist, one watch waits for its creation.
 //!
-//! Each known node is watched, or its event is in the queue and it is about to be visited. A visit
-//! reads what is not watched, which sets the next watch in the same request, and then visits the
-//! children that it did not know. So the creation or deletion of a child is reported by the watch
-//! of its parent, or shows in the list that came with that watch.
+//! Invariant: each known node is watched, or its event is in the queue. A visit reads the parts of
+//! a node that have no watch, and sets the watches with the same requests. New children are visited
+//! next. So the creation or deletion of a child is reported by the watch of its parent, or shows in
+//! the list that came with that watch.
 //!
 //! After a reconnect the client sets such watches again, and the server reports what they have
-//! missed. But it does not report data that went back, so [`OneShotWatches::compare_all`] lists
-//! every node.
+//! missed. But it does not report what a restore has undone, so [`OneShotWatches::compare_all`]
+//! lists every node.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::mem::take;
 use std::sync::Arc;
 
-use super::{TreeSync, WINDOW};
+use super::{MAX_READS_IN_FLIGHT, TreeSync};
 use crate::client::Pending;
 use crate::client::call::Call;
 use crate::client::chroot::Chroot;
@@ -35,33 +35,33 @@ use crate::session::event::WatchedEvent;
 pub(super) struct OneShotWatches {
     watch_queue: WatchQueue,
     chroot: Chroot,
-    /// By path: those of the nodes that exist, and of the root.
-    armed: HashMap<Arc<str>, Armed>,
-    /// The connection on which the last visit of all nodes got its first answer.
+    /// The watches of the existing nodes and of the root, by path.
+    armed: HashMap<Arc<str>, NodeWatches>,
+    /// The connection on which the last visit of all nodes got its first reply.
     connection: Option<SessionConnection>,
     /// Whether all nodes were visited once.
     is_filled: bool,
-    pass: Pass,
+    pass: VisitPass,
     /// The nodes of the next pass.
-    named: BTreeSet<Arc<str>>,
+    next_pass: BTreeSet<Arc<str>>,
 }
 
-/// The visits of some nodes and of the new ones below them.
+/// The visits of some nodes and of their new descendants.
 #[derive(Default)]
-struct Pass {
+struct VisitPass {
     waiting: VecDeque<Arc<str>>,
     submitted: VecDeque<Visit>,
     gone: BTreeSet<Arc<str>>,
     /// Whether the root was missing, and has no watch for its creation yet.
     awaits_root: bool,
-    root: Option<Submitted<Option<Stat>>>,
-    /// Kept until the new watches are set. Otherwise nothing would announce a change in between,
-    /// and each would cost a request to remove it.
+    root: Option<PendingRead<Option<Stat>>>,
+    /// Old watches, which are kept until the new watches are set. Removing them earlier would cost
+    /// a request each, and would leave the nodes unwatched meanwhile.
     replaced: Vec<ArmedWatch>,
 }
 
 #[derive(Default)]
-struct Armed {
+struct NodeWatches {
     data: Option<ArmedWatch>,
     children: Option<ArmedWatch>,
 }
@@ -69,23 +69,32 @@ struct Armed {
 /// The requests for one node.
 struct Visit {
     path: Arc<str>,
-    data: Option<Submitted<(Vec<u8>, Stat)>>,
-    children: Option<Submitted<(ChildNames, Stat)>>,
+    data: Option<PendingRead<(Vec<u8>, Stat)>>,
+    children: Option<PendingRead<(ChildNames, Stat)>>,
 }
 
 /// A read, and the watch that it sets.
-type Submitted<T> = (Pending<T>, Option<ArmedWatch>);
+type PendingRead<T> = (Pending<T>, Option<ArmedWatch>);
 
-/// The answer to one of the two reads of a node.
-enum Found<T> {
-    Answer(T),
+/// The result of one of the two reads of a node.
+enum ReadResult<T> {
+    Reply(T),
     NoNode,
     /// This client may not read the node.
     Refused(Error),
-    /// The answer was lost.
-    Unknown,
-    /// Not read, since its watch is still set.
+    /// The read has failed temporarily, and has to be sent again.
+    Lost,
+    /// No read was sent, because the watch is still set.
     Watched,
+}
+
+impl<T> ReadResult<T> {
+    fn refusal(&self) -> Option<&Error> {
+        match self {
+            Self::Refused(error) => Some(error),
+            _ => None,
+        }
+    }
 }
 
 impl OneShotWatches {
@@ -98,19 +107,19 @@ impl OneShotWatches {
             armed: HashMap::new(),
             connection: None,
             is_filled: false,
-            pass: Pass::default(),
-            named: BTreeSet::new(),
+            pass: VisitPass::default(),
+            next_pass: BTreeSet::new(),
         }
     }
 
-    /// The next event. Its watch has ended with it.
+    /// Returns the next event, and forgets the watch that has fired.
     pub(super) fn try_recv(&mut self) -> Option<WatchedEvent> {
         let mut event = self.watch_queue.try_recv()?;
         event.path = self.chroot.up(event.path);
         if let Some(armed) = self.armed.get_mut(&event.path) {
             match event.kind {
                 EventKind::ChildrenChanged => armed.children = None,
-                EventKind::Deleted => *armed = Armed::default(),
+                EventKind::Deleted => *armed = NodeWatches::default(),
                 _ => armed.data = None,
             }
         }
@@ -129,9 +138,8 @@ impl OneShotWatches {
     /// Plans to compare every node with the server, by one request each, and to read what has
     /// changed.
     pub(super) fn compare_all(&mut self, sync: &TreeSync) {
-        let take = |(path, armed): (&Arc<str>, &mut Armed)| match sync.leads(path) {
-            true => armed.children.take(),
-            false => armed.data.take(),
+        let take = |(path, armed): (&Arc<str>, &mut NodeWatches)| {
+            if sync.may_match_below(path) { armed.children.take() } else { armed.data.take() }
         };
         self.pass.replaced.extend(self.armed.iter_mut().filter_map(take));
         self.connection = None;
@@ -140,9 +148,9 @@ impl OneShotWatches {
             .extend(BTreeSet::from_iter(self.armed.keys().chain([&sync.root]).cloned()));
     }
 
-    /// Plans to read these nodes and the new ones below them.
+    /// Plans to read these nodes and their new descendants.
     pub(super) fn read(&mut self, paths: BTreeSet<Arc<str>>) {
-        self.named = paths;
+        self.next_pass = paths;
     }
 
     /// Does what is planned, and brings the tree in memory up to date.
@@ -159,17 +167,17 @@ impl OneShotWatches {
             if !std::mem::replace(&mut self.is_filled, true) {
                 sync.tree.change(|tree| tree.keep_only(|path| self.armed.contains_key(path)));
             }
-            if self.named.is_empty() {
+            if self.next_pass.is_empty() {
                 return Ok(());
             }
-            self.pass.waiting.extend(take(&mut self.named));
+            self.pass.waiting.extend(take(&mut self.next_pass));
         }
     }
 
     fn run_pass(&mut self, sync: &TreeSync, session: &Session, turn: &mut Turn<'_>) -> Polled<()> {
         loop {
             self.await_root(sync, session, turn)?;
-            while self.pass.submitted.len() < WINDOW && !self.pass.waiting.is_empty() {
+            while self.pass.submitted.len() < MAX_READS_IN_FLIGHT && !self.pass.waiting.is_empty() {
                 turn.throttle()?;
                 let Some(path) = self.pass.waiting.pop_front() else { break };
                 let visit = self.submit(path, sync, session, &turn.call)?;
@@ -182,13 +190,14 @@ impl OneShotWatches {
             let Some(Visit { path, data, children }) = self.pass.submitted.pop_front() else {
                 return Ok(());
             };
-            let (data, data_watch) = answer(data, turn)?;
-            let (children, children_watch) = answer(children, turn)?;
-            let Pass { waiting, gone, awaits_root, replaced, .. } = &mut self.pass;
-            if let (Found::Refused(error), _) | (_, Found::Refused(error)) = (&data, &children) {
+            let (data, data_watch) = take_reply(data, turn)?;
+            let (children, children_watch) = take_reply(children, turn)?;
+            let VisitPass { waiting, gone, awaits_root, replaced, .. } = &mut self.pass;
+            if let Some(error) = data.refusal().or_else(|| children.refusal()) {
                 sync.skip(&path, error.clone())?;
                 if self.armed.remove(&path).is_some() {
-                    // Or they would count as known when the node may be read again.
+                    // Forget the descendants too, so that they are visited once the node is
+                    // readable again.
                     self.armed.retain(|below, _| !sync.is_below_skipped(below));
                 }
                 gone.insert(path);
@@ -197,20 +206,22 @@ impl OneShotWatches {
             if sync.is_below_skipped(&path) {
                 continue;
             }
-            let lost = matches!(data, Found::Unknown) || matches!(children, Found::Unknown);
-            if !lost {
+            let is_lost = matches!(data, ReadResult::Lost) || matches!(children, ReadResult::Lost);
+            if !is_lost {
                 self.connection.get_or_insert_with(|| session.scope().connection());
             }
-            // Created again between the two reads: read it again. If it was deleted between them,
-            // the event of the first read's watch names it.
-            let again = matches!((&data, &children), (Found::NoNode, Found::Answer(_)));
-            let is_gone = matches!(data, Found::NoNode)
-                || (matches!(children, Found::NoNode) && !matches!(data, Found::Answer(_)));
-            if !lost || matches!(children, Found::Answer(_)) {
-                sync.was_skipped(&path);
+            // A node that was created between the two reads is visited again. If it was deleted
+            // between them, the first read's watch reports that.
+            let is_recreated =
+                matches!((&data, &children), (ReadResult::NoNode, ReadResult::Reply(_)));
+            let is_gone = matches!(data, ReadResult::NoNode)
+                || (matches!(children, ReadResult::NoNode)
+                    && !matches!(data, ReadResult::Reply(_)));
+            if !is_lost || matches!(children, ReadResult::Reply(_)) {
+                sync.clear_skipped(&path);
             }
-            if is_gone && !again && !lost {
-                // That of a missing root waits for its creation.
+            if is_gone && !is_recreated && !is_lost {
+                // Keep the old data watch for now: on a missing root, it reports the creation.
                 replaced.extend(self.armed.remove(&path).and_then(|armed| armed.data));
                 gone.insert(path.clone());
                 *awaits_root = path == sync.root;
@@ -221,28 +232,30 @@ impl OneShotWatches {
             armed.children = children_watch.or_else(|| armed.children.take());
             // The list has the stat too, and may show a change that the watch has not reported.
             let is_outdated = match (&data, &children) {
-                (Found::Watched, Found::Answer((_, now))) => !sync.tree.lock().has_data(&path, now),
+                (ReadResult::Watched, ReadResult::Reply((_, now))) => {
+                    !sync.tree.lock().has_data(&path, now)
+                }
                 _ => false,
             };
             if is_outdated {
                 replaced.extend(armed.data.take());
             }
-            if let Found::Answer((data, stat)) = data {
+            if let ReadResult::Reply((data, stat)) = data {
                 gone.remove(&path);
                 sync.tree.change(|tree| sync.put(tree, &path, data, stat));
             }
-            if let Found::Answer((names, stat)) = children {
-                sync.tree.change(|tree| sync.listed(tree, &path, &stat));
+            if let ReadResult::Reply((names, stat)) = children {
+                sync.tree.change(|tree| sync.note_listed(tree, &path, &stat));
                 let below = sync.children(&path, &names);
                 waiting.extend(below.filter(|child| !self.armed.contains_key(child)));
             }
-            if again || lost || is_outdated {
+            if is_recreated || is_lost || is_outdated {
                 waiting.push_back(path);
             }
         }
     }
 
-    /// Sends the reads of a node that are not watched.
+    /// Reads the node's data and its children, unless they are still watched.
     fn submit(
         &self,
         path: Arc<str>,
@@ -258,7 +271,7 @@ impl OneShotWatches {
             let data = call.submit_queued(session, &self.watch_queue, read)?;
             visit.data = Some(data);
         }
-        if sync.leads(path) && armed.is_none_or(|armed| armed.children.is_none()) {
+        if sync.may_match_below(path) && armed.is_none_or(|armed| armed.children.is_none()) {
             let list = |watcher| op::GetChildrenWithStat::new(path.to_owned()).watcher(watcher);
             let names = call.submit_queued(session, &self.watch_queue, list)?;
             visit.children = Some(names);
@@ -282,11 +295,12 @@ impl OneShotWatches {
                 continue;
             };
             turn.await_reply(pending)?;
-            match answer(self.pass.root.take(), turn)? {
-                (Found::Answer(None), watch) => {
-                    self.armed.insert(sync.root.clone(), Armed { data: watch, children: None });
+            match take_reply(self.pass.root.take(), turn)? {
+                (ReadResult::Reply(None), watch) => {
+                    self.armed
+                        .insert(sync.root.clone(), NodeWatches { data: watch, children: None });
                 }
-                (Found::Unknown, _) => continue,
+                (ReadResult::Lost, _) => continue,
                 _ => self.pass.waiting.push_back(sync.root.clone()),
             }
             self.pass.awaits_root = false;
@@ -295,17 +309,17 @@ impl OneShotWatches {
     }
 }
 
-/// Takes an answer that has arrived. Returns the watch if the server has set it.
-fn answer<T>(
-    submitted: Option<Submitted<T>>,
+/// Takes a reply that has arrived. Returns the watch if the server has set it.
+fn take_reply<T>(
+    submitted: Option<PendingRead<T>>,
     turn: &Turn<'_>,
-) -> Result<(Found<T>, Option<ArmedWatch>)> {
-    let Some((pending, watch)) = submitted else { return Ok((Found::Watched, None)) };
+) -> Result<(ReadResult<T>, Option<ArmedWatch>)> {
+    let Some((pending, watch)) = submitted else { return Ok((ReadResult::Watched, None)) };
     match turn.call.wait(pending) {
-        Ok(reply) => Ok((Found::Answer(reply), watch)),
-        Err(error) if error.is_no_node() => Ok((Found::NoNode, None)),
-        Err(error) if error.code() == Some(Code::NoAuth) => Ok((Found::Refused(error), None)),
-        Err(error) if turn.is_retryable(&error) => Ok((Found::Unknown, None)),
-        Err(error) => Err::<_, Error>(error),
+        Ok(reply) => Ok((ReadResult::Reply(reply), watch)),
+        Err(error) if error.is_no_node() => Ok((ReadResult::NoNode, None)),
+        Err(error) if error.code() == Some(Code::NoAuth) => Ok((ReadResult::Refused(error), None)),
+        Err(error) if turn.is_retryable(&error) => Ok((ReadResult::Lost, None)),
+        Err(error) => Err(error),
     }
 }

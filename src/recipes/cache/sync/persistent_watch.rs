@@ -1,17 +1,17 @@
 //! One recursive watch for all nodes.
 //!
 //! After a reconnect the server does not report what happened in the meantime, so
-//! [`PersistentWatch::compare_all`] compares every node with the server. Most are read, since
-//! dozens of reads fit into one request, and the stat shows whether there are children to list. A
-//! node that is known to have much data is listed: that small answer has the stat too, and the data
-//! is read only if it has changed.
+//! [`PersistentWatch::compare_all`] compares every node with the server. It reads the data of most
+//! nodes, because dozens of reads fit into one request, and the stat shows whether there are
+//! children to list. A node that is known to have much data is listed instead: that small reply has
+//! the stat too, and the data is read only if it has changed.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::iter::successors;
 use std::mem::take;
 use std::sync::Arc;
 
-use super::{Tree, TreeSync, WINDOW};
+use super::{MAX_READS_IN_FLIGHT, Tree, TreeSync};
 use crate::client::PendingAll;
 use crate::client::call::Call;
 use crate::client::op;
@@ -28,57 +28,57 @@ use crate::session::event::WatchedEvent;
 
 pub(super) struct PersistentWatch {
     watch: Watch,
-    pass: Option<Pass>,
-    to_do: ToDo,
+    pass: Option<ReadPass>,
+    plan: ReadPlan,
 }
 
-/// The nodes that are still to be read. Each [`Pass`] takes the first list that is not empty, and
-/// may add to others.
+/// The nodes that are still to be read. Each [`ReadPass`] takes the first list that is not empty,
+/// and may add to the other lists.
 #[derive(Default)]
-struct ToDo {
-    /// Of one level: the nodes that are listed before they are read.
-    listed: Paths,
-    /// Those of them whose data has changed.
-    outdated: Paths,
-    /// Of the same level: the nodes that are read first.
-    compared: Paths,
-    /// Those of them that have children.
-    parents: Paths,
-    /// The next level: nodes to compare with the server, with everything below them. What was
-    /// deleted is missing in the list of its parent, or cannot be read.
-    level: Paths,
+struct ReadPlan {
+    /// The large nodes of the current level, which are listed before their data is read.
+    to_list: PathList,
+    /// The listed nodes whose data has changed.
+    outdated: PathList,
+    /// The small nodes of the current level, whose data is read first.
+    to_compare: PathList,
+    /// The small nodes that have children, which are listed next.
+    parents: PathList,
+    /// The nodes to compare next, each with its descendants.
+    next_level: PathList,
     /// The nodes that events have named.
-    named: Paths,
-    /// Those of them that a `Glob` which is being opened has not read before.
-    unread: Paths,
+    changed: PathList,
+    /// The changed nodes that were not stored yet, while a `Glob` is being opened.
+    unread: PathList,
     /// The nodes that the current pass has not found, and removes at its end.
     gone: BTreeSet<Arc<str>>,
 }
 
-type Paths = Vec<Arc<str>>;
+type PathList = Vec<Arc<str>>;
 
-/// The paths with their answers: `None` if the node does not exist or has to be skipped.
-type Answers<R> = Vec<(Arc<str>, Option<R>)>;
+/// Paths with their replies: `None` if the node does not exist or has to be skipped.
+type NodeReplies<R> = Vec<(Arc<str>, Option<R>)>;
 
 /// One kind of read for a list of nodes.
-enum Pass {
+enum ReadPass {
     /// Lists nodes with their stats; with `descends`, their children are the next level.
     List {
-        reads: Reads<(ChildNames, Stat)>,
+        reads: BatchedReads<(ChildNames, Stat)>,
         descends: bool,
     },
-    /// Stores the data of nodes; with `descends`, those that were skipped are the next level.
+    /// Stores the data of nodes; with `descends`, nodes that were unreadable before are the next
+    /// level.
     Data {
-        reads: Reads<(Vec<u8>, Stat)>,
+        reads: BatchedReads<(Vec<u8>, Stat)>,
         descends: bool,
     },
-    Compare(Reads<(Vec<u8>, Stat)>),
-    Names(Reads<ChildNames>),
+    Compare(BatchedReads<(Vec<u8>, Stat)>),
+    Names(BatchedReads<ChildNames>),
 }
 
 impl PersistentWatch {
     pub(super) fn new(watch: Watch) -> Self {
-        Self { watch, pass: None, to_do: ToDo::default() }
+        Self { watch, pass: None, plan: ReadPlan::default() }
     }
 
     pub(super) fn try_recv(&self) -> Option<WatchedEvent> {
@@ -91,12 +91,12 @@ impl PersistentWatch {
 
     /// Plans to compare the root and everything below it with the tree in memory, level by level.
     pub(super) fn compare_all(&mut self, sync: &TreeSync) {
-        self.to_do.level.push(sync.root.clone());
+        self.plan.next_level.push(sync.root.clone());
     }
 
-    /// Plans to read these nodes, and everything below those that were skipped before.
+    /// Plans to read these nodes, and the descendants of each node that was unreadable before.
     pub(super) fn read(&mut self, paths: BTreeSet<Arc<str>>) {
-        self.to_do.named.extend(paths);
+        self.plan.changed.extend(paths);
     }
 
     /// Does what is planned, and brings the tree in memory up to date.
@@ -108,9 +108,9 @@ impl PersistentWatch {
     ) -> Polled<()> {
         loop {
             if let Some(pass) = &mut self.pass {
-                pass.run(&mut self.to_do, sync, session, turn)?;
+                pass.run(&mut self.plan, sync, session, turn)?;
             }
-            self.pass = self.to_do.next_pass(sync);
+            self.pass = self.plan.next_pass(sync);
             if self.pass.is_none() {
                 return Ok(());
             }
@@ -118,64 +118,67 @@ impl PersistentWatch {
     }
 }
 
-impl Pass {
+impl ReadPass {
     fn run(
         &mut self,
-        to_do: &mut ToDo,
+        plan: &mut ReadPlan,
         sync: &TreeSync,
         session: &Session,
         turn: &mut Turn<'_>,
     ) -> Polled<()> {
-        let data = |call: &Call<'_>, some: &[Arc<str>]| {
-            call.submit_all(session, some.iter().map(|path| op::GetData::new(&**path)))
+        let data = |call: &Call<'_>, batch: &[Arc<str>]| {
+            call.submit_all(session, batch.iter().map(|path| op::GetData::new(&**path)))
         };
-        let names = |call: &Call<'_>, some: &[Arc<str>]| {
-            call.submit_all(session, some.iter().map(|path| op::GetChildren::new(&**path)))
+        let names = |call: &Call<'_>, batch: &[Arc<str>]| {
+            call.submit_all(session, batch.iter().map(|path| op::GetChildren::new(&**path)))
         };
-        let lists = |call: &Call<'_>, some: &[Arc<str>]| {
-            call.submit_all(session, some.iter().map(|path| op::GetChildrenWithStat::new(&**path)))
+        let lists = |call: &Call<'_>, batch: &[Arc<str>]| {
+            call.submit_all(session, batch.iter().map(|path| op::GetChildrenWithStat::new(&**path)))
         };
         match self {
-            Self::List { reads, descends } => reads.run(sync, turn, lists, |tree, answers| {
-                to_do.take_lists(sync, tree, answers, *descends);
+            Self::List { reads, descends } => reads.run(sync, turn, lists, |tree, node_replies| {
+                plan.take_lists(sync, tree, node_replies, *descends);
             }),
             Self::Data { reads, descends } => {
-                reads.run(sync, turn, data, |tree, answers| {
-                    to_do.take_data(sync, tree, answers, *descends);
+                reads.run(sync, turn, data, |tree, node_replies| {
+                    plan.take_data(sync, tree, node_replies, *descends);
                 })?;
-                sync.tree.change(|tree| tree.remove_all(&take(&mut to_do.gone)));
+                sync.tree.change(|tree| tree.remove_all(&take(&mut plan.gone)));
                 Ok(())
             }
-            Self::Compare(reads) => {
-                reads.run(sync, turn, data, |tree, answers| to_do.compare(sync, tree, answers))
-            }
-            Self::Names(reads) => {
-                reads.run(sync, turn, names, |tree, answers| to_do.take_names(sync, tree, answers))
-            }
+            Self::Compare(reads) => reads
+                .run(sync, turn, data, |tree, node_replies| plan.compare(sync, tree, node_replies)),
+            Self::Names(reads) => reads.run(sync, turn, names, |tree, node_replies| {
+                plan.take_names(sync, tree, node_replies)
+            }),
         }
     }
 }
 
-impl ToDo {
-    fn next_pass(&mut self, sync: &TreeSync) -> Option<Pass> {
-        if !self.listed.is_empty() {
-            Some(Pass::List { reads: Reads::of(&mut self.listed), descends: true })
+impl ReadPlan {
+    fn next_pass(&mut self, sync: &TreeSync) -> Option<ReadPass> {
+        if !self.to_list.is_empty() {
+            Some(ReadPass::List { reads: BatchedReads::of(&mut self.to_list), descends: true })
         } else if !self.outdated.is_empty() {
-            Some(Pass::Data { reads: Reads::of(&mut self.outdated), descends: false })
-        } else if !self.compared.is_empty() {
-            Some(Pass::Compare(Reads::of(&mut self.compared)))
+            Some(ReadPass::Data { reads: BatchedReads::of(&mut self.outdated), descends: false })
+        } else if !self.to_compare.is_empty() {
+            Some(ReadPass::Compare(BatchedReads::of(&mut self.to_compare)))
         } else if !self.parents.is_empty() {
-            Some(Pass::Names(Reads::of(&mut self.parents)))
-        } else if !self.level.is_empty() {
-            (self.listed, self.compared) = sync.listed_first(take(&mut self.level));
+            Some(ReadPass::Names(BatchedReads::of(&mut self.parents)))
+        } else if !self.next_level.is_empty() {
+            let (large, small) = sync.split_by_size(take(&mut self.next_level));
+            self.to_list = large;
+            self.to_compare = small;
             self.next_pass(sync)
-        } else if !self.named.is_empty() {
-            self.unread = sync.unread_by_glob(&self.named);
-            Some(Pass::Data { reads: Reads::of(&mut self.named), descends: true })
+        } else if !self.changed.is_empty() {
+            self.unread = sync.missing_from_opening_glob(&self.changed);
+            Some(ReadPass::Data { reads: BatchedReads::of(&mut self.changed), descends: true })
         } else {
-            let mut above = above_missing(&take(&mut self.unread), sync);
-            (!above.is_empty())
-                .then(|| Pass::List { reads: Reads::of(&mut above), descends: false })
+            let mut ancestors = ancestors_of_missing(&take(&mut self.unread), sync);
+            if ancestors.is_empty() {
+                return None;
+            }
+            Some(ReadPass::List { reads: BatchedReads::of(&mut ancestors), descends: false })
         }
     }
 
@@ -183,18 +186,18 @@ impl ToDo {
         &mut self,
         sync: &TreeSync,
         tree: &mut Tree,
-        answers: Answers<(ChildNames, Stat)>,
+        node_replies: NodeReplies<(ChildNames, Stat)>,
         descends: bool,
     ) {
-        for (path, answer) in answers {
-            let Some((names, stat)) = answer else {
-                tree.gone(&path);
+        for (path, reply) in node_replies {
+            let Some((names, stat)) = reply else {
+                tree.remove_subtree(&path);
                 continue;
             };
-            sync.listed(tree, &path, &stat);
+            sync.note_listed(tree, &path, &stat);
             tree.keep_children(&path, &names);
             if descends {
-                self.level.extend(sync.children(&path, &names));
+                self.next_level.extend(sync.children(&path, &names));
             }
             if !tree.has_data(&path, &stat) {
                 self.outdated.push(path);
@@ -206,28 +209,36 @@ impl ToDo {
         &mut self,
         sync: &TreeSync,
         tree: &mut Tree,
-        answers: Answers<(Vec<u8>, Stat)>,
+        node_replies: NodeReplies<(Vec<u8>, Stat)>,
         descends: bool,
     ) {
-        for (path, answer) in answers {
-            let Some((data, stat)) = answer.filter(|_| !sync.is_below_skipped(&path)) else {
-                self.gone.insert(path);
-                continue;
+        for (path, reply) in node_replies {
+            let (data, stat) = match reply {
+                Some(node) if !sync.is_below_skipped(&path) => node,
+                _ => {
+                    self.gone.insert(path);
+                    continue;
+                }
             };
             sync.put(tree, &path, data, stat);
-            if sync.was_skipped(&path) && descends {
-                self.level.push(path);
+            if sync.clear_skipped(&path) && descends {
+                self.next_level.push(path);
             }
         }
     }
 
-    fn compare(&mut self, sync: &TreeSync, tree: &mut Tree, answers: Answers<(Vec<u8>, Stat)>) {
-        // Before the tree changes. That is soon enough, because the answers are in the order of the
-        // transactions: what one of them removes, a later one shows as new or not at all.
-        let known = tree.nodes.known(answers.iter().map(|(path, _)| &**path));
-        for ((path, answer), known) in answers.into_iter().zip(known) {
-            let Some((data, stat)) = answer else {
-                tree.gone(&path);
+    fn compare(
+        &mut self,
+        sync: &TreeSync,
+        tree: &mut Tree,
+        node_replies: NodeReplies<(Vec<u8>, Stat)>,
+    ) {
+        // One lookup before the loop is enough, because the replies are in transaction order. If a
+        // reply removes a node, a later reply shows that node as new or as missing.
+        let known = tree.nodes.look_up(node_replies.iter().map(|(path, _)| &**path));
+        for ((path, reply), known) in node_replies.into_iter().zip(known) {
+            let Some((data, stat)) = reply else {
+                tree.remove_subtree(&path);
                 continue;
             };
             if stat.num_children > 0 {
@@ -238,64 +249,72 @@ impl ToDo {
             if known.stat != Some(stat) {
                 tree.put(&path, data, stat);
             }
-            sync.note(&stat);
-            sync.was_skipped(&path);
+            sync.note_zxid(&stat);
+            sync.clear_skipped(&path);
         }
     }
 
-    fn take_names(&mut self, sync: &TreeSync, tree: &mut Tree, answers: Answers<ChildNames>) {
-        for (path, answer) in answers {
-            let Some(mut names) = answer else {
-                tree.gone(&path);
+    fn take_names(
+        &mut self,
+        sync: &TreeSync,
+        tree: &mut Tree,
+        node_replies: NodeReplies<ChildNames>,
+    ) {
+        for (path, reply) in node_replies {
+            let Some(mut names) = reply else {
+                tree.remove_subtree(&path);
                 continue;
             };
-            // In the order of the tree in memory, its neighbours are found much faster.
+            // Sorted paths are found much faster in the tree in memory.
             names.sort();
             tree.keep_children(&path, &names);
-            self.level.extend(sync.children(&path, &names));
+            self.next_level.extend(sync.children(&path, &names));
         }
     }
 }
 
-/// Returns the nodes above those of `paths` that do not exist. A node that was deleted before a
-/// `Glob` could read it shows only in a later list of its parent.
-fn above_missing(paths: &[Arc<str>], sync: &TreeSync) -> Paths {
-    let above: BTreeSet<&str> = paths
+/// Returns the ancestors of the `paths` that do not exist. A node that was deleted before a `Glob`
+/// could read it shows only in a later list of its parent.
+fn ancestors_of_missing(paths: &[Arc<str>], sync: &TreeSync) -> PathList {
+    let ancestors: BTreeSet<&str> = paths
         .iter()
         .filter(|path| sync.tree.lock().nodes.get(path).is_none())
-        .flat_map(|path| successors(path::parent(path), |above| path::parent(above)))
-        .filter(|above| above.len() >= sync.root.len())
+        .flat_map(|path| successors(path::parent(path), |ancestor| path::parent(ancestor)))
+        .filter(|ancestor| ancestor.len() >= sync.root.len())
         .collect();
-    // Children first: if one of them is deleted too, the list of its parent shows that.
-    above.into_iter().rev().map(Arc::from).collect()
+    // List children before parents: if an ancestor is deleted too, the later list of its parent
+    // shows that.
+    ancestors.into_iter().rev().map(Arc::from).collect()
 }
 
 /// The reads of one pass.
-struct Reads<R> {
+struct BatchedReads<R> {
     waiting: VecDeque<Arc<str>>,
-    in_flight: VecDeque<(Paths, PendingAll<R>)>,
+    in_flight: VecDeque<(PathList, PendingAll<R>)>,
 }
 
-impl<R> Reads<R> {
-    fn of(paths: &mut Paths) -> Self {
+impl<R> BatchedReads<R> {
+    fn of(paths: &mut PathList) -> Self {
         Self { waiting: take(paths).into(), in_flight: VecDeque::new() }
     }
 
-    /// Reads each node with `submit`, [`WINDOW`] at a time, and calls `take` for each batch with the
-    /// tree in memory.
+    /// Reads each node with `submit`, [`MAX_READS_IN_FLIGHT`] at a time, and calls `take` for each
+    /// batch with the tree in memory.
     fn run(
         &mut self,
         sync: &TreeSync,
         turn: &mut Turn<'_>,
         submit: impl Fn(&Call<'_>, &[Arc<str>]) -> Result<PendingAll<R>>,
-        mut take: impl FnMut(&mut Tree, Answers<R>),
+        mut take: impl FnMut(&mut Tree, NodeReplies<R>),
     ) -> Polled<()> {
-        // A larger batch would keep the thread waiting for places.
-        let most = BATCH.min(sync.client.shared().in_flight_limit.limit());
+        // A larger batch would block the thread on the in-flight limit.
+        let batch_len = BATCH_LEN.min(sync.client.shared().in_flight_limit.limit());
         loop {
-            while self.in_flight.len() < WINDOW / BATCH && !self.waiting.is_empty() {
+            while self.in_flight.len() < MAX_READS_IN_FLIGHT / BATCH_LEN && !self.waiting.is_empty()
+            {
                 turn.throttle()?;
-                let batch: Vec<_> = self.waiting.drain(..most.min(self.waiting.len())).collect();
+                let batch: Vec<_> =
+                    self.waiting.drain(..batch_len.min(self.waiting.len())).collect();
                 let pending = submit(&turn.call, &batch)?;
                 self.in_flight.push_back((batch, pending));
             }
@@ -303,27 +322,27 @@ impl<R> Reads<R> {
                 turn.await_all(pending)?;
             }
             let Some((batch, pending)) = self.in_flight.pop_front() else { return Ok(()) };
-            let mut answers = Vec::with_capacity(batch.len());
+            let mut node_replies = Vec::with_capacity(batch.len());
             let replies = turn.call.wait_all(pending)?;
             for (path, reply) in batch.into_iter().zip(replies) {
                 match reply {
-                    Ok(reply) => answers.push((path, Some(reply))),
+                    Ok(reply) => node_replies.push((path, Some(reply))),
                     Err(error) if error.is_no_node() => {
-                        sync.was_skipped(&path);
-                        answers.push((path, None));
+                        sync.clear_skipped(&path);
+                        node_replies.push((path, None));
                     }
                     Err(error) if error.code() == Some(Code::NoAuth) => {
                         sync.skip(&path, error)?;
-                        answers.push((path, None));
+                        node_replies.push((path, None));
                     }
                     Err(error) if turn.is_retryable(&error) => self.waiting.push_back(path),
                     Err(error) => return Err(error.into()),
                 }
             }
-            sync.tree.change(|tree| take(tree, answers));
+            sync.tree.change(|tree| take(tree, node_replies));
         }
     }
 }
 
-/// The number of nodes that are asked for together.
-const BATCH: usize = 128;
+/// The number of reads that are submitted together.
+const BATCH_LEN: usize = 128;

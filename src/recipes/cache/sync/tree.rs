@@ -12,7 +12,7 @@ use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::child_names::ChildNames;
 use crate::proto::stat::Stat;
 use crate::recipes::cache::history::History;
-use crate::recipes::cache::nodes::{CachedNode, Nodes};
+use crate::recipes::cache::nodes::{CachedNode, NodeStore};
 use crate::recipes::common::freshness::is_current;
 use crate::recipes::common::target::Target;
 use crate::recipes::common::waitable::Waitable;
@@ -47,25 +47,26 @@ pub enum CacheEvent {
     },
 }
 
-/// A path, and its node unless that was removed.
+/// A path and its node, or `None` if the node was removed.
 pub(crate) type ChangedNode = (Arc<str>, Option<Arc<NodeData>>);
 
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
-    pub(crate) nodes: Nodes,
+    pub(crate) nodes: NodeStore,
     /// How many times a node was stored or removed.
     changes: u64,
-    /// The paths of the last [`RECENT`] of these changes, once somebody has asked for them.
+    /// The paths of the last [`MAX_RECENT_CHANGES`] of these changes, once somebody has asked for
+    /// them.
     recent: Option<VecDeque<Arc<str>>>,
-    /// Everything was read once. A tree that changes all the time gets this far, but is never
+    /// Whether every node was read once. A tree that changes all the time is filled, but never
     /// fresh.
     pub(crate) is_filled: bool,
-    /// Every node was read that was named by an event which is no longer in the queue.
+    /// Whether the nodes of all events that were taken from the queue have been read.
     pub(crate) is_fresh: bool,
-    /// The events that have arrived.
+    /// The queue of the watch events.
     pub(crate) queue: Option<WatchEvents>,
-    /// The last connection whose events were read. A later one may still have to report what was
-    /// missed before it.
+    /// The last connection whose events were read. After a later connection, the tree has to be
+    /// compared again.
     pub(crate) connection: u64,
     pub(crate) listeners: Vec<Sender<CacheEvent>>,
     /// Why there are no more updates.
@@ -96,7 +97,7 @@ impl Tree {
     fn count_change(&mut self, path: &str) {
         self.changes += 1;
         if let Some(recent) = &mut self.recent {
-            if recent.len() == RECENT {
+            if recent.len() == MAX_RECENT_CHANGES {
                 recent.pop_front();
             }
             recent.push_back(path.into());
@@ -107,15 +108,16 @@ impl Tree {
         self.listeners.retain(|listener| listener.send(event.clone()).is_ok());
     }
 
-    /// Whether the stored data of a node is that of this stat.
+    /// Whether the stored data of a node has the version that `stat` describes.
     pub(super) fn has_data(&self, path: &str, stat: &Stat) -> bool {
         self.nodes.get(path).is_some_and(|node| is_same_data(&node.stat(), stat))
     }
 
-    /// Stores what was read of a node. One task reads, so it replaces what was read earlier.
+    /// Stores a node that was read. Only one task reads, so the node is always newer than the
+    /// stored copy.
     pub(super) fn put(&mut self, path: &Arc<str>, data: Vec<u8>, stat: Stat) {
         let node = CachedNode::new(path, data, stat);
-        let new = (!self.listeners.is_empty()).then(|| node.data());
+        let new = if self.listeners.is_empty() { None } else { Some(node.data()) };
         let before = self.nodes.put(node);
         self.count_change(path);
         if let Some(history) = &mut self.history {
@@ -134,7 +136,7 @@ impl Tree {
 
     pub(super) fn remove(&mut self, path: &str) {
         if let Some(history) = &mut self.history {
-            history.missing(path);
+            history.note_missing(path);
         }
         let Some(before) = self.nodes.remove(path) else { return };
         self.count_change(path);
@@ -146,15 +148,15 @@ impl Tree {
         }
     }
 
-    /// Removes what is known below `path` and no longer exists: all but these children.
+    /// Removes all stored children of `path` that are not in `names`, with their descendants.
     pub(super) fn keep_children(&mut self, path: &str, names: &ChildNames) {
-        let gone = self.nodes.not_below(path, names);
-        // Children before their parents.
+        let gone = self.nodes.below_missing_children(path, names);
+        // Remove children before their parents.
         gone.iter().rev().for_each(|path| self.remove(path));
     }
 
     /// Removes a node and everything below it, because it does not exist or is skipped.
-    pub(super) fn gone(&mut self, path: &str) {
+    pub(super) fn remove_subtree(&mut self, path: &str) {
         self.keep_children(path, &ChildNames::default());
         self.remove(path);
     }
@@ -172,9 +174,9 @@ impl Tree {
     }
 
     /// Notes that the children of a node were listed.
-    pub(super) fn listed(&mut self, path: &Arc<str>, stat: &Stat) {
+    pub(super) fn note_listed(&mut self, path: &Arc<str>, stat: &Stat) {
         if let Some(history) = &mut self.history {
-            history.listed(path, stat);
+            history.note_listed(path, stat);
         }
     }
 
@@ -186,25 +188,25 @@ impl Tree {
     }
 
     /// Notes that everything was read, and that the changes up to the newest node are settled.
-    pub(super) fn filled(&mut self) {
+    pub(super) fn note_filled(&mut self) {
         self.is_filled = true;
         if let Some(history) = &mut self.history {
-            history.filled();
+            history.note_filled();
         }
     }
 
-    /// Notes the last transaction of the servers, at the start of a session.
-    pub(super) fn servers_are_at(&mut self, zxid: i64) {
+    /// Notes the servers' latest zxid, at the start of a session.
+    pub(super) fn note_server_zxid(&mut self, zxid: i64) {
         if let Some(history) = &mut self.history {
-            history.servers_are_at(zxid);
+            history.note_server_zxid(zxid);
         }
     }
 
-    /// Notes that the session has ended. The server of the next one may lag behind the last.
-    pub(super) fn session_ended(&mut self) {
+    /// Notes that the session has ended. The server of the next one may lag behind the last server.
+    pub(super) fn note_session_ended(&mut self) {
         self.is_fresh = false;
         if let Some(history) = &mut self.history {
-            history.incomplete();
+            history.note_new_session();
         }
     }
 
@@ -216,7 +218,7 @@ impl Tree {
     }
 
     /// Returns what `find` returns, or else why the tree gets no more updates.
-    pub(crate) fn result<T>(
+    pub(crate) fn find_or_end<T>(
         &mut self,
         call: &Call<'_>,
         find: impl FnOnce(&mut Self) -> Option<T>,
@@ -231,11 +233,12 @@ impl Tree {
         if self.is_fresh && has_no_event { Some(self.connection) } else { None }
     }
 
-    /// Notes that every node was read that an event has named, up to those of this connection.
-    pub(super) fn fresh(&mut self, zxid: i64, connection: u64) {
-        (self.is_fresh, self.connection) = (true, connection);
+    /// Notes that the nodes of all events on `connection` have been read so far.
+    pub(super) fn note_fresh(&mut self, zxid: i64, connection: u64) {
+        self.is_fresh = true;
+        self.connection = connection;
         self.complete_up_to(zxid);
-        self.filled();
+        self.note_filled();
     }
 }
 
@@ -262,7 +265,7 @@ impl Waitable<Tree> {
 
     /// Waits until everything was read once.
     pub(crate) fn wait_filled(&self, call: &Call<'_>) -> Result<()> {
-        self.find(call, |tree| tree.is_filled.then_some(()))
+        self.find(call, |tree| if tree.is_filled { Some(()) } else { None })
     }
 
     /// Waits until `find` returns something. Also fails when the tree gets no more updates.
@@ -271,9 +274,9 @@ impl Waitable<Tree> {
         call: &Call<'_>,
         mut find: impl FnMut(&mut Tree) -> Option<T>,
     ) -> Result<T> {
-        self.wait(call, |tree| tree.result(call, &mut find))?
+        self.wait(call, |tree| tree.find_or_end(call, &mut find))?
     }
 }
 
 /// How many changes are remembered by their paths.
-const RECENT: usize = 256;
+const MAX_RECENT_CHANGES: usize = 256;

@@ -13,27 +13,27 @@ use crate::client::rules::reread::UNREADABLE_BACKOFF;
 use crate::path;
 
 #[derive(Default)]
-pub(super) struct Unreadable {
+pub(super) struct UnreadableNodes {
     paths: BTreeSet<Arc<str>>,
-    pause: Duration,
-    /// When to try them again.
-    pub(super) at: Option<Instant>,
+    backoff: Duration,
+    /// When to read the nodes again.
+    pub(super) retry_at: Option<Instant>,
 }
 
-impl Unreadable {
+impl UnreadableNodes {
     /// Adds a node. Returns whether it is new.
     pub(super) fn add(&mut self, path: &Arc<str>) -> bool {
         let is_new = self.paths.insert(path.clone());
-        if is_new || self.at.is_none() {
-            self.pause = if is_new { UNREADABLE_BACKOFF.first } else { self.pause };
-            // A new node must not put off the others.
-            let at = Instant::now().checked_add(self.pause);
-            self.at = self.at.into_iter().chain(at).min();
+        if is_new || self.retry_at.is_none() {
+            self.backoff = if is_new { UNREADABLE_BACKOFF.first } else { self.backoff };
+            // A new node must not delay the retry of the other nodes.
+            let at = Instant::now().checked_add(self.backoff);
+            self.retry_at = self.retry_at.into_iter().chain(at).min();
         }
         is_new
     }
 
-    /// Removes a node that was read, or no longer exists. Returns whether it was here.
+    /// Removes a node that was read, or no longer exists. Returns whether it was in the set.
     pub(super) fn remove(&mut self, path: &str) -> bool {
         !self.paths.is_empty() && self.paths.remove(path)
     }
@@ -45,13 +45,13 @@ impl Unreadable {
                 .any(|above| self.paths.contains(above))
     }
 
-    /// The nodes to try again now.
+    /// Returns the nodes to read again now, and schedules the next retry.
     pub(super) fn due(&mut self, now: Instant) -> Vec<Arc<str>> {
-        if self.at.is_none_or(|at| now < at) {
+        if self.retry_at.is_none_or(|at| now < at) {
             return Vec::new();
         }
-        self.pause = UNREADABLE_BACKOFF.after(self.pause);
-        self.at = if self.paths.is_empty() { None } else { now.checked_add(self.pause) };
+        self.backoff = UNREADABLE_BACKOFF.after(self.backoff);
+        self.retry_at = if self.paths.is_empty() { None } else { now.checked_add(self.backoff) };
         self.paths.iter().cloned().collect()
     }
 }
@@ -62,15 +62,16 @@ mod tests {
 
     #[test]
     fn unreadable_nodes_are_due_after_pauses_that_grow_and_begin_anew_with_a_new_one() {
-        let mut nodes = Unreadable::default();
-        let (one, other) = (Arc::from("/a"), Arc::from("/b"));
+        let mut nodes = UnreadableNodes::default();
+        let one = Arc::from("/a");
+        let other = Arc::from("/b");
         assert!(nodes.due(Instant::now() + UNREADABLE_BACKOFF.longest).is_empty());
         assert!(nodes.add(&one) && !nodes.add(&one));
         assert!(nodes.due(Instant::now()).is_empty());
         let mut now = Instant::now();
-        for pause in [1, 2, 4, 8, 16, 30, 30] {
-            now += Duration::from_secs(pause);
-            assert_eq!(nodes.due(now).len(), 1, "after {pause} s");
+        for backoff in [1, 2, 4, 8, 16, 30, 30] {
+            now += Duration::from_secs(backoff);
+            assert_eq!(nodes.due(now).len(), 1, "after {backoff} s");
             assert!(nodes.due(now).is_empty());
             nodes.add(&one);
         }
@@ -78,6 +79,6 @@ mod tests {
         assert_eq!(nodes.due(Instant::now() + UNREADABLE_BACKOFF.first).len(), 2);
         assert!(nodes.remove("/a") && nodes.remove("/b") && !nodes.remove("/b"));
         assert!(nodes.due(now + UNREADABLE_BACKOFF.longest * 2).is_empty());
-        assert_eq!(nodes.at, None);
+        assert_eq!(nodes.retry_at, None);
     }
 }
