@@ -6,22 +6,22 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backoff {
     pub(crate) first: Duration,
-    pub(crate) longest: Duration,
+    pub(crate) max: Duration,
 }
 
 impl Backoff {
-    pub(crate) const fn new(first: Duration, longest: Duration) -> Self {
-        Self { first, longest }
+    pub(crate) const fn new(first: Duration, max: Duration) -> Self {
+        Self { first, max }
     }
 
     /// Returns the delay that follows `delay`. Pass zero to get the first delay.
     pub(crate) fn after(self, delay: Duration) -> Duration {
-        delay.saturating_mul(2).max(self.first).min(self.longest)
+        delay.saturating_mul(2).max(self.first).min(self.max)
     }
 
     /// Returns the delay after this number of doublings.
     pub(crate) fn nth(self, doublings: u32) -> Duration {
-        self.first.saturating_mul(2_u32.saturating_pow(doublings)).min(self.longest)
+        self.first.saturating_mul(2_u32.saturating_pow(doublings)).min(self.max)
     }
 }
 

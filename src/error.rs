@@ -14,8 +14,10 @@ use crate::proto::code::Code;
 mod connect;
 mod recipe;
 
+pub(crate) use connect::{
+    ConnectError, describe_failed_hosts, describe_other_protocol, describe_refused_scheme,
+};
 pub use connect::{ConnectFailure, FailedHost};
-pub(crate) use connect::{Reason, other_protocol_words, refused_scheme_words, tried_words};
 pub use recipe::RecipeError;
 
 /// The result type of every call in this crate.
@@ -54,19 +56,19 @@ impl At {
     }
 
     /// Adds the handle's chroot; an empty string means none.
-    pub(crate) fn below(mut self: Box<Self>, chroot: &str) -> Box<Self> {
+    pub(crate) fn with_chroot(mut self: Box<Self>, chroot: &str) -> Box<Self> {
         self.chroot = if chroot.is_empty() { None } else { Some(chroot.into()) };
         self
     }
 
     /// Records whether the call was refused because its lock, lease or item is no longer held.
-    pub(crate) fn lost(mut self: Box<Self>, is_lost: bool) -> Box<Self> {
+    pub(crate) fn with_lost(mut self: Box<Self>, is_lost: bool) -> Box<Self> {
         self.lost = is_lost;
         self
     }
 
     /// Adds a description of the caller's identities.
-    pub(crate) fn by(mut self: Box<Self>, identities: String) -> Box<Self> {
+    pub(crate) fn with_identities(mut self: Box<Self>, identities: String) -> Box<Self> {
         self.identities = Some(identities.into());
         self
     }
@@ -276,7 +278,7 @@ pub enum Error {
     },
 
     /// No server could be reached in time.
-    #[error("cannot connect: {}", tried_words(tried))]
+    #[error("cannot connect: {}", describe_failed_hosts(tried))]
     #[non_exhaustive]
     Connect {
         /// The hosts that were tried, each with the reason for its last failure.
@@ -509,7 +511,7 @@ impl Error {
     }
 
     /// Adds a cause to the message of a lost connection, a timeout or a failed authentication.
-    pub(crate) fn because(mut self, cause: impl Into<Arc<str>>) -> Self {
+    pub(crate) fn with_cause(mut self, cause: impl Into<Arc<str>>) -> Self {
         if let Some(at) = self.at_mut() {
             let cause = cause.into();
             at.cause = Some(match at.cause.take() {
@@ -570,7 +572,10 @@ impl Error {
     }
 
     pub(crate) fn invalid(op: &'static str, path: &str, why: impl Into<Box<str>>) -> Self {
-        Self::Invalid { why: path::with_character(why.into(), path), at: At::new(op, path) }
+        Self::Invalid {
+            why: path::name_forbidden_character(why.into(), path),
+            at: At::new(op, path),
+        }
     }
 }
 

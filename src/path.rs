@@ -182,7 +182,7 @@ fn validate_fully(path: &str) -> Result<(), &'static str> {
 const FORBIDDEN_CHARACTER_MESSAGE: &str = "the path contains a character that ZooKeeper forbids";
 
 /// If `why` is the error for a forbidden character, appends the character's code point.
-pub(crate) fn with_character(why: Box<str>, path: &str) -> Box<str> {
+pub(crate) fn name_forbidden_character(why: Box<str>, path: &str) -> Box<str> {
     match path.chars().find(|c| is_forbidden(*c)) {
         Some(c) if &*why == FORBIDDEN_CHARACTER_MESSAGE => {
             format!("{why}: U+{:04X}", u32::from(c)).into()

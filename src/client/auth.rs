@@ -5,7 +5,7 @@ use std::time::Instant;
 use crate::client::Client;
 use crate::client::call::pending::{self, WaitOutcome, wait};
 use crate::client::call::submit::check_len;
-use crate::error::{At, Error, Result, refused_scheme_words};
+use crate::error::{At, Error, Result, describe_refused_scheme};
 use crate::io::command::Command;
 use crate::io::handoff::completion::Completion;
 use crate::io::handoff::slot::Slot;
@@ -121,7 +121,7 @@ fn auth_result(outcome: Outcome, scheme: &str, shared: &Shared) -> Result<()> {
         Outcome::Reply(_) | Outcome::Batch(_) => Ok(()),
         Outcome::Failed(Failure::AuthFailed { sent: true }) => {
             let error = Error::auth_failed(true, At::new(ADD_AUTH, ""));
-            Err(error.because(refused_scheme_words(&[scheme])))
+            Err(error.with_cause(describe_refused_scheme(&[scheme])))
         }
         Outcome::Failed(failure) => {
             Err(pending::failure_to_error(failure, At::new(ADD_AUTH, ""), shared))

@@ -18,7 +18,7 @@ use crate::client::retry::RetryPolicy;
 use crate::client::scope::WhenFull;
 use crate::client::session::SessionCredentials;
 use crate::client::{Client, Scope};
-use crate::error::{At, Error, Result, refused_scheme_words, tried_words};
+use crate::error::{At, Error, Result, describe_failed_hosts, describe_refused_scheme};
 use crate::io::handoff::event::StateCallback;
 use crate::io::io_thread::{FirstFailure, Setup};
 use crate::io::monitor::Monitor;
@@ -434,17 +434,17 @@ impl ClientBuilder {
         let limit = self.connect_timeout;
         let is_attached = self.attach.is_some();
         let schemes: Vec<_> = self.auths.iter().map(|(scheme, _)| scheme.as_str()).collect();
-        let refused_scheme = refused_scheme_words(&schemes);
+        let refused_scheme = describe_refused_scheme(&schemes);
         let (first, connected) = bounded(1);
         let client = self.launch("connect", Some(first))?;
         let at = || At::new("connect", "");
         let error = match connected.recv_timeout(limit) {
             Ok(Ok(())) => return Ok(client),
             Ok(Err(FirstFailure::AuthFailed(tried))) if tried.is_empty() => {
-                Error::auth_failed(true, at()).because(refused_scheme)
+                Error::auth_failed(true, at()).with_cause(refused_scheme)
             }
             Ok(Err(FirstFailure::AuthFailed(tried))) => {
-                let why = tried_words(&tried).into();
+                let why = describe_failed_hosts(&tried).into();
                 Error::AuthFailed { why, sent: true, at: at() }
             }
             Ok(Err(FirstFailure::Unrecoverable(tried))) => Error::Connect { tried: tried.into() },

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::client::Client;
 use crate::client::builder::ClientBuilder;
 use crate::client::handle::deadline_after;
-use crate::error::{At, Error, FailedHost, Reason, Result};
+use crate::error::{At, ConnectError, Error, FailedHost, Result};
 use crate::io::net::{four_letter, transport};
 use crate::io::shared::ConnectedServer;
 use crate::security::Security;
@@ -84,7 +84,7 @@ fn query(
         None => four_letter::query(host, word, deadline, security),
     };
     answer.map_err(|error| {
-        let Reason { failure, why } = transport::reason(&error);
+        let ConnectError { failure, why } = transport::reason(&error);
         Error::Connect { tried: [FailedHost { host: host.to_string(), failure, why }].into() }
     })
 }

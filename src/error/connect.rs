@@ -52,7 +52,7 @@ pub enum ConnectFailure {
 impl ConnectFailure {
     /// Whether the same attempt may succeed later without a change of the client's or the server's
     /// settings.
-    pub(crate) fn may_pass(self) -> bool {
+    pub(crate) fn is_transient(self) -> bool {
         self == Self::Unreachable
     }
 
@@ -63,7 +63,7 @@ impl ConnectFailure {
 }
 
 /// Lists the hosts and their reasons.
-pub(crate) fn tried_words(tried: &[FailedHost]) -> String {
+pub(crate) fn describe_failed_hosts(tried: &[FailedHost]) -> String {
     if tried.is_empty() {
         return "no host answered in time".into();
     }
@@ -72,7 +72,7 @@ pub(crate) fn tried_words(tried: &[FailedHost]) -> String {
 }
 
 /// Describes a peer that is not ZooKeeper, from the first bytes of its reply to the handshake.
-pub(crate) fn other_protocol_words(start: &[u8]) -> String {
+pub(crate) fn describe_other_protocol(start: &[u8]) -> String {
     let port = match start {
         [b'H', b'T', b'T', b'P', b'/', ..] => "this is an HTTP port, not a ZooKeeper client port",
         [b'S', b'S', b'H', b'-', ..] => "this is an SSH port, not a ZooKeeper client port",
@@ -82,7 +82,7 @@ pub(crate) fn other_protocol_words(start: &[u8]) -> String {
 }
 
 /// Describes a refusal of credentials. `schemes` are the schemes that the server may have refused.
-pub(crate) fn refused_scheme_words(schemes: &[&str]) -> String {
+pub(crate) fn describe_refused_scheme(schemes: &[&str]) -> String {
     // Servers accept any credentials of these two schemes.
     let mut suspects = schemes.to_vec();
     suspects.retain(|scheme| !matches!(*scheme, "digest" | "ip"));
@@ -105,19 +105,19 @@ pub(crate) fn refused_scheme_words(schemes: &[&str]) -> String {
 
 /// Why a connection attempt failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Reason {
+pub(crate) struct ConnectError {
     pub(crate) failure: ConnectFailure,
     pub(crate) why: String,
 }
 
-impl Reason {
+impl ConnectError {
     pub(crate) fn new(failure: ConnectFailure, why: impl Into<String>) -> Self {
         Self { failure, why: why.into() }
     }
 }
 
 /// A transient failure: the server is unreachable.
-impl<S: Into<String>> From<S> for Reason {
+impl<S: Into<String>> From<S> for ConnectError {
     fn from(why: S) -> Self {
         Self::new(ConnectFailure::Unreachable, why)
     }

@@ -18,7 +18,7 @@ fn message_names_operation_and_path_first() {
 #[test]
 fn missing_parent_and_missing_chroot_are_named() {
     let refused = |op, path: &str, chroot| {
-        Error::Refused { code: Code::NoNode, at: At::new(op, path).below(chroot) }.to_string()
+        Error::Refused { code: Code::NoNode, at: At::new(op, path).with_chroot(chroot) }.to_string()
     };
     let parent = "no node: the parent does not exist, see `create_with_parents`";
     assert_eq!(refused("create", "/a/b", ""), format!("create /a/b: {parent}"));
@@ -187,7 +187,8 @@ fn only_what_is_no_longer_held_is_lost() {
     assert!(Error::Recipe { why: RecipeError::NotHeld, at: at() }.is_lost());
     assert!(!Error::Recipe { why: RecipeError::Cancelled, at: at() }.is_lost());
     for is_lost in [false, true] {
-        let error = Error::Transaction { index: 0, code: Code::NoNode, at: at().lost(is_lost) };
+        let error =
+            Error::Transaction { index: 0, code: Code::NoNode, at: at().with_lost(is_lost) };
         assert_eq!(error.is_lost(), is_lost);
     }
 }

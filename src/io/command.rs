@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 
-use crate::error::{FailedHost, Reason};
+use crate::error::{ConnectError, FailedHost};
 use crate::io::handoff::completion::Completion;
 use crate::io::handoff::in_flight_limit::InFlightLimit;
 use crate::io::handoff::watch_events::WatchEventSender;
@@ -63,7 +63,7 @@ pub(crate) enum Command {
     Prepared {
         id: usize,
         address: SocketAddr,
-        prepared: Box<Result<Prepared, Reason>>,
+        prepared: Box<Result<Prepared, ConnectError>>,
     },
     Probed(ProbeResult),
     /// Return the session's id and password. Without a session there is no reply.

@@ -24,7 +24,7 @@ use std::time::Instant;
 #[cfg(feature = "tls")]
 use rustls::client::{ClientConnection, UnbufferedClientConnection};
 
-use crate::error::Reason;
+use crate::error::ConnectError;
 #[cfg(any(feature = "sasl", feature = "gssapi"))]
 use crate::security::sasl::Sasl;
 #[cfg(feature = "tls")]
@@ -108,7 +108,7 @@ impl Security {
         not(any(feature = "tls", feature = "sasl", feature = "gssapi")),
         allow(unused_variables)
     )]
-    pub(crate) fn prepare(&self, host: &Host) -> Result<Prepared, Reason> {
+    pub(crate) fn prepare(&self, host: &Host) -> Result<Prepared, ConnectError> {
         Ok(Prepared {
             #[cfg(feature = "tls")]
             tls: match &self.tls {

@@ -3,7 +3,7 @@
 #[cfg(feature = "gssapi")]
 use std::sync::Arc;
 
-use crate::error::Reason;
+use crate::error::ConnectError;
 #[cfg(feature = "sasl")]
 use crate::io::random;
 #[cfg(feature = "sasl")]
@@ -112,7 +112,7 @@ impl Sasl {
 
     /// Starts an exchange with a server.
     #[cfg_attr(not(feature = "gssapi"), allow(unused_variables))]
-    pub(crate) fn start(&self, host: &Host) -> Result<Box<dyn Mechanism>, Reason> {
+    pub(crate) fn start(&self, host: &Host) -> Result<Box<dyn Mechanism>, ConnectError> {
         match &self.0 {
             #[cfg(feature = "sasl")]
             SaslKind::Digest { user, password } => {

@@ -13,7 +13,7 @@
 
 use std::fmt;
 
-use crate::error::{ConnectFailure, Reason};
+use crate::error::{ConnectError, ConnectFailure};
 use crate::proto::code::Code;
 use crate::secret::Secret;
 use crate::session::sasl::{Mechanism, Step, unavailable};
@@ -66,21 +66,21 @@ impl DigestMd5 {
         Ok(answer.into())
     }
 
-    fn refused(&self, code: Code) -> Reason {
+    fn refused(&self, code: Code) -> ConnectError {
         let user = &self.user;
         match self.stage {
             DigestStage::Started if code == Code::AuthFailed => {
-                Reason::new(ConnectFailure::SaslUnavailable, NOT_ACCEPTED)
+                ConnectError::new(ConnectFailure::SaslUnavailable, NOT_ACCEPTED)
             }
             // A server that requires SASL answers every failure with this code.
             DigestStage::Started if code == Code::SessionClosedRequireSaslAuth => {
-                Reason::new(ConnectFailure::Credentials, NOT_ACCEPTED)
+                ConnectError::new(ConnectFailure::Credentials, NOT_ACCEPTED)
             }
-            DigestStage::Started => Reason::new(
+            DigestStage::Started => ConnectError::new(
                 ConnectFailure::Credentials,
                 format!("the server rejected the start of the authentication: {code}"),
             ),
-            DigestStage::Proving { .. } => Reason::new(
+            DigestStage::Proving { .. } => ConnectError::new(
                 ConnectFailure::Credentials,
                 format!("the server rejected the user `{user}` or the password"),
             ),
@@ -97,14 +97,14 @@ impl Mechanism for DigestMd5 {
         Secret::default()
     }
 
-    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, Reason> {
+    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, ConnectError> {
         let token = reply.map_err(|code| self.refused(code))?;
         match (&self.stage, token) {
             (DigestStage::Started, None) => Err(unavailable()),
             (DigestStage::Started, Some(challenge)) => {
                 self.prove(challenge).map(Step::Send).map_err(|why| {
                     let why = format!("the server's DIGEST-MD5 challenge is not valid: {why}");
-                    Reason::new(ConnectFailure::SaslUnavailable, why)
+                    ConnectError::new(ConnectFailure::SaslUnavailable, why)
                 })
             }
             (DigestStage::Proving { rspauth }, Some(proof)) => {
@@ -112,7 +112,7 @@ impl Mechanism for DigestMd5 {
                     return Ok(Step::Done);
                 }
                 let why = "the server did not prove that it knows the password";
-                Err(Reason::new(ConnectFailure::Credentials, why))
+                Err(ConnectError::new(ConnectFailure::Credentials, why))
             }
             // With `zookeeper.allowSaslFailedClients`, the server answers a wrong password this
             // way, and serves the client without knowing who it is.
@@ -252,7 +252,7 @@ mod tests {
         DigestMd5::new("bob".into(), password.into(), "3q2+78r+ur4=".into())
     }
 
-    fn sent_token(step: Result<Step, Reason>) -> String {
+    fn sent_token(step: Result<Step, ConnectError>) -> String {
         match step {
             Ok(Step::Send(token)) => String::from_utf8(token.expose().to_vec()).unwrap(),
             other => panic!("{other:?}"),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::error::Reason;
+use crate::error::ConnectError;
 use crate::session::event::WatchedEvent;
 use crate::session::outcome::Outcome;
 use crate::session::request::Request;
@@ -45,7 +45,7 @@ pub(crate) enum Disconnect {
     /// The server rejected the credentials. The machine is in its terminal state.
     AuthFailed,
     /// This client cannot use this server.
-    Unusable(Reason),
+    Unusable(ConnectError),
     /// The server violated the protocol, or requires another connection.
     Protocol(String),
     /// The server does not know multi_read, or cannot answer it. The next connection does not merge

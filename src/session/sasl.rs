@@ -7,7 +7,7 @@
 
 use std::fmt;
 
-use crate::error::{ConnectFailure, Reason};
+use crate::error::{ConnectError, ConnectFailure};
 use crate::proto::code::Code;
 use crate::secret::Secret;
 
@@ -18,7 +18,7 @@ pub(crate) trait Mechanism: fmt::Debug + Send {
 
     /// Handles the reply to the last token: the server's token, which may be null, or its refusal.
     /// A null token is not an empty one.
-    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, Reason>;
+    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, ConnectError>;
 }
 
 /// The next step of an exchange.
@@ -35,13 +35,13 @@ pub(crate) enum Step {
 /// The server has no SASL. It answers any token with a null token, and serves the client without
 /// knowing who it is.
 #[cfg(any(feature = "sasl", feature = "gssapi"))]
-pub(crate) fn unavailable() -> Reason {
+pub(crate) fn unavailable() -> ConnectError {
     let why = "the server has no SASL configured, so it would not know who this client is";
-    Reason::new(ConnectFailure::SaslUnavailable, why)
+    ConnectError::new(ConnectFailure::SaslUnavailable, why)
 }
 
 /// The answer of a server that requires SASL to a client that has none.
-pub(crate) fn required() -> Reason {
+pub(crate) fn required() -> ConnectError {
     let why = "the server requires authentication: add `sasl` or `auth` to the client";
-    Reason::new(ConnectFailure::SaslRequired, why)
+    ConnectError::new(ConnectFailure::SaslRequired, why)
 }

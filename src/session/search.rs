@@ -38,7 +38,7 @@ use std::time::{Duration, Instant};
 use fastrand::Rng;
 
 pub(crate) use self::step::SearchStep;
-use crate::error::{FailedHost, Reason};
+use crate::error::{ConnectError, FailedHost};
 use crate::session::hosts::{Host, HostList, ReconnectDelay};
 use crate::session::probing::{ProbeKind, Probing};
 use crate::session::search::diagnosis::Diagnosis;
@@ -294,7 +294,7 @@ impl Search {
     }
 
     /// Records a failed connection attempt.
-    pub(crate) fn on_dial_failed(&mut self, id: usize, why: impl Into<Reason>, now: Instant) {
+    pub(crate) fn on_dial_failed(&mut self, id: usize, why: impl Into<ConnectError>, now: Instant) {
         if let Some(at) = self.dials.iter().position(|dial| dial.id == id) {
             let DialAttempt { host, address, .. } = self.dials.swap_remove(at);
             self.record_failure(&host, why.into());
@@ -398,7 +398,7 @@ impl Search {
     pub(crate) fn lost(
         &mut self,
         cause: DisconnectCause,
-        why: impl Into<Reason>,
+        why: impl Into<ConnectError>,
         timeout: Duration,
         now: Instant,
     ) {
@@ -540,7 +540,7 @@ impl Search {
         Some(if self.is_connected() { Vec::new() } else { self.failed_hosts() })
     }
 
-    fn record_failure(&mut self, host: &Host, why: Reason) {
+    fn record_failure(&mut self, host: &Host, why: ConnectError) {
         self.has_changed_failures = true;
         // A connection can end after its host was removed from the list. That is no failure to
         // report.

@@ -79,7 +79,7 @@ pub(super) fn add_outage_cause(error: Error, shared: &Shared) -> Error {
     if !error.lacks_cause() || shared.epoch_and_state().1.is_connected() || shared.is_forked() {
         return error;
     }
-    error.because(shared.outage().unwrap_or_else(|| "not connected".into()))
+    error.with_cause(shared.outage().unwrap_or_else(|| "not connected".into()))
 }
 
 /// Waits for the outcome in `slot` until `deadline`, and abandons the call if it does not arrive.

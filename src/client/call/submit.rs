@@ -320,7 +320,7 @@ pub(crate) fn check_len(len: usize, limit: usize, op: &'static str, path: &str) 
 #[cold]
 pub(super) fn add_size_hint(error: Error, len: usize) -> Error {
     match error {
-        Error::ConnectionLoss { .. } if len > DEFAULT_MAX_REQUEST => error.because(format!(
+        Error::ConnectionLoss { .. } if len > DEFAULT_MAX_REQUEST => error.with_cause(format!(
             "the request has {len} bytes, which may exceed the server's `jute.maxbuffer`"
         )),
         error => error,

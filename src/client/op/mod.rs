@@ -218,7 +218,7 @@ impl ReplyError {
             Self::Code(Code::AuthFailed) => Error::auth_failed(true, at),
             Self::Code(code) => Error::Refused { code, at: with_context(at, code, chroot, who) },
             Self::Member { index, code, op, path, is_lost } => {
-                let at = with_context(At::new(op, path), code, chroot, who).lost(is_lost);
+                let at = with_context(At::new(op, path), code, chroot, who).with_lost(is_lost);
                 Error::Transaction { index, code, at }
             }
             Self::Bytes(error) => Error::Protocol { what: error.to_string().into(), at },
@@ -229,8 +229,8 @@ impl ReplyError {
 
 /// Adds the chroot to the location of an error, and the client's identities after `NoAuth`.
 fn with_context(at: Box<At>, code: Code, chroot: &Chroot, who: &Identities) -> Box<At> {
-    let at = at.below(chroot.prefix());
-    if code == Code::NoAuth { at.by(who.to_string()) } else { at }
+    let at = at.with_chroot(chroot.prefix());
+    if code == Code::NoAuth { at.with_identities(who.to_string()) } else { at }
 }
 
 /// Validates `path` and converts it to the server's path.

@@ -352,10 +352,10 @@ mod tests {
             (0..100).for_each(|_| pacer.note_reply(&refused(Code::ThrottledOp)));
             assert!(pacer.before_request(&retries).is_some());
             assert!(pacer.before_request(&retries).is_none(), "waited out already");
-            assert!(pacer.backoff > last || last == REFUSAL_BACKOFF.longest);
+            assert!(pacer.backoff > last || last == REFUSAL_BACKOFF.max);
             last = pacer.backoff;
         }
-        assert_eq!(last, REFUSAL_BACKOFF.longest);
+        assert_eq!(last, REFUSAL_BACKOFF.max);
         pacer.note_reply(&refused(Code::NoNode));
         assert!(pacer.before_request(&retries).is_none(), "a final reply asks for no backoff");
         pacer.note_reply(&refused(Code::ThrottledOp));

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::time::Instant;
 
 use super::{IoThread, ReadResult, ServerConnection};
-use crate::error::Reason;
+use crate::error::ConnectError;
 use crate::io::log_targets::OUTAGE;
 use crate::io::logging::client_log;
 use crate::io::net::dial::ConnectedSocket;
@@ -239,7 +239,7 @@ impl IoThread {
     pub(super) fn drain_and_close(
         &mut self,
         cause: DisconnectCause,
-        why: impl Into<Reason>,
+        why: impl Into<ConnectError>,
         now: Instant,
     ) {
         if let Some(connection) = &mut self.connection {
@@ -266,7 +266,7 @@ impl IoThread {
     pub(super) fn close_connection(
         &mut self,
         cause: DisconnectCause,
-        why: impl Into<Reason>,
+        why: impl Into<ConnectError>,
         now: Instant,
     ) {
         if self.machine.awaits_multi_read() {

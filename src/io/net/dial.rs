@@ -9,7 +9,7 @@ use mio::event::Event;
 use mio::{Registry, Token};
 
 use crate::backoff::Backoff;
-use crate::error::{Error, Reason, tried_words};
+use crate::error::{ConnectError, Error, describe_failed_hosts};
 use crate::io::command::Command;
 use crate::io::detached;
 use crate::io::log_targets::OUTAGE;
@@ -138,7 +138,7 @@ impl Dialer {
             let outage = if tried.is_empty() {
                 None
             } else {
-                Some(format!("not connected: {}", tried_words(&tried)).into())
+                Some(format!("not connected: {}", describe_failed_hosts(&tried)).into())
             };
             shared.publish_outage(outage);
         }
@@ -152,7 +152,7 @@ impl Dialer {
         &mut self,
         id: usize,
         address: SocketAddr,
-        prepared: Result<Prepared, Reason>,
+        prepared: Result<Prepared, ConnectError>,
         now: Instant,
         registry: &Registry,
     ) {
@@ -168,7 +168,7 @@ impl Dialer {
         &mut self,
         id: usize,
         address: SocketAddr,
-        prepared: Result<Prepared, Reason>,
+        prepared: Result<Prepared, ConnectError>,
         now: Instant,
         registry: &Registry,
     ) {
@@ -176,7 +176,7 @@ impl Dialer {
         let token = Token(id);
         let dialed = prepared.and_then(|mut prepared| {
             let transport = Transport::dial(address, &mut prepared, registry, token)
-                .map_err(|error| Reason::from(error.to_string()))?;
+                .map_err(|error| ConnectError::from(error.to_string()))?;
             Ok(PendingSocket {
                 token,
                 transport,
@@ -230,7 +230,7 @@ impl Dialer {
         &mut self,
         reply: &Piece<'_>,
         session_id: i64,
-    ) -> Result<(), Reason> {
+    ) -> Result<(), ConnectError> {
         let Piece::Frame(bytes) = reply else { return Ok(()) };
         if !self.search.is_at_remembered_address() {
             return Ok(());

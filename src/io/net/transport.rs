@@ -7,7 +7,7 @@ use mio::event::Source;
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 
-use crate::error::Reason;
+use crate::error::ConnectError;
 use crate::security::Prepared;
 #[cfg(feature = "tls")]
 use crate::security::tls;
@@ -146,7 +146,7 @@ fn is_connected(socket: &TcpStream) -> io::Result<bool> {
 }
 
 /// Returns why a stream has failed.
-pub(crate) fn reason(error: &io::Error) -> Reason {
+pub(crate) fn reason(error: &io::Error) -> ConnectError {
     #[cfg(feature = "tls")]
     if let Some(reason) = tls::failure::reason(error) {
         return reason;

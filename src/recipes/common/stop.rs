@@ -38,7 +38,7 @@ pub(crate) fn unless_silent<T>(
             return error;
         }
         let timeout = Error::Timeout { sent: error.applied() != Applied::No, at: call.at() };
-        timeout.because("no server has confirmed the session in time")
+        timeout.with_cause("no server has confirmed the session in time")
     })
 }
 

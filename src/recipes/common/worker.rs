@@ -242,7 +242,7 @@ mod tests {
         let (client, _server) = unanswered();
         let (sender, receiver) = channel();
         let worker = Worker::start("zk-test", &client, move |work| {
-            work.state.lock().backoff = FAILURE_BACKOFF.longest;
+            work.state.lock().backoff = FAILURE_BACKOFF.max;
             sender.send(()).expect("the test waits");
             work.after_round(Err(refused()), true)?;
             assert!(work.is_closed());
@@ -255,7 +255,7 @@ mod tests {
         }
         assert!(worker.is_running());
         worker.close();
-        let deadline = Deadline::after(FAILURE_BACKOFF.longest / 2);
+        let deadline = Deadline::after(FAILURE_BACKOFF.max / 2);
         let ended = worker.wait_end(deadline, "nobody", "/");
         assert!(matches!(ended, Err(Error::Closed { .. })), "{ended:?}");
     }

@@ -15,7 +15,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::error::{ConnectFailure, Reason};
+use crate::error::{ConnectError, ConnectFailure};
 use crate::proto::code::Code;
 use crate::secret::Secret;
 use crate::security::gssapi::cache::TicketCache;
@@ -45,16 +45,16 @@ pub(super) enum ExchangeStage {
 }
 
 impl GssApi {
-    fn refused(&self, code: Code) -> Reason {
+    fn refused(&self, code: Code) -> ConnectError {
         let server = &self.server;
         let why = format!("the server rejected the Kerberos ticket for {server}: {code}");
-        self.rejected(Reason::new(ConnectFailure::Credentials, why))
+        self.rejected(ConnectError::new(ConnectFailure::Credentials, why))
     }
 
     /// Notes the rejection. Unless it is final, the client tries again with a new ticket.
-    fn rejected(&self, reason: Reason) -> Reason {
+    fn rejected(&self, reason: ConnectError) -> ConnectError {
         let is_final = self.known.rejected(self.cache.as_ref().map(|cache| cache.name.as_str()));
-        if is_final { reason } else { Reason::new(ConnectFailure::Unreachable, reason.why) }
+        if is_final { reason } else { ConnectError::new(ConnectFailure::Unreachable, reason.why) }
     }
 
     pub(super) fn done(&self) -> Step {
@@ -95,7 +95,7 @@ impl Mechanism for GssApi {
         }
     }
 
-    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, Reason> {
+    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, ConnectError> {
         match (reply.map_err(|code| self.refused(code))?, &self.stage) {
             (None, ExchangeStage::Choice) => Ok(self.done()),
             // A server with `allowSaslFailedClients` rejects a ticket in the same way.
@@ -109,7 +109,7 @@ impl Mechanism for GssApi {
                 let why = format!(
                     "Kerberos authentication failed (does the server use Krb5LoginModule?): {text}"
                 );
-                Reason::new(ConnectFailure::Credentials, why)
+                ConnectError::new(ConnectFailure::Credentials, why)
             }),
         }
     }

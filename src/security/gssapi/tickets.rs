@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 use parking_lot::Mutex;
 
 use crate::backoff::Backoff;
-use crate::error::{ConnectFailure, Reason};
+use crate::error::{ConnectError, ConnectFailure};
 use crate::security::gssapi::cache::TicketCache;
 use crate::security::gssapi::exchange::{ExchangeStage, GssApi};
 use crate::security::gssapi::known_server::KnownServer;
@@ -36,7 +36,7 @@ pub(crate) struct Tickets {
 /// The KDC has rejected the key of the keytab.
 #[derive(Debug)]
 struct KeyRejection {
-    reason: Reason,
+    reason: ConnectError,
     /// When the keytab was last written.
     modified: Option<SystemTime>,
     at: Instant,
@@ -57,8 +57,8 @@ impl Tickets {
     }
 
     /// Fetches a ticket for a server, and prepares the exchange. This may ask the KDC.
-    pub(crate) fn start(&self, host: &Host) -> Result<GssApi, Reason> {
-        let api = Api::get().map_err(|why| Reason::new(ConnectFailure::Ticket, why))?;
+    pub(crate) fn start(&self, host: &Host) -> Result<GssApi, ConnectError> {
+        let api = Api::get().map_err(|why| ConnectError::new(ConnectFailure::Ticket, why))?;
         let from_cache = || {
             let store: Vec<_> =
                 self.options.cache.iter().map(|name| ("ccache", name.clone())).collect();
@@ -80,7 +80,7 @@ impl Tickets {
         api: &'static Api,
         host: &Host,
         keytab: &Path,
-    ) -> Result<GssApi, Reason> {
+    ) -> Result<GssApi, ConnectError> {
         if let Some(known) = self.fetch_without_key(host) {
             return known;
         }
@@ -129,7 +129,7 @@ impl Tickets {
     ///
     /// This passes no keytab. With a keytab, the library would ask the KDC once half of a ticket's
     /// lifetime is over, and would wait for a silent KDC longer than a session lasts.
-    fn fetch_without_key(&self, host: &Host) -> Option<Result<GssApi, Reason>> {
+    fn fetch_without_key(&self, host: &Host) -> Option<Result<GssApi, ConnectError>> {
         let cache = self.cache.lock().clone();
         let cache = cache.filter(|cache| !self.server(host).has_rejected(&cache.name))?;
         match self.fetch_into(&cache, host, NO_KEYTAB.into()) {
@@ -213,7 +213,7 @@ impl Tickets {
         self.servers.lock().entry(host.clone()).or_default().clone()
     }
 
-    fn ticket_failure(&self, error: &GssError) -> Reason {
+    fn ticket_failure(&self, error: &GssError) -> ConnectError {
         let GssError { minor, text } = error;
         // A KDC that does not answer now may do so later.
         let failure = match *minor {
@@ -236,14 +236,14 @@ impl Tickets {
             ),
             None => ": run `kinit`, or see `Kerberos::keytab`".into(),
         };
-        Reason::new(failure, format!("no Kerberos ticket: {text}{hint}"))
+        ConnectError::new(failure, format!("no Kerberos ticket: {text}{hint}"))
     }
 }
 
 impl KeyRejection {
     fn after(
         last: Option<Self>,
-        reason: Reason,
+        reason: ConnectError,
         modified: Option<SystemTime>,
         at: Instant,
     ) -> Self {
@@ -254,7 +254,7 @@ impl KeyRejection {
     }
 
     /// Returns the cached rejection, unless the keytab has changed or the backoff has ended.
-    fn reason(&self, modified: Option<SystemTime>, now: Instant) -> Option<Reason> {
+    fn reason(&self, modified: Option<SystemTime>, now: Instant) -> Option<ConnectError> {
         let is_current = self.modified == modified && now < self.at + self.backoff;
         if is_current { Some(self.reason.clone()) } else { None }
     }

@@ -4,11 +4,11 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error};
 
-use crate::error::{ConnectFailure, Reason};
+use crate::error::{ConnectError, ConnectFailure};
 use crate::security::tls::custom_verifiers::NOT_PINNED;
 
 /// Returns the reason if `error` comes from TLS.
-pub(crate) fn reason(error: &io::Error) -> Option<Reason> {
+pub(crate) fn reason(error: &io::Error) -> Option<ConnectError> {
     let error = error.get_ref()?.downcast_ref::<Error>()?;
     let (failure, why) = match error {
         Error::InvalidCertificate(problem) => {
@@ -30,7 +30,7 @@ pub(crate) fn reason(error: &io::Error) -> Option<Reason> {
         }
         other => (ConnectFailure::Unreachable, format!("TLS: {other}")),
     };
-    Some(Reason::new(failure, why))
+    Some(ConnectError::new(failure, why))
 }
 
 /// Explains a connection that the server has closed during the TLS handshake. Whether the close
@@ -89,30 +89,32 @@ pub(super) fn is_before_version_3(problem: &CertificateError) -> bool {
     format!("{problem:?}").contains("UnsupportedCertVersion")
 }
 
-fn alert_reason(alert: AlertDescription) -> Reason {
+fn alert_reason(alert: AlertDescription) -> ConnectError {
     use AlertDescription as Alert;
     match alert {
-        Alert::BadCertificate | Alert::CertificateRequired | Alert::NoCertificate => Reason::new(
-            ConnectFailure::ClientCertificate,
-            "the server requires a client certificate: see `Tls::identity_files`",
-        ),
+        Alert::BadCertificate | Alert::CertificateRequired | Alert::NoCertificate => {
+            ConnectError::new(
+                ConnectFailure::ClientCertificate,
+                "the server requires a client certificate: see `Tls::identity_files`",
+            )
+        }
         Alert::CertificateUnknown
         | Alert::UnknownCA
         | Alert::CertificateExpired
         | Alert::CertificateRevoked
         | Alert::UnsupportedCertificate
-        | Alert::AccessDenied => Reason::new(
+        | Alert::AccessDenied => ConnectError::new(
             ConnectFailure::ClientCertificate,
             "the server does not accept the client's certificate: it may have expired, be signed by a CA that \
              the server does not trust, or not be meant for clients",
         ),
         Alert::ProtocolVersion | Alert::HandshakeFailure | Alert::InsufficientSecurity => {
-            Reason::new(
+            ConnectError::new(
                 ConnectFailure::Tls,
                 format!("no TLS version or cipher in common with the server ({alert:?})"),
             )
         }
-        other => Reason::new(
+        other => ConnectError::new(
             ConnectFailure::Unreachable,
             format!("TLS: the server sent the alert {other:?}"),
         ),

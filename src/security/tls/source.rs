@@ -15,7 +15,7 @@ use rustls::sign::CertifiedKey;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, Error, InconsistentKeys, NamedGroup, RootCertStore};
 
-use crate::error::{ConnectFailure, Reason};
+use crate::error::{ConnectError, ConnectFailure};
 use crate::io::log_targets::CERTIFICATES;
 use crate::io::logging::{Label, client_log};
 use crate::security::tls::contents::Contents;
@@ -73,16 +73,16 @@ impl Source {
         &self,
         host: &Host,
         new: impl FnOnce(Arc<ClientConfig>, ServerName<'static>) -> Result<S, Error>,
-    ) -> Result<S, Reason> {
+    ) -> Result<S, ConnectError> {
         let mut config = self.config();
-        let name = server_name(host).map_err(|why| Reason::new(ConnectFailure::Tls, why))?;
+        let name = server_name(host).map_err(|why| ConnectError::new(ConnectFailure::Tls, why))?;
         // Java's servers refuse a name with an underscore, although certificates may have one.
         if host.name.contains('_') && config.enable_sni {
             let mut without_name = ClientConfig::clone(&config);
             without_name.enable_sni = false;
             config = Arc::new(without_name);
         }
-        new(config, name).map_err(|error| Reason::new(ConnectFailure::Tls, error.to_string()))
+        new(config, name).map_err(|error| ConnectError::new(ConnectFailure::Tls, error.to_string()))
     }
 
     /// Returns the configuration, and rebuilds it if a file has changed. Otherwise it is the same

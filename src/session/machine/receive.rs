@@ -40,7 +40,7 @@ impl<T, W: Clone> Machine<T, W> {
                 Piece::Frame(bytes) => self.on_handshake(bytes, now, effects),
                 Piece::Oversize { head, len } => {
                     let start = [&(len as u32).to_be_bytes(), head].concat();
-                    Err(Disconnect::Protocol(crate::error::other_protocol_words(&start)))
+                    Err(Disconnect::Protocol(crate::error::describe_other_protocol(&start)))
                 }
             };
         }

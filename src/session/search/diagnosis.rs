@@ -59,7 +59,8 @@ impl Diagnosis {
     pub(super) fn explain(&self, tried: &mut [FailedHost]) {
         for (host, cause) in &self.causes {
             let host = host.to_string();
-            for failed in tried.iter_mut().filter(|it| it.host == host && it.failure.may_pass()) {
+            for failed in tried.iter_mut().filter(|it| it.host == host && it.failure.is_transient())
+            {
                 failed.why.clone_from(cause);
             }
         }

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 
-use crate::error::{FailedHost, Reason};
+use crate::error::{ConnectError, FailedHost};
 use crate::session::hosts::Host;
 use crate::session::search::step::SearchStep;
 
@@ -11,7 +11,7 @@ use crate::session::search::step::SearchStep;
 #[derive(Debug)]
 pub(super) struct HostFailures {
     /// The last failure of each host since the last connection.
-    last: Vec<(Host, Reason)>,
+    last: Vec<(Host, ConnectError)>,
     /// Why the latest lookup of a name has returned no address.
     lookups: HashMap<Host, String>,
     /// The hosts that have yet to fail before [`SearchStep::EachFailed`] is due.
@@ -51,15 +51,15 @@ impl HostFailures {
     }
 
     /// Records a failure. `is_last` is whether the host has no other address to try in this round.
-    pub(super) fn note(&mut self, host: &Host, why: Reason, is_last: bool) {
+    pub(super) fn note(&mut self, host: &Host, why: ConnectError, is_last: bool) {
         if is_last {
             self.untried.retain(|untried| untried != host);
         }
         let RoundFailures { has_any, has_temporary, has_non_refusal, permanent } = &mut self.round;
         *has_any = true;
-        *has_temporary |= why.failure.may_pass();
+        *has_temporary |= why.failure.is_transient();
         *has_non_refusal |= !why.failure.is_refusal();
-        if !why.failure.may_pass() {
+        if !why.failure.is_transient() {
             permanent.insert(host.clone());
         } else if permanent.contains(host) {
             // A refused connection at another address of the name must not hide a wrong password.
@@ -153,7 +153,7 @@ impl HostFailures {
                 tried.push((host.clone(), why.into()));
             }
         }
-        let failed = |(host, Reason { failure, why }): (Host, _)| {
+        let failed = |(host, ConnectError { failure, why }): (Host, _)| {
             let why = match self.lookups.get(&host) {
                 Some(lookup) if *lookup != why => format!("{lookup}; at its last address: {why}"),
                 _ => why,
@@ -181,7 +181,11 @@ mod tests {
     /// Returns after how many rounds of rejections the failure counts as unrecoverable.
     fn rounds_until_unrecoverable(failures: &mut HostFailures, hosts: &[Host]) -> Option<u32> {
         (1..10).find(|_| {
-            failures.note(&hosts[0], Reason::new(ConnectFailure::Credentials, "rejected"), true);
+            failures.note(
+                &hosts[0],
+                ConnectError::new(ConnectFailure::Credentials, "rejected"),
+                true,
+            );
             let unrecoverable = failures.unrecoverable(hosts, false);
             failures.begin_round();
             unrecoverable.is_some()
@@ -203,7 +207,7 @@ mod tests {
         let hosts = hosts("zk");
         let mut failures = HostFailures::new(&hosts);
         let why = |failures: &HostFailures| failures.list([].into_iter()).remove(0).why;
-        failures.note(&hosts[0], Reason::new(ConnectFailure::Credentials, "rejected"), false);
+        failures.note(&hosts[0], ConnectError::new(ConnectFailure::Credentials, "rejected"), false);
         failures.note(&hosts[0], "down".into(), true);
         assert_eq!(why(&failures), "rejected");
         failures.begin_round();

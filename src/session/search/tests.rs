@@ -241,7 +241,7 @@ impl Net {
             }
             NetEvent::HungUp => self.fail_handshake(DisconnectCause::Closed, "turned away".into()),
             NetEvent::Rejected(why) => {
-                self.fail_handshake(DisconnectCause::Unusable, Reason::new(why, "rejected"))
+                self.fail_handshake(DisconnectCause::Unusable, ConnectError::new(why, "rejected"))
             }
             NetEvent::Established => {
                 self.handshake_until = None;
@@ -262,7 +262,7 @@ impl Net {
         self.search.dials.iter().find(|dial| dial.id == id).map(|dial| dial.address)
     }
 
-    fn fail_handshake(&mut self, cause: DisconnectCause, why: Reason) {
+    fn fail_handshake(&mut self, cause: DisconnectCause, why: ConnectError) {
         self.handshake_until = None;
         self.search.lost(cause, why, self.timeout, self.now);
     }

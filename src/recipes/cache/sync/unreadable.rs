@@ -65,7 +65,7 @@ mod tests {
         let mut nodes = UnreadableNodes::default();
         let one = Arc::from("/a");
         let other = Arc::from("/b");
-        assert!(nodes.due(Instant::now() + UNREADABLE_BACKOFF.longest).is_empty());
+        assert!(nodes.due(Instant::now() + UNREADABLE_BACKOFF.max).is_empty());
         assert!(nodes.add(&one) && !nodes.add(&one));
         assert!(nodes.due(Instant::now()).is_empty());
         let mut now = Instant::now();
@@ -78,7 +78,7 @@ mod tests {
         assert!(nodes.add(&other));
         assert_eq!(nodes.due(Instant::now() + UNREADABLE_BACKOFF.first).len(), 2);
         assert!(nodes.remove("/a") && nodes.remove("/b") && !nodes.remove("/b"));
-        assert!(nodes.due(now + UNREADABLE_BACKOFF.longest * 2).is_empty());
+        assert!(nodes.due(now + UNREADABLE_BACKOFF.max * 2).is_empty());
         assert_eq!(nodes.retry_at, None);
     }
 }

@@ -1,7 +1,7 @@
 //! SASL, credentials and the first ping.
 
 use super::*;
-use crate::error::{ConnectFailure, Reason};
+use crate::error::{ConnectError, ConnectFailure};
 use crate::session::sasl::{Mechanism, Step};
 use crate::session::state::SessionState::*;
 
@@ -16,12 +16,12 @@ impl Mechanism for TwoSteps {
         "one".into()
     }
 
-    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, Reason> {
+    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, ConnectError> {
         self.replies += 1;
         match reply {
             Ok(Some(b"go on")) if self.replies == 1 => Ok(Step::Send("two".into())),
             Ok(Some(b"done")) if self.replies == 2 => Ok(Step::Done),
-            other => Err(Reason::new(ConnectFailure::Credentials, format!("{other:?}"))),
+            other => Err(ConnectError::new(ConnectFailure::Credentials, format!("{other:?}"))),
         }
     }
 }
