@@ -234,7 +234,7 @@ impl Session {
 
     /// Whether this feature may be used: no server has answered in this session that it is unknown.
     pub(crate) fn knows(&self, what: ServerFeature) -> bool {
-        !self.client.shared().is_without(what, self.epoch())
+        !self.client.shared().lacks_feature(what, self.epoch())
     }
 
     /// The number of this session, counted over the life of the client.
@@ -248,7 +248,7 @@ impl Session {
         let mut lease = self.client.shared().lease();
         // Checked after reading the lease, which may belong to the next session.
         if !self.is_current() {
-            lease = Arc::new(SessionLease::over(Loss::Expired));
+            lease = Arc::new(SessionLease::ended(Loss::Expired));
         }
         Self::new(self.client.clone(), self.id, lease)
     }

@@ -106,7 +106,7 @@ impl Submit {
                 return Command::Postpone(at, self);
             }
         }
-        in_flight_limit.force(self.request.frame.len());
+        in_flight_limit.force_acquire(self.request.frame.len());
         Command::Submit(self)
     }
 

@@ -70,7 +70,7 @@ impl Drop for LeaseEnd {
 
 impl SessionLease {
     /// Creates a lease that has already ended.
-    pub(crate) fn over(loss: Loss) -> Self {
+    pub(crate) fn ended(loss: Loss) -> Self {
         Self { loss: loss.into(), waiters: Waiters::default() }
     }
 

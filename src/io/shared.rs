@@ -53,8 +53,8 @@ pub(crate) struct Shared {
     watches: AtomicUsize,
     /// The number of requests of recipes that were abandoned after they were sent, and that the
     /// server may not have processed yet.
-    pub(crate) left_behind: AtomicUsize,
-    /// Woken when the state or the epoch changes, and when `left_behind` falls.
+    pub(crate) abandoned_in_flight: AtomicUsize,
+    /// Woken when the state or the epoch changes, and when `abandoned_in_flight` falls.
     pub(crate) waiters: Waiters,
     pub(crate) clean_ups: Arc<CleanUps>,
     pub(crate) tasks: TaskQueue,
@@ -105,7 +105,7 @@ pub(crate) struct ConnectedServer {
 
 /// The request could not be queued because the IO thread has ended.
 #[derive(Debug)]
-pub(crate) struct Ended;
+pub(crate) struct IoThreadEnded;
 
 impl Shared {
     pub(crate) fn new(
@@ -129,7 +129,7 @@ impl Shared {
             timeout_ms: AtomicU64::new(0),
             lease_until: AtomicU64::new(0),
             watches: AtomicUsize::new(0),
-            left_behind: AtomicUsize::new(0),
+            abandoned_in_flight: AtomicUsize::new(0),
             waiters: Waiters::default(),
             clean_ups: Arc::default(),
             tasks: TaskQueue::default(),
@@ -152,7 +152,7 @@ impl Shared {
             server: Mutex::new(None),
             outage: Mutex::new(None),
             failure: Mutex::new(None),
-            lease: Mutex::new(Arc::new(SessionLease::over(Loss::Silence))),
+            lease: Mutex::new(Arc::new(SessionLease::ended(Loss::Silence))),
             lease_users: Arc::default(),
             io_done,
             event_done,
@@ -160,16 +160,16 @@ impl Shared {
     }
 
     /// Queues a command, and wakes the IO thread if it is asleep.
-    pub(crate) fn command(&self, command: Command) -> Result<(), Ended> {
+    pub(crate) fn command(&self, command: Command) -> Result<(), IoThreadEnded> {
         self.requests.send(command).map_err(|refused| {
             if let Command::Submit(Submit { request: Request { mut token, .. }, .. })
             | Command::Postpone(_, Submit { request: Request { mut token, .. }, .. })
             | Command::AddAuth { mut token, .. }
             | Command::Reply(mut token, _) = refused.into_inner()
             {
-                token.defuse();
+                token.cancel_delivery();
             }
-            Ended
+            IoThreadEnded
         })?;
         self.wake();
         Ok(())
@@ -326,7 +326,7 @@ impl Shared {
         self.missing.store(epoch << 8 | u64::from(features), Ordering::Release);
     }
 
-    pub(crate) fn is_without(&self, feature: ServerFeature, epoch: u64) -> bool {
+    pub(crate) fn lacks_feature(&self, feature: ServerFeature, epoch: u64) -> bool {
         let word = self.missing.load(Ordering::Acquire);
         word >> 8 == epoch && word & feature as u64 != 0
     }

@@ -14,9 +14,9 @@ use crate::io::clean_ups::CleanUp;
 use crate::io::handoff::waiters::{Schedule, Waiters};
 
 /// The work of a task.
-pub(crate) trait Turns: Send {
+pub(crate) trait TaskBody: Send {
     /// Takes one short turn. Returns the deadline for the next turn, or `None` if the task has ended.
-    fn take_turn(&mut self, own: &Arc<Entry>) -> Option<Deadline>;
+    fn take_turn(&mut self, own: &Arc<TaskEntry>) -> Option<Deadline>;
 }
 
 /// The tasks that are ready for a turn.
@@ -25,13 +25,13 @@ pub(crate) struct TaskQueue(pub(super) Arc<Mutex<ReadyTasks>>);
 
 #[derive(Debug, Default)]
 pub(super) struct ReadyTasks {
-    pub(super) ready: VecDeque<Arc<Entry>>,
+    pub(super) ready: VecDeque<Arc<TaskEntry>>,
     /// The task thread; `None` while there is no task.
     pub(super) thread: Option<Thread>,
 }
 
 /// One task, shared by its owner, the task thread and the sources of its wake-ups.
-pub(crate) struct Entry {
+pub(crate) struct TaskEntry {
     pub(super) id: u64,
     pub(super) queue: TaskQueue,
     pub(super) is_queued: AtomicBool,
@@ -42,13 +42,13 @@ pub(crate) struct Entry {
 }
 
 pub(super) enum TaskState {
-    Waiting(Box<dyn Turns>),
+    Waiting(Box<dyn TaskBody>),
     /// The task is in its turn. If it is closed now, it counts as a clean-up until it has ended.
     Running(Option<CleanUp>),
     Ended,
 }
 
-impl Entry {
+impl TaskEntry {
     /// Schedules the task again.
     pub(crate) fn wake(self: &Arc<Self>) {
         self.clone().schedule().iter().for_each(Thread::unpark);
@@ -59,7 +59,7 @@ impl Entry {
     }
 }
 
-impl Schedule for Entry {
+impl Schedule for TaskEntry {
     fn schedule(self: Arc<Self>) -> Option<Thread> {
         if self.is_queued.swap(true, Ordering::SeqCst) {
             return None;
@@ -72,7 +72,7 @@ impl Schedule for Entry {
     }
 }
 
-impl fmt::Debug for Entry {
+impl fmt::Debug for TaskEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Entry").field("id", &self.id).finish_non_exhaustive()
     }

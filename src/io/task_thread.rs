@@ -23,22 +23,21 @@ use crate::deadline::Deadline;
 use crate::io::handoff::waiters::{Waiters, sleep_until};
 use crate::io::monitor::dispatch::forward_from_this_thread;
 use crate::io::shared::Shared;
-use crate::io::task_queue::TaskState;
-pub(crate) use crate::io::task_queue::{Entry, Turns};
+use crate::io::task_queue::{TaskBody, TaskEntry, TaskState};
 use crate::session::state::SessionState;
 
 /// The state of the task thread: the tasks that have had a turn, and their timers.
 #[derive(Default)]
 pub(crate) struct TaskThread {
     /// The tasks by id, each with the deadline for its next turn.
-    all: BTreeMap<u64, (Arc<Entry>, Deadline)>,
+    all: BTreeMap<u64, (Arc<TaskEntry>, Deadline)>,
     timers: BTreeSet<(Instant, u64)>,
 }
 
 impl TaskThread {
     /// Adds a task of the client `shared`, and starts the thread if there is none.
-    pub(crate) fn add(shared: &Arc<Shared>, task: Box<dyn Turns>) -> io::Result<Arc<Entry>> {
-        let entry = Arc::new(Entry {
+    pub(crate) fn add(shared: &Arc<Shared>, task: Box<dyn TaskBody>) -> io::Result<Arc<TaskEntry>> {
+        let entry = Arc::new(TaskEntry {
             id: shared.next_id(),
             queue: shared.tasks.clone(),
             is_queued: AtomicBool::new(true),
@@ -100,7 +99,7 @@ impl TaskThread {
         }
     }
 
-    fn give_turn(&mut self, entry: Arc<Entry>) {
+    fn give_turn(&mut self, entry: Arc<TaskEntry>) {
         if let Some((_, Deadline(Some(at)))) = self.all.remove(&entry.id) {
             self.timers.remove(&(at, entry.id));
         }
@@ -111,7 +110,7 @@ impl TaskThread {
     }
 }
 
-impl Entry {
+impl TaskEntry {
     /// Ends the task: now, or after its current turn.
     pub(crate) fn close(self: &Arc<Self>, shared: &Shared) {
         let mut state = self.state.lock();

@@ -10,7 +10,7 @@ use crate::session::failure::Failure;
 
 /// The outcomes of the requests of one batch.
 #[derive(Debug, Default)]
-pub(crate) struct Answers {
+pub(crate) struct BatchReplies {
     answers: Vec<StoredReply>,
     bodies: Buffer,
     /// The failure of the requests that have no reply.
@@ -27,12 +27,12 @@ struct StoredReply {
 
 /// The outcome of one request of a batch.
 #[derive(Debug)]
-pub(crate) enum Ended<'a> {
+pub(crate) enum BatchOutcome<'a> {
     Reply { code: i32, zxid: i64, body: Body<'a> },
     Failed(Failure),
 }
 
-impl Answers {
+impl BatchReplies {
     pub(crate) fn with_capacity(requests: usize) -> Self {
         Self { answers: Vec::with_capacity(requests), ..Self::default() }
     }
@@ -60,21 +60,21 @@ impl Answers {
 
     /// Returns the outcome of each request, in order. The iterator is endless: requests that were
     /// never sent have failed too.
-    pub(crate) fn each(&self) -> impl Iterator<Item = Ended<'_>> {
+    pub(crate) fn each(&self) -> impl Iterator<Item = BatchOutcome<'_>> {
         let mut start = 0;
         let answered = self.answers.iter().map(move |answered| {
             let from = std::mem::replace(&mut start, answered.end);
             match &answered.result {
-                Ok(code) => Ended::Reply {
+                Ok(code) => BatchOutcome::Reply {
                     code: *code,
                     zxid: answered.zxid,
                     body: Body::borrowed(self.bodies.get(from..answered.end).unwrap_or_default()),
                 },
-                Err(failure) => Ended::Failed(**failure),
+                Err(failure) => BatchOutcome::Failed(**failure),
             }
         });
         let failure = self.failure.unwrap_or(Failure::Closed { sent: true });
-        answered.chain(std::iter::repeat_with(move || Ended::Failed(failure)))
+        answered.chain(std::iter::repeat_with(move || BatchOutcome::Failed(failure)))
     }
 }
 
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn each_gets_its_own_answer_and_the_rest_the_failure() {
-        let mut answers = Answers::with_capacity(2);
+        let mut answers = BatchReplies::with_capacity(2);
         answers.push(0, 5, b"one");
         answers.push(-101, 6, b"");
         let large = Failure::TooLarge { len: 9, limit: 8 };
@@ -93,8 +93,10 @@ mod tests {
         let lost = Failure::ConnectionLoss { sent: true };
         answers.fail(lost);
         let ended = answers.each().take(6).map(|ended| match ended {
-            Ended::Reply { code, zxid, body } => Ok((code, zxid, body.as_written().into_owned())),
-            Ended::Failed(failure) => Err(failure),
+            BatchOutcome::Reply { code, zxid, body } => {
+                Ok((code, zxid, body.as_written().into_owned()))
+            }
+            BatchOutcome::Failed(failure) => Err(failure),
         });
         assert_eq!(
             ended.collect::<Vec<_>>(),

@@ -13,7 +13,7 @@ use crate::proto::frame;
 use crate::proto::header::ReplyHeader;
 use crate::proto::merged;
 use crate::proto::opcode::OpCode;
-use crate::session::batch::Answers;
+use crate::session::batch::BatchReplies;
 use crate::session::failure::Failure;
 use crate::session::heartbeat::Heartbeat;
 use crate::session::merge::outgoing::{Outgoing, split_frame};
@@ -141,7 +141,7 @@ pub(crate) struct Link<T, W> {
     /// The times at which the requests in flight were sent, oldest first, with one entry per turn.
     send_groups: VecDeque<SendGroup>,
     /// The replies received so far for the first batch in the queue.
-    answers: Answers,
+    answers: BatchReplies,
     /// Refusals that arrived out of order, for requests in batches and for merged reads. Each waits
     /// here until its request is the oldest.
     early_refusals: BTreeMap<i32, ReplyHeader>,
@@ -209,7 +209,7 @@ impl<T, W> Link<T, W> {
             in_flight: VecDeque::new(),
             changes: VecDeque::new(),
             send_groups: VecDeque::new(),
-            answers: Answers::default(),
+            answers: BatchReplies::default(),
             early_refusals: BTreeMap::new(),
             merge_policy: MergePolicy::new(),
             merged: VecDeque::new(),
@@ -257,7 +257,7 @@ impl<T, W> Link<T, W> {
         now: Instant,
     ) {
         let xid = self.next_xid;
-        self.next_xid = after(xid);
+        self.next_xid = next_xid(xid);
         if let Some(change) = change {
             sent.kind = SentKind::ChangesWatches;
             self.changes.push_back((xid, change));
@@ -339,14 +339,14 @@ impl<T, W> Link<T, W> {
     }
 
     /// Returns the buffer for the replies of the first batch in the queue.
-    pub(crate) fn answers(&mut self) -> &mut Answers {
+    pub(crate) fn answers(&mut self) -> &mut BatchReplies {
         &mut self.answers
     }
 
     /// Returns the replies of a batch whose last reply has arrived.
-    pub(crate) fn take_answers(&mut self) -> Box<Answers> {
+    pub(crate) fn take_answers(&mut self) -> Box<BatchReplies> {
         // The next batch probably has the same size.
-        let next = Answers::with_capacity(self.answers.len());
+        let next = BatchReplies::with_capacity(self.answers.len());
         Box::new(std::mem::replace(&mut self.answers, next))
     }
 
@@ -562,7 +562,7 @@ impl<T, W> Link<T, W> {
 pub(crate) const CONNECTION_LOST: Failure = Failure::ConnectionLoss { sent: true };
 
 /// Returns the xid that follows `xid`. Xids wrap from `i32::MAX` to 1.
-pub(crate) fn after(xid: i32) -> i32 {
+pub(crate) fn next_xid(xid: i32) -> i32 {
     if xid == i32::MAX { 1 } else { xid + 1 }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::proto::body::Body;
 use crate::proto::opcode::OpCode;
-use crate::session::batch::Answers;
+use crate::session::batch::BatchReplies;
 use crate::session::failure::Failure;
 
 /// How a request ended.
@@ -10,7 +10,7 @@ use crate::session::failure::Failure;
 pub(crate) enum Outcome {
     Reply(Reply),
     /// The outcome of a batch.
-    Batch(Box<Answers>),
+    Batch(Box<BatchReplies>),
     Failed(Failure),
 }
 

@@ -21,14 +21,14 @@ use crate::client::short_path::ShortPath;
 use crate::client::{Client, Scope};
 use crate::error::{At, Error, Result};
 use crate::io::handoff::completion::Completion;
-use crate::io::handoff::slot::{Slot, Waits};
+use crate::io::handoff::slot::{Slot, WaitPolicy};
 use crate::io::handoff::waiters::TaskRef;
 use crate::io::monitor::dispatch::RequestReport;
 use crate::proto::buffer::Buffer;
 use crate::proto::code::Code;
 use crate::proto::opcode::OpCode;
 use crate::proto::stat::Stat;
-use crate::session::batch::Ended;
+use crate::session::batch::BatchOutcome;
 use crate::session::{Failure, Outcome, Reply};
 
 impl Client {
@@ -181,7 +181,7 @@ impl Client {
                 // Some batches have already been sent, and their replies must be returned. So this
                 // error becomes the result of the remaining operations.
                 Err((why, submitted)) => {
-                    if enqueue_error.is_none() && call.waits() != Waits::Always {
+                    if enqueue_error.is_none() && call.waits() != WaitPolicy::Always {
                         // The caller may submit more requests before it sees this error.
                         self.end_pipeline();
                     }
@@ -246,9 +246,9 @@ impl Client {
         let token = Completion::slot(&slot);
         let encoded = Encoded::without_watch(OpCode::Ping);
         let _ = slot.abandon();
-        self.shared().in_flight_limit.force(0);
+        self.shared().in_flight_limit.force_acquire(0);
         let (epoch, _) = self.shared().epoch_and_state();
-        let admission = Admission::Admitted(Waits::AsConfigured);
+        let admission = Admission::Admitted(WaitPolicy::AsConfigured);
         // If the IO thread has ended, nothing more is sent anyway.
         let _ = self.scope.queue(Buffer::default(), 1, encoded, token, epoch, admission);
     }
@@ -305,13 +305,13 @@ struct SubmittedOp<M> {
 }
 
 impl<M> SubmittedOp<M> {
-    fn decode<O>(self, ended: Ended<'_>, scope: &Scope) -> Result<O::Reply>
+    fn decode<O>(self, ended: BatchOutcome<'_>, scope: &Scope) -> Result<O::Reply>
     where
         O: Operation + Encode<DecodeState = M>,
     {
         let Self { op, decode_state, path } = self;
         match ended {
-            Ended::Reply { code, zxid, body } => {
+            BatchOutcome::Reply { code, zxid, body } => {
                 let code = Code::from_raw(code);
                 let chroot = &scope.chroot;
                 let answer = Answer { op, code, zxid, body, chroot };
@@ -319,7 +319,7 @@ impl<M> SubmittedOp<M> {
                     unread.into_error(At::new(O::NAME, path), chroot, &scope.identities)
                 })
             }
-            Ended::Failed(failure) => {
+            BatchOutcome::Failed(failure) => {
                 Err(failure_to_error(failure, At::new(O::NAME, path), &scope.shared))
             }
         }
@@ -333,7 +333,7 @@ fn decode_all<O: Operation>(
     scope: &Scope,
 ) -> Vec<Result<O::Reply>> {
     let all = submitted.into_iter();
-    let fail = |failure| Ended::Failed(failure);
+    let fail = |failure| BatchOutcome::Failed(failure);
     match waited {
         WaitOutcome::Outcome(Outcome::Batch(answers)) => all
             .zip(answers.each())
@@ -341,7 +341,7 @@ fn decode_all<O: Operation>(
             .collect(),
         // A batch with one operation is sent as an ordinary request.
         WaitOutcome::Outcome(Outcome::Reply(Reply { code, zxid, body, .. })) => all
-            .zip(std::iter::once(Ended::Reply { code, zxid, body }))
+            .zip(std::iter::once(BatchOutcome::Reply { code, zxid, body }))
             .map(|(submitted, ended)| submitted.decode::<O>(ended, scope))
             .collect(),
         WaitOutcome::Outcome(Outcome::Failed(failure)) => {
@@ -479,7 +479,7 @@ mod tests {
     }
 
     fn is_full(client: &Client) -> bool {
-        !client.shared().in_flight_limit.try_enter(1, 0)
+        !client.shared().in_flight_limit.try_acquire(1, 0)
     }
 
     #[test]

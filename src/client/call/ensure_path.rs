@@ -71,7 +71,7 @@ impl Client {
     /// Begins a walk to `path` with this handle's chroot and its mode for parents.
     pub(in crate::client) fn walk_parents(&self, path: &str, modes: PathModes) -> ParentWalk {
         let (epoch, _) = self.shared().epoch_and_state();
-        let default_mode = if self.shared().is_without(ServerFeature::Containers, epoch) {
+        let default_mode = if self.shared().lacks_feature(ServerFeature::Containers, epoch) {
             CreateMode::Persistent
         } else {
             self.scope().parents

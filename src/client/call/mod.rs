@@ -36,7 +36,7 @@ use crate::client::Client;
 use crate::client::rules::retry::RetryPacer;
 use crate::deadline::Deadline;
 use crate::error::{Applied, At, Error, RecipeError, Result};
-use crate::io::handoff::slot::Waits;
+use crate::io::handoff::slot::WaitPolicy;
 use crate::session::state::SessionState;
 
 /// The settings of a call that is about to run.
@@ -48,7 +48,7 @@ pub(crate) struct CallBuilder<'a> {
     path: &'a str,
     started: Instant,
     deadline: Deadline,
-    waits: Waits,
+    waits: WaitPolicy,
     cancel: Option<&'a CancelRegistration<'a>>,
 }
 
@@ -111,7 +111,7 @@ impl Client {
         path: &'a str,
     ) -> CallBuilder<'a> {
         let started = Instant::now();
-        let waits = Waits::AsConfigured;
+        let waits = WaitPolicy::AsConfigured;
         let deadline = self.scope.deadline(started);
         CallBuilder {
             client: self,
@@ -134,12 +134,12 @@ impl<'a> CallBuilder<'a> {
     /// Makes it a recipe's call. Whatever the handle's options say, the call waits for a connection
     /// and for a permit of the in-flight limit, and retries its requests until it ends.
     pub(crate) fn retry_until_deadline(self) -> Self {
-        Self { waits: Waits::Always, ..self }
+        Self { waits: WaitPolicy::Always, ..self }
     }
 
-    /// Makes it a call with many requests in flight: see [`Waits::ForOwnRequests`].
+    /// Makes it a call with many requests in flight: see [`WaitPolicy::ForOwnRequests`].
     pub(crate) fn bulk(self) -> Self {
-        Self { waits: Waits::ForOwnRequests, ..self }
+        Self { waits: WaitPolicy::ForOwnRequests, ..self }
     }
 
     /// Runs `work` as the call.
@@ -306,7 +306,7 @@ impl<'a> Call<'a> {
     }
 
     fn retries_until_deadline(&self) -> bool {
-        self.settings.waits == Waits::Always
+        self.settings.waits == WaitPolicy::Always
     }
 
     fn has_quorum(&self) -> bool {

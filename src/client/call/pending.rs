@@ -312,7 +312,7 @@ fn already_taken() -> Error {
 impl<T> Drop for Pending<T> {
     fn drop(&mut self) {
         let Some(PendingInner { slot, scope, .. }) = &self.inner else { return };
-        if !slot.stays {
+        if !slot.has_lasting_effect {
             let _ = give_up(slot, &scope.shared);
         } else if !scope.shared.is_forked() && slot.abandon_unsent() {
             let _ = scope.shared.command(Command::Abandoned);

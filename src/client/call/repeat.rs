@@ -192,7 +192,8 @@ impl Call<'_> {
     /// and once the server has answered most of the requests that earlier calls have abandoned.
     pub(crate) fn throttle(&self, client: &Client) -> Result<()> {
         let shared = client.shared();
-        let has_caught_up = || shared.left_behind.load(Ordering::Relaxed) < MAX_ABANDONED_REQUESTS;
+        let has_caught_up =
+            || shared.abandoned_in_flight.load(Ordering::Relaxed) < MAX_ABANDONED_REQUESTS;
         if self.retries_until_deadline() && !has_caught_up() {
             self.progress.replies.is_silent.set(true);
             self.wait_for_condition(&[&shared.waiters], Deadline::NEVER, has_caught_up)?;

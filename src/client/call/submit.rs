@@ -13,10 +13,10 @@ use crate::error::{At, Error, Result};
 use crate::io::command::{Command, Sink, Submit};
 use crate::io::handoff::completion::Completion;
 use crate::io::handoff::event::{Event, WatchCallback};
-use crate::io::handoff::slot::{Slot, Waits};
-use crate::io::handoff::waiters::Registration;
+use crate::io::handoff::slot::{Slot, WaitPolicy};
+use crate::io::handoff::waiters::WaiterRegistration;
 use crate::io::monitor::dispatch::RequestReport;
-use crate::io::shared::Ended;
+use crate::io::shared::IoThreadEnded;
 use crate::proto::body::Body;
 use crate::proto::buffer::Buffer;
 use crate::proto::multi;
@@ -93,7 +93,7 @@ impl Call<'_> {
             .map_err(|error| self.report_unqueued(client, O::NAME, op.path(), error))?;
         // If the caller drops the `Pending`, its watch has to stay. A recipe has a handle that
         // removes the watch.
-        slot.stays = armed.is_some() && !self.retries_until_deadline();
+        slot.has_lasting_effect = armed.is_some() && !self.retries_until_deadline();
         Ok((Pending::new(op, decode_state, slot, self.deadline(), client.scope.clone()), armed))
     }
 
@@ -121,11 +121,11 @@ impl Call<'_> {
             self.admit(client, 1, frame.len(), op, path)
         };
         // A callback is not called for a request that was never queued.
-        let epoch = admit().inspect_err(|_| token.defuse())?;
+        let epoch = admit().inspect_err(|_| token.cancel_delivery())?;
         let queued = if encoded.is_empty {
             // The reply goes through the IO thread, so that it reaches the event thread before that
             // thread ends.
-            scope.shared.in_flight_limit.force(0);
+            scope.shared.in_flight_limit.force_acquire(0);
             let body = Body::borrowed(multi::EMPTY);
             let outcome = Outcome::Reply(Reply { op: encoded.op, code: 0, zxid: 0, body });
             scope.shared.command(Command::Reply(token, outcome)).map(|()| None)
@@ -165,14 +165,14 @@ impl Call<'_> {
         op: &'static str,
         path: &str,
     ) -> Result<u64> {
-        if self.settings.waits != Waits::AsConfigured && !self.is_urgent {
+        if self.settings.waits != WaitPolicy::AsConfigured && !self.is_urgent {
             self.throttle(client)?;
         }
         let epoch = client.check_session(op, path)?;
         let limit = &client.shared().in_flight_limit;
-        if !limit.try_enter(count, bytes) {
+        if !limit.try_acquire(count, bytes) {
             if self.is_urgent && count == 1 {
-                limit.force(bytes);
+                limit.force_acquire(bytes);
             } else {
                 self.wait_for_permits(client, count, bytes, op, path)?;
             }
@@ -191,20 +191,20 @@ impl Call<'_> {
     ) -> Result<()> {
         let shared = client.shared();
         let waits = match self.settings.waits {
-            Waits::AsConfigured => false,
-            Waits::ForOwnRequests => self.progress.has_submitted.get(),
-            Waits::Always => true,
+            WaitPolicy::AsConfigured => false,
+            WaitPolicy::ForOwnRequests => self.progress.has_submitted.get(),
+            WaitPolicy::Always => true,
         };
         if !waits && client.scope.when_full == WhenFull::Fail {
-            let (limit, bytes) = shared.in_flight_limit.bound(count);
+            let (limit, bytes) = shared.in_flight_limit.reached_limit(count);
             shared.counters.busy.increment();
             return Err(Error::Busy { limit, bytes, at: At::new(op, path) });
         }
         // In a forked child, the lock of the list of waiters may be held for ever.
         client.check_fork(op, path)?;
-        let _registration = Registration::new(self.cancel_sources().chain([&shared.waiters]));
+        let _registration = WaiterRegistration::new(self.cancel_sources().chain([&shared.waiters]));
         let give_up = || client.check_session(op, path).is_err() || self.is_cancelled();
-        if shared.in_flight_limit.enter(count, bytes, self.deadline().0, give_up) {
+        if shared.in_flight_limit.acquire(count, bytes, self.deadline().0, give_up) {
             return Ok(());
         }
         client.check_session(op, path)?;
@@ -217,7 +217,7 @@ impl Call<'_> {
         Err(Error::Timeout { sent: false, at: At::new(op, path) })
     }
 
-    pub(in crate::client) fn waits(&self) -> Waits {
+    pub(in crate::client) fn waits(&self) -> WaitPolicy {
         self.settings.waits
     }
 }
@@ -226,7 +226,7 @@ impl Call<'_> {
 #[derive(Clone, Copy)]
 pub(in crate::client) enum Admission {
     /// The request has its permit already.
-    Admitted(Waits),
+    Admitted(WaitPolicy),
     /// The request takes a permit after this delay, even beyond the limit, and always waits for a
     /// connection.
     Background(Duration),
@@ -243,16 +243,17 @@ impl Scope {
         mut token: Completion,
         epoch: u64,
         admission: Admission,
-    ) -> Result<WatchKey, Ended> {
+    ) -> Result<WatchKey, IoThreadEnded> {
         let Encoded { op, mut change, callback, is_absolute, .. } = encoded;
         let armed = match change.as_deref_mut() {
             Some(Change::Arm(arming)) => Some(self.arm(arming, callback, is_absolute)),
             _ => None,
         };
-        let waits = if let Admission::Admitted(waits) = admission { waits } else { Waits::Always };
+        let waits =
+            if let Admission::Admitted(waits) = admission { waits } else { WaitPolicy::Always };
         // A recipe ignores the pipeline: it retries lost requests, and orders them itself.
-        let pipeline = if waits == Waits::Always { None } else { self.pipeline.clone() };
-        token.set_waits(waits, pipeline.is_some());
+        let pipeline = if waits == WaitPolicy::Always { None } else { self.pipeline.clone() };
+        token.set_wait_policy(waits, pipeline.is_some());
         let submit =
             Submit { request: Request { frame, count, op, change, token }, epoch, pipeline };
         self.shared.command(match admission {

@@ -256,9 +256,9 @@ impl Background {
     /// Counts a request that was abandoned after it was sent. Requests are answered in order, so
     /// the reply to one more read shows that the server has processed the abandoned request.
     pub(in crate::client) fn count_abandoned(&self) {
-        self.scope.shared.left_behind.fetch_add(1, Ordering::Relaxed);
+        self.scope.shared.abandoned_in_flight.fetch_add(1, Ordering::Relaxed);
         self.send(op::Exists::new("/"), Repeat::Read, Duration::ZERO, |background, _| {
-            background.scope.shared.left_behind.fetch_sub(1, Ordering::Relaxed);
+            background.scope.shared.abandoned_in_flight.fetch_sub(1, Ordering::Relaxed);
             background.scope.shared.waiters.wake_all();
         });
     }

@@ -29,7 +29,8 @@ use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::io::handoff::waiters::Waiters;
 use crate::io::shared::Shared;
-use crate::io::task_thread::{Entry, TaskThread, Turns};
+use crate::io::task_queue::{TaskBody, TaskEntry};
+use crate::io::task_thread::TaskThread;
 use turn::RunningBackoff;
 
 pub(crate) use turn::Turn;
@@ -62,7 +63,7 @@ pub(crate) type Polled<T> = std::result::Result<T, Suspend>;
 
 /// Dropping it closes the task.
 pub(crate) struct TaskHandle {
-    entry: Arc<Entry>,
+    entry: Arc<TaskEntry>,
     shared: Arc<Shared>,
 }
 
@@ -114,7 +115,7 @@ impl Drop for TaskHandle {
 }
 
 /// A task's entry is set when the task is closed.
-impl Signal for Entry {
+impl Signal for TaskEntry {
     fn is_set(&self) -> bool {
         self.is_closed()
     }
@@ -141,8 +142,8 @@ enum TaskEnd {
     Panicked,
 }
 
-impl<T: Task> Turns for TaskRunner<T> {
-    fn take_turn(&mut self, entry: &Arc<Entry>) -> Option<Deadline> {
+impl<T: Task> TaskBody for TaskRunner<T> {
+    fn take_turn(&mut self, entry: &Arc<TaskEntry>) -> Option<Deadline> {
         // This value stays only if the turn panics.
         self.end = Some(TaskEnd::Panicked);
         let call =

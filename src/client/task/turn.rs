@@ -11,7 +11,8 @@ use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::io::handoff::waiters::TaskRef;
 use crate::io::handoff::watch_events::WatchEvents;
-use crate::io::task_thread::{Entry, SessionMark};
+use crate::io::task_queue::TaskEntry;
+use crate::io::task_thread::SessionMark;
 
 /// What a task may do until it has to wait.
 pub(crate) struct Turn<'a> {
@@ -33,7 +34,7 @@ pub(super) struct RunningBackoff {
 impl<'a> Turn<'a> {
     pub(super) fn new(
         call: Call<'a>,
-        entry: &Arc<Entry>,
+        entry: &Arc<TaskEntry>,
         backoff: &'a mut Option<RunningBackoff>,
     ) -> Self {
         Self { call, task: entry.clone(), backoff, steps: 0 }

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use crate::client::chroot::Chroot;
 use crate::io::command::Command;
 use crate::io::handoff::event::WatchCallback;
-use crate::io::handoff::watch_events::{Nothing, WatchEventSender, WatchEvents, watch_events};
+use crate::io::handoff::watch_events::{TakeError, WatchEventSender, WatchEvents, watch_events};
 use crate::io::shared::Shared;
 use crate::proto::event::EventKind;
 use crate::session::event::WatchedEvent;
@@ -179,11 +179,11 @@ impl Watch {
         self.events.has_news()
     }
 
-    fn convert(&self, taken: Result<WatchedEvent, Nothing>) -> Result<WatchedEvent, WatchWait> {
+    fn convert(&self, taken: Result<WatchedEvent, TakeError>) -> Result<WatchedEvent, WatchWait> {
         match taken {
             Ok(event) => Ok(self.strip_chroot(event)),
-            Err(Nothing::Yet) => Err(WatchWait::Empty),
-            Err(Nothing::Ever) => Err(WatchWait::Over),
+            Err(TakeError::Empty) => Err(WatchWait::Empty),
+            Err(TakeError::Ended) => Err(WatchWait::Over),
         }
     }
 

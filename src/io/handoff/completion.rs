@@ -6,7 +6,7 @@
 
 use crate::io::handoff::event::{Callback, Event};
 use crate::io::handoff::primitives::Instant;
-use crate::io::handoff::slot::{Abandoned, Slot, Waits, Wake};
+use crate::io::handoff::slot::{Abandoned, Slot, WaitPolicy, Wake};
 use crate::session::{Failure, Outcome};
 use crossbeam_channel::Sender;
 
@@ -69,9 +69,9 @@ impl Completion {
     }
 
     /// Cancels the delivery, because the request was refused before it was queued.
-    pub(crate) fn defuse(&mut self) {
+    pub(crate) fn cancel_delivery(&mut self) {
         if let Some(slot) = self.0.take() {
-            slot.defuse();
+            slot.cancel_delivery();
         }
     }
 
@@ -83,16 +83,16 @@ impl Completion {
 
     /// Stores the request's wait policy here, because only the completion stays with the request
     /// inside the session machine.
-    pub(crate) fn set_waits(&mut self, waits: Waits, is_pipelined: bool) {
+    pub(crate) fn set_wait_policy(&mut self, wait_policy: WaitPolicy, is_pipelined: bool) {
         if let Some(slot) = &mut self.0 {
-            slot.waits = waits;
+            slot.wait_policy = wait_policy;
             slot.is_pipelined = is_pipelined;
         }
     }
 
     /// Whether the request waits for a connection even if the client's calls do not.
     pub(crate) fn waits_always(&self) -> bool {
-        self.0.as_ref().is_some_and(|slot| slot.waits == Waits::Always)
+        self.0.as_ref().is_some_and(|slot| slot.wait_policy == WaitPolicy::Always)
     }
 
     pub(crate) fn is_pipelined(&self) -> bool {
@@ -168,7 +168,7 @@ mod tests {
         let captured = Arc::new(());
         let of_callback = captured.clone();
         let mut refused = Completion::callback(move |_| drop(of_callback), None, events.clone());
-        refused.defuse();
+        refused.cancel_delivery();
         assert_eq!(Arc::strong_count(&captured), 1, "the callback holds nothing any more");
         drop(refused);
         assert!(queue.is_empty());

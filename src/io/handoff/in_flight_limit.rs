@@ -46,7 +46,7 @@ impl InFlightLimit {
 
     /// Returns the limit that refused `n` requests, and whether it is the byte limit. If neither
     /// limit is reached any more, returns the request limit, which is the usual cause.
-    pub(crate) fn bound(&self, n: usize) -> (usize, bool) {
+    pub(crate) fn reached_limit(&self, n: usize) -> (usize, bool) {
         let word = self.word.load(Ordering::Relaxed);
         let has_permits = requests(word).saturating_add(n) <= self.limit;
         if has_permits && unsent_bytes(word) >= self.byte_limit {
@@ -63,26 +63,26 @@ impl InFlightLimit {
 
     /// Acquires `n` permits at once, if they are free and no caller is waiting. `n` must not exceed
     /// the limit.
-    pub(crate) fn try_enter(&self, n: usize, bytes: usize) -> bool {
+    pub(crate) fn try_acquire(&self, n: usize, bytes: usize) -> bool {
         self.acquire_if(n, bytes, |word| word & HAS_WAITERS == 0)
     }
 
     /// Acquires a permit regardless of the limits. For the few background requests that clean up
     /// and must not wait.
-    pub(crate) fn force(&self, bytes: usize) {
+    pub(crate) fn force_acquire(&self, bytes: usize) {
         self.word.fetch_add(pack(1, bytes), Ordering::AcqRel);
     }
 
     /// Waits for `n` permits and acquires them. Returns false at `deadline`, or if `give_up`
     /// returns true. The code that makes `give_up` true must unpark the thread.
-    pub(crate) fn enter(
+    pub(crate) fn acquire(
         &self,
         n: usize,
         bytes: usize,
         deadline: Option<Instant>,
         give_up: impl Fn() -> bool,
     ) -> bool {
-        if self.try_enter(n, bytes) {
+        if self.try_acquire(n, bytes) {
             return true;
         }
         let mut waiters = self.waiters.lock();
@@ -110,16 +110,16 @@ impl InFlightLimit {
     }
 
     /// Releases the permits of `n` completed requests, and `bytes` bytes that were sent or dropped.
-    pub(crate) fn leave(&self, n: usize, bytes: usize) {
-        if self.free(n, bytes) {
+    pub(crate) fn release(&self, n: usize, bytes: usize) {
+        if self.release_without_wake(n, bytes) {
             self.notify_first();
         }
     }
 
-    /// Like [`leave`](Self::leave), but wakes nobody. Returns true if a caller is waiting; then
+    /// Like [`release`](Self::release), but wakes nobody. Returns true if a caller is waiting; then
     /// [`notify_first`](Self::notify_first) must follow.
     #[must_use]
-    pub(crate) fn free(&self, n: usize, bytes: usize) -> bool {
+    pub(crate) fn release_without_wake(&self, n: usize, bytes: usize) -> bool {
         let amount = pack(n, bytes);
         amount > 0 && self.word.fetch_sub(amount, Ordering::AcqRel) & HAS_WAITERS != 0
     }
@@ -168,7 +168,7 @@ const HAS_WAITERS: u64 = 1 << 63;
 /// One byte. The 25 bits below it count requests, and the 38 bits up to [`HAS_WAITERS`] count bytes.
 const BYTE_UNIT: u64 = 1 << 25;
 
-/// Half of what the bits can hold. The other half is for [forced](InFlightLimit::force) requests,
+/// Half of what the bits can hold. The other half is for [forced](InFlightLimit::force_acquire) requests,
 /// and for the one request that may exceed the byte limit.
 const MAX_REQUESTS: usize = 1 << 24;
 const MAX_BYTES: u64 = 1 << 37;
@@ -194,11 +194,11 @@ mod tests {
                 let n = 1 + thread % 5;
                 thread::spawn(move || {
                     for _ in 0..300 {
-                        assert!(in_flight_limit.enter(n, 0, None, || false));
+                        assert!(in_flight_limit.acquire(n, 0, None, || false));
                         peak.fetch_max(inside.fetch_add(n, Ordering::SeqCst) + n, Ordering::SeqCst);
                         thread::yield_now();
                         inside.fetch_sub(n, Ordering::SeqCst);
-                        in_flight_limit.leave(n, 0);
+                        in_flight_limit.release(n, 0);
                     }
                 })
             })
@@ -213,33 +213,33 @@ mod tests {
     #[test]
     fn a_full_limit_refuses_at_the_deadline() {
         let in_flight_limit = InFlightLimit::new(1, 1);
-        assert!(in_flight_limit.try_enter(1, 0));
-        assert!(!in_flight_limit.try_enter(1, 0));
-        assert!(!in_flight_limit.enter(
+        assert!(in_flight_limit.try_acquire(1, 0));
+        assert!(!in_flight_limit.try_acquire(1, 0));
+        assert!(!in_flight_limit.acquire(
             1,
             0,
             Some(Instant::now() + Duration::from_millis(20)),
             || false
         ));
-        in_flight_limit.leave(1, 0);
-        assert!(in_flight_limit.enter(1, 0, Some(Instant::now()), || false));
+        in_flight_limit.release(1, 0);
+        assert!(in_flight_limit.acquire(1, 0, Some(Instant::now()), || false));
         assert_eq!(in_flight_limit.in_flight(), 1);
     }
 
     #[test]
     fn request_of_any_size_is_admitted_below_the_byte_limit() {
         let in_flight_limit = InFlightLimit::new(10, 1_000);
-        assert!(in_flight_limit.try_enter(1, 999));
-        assert!(in_flight_limit.try_enter(1, 5_000_000_000));
-        assert!(!in_flight_limit.try_enter(1, 0), "full of bytes");
-        in_flight_limit.force(7);
+        assert!(in_flight_limit.try_acquire(1, 999));
+        assert!(in_flight_limit.try_acquire(1, 5_000_000_000));
+        assert!(!in_flight_limit.try_acquire(1, 0), "full of bytes");
+        in_flight_limit.force_acquire(7);
         assert_eq!(in_flight_limit.in_flight(), 3);
         // Sent, but not answered yet.
-        in_flight_limit.leave(0, 5_000_000_000 + 7);
+        in_flight_limit.release(0, 5_000_000_000 + 7);
         assert_eq!(in_flight_limit.in_flight(), 3);
-        assert!(in_flight_limit.try_enter(7, 1));
-        assert!(!in_flight_limit.try_enter(1, 0), "full of requests");
-        in_flight_limit.leave(10, 1_000);
+        assert!(in_flight_limit.try_acquire(7, 1));
+        assert!(!in_flight_limit.try_acquire(1, 0), "full of requests");
+        in_flight_limit.release(10, 1_000);
         assert_eq!(in_flight_limit.word.load(Ordering::SeqCst), 0);
     }
 
@@ -253,17 +253,17 @@ mod tests {
                 let in_flight_limit = in_flight_limit.clone();
                 let over = over.clone();
                 thread::spawn(move || {
-                    assert!(in_flight_limit.enter(1, 0, None, || false));
+                    assert!(in_flight_limit.acquire(1, 0, None, || false));
                     while !over.load(Ordering::Relaxed) {
-                        if in_flight_limit.try_enter(1, 0) {
+                        if in_flight_limit.try_acquire(1, 0) {
                             thread::yield_now();
-                            in_flight_limit.leave(1, 0);
+                            in_flight_limit.release(1, 0);
                         } else {
-                            in_flight_limit.leave(1, 0);
-                            assert!(in_flight_limit.enter(1, 0, None, || false));
+                            in_flight_limit.release(1, 0);
+                            assert!(in_flight_limit.acquire(1, 0, None, || false));
                         }
                     }
-                    in_flight_limit.leave(1, 0);
+                    in_flight_limit.release(1, 0);
                 })
             })
             .collect();
@@ -271,9 +271,9 @@ mod tests {
             thread::yield_now();
         }
         let entered =
-            in_flight_limit.enter(4, 0, Some(Instant::now() + Duration::from_secs(60)), || false);
+            in_flight_limit.acquire(4, 0, Some(Instant::now() + Duration::from_secs(60)), || false);
         over.store(true, Ordering::Relaxed);
-        in_flight_limit.leave(if entered { 4 } else { 0 }, 0);
+        in_flight_limit.release(if entered { 4 } else { 0 }, 0);
         for thread in busy {
             thread.join().unwrap();
         }
@@ -284,7 +284,7 @@ mod tests {
     #[test]
     fn waiter_that_gives_up_wakes_the_next_waiter() {
         let in_flight_limit = Arc::new(InFlightLimit::new(4, 1));
-        assert!(in_flight_limit.try_enter(3, 0));
+        assert!(in_flight_limit.try_acquire(3, 0));
         // The large caller waits until the next caller is waiting too. With a deadline, it might
         // leave before the test has seen it.
         let enough = Arc::new(AtomicBool::new(false));
@@ -292,36 +292,36 @@ mod tests {
             let in_flight_limit = in_flight_limit.clone();
             let enough = enough.clone();
             thread::spawn(move || {
-                in_flight_limit.enter(2, 0, None, || enough.load(Ordering::SeqCst))
+                in_flight_limit.acquire(2, 0, None, || enough.load(Ordering::SeqCst))
             })
         };
         while in_flight_limit.word.load(Ordering::SeqCst) & HAS_WAITERS == 0 {
             thread::yield_now();
         }
-        assert!(!in_flight_limit.try_enter(1, 0), "nobody overtakes a waiter");
+        assert!(!in_flight_limit.try_acquire(1, 0), "nobody overtakes a waiter");
         let release_large_caller = || {
             enough.store(true, Ordering::SeqCst);
             large.thread().unpark();
             false
         };
-        assert!(in_flight_limit.enter(1, 0, None, release_large_caller));
+        assert!(in_flight_limit.acquire(1, 0, None, release_large_caller));
         assert!(!large.join().unwrap());
-        assert!(!in_flight_limit.try_enter(1, 0), "full");
-        in_flight_limit.leave(1, 0);
-        assert!(in_flight_limit.try_enter(1, 0), "no caller waits any more");
+        assert!(!in_flight_limit.try_acquire(1, 0), "full");
+        in_flight_limit.release(1, 0);
+        assert!(in_flight_limit.try_acquire(1, 0), "no caller waits any more");
     }
 
     #[test]
     fn reply_wakes_only_the_first_waiter() {
         let in_flight_limit = InFlightLimit::new(1, 1);
-        in_flight_limit.force(0);
+        in_flight_limit.force_acquire(0);
         let over = AtomicBool::new(false);
         let wait_for_permit = |checks: &AtomicUsize| {
             let check = || {
                 checks.fetch_add(1, Ordering::SeqCst);
                 over.load(Ordering::SeqCst)
             };
-            assert!(!in_flight_limit.enter(1, 0, None, check));
+            assert!(!in_flight_limit.acquire(1, 0, None, check));
         };
         let [first, second] = [AtomicUsize::new(0), AtomicUsize::new(0)];
         thread::scope(|scope| {
@@ -334,8 +334,8 @@ mod tests {
             let before = second.load(Ordering::SeqCst);
             for _ in 0..100 {
                 // A forced request is answered, so there is still no free permit.
-                in_flight_limit.force(0);
-                in_flight_limit.leave(1, 0);
+                in_flight_limit.force_acquire(0);
+                in_flight_limit.release(1, 0);
                 thread::sleep(Duration::from_millis(1));
             }
             let checks = second.load(Ordering::SeqCst) - before;
@@ -350,34 +350,34 @@ mod tests {
     #[test]
     fn limit_that_refuses_a_request_is_named() {
         let in_flight_limit = InFlightLimit::new(3, 1_000);
-        assert!(in_flight_limit.try_enter(2, 1_000));
-        assert_eq!(in_flight_limit.bound(1), (1_000, true), "there is room for one more");
-        assert_eq!(in_flight_limit.bound(2), (3, false));
-        in_flight_limit.leave(0, 1_000);
-        assert_eq!(in_flight_limit.bound(1), (3, false), "a permit was released meanwhile");
+        assert!(in_flight_limit.try_acquire(2, 1_000));
+        assert_eq!(in_flight_limit.reached_limit(1), (1_000, true), "there is room for one more");
+        assert_eq!(in_flight_limit.reached_limit(2), (3, false));
+        in_flight_limit.release(0, 1_000);
+        assert_eq!(in_flight_limit.reached_limit(1), (3, false), "a permit was released meanwhile");
         assert_eq!(in_flight_limit.limit(), 3);
     }
 
     #[test]
     fn waiter_can_give_up_without_a_permit_or_a_deadline() {
         let in_flight_limit = InFlightLimit::new(1, 1);
-        in_flight_limit.force(0);
-        assert!(!in_flight_limit.enter(1, 0, None, || true));
-        in_flight_limit.leave(1, 0);
-        assert!(in_flight_limit.try_enter(1, 0), "no caller waits");
+        in_flight_limit.force_acquire(0);
+        assert!(!in_flight_limit.acquire(1, 0, None, || true));
+        in_flight_limit.release(1, 0);
+        assert!(in_flight_limit.try_acquire(1, 0), "no caller waits");
     }
 
     #[test]
     fn released_permit_wakes_the_first_waiter() {
         let limit = InFlightLimit::new(1, 1);
-        assert!(limit.try_enter(1, 0));
+        assert!(limit.try_acquire(1, 0));
         let deadline = Instant::now() + Duration::from_secs(20);
         thread::scope(|scope| {
-            scope.spawn(|| assert!(limit.enter(1, 0, Some(deadline), || false)));
+            scope.spawn(|| assert!(limit.acquire(1, 0, Some(deadline), || false)));
             while limit.word.load(Ordering::SeqCst) & HAS_WAITERS == 0 {
                 thread::yield_now();
             }
-            limit.leave(1, 0);
+            limit.release(1, 0);
         });
         assert!(Instant::now() < deadline, "it was not woken");
     }

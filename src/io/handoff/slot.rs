@@ -89,7 +89,7 @@ pub(crate) struct Abandoned;
 
 /// Whether a call waits for a connection and for an in-flight permit, or fails at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Waits {
+pub(crate) enum WaitPolicy {
     /// As the client's options say.
     #[default]
     AsConfigured,
@@ -107,12 +107,12 @@ pub(crate) struct Slot {
     index: u8,
     /// Whether the entry holds a callback. This copy can be read without the lock.
     has_callback: bool,
-    pub(crate) waits: Waits,
+    pub(crate) wait_policy: WaitPolicy,
     /// Whether the request belongs to a pipeline, and so must not move to another connection.
     pub(crate) is_pipelined: bool,
     /// Whether the request has a lasting effect even if its reply is dropped: it sets a watch with
     /// a user's callback.
-    pub(crate) stays: bool,
+    pub(crate) has_lasting_effect: bool,
     /// Whether the caller continued after it queued the request. Such a caller may fork, and then
     /// wait for the reply in the child.
     pub(crate) is_pending: bool,
@@ -161,9 +161,9 @@ impl Slot {
             slab,
             index,
             has_callback: false,
-            waits: Waits::AsConfigured,
+            wait_policy: WaitPolicy::AsConfigured,
             is_pipelined: false,
-            stays: false,
+            has_lasting_effect: false,
             is_pending: false,
         }
     }
@@ -257,7 +257,7 @@ impl Slot {
     }
 
     /// Drops the callback, if there is one: the request was refused before it was queued.
-    pub(crate) fn defuse(&self) {
+    pub(crate) fn cancel_delivery(&self) {
         // Not under the lock: the drop may run user code.
         let _callback = std::mem::take(&mut *self.state());
     }

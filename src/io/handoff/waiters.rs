@@ -53,16 +53,16 @@ impl Waiters {
 }
 
 /// Keeps the calling thread in some lists until it is dropped.
-pub(crate) struct Registration<'a>(Vec<&'a Waiters>);
+pub(crate) struct WaiterRegistration<'a>(Vec<&'a Waiters>);
 
-impl<'a> Registration<'a> {
+impl<'a> WaiterRegistration<'a> {
     pub(crate) fn new(lists: impl IntoIterator<Item = &'a Waiters>) -> Self {
         let register = |list: &&Waiters| list.0.lock().push(Waiter::Thread(thread::current()));
         Self(lists.into_iter().inspect(register).collect())
     }
 }
 
-impl Drop for Registration<'_> {
+impl Drop for WaiterRegistration<'_> {
     fn drop(&mut self) {
         for list in &self.0 {
             let id = thread::current().id();
@@ -82,7 +82,7 @@ pub(crate) fn sleep<'a, T>(
     deadline: Option<Instant>,
     mut ready: impl FnMut() -> Option<T>,
 ) -> Option<T> {
-    let _registration = Registration::new(lists);
+    let _registration = WaiterRegistration::new(lists);
     loop {
         if let Some(found) = ready() {
             return Some(found);

@@ -101,11 +101,11 @@ impl Drop for WatchEventSender {
 
 /// Why the queue returned no event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Nothing {
+pub(crate) enum TakeError {
     /// The queue is empty, but more events may follow.
-    Yet,
+    Empty,
     /// There will be no more events.
-    Ever,
+    Ended,
 }
 
 /// The receiving end, which any number of threads may use.
@@ -119,16 +119,16 @@ impl WatchEvents {
         self.0.state.lock().limit = Some(Box::new(LengthLimit { max_len, on_excess }));
     }
 
-    pub(crate) fn try_take(&self) -> Result<WatchedEvent, Nothing> {
+    pub(crate) fn try_take(&self) -> Result<WatchedEvent, TakeError> {
         self.0.state.lock().take()
     }
 
     /// Waits until `deadline`, or without a time limit.
-    pub(crate) fn take(&self, deadline: Option<Instant>) -> Result<WatchedEvent, Nothing> {
+    pub(crate) fn take(&self, deadline: Option<Instant>) -> Result<WatchedEvent, TakeError> {
         let mut state = self.0.state.lock();
         loop {
             let taken = state.take();
-            if taken != Err(Nothing::Yet) {
+            if taken != Err(TakeError::Empty) {
                 return taken;
             }
             state.has_waiting_reader = true;
@@ -164,11 +164,11 @@ impl ChannelState {
         self.is_closed || !self.events.is_empty()
     }
 
-    fn take(&mut self) -> Result<WatchedEvent, Nothing> {
+    fn take(&mut self) -> Result<WatchedEvent, TakeError> {
         match self.events.pop_front() {
             Some(event) => Ok(event),
-            None if self.is_closed => Err(Nothing::Ever),
-            None => Err(Nothing::Yet),
+            None if self.is_closed => Err(TakeError::Ended),
+            None => Err(TakeError::Empty),
         }
     }
 }
@@ -208,8 +208,8 @@ mod tests {
     #[test]
     fn events_are_returned_in_order_and_then_the_end() {
         let (sender, watch_events) = watch_events();
-        assert_eq!(watch_events.try_take(), Err(Nothing::Yet));
-        assert_eq!(watch_events.take(soon()), Err(Nothing::Yet));
+        assert_eq!(watch_events.try_take(), Err(TakeError::Empty));
+        assert_eq!(watch_events.take(soon()), Err(TakeError::Empty));
         let second = sender.clone();
         put(&sender, 1);
         drop(sender);
@@ -219,7 +219,7 @@ mod tests {
         assert!(watch_events.is_over());
         assert_eq!(watch_events.take(None), Ok(event(1)));
         assert_eq!(watch_events.try_take(), Ok(event(2)));
-        assert_eq!(watch_events.take(None), Err(Nothing::Ever));
+        assert_eq!(watch_events.take(None), Err(TakeError::Ended));
     }
 
     /// Returns once a thread is waiting.
@@ -273,7 +273,7 @@ mod tests {
         assert!(!watch_events.has_news());
         let last = std::cell::Cell::new(Some(sender));
         wait_for(&|| drop(last.take()));
-        assert_eq!(watch_events.try_take(), Err(Nothing::Ever));
+        assert_eq!(watch_events.try_take(), Err(TakeError::Ended));
     }
 
     #[test]
@@ -283,7 +283,7 @@ mod tests {
         for n in 0..20_000 {
             assert_eq!(watch_events.take(in_time()), Ok(event(n)));
         }
-        assert_eq!(watch_events.take(in_time()), Err(Nothing::Ever));
+        assert_eq!(watch_events.take(in_time()), Err(TakeError::Ended));
         putter.join().unwrap();
     }
 

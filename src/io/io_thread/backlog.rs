@@ -54,7 +54,7 @@ impl IoThread {
         self.postponed = left;
         let due: Vec<Submit> = due.into_iter().map(|(_, submit)| submit).collect();
         for submit in &due {
-            self.shared.in_flight_limit.force(submit.request.frame.len());
+            self.shared.in_flight_limit.force_acquire(submit.request.frame.len());
         }
         due
     }

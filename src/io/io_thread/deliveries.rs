@@ -59,7 +59,7 @@ impl Deliveries {
     /// send its next request as soon as it has its reply, and must find a free permit.
     pub(super) fn release_permits(&mut self, count: usize) {
         self.released += count;
-        self.has_permit_waiter |= self.shared.in_flight_limit.free(count, 0);
+        self.has_permit_waiter |= self.shared.in_flight_limit.release_without_wake(count, 0);
     }
 
     /// Stores an outcome. The permits of its requests must already be released.
@@ -120,7 +120,7 @@ impl Deliveries {
     #[inline(never)]
     fn wake_all(&mut self, done: usize) {
         let limit = &self.shared.in_flight_limit;
-        limit.leave(std::mem::take(&mut self.dropped), std::mem::take(&mut self.bytes));
+        limit.release(std::mem::take(&mut self.dropped), std::mem::take(&mut self.bytes));
         if std::mem::take(&mut self.has_permit_waiter) {
             limit.notify_first();
         }
@@ -186,7 +186,7 @@ mod tests {
         let (sender, queue) = watch_events();
         let slot = Slot::take();
         let completion = Completion::slot(&slot);
-        assert!(shared.in_flight_limit.try_enter(1, 10));
+        assert!(shared.in_flight_limit.try_acquire(1, 10));
 
         let start = Instant::now();
         let deadline = start + Duration::from_secs(20);

@@ -6,7 +6,7 @@ use crossbeam_channel::{never, unbounded};
 use super::*;
 use crate::io::handoff::event::Event;
 use crate::io::handoff::in_flight_limit::InFlightLimit;
-use crate::io::handoff::slot::{Slot, Waits};
+use crate::io::handoff::slot::{Slot, WaitPolicy};
 use crate::io::handoff::watch_events::watch_events;
 use crate::io::session_lease::Loss;
 use crate::proto::buffer::Buffer;
@@ -172,7 +172,7 @@ impl Fixture {
     fn submit_of(&self, token: Completion, len: usize, change: Option<Change<Sink>>) -> Submit {
         let mut frame = Buffer::default();
         frame::request(&mut frame, OpCode::GetData, |out| out.extend_from_slice(&vec![0; len]));
-        assert!(self.shared.in_flight_limit.try_enter(1, frame.len()), "there is a permit");
+        assert!(self.shared.in_flight_limit.try_acquire(1, frame.len()), "there is a permit");
         let op = OpCode::GetData;
         let change = change.map(Box::new);
         let request = Request { frame, count: 1, op, change, token };
@@ -215,7 +215,7 @@ impl Fixture {
     }
 
     fn auth(&self, is_kept: bool) -> Slot {
-        assert!(self.shared.in_flight_limit.try_enter(1, 0), "there is a permit");
+        assert!(self.shared.in_flight_limit.try_acquire(1, 0), "there is a permit");
         let slot = Slot::take();
         let scheme = "digest".into();
         let credential = b"a:b".to_vec().into();
@@ -247,9 +247,9 @@ fn failure(slot: &Slot) -> Option<Failure> {
 fn missing_feature_is_known_for_one_session() {
     let fixture = Fixture::new();
     fixture.shared.publish_missing(3, ServerFeature::CreateWithStat as u8);
-    assert!(fixture.shared.is_without(ServerFeature::CreateWithStat, 3));
-    assert!(!fixture.shared.is_without(ServerFeature::CreateWithStat, 4));
-    assert!(!fixture.shared.is_without(ServerFeature::PersistentWatches, 3));
+    assert!(fixture.shared.lacks_feature(ServerFeature::CreateWithStat, 3));
+    assert!(!fixture.shared.lacks_feature(ServerFeature::CreateWithStat, 4));
+    assert!(!fixture.shared.lacks_feature(ServerFeature::PersistentWatches, 3));
 }
 
 #[test]
@@ -427,7 +427,7 @@ fn no_call_overtakes_those_that_wait_for_a_full_socket() {
 }
 
 fn waiting_always(mut submit: Submit) -> Submit {
-    submit.request.token.set_waits(Waits::Always, false);
+    submit.request.token.set_wait_policy(WaitPolicy::Always, false);
     submit
 }
 
@@ -436,7 +436,7 @@ fn postpone(fixture: &Fixture, delay: Duration) -> Slot {
     let slot = Slot::take();
     let submit = fixture.submit_of(Completion::slot(&slot), 5, None);
     let submit = waiting_always(submit);
-    fixture.shared.in_flight_limit.leave(1, submit.request.frame.len());
+    fixture.shared.in_flight_limit.release(1, submit.request.frame.len());
     fixture.shared.command(Command::Postpone(fixture.now + delay, submit)).unwrap();
     slot
 }

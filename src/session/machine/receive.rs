@@ -19,7 +19,7 @@ use crate::session::counters::RequestOutcome;
 use crate::session::effect::{Disconnect, Effect};
 use crate::session::event::WatchedEvent;
 use crate::session::failure::Failure;
-use crate::session::link::{AnsweredRequest, Link, LinkPhase, Owner, ReplyMatch, after};
+use crate::session::link::{AnsweredRequest, Link, LinkPhase, Owner, ReplyMatch, next_xid};
 use crate::session::outcome::{Outcome, Reply};
 use crate::session::request::{Arming, Change};
 use crate::session::watches::{Disarm, WatchId, WatchKind};
@@ -232,7 +232,7 @@ impl<T, W: Clone> Machine<T, W> {
             } else {
                 self.on_answer(answered, &single_header, body, now, effects)?;
             }
-            single_header.xid = after(single_header.xid);
+            single_header.xid = next_xid(single_header.xid);
         }
         Ok(())
     }
@@ -432,7 +432,7 @@ impl<T, W: Clone> Machine<T, W> {
                 return Err(protocol_error("a reply arrived out of order"));
             };
             self.on_too_large(answered, &single_header, len, now, effects)?;
-            single_header.xid = after(single_header.xid);
+            single_header.xid = next_xid(single_header.xid);
         }
         self.on_due_refusals(now, effects)
     }

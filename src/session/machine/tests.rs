@@ -23,7 +23,7 @@ use crate::proto::connect::ConnectResponse;
 use crate::proto::frame::Piece;
 use crate::proto::header::{XID_AUTH, XID_NOTIFICATION, XID_PING};
 use crate::proto::jute::Reader;
-use crate::session::batch::Ended;
+use crate::session::batch::BatchOutcome;
 use crate::session::watches::WatchKind;
 use crate::session::{Arming, Change, Failure, Outcome, Reply};
 
@@ -236,8 +236,8 @@ impl Fixture {
             }
             Effect::Done { token, outcome: Outcome::Batch(answers), count, .. } => {
                 let ended = answers.each().take(count as usize).map(|ended| match ended {
-                    Ended::Reply { code, .. } => Ok(code),
-                    Ended::Failed(failure) => Err(failure),
+                    BatchOutcome::Reply { code, .. } => Ok(code),
+                    BatchOutcome::Failed(failure) => Err(failure),
                 });
                 Observed::AnsweredAll(token, ended.collect())
             }

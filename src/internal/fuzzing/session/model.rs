@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use crate::proto::event::EventKind;
-use crate::session::batch::{Answers, Ended};
+use crate::session::batch::{BatchOutcome, BatchReplies};
 use crate::session::state::SessionState;
 use crate::session::watches::WatchId;
 use crate::session::{Change, Effect, Failure, Outcome, Request};
@@ -253,20 +253,20 @@ impl Model {
 
     /// Checks that each request of a batch got the server's reply. Returns whether any request was
     /// lost.
-    fn check_answers(&self, token: RequestToken, count: u32, answers: &Answers) -> bool {
+    fn check_answers(&self, token: RequestToken, count: u32, answers: &BatchReplies) -> bool {
         let mut lost = None;
         for (at, ended) in (0..count).zip(answers.each()) {
             let member = BatchRequest { token, at };
             let response = self.responses.get(&member);
             match ended {
-                Ended::Failed(Failure::TooLarge { .. }) => {
+                BatchOutcome::Failed(Failure::TooLarge { .. }) => {
                     assert!(
                         self.forged
                             || response
                                 .is_some_and(|(response, _)| *response == RecordedReply::TooLarge)
                     );
                 }
-                Ended::Failed(failure) => {
+                BatchOutcome::Failed(failure) => {
                     self.check_failure(failure);
                     assert!(lost.is_none_or(|lost| lost == failure), "{lost:?}, {failure:?}");
                     lost = Some(failure);
@@ -274,7 +274,7 @@ impl Model {
                     assert!(self.forged || !arrival, "{member:?} had an answer: {response:?}");
                     continue;
                 }
-                Ended::Reply { code, zxid, body } => {
+                BatchOutcome::Reply { code, zxid, body } => {
                     let body = body.as_written();
                     let same = response.is_some_and(|(response, _)| match response {
                         RecordedReply::TooLarge => false,

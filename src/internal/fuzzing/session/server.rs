@@ -14,7 +14,7 @@ use crate::proto::jute::{Reader, Writer};
 use crate::proto::opcode::OpCode;
 use crate::proto::stat::Stat;
 use crate::proto::{merged, multi};
-use crate::session::link::after;
+use crate::session::link::next_xid;
 
 /// The server's end of one connection.
 #[derive(Debug)]
@@ -128,7 +128,7 @@ impl HostileServer {
                 assert_eq!(xid, self.next_xid);
                 // Merged reads have consecutive xids.
                 for _ in 0..reads.len().max(1) {
-                    self.next_xid = after(self.next_xid);
+                    self.next_xid = next_xid(self.next_xid);
                 }
                 self.closing = op == Some(OpCode::CloseSession);
                 self.unanswered.push_back(PendingRequest { xid, member, reads });

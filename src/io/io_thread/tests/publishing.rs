@@ -35,9 +35,9 @@ fn bytes_of_a_large_request_stop_counting_before_its_reply() {
     let mut fixture = Fixture::with(|setup| setup.unsent_bytes = MIN_REPORTED_BYTES);
     fixture.connect(7, false);
     let _large = fixture.submit(2 * MIN_REPORTED_BYTES);
-    assert!(!fixture.shared.in_flight_limit.try_enter(1, 5));
+    assert!(!fixture.shared.in_flight_limit.try_acquire(1, 5));
     fixture.turn();
-    assert!(fixture.shared.in_flight_limit.try_enter(1, 5));
+    assert!(fixture.shared.in_flight_limit.try_acquire(1, 5));
 }
 
 #[test]
