@@ -144,7 +144,7 @@ impl HeldLease {
         }
         let mut history = self.lease.history();
         history.end = None;
-        history.releases = history.releases + 1;
+        history.releases += 1;
         drop(history);
         let delete =
             Transaction::new().check(lock.path(), Version::Any).delete(node.as_str(), stat.version);
