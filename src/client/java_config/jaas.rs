@@ -287,7 +287,7 @@ mod tests {
     #[test]
     fn escapes_are_those_of_java() {
         let mut tokens = Tokenizer { rest: r#""a\055b\t\"\\\477\8\0é""# };
-        assert_eq!(*words.next().unwrap().unwrap(), "a-b\t\"\\'78\0é");
+        assert_eq!(*tokens.next().unwrap().unwrap(), "a-b\t\"\\'78\0é");
     }
 
     #[test]

@@ -14,7 +14,7 @@ const JAAS: &str = r#"
 
 impl ClientBuilder {
     fn with_texts(self, properties: &str, jaas: Option<&str>) -> Result<Self, String> {
-        let file = |text: &str| Text { name: "file".into(), text: text.to_owned().into() };
+        let file = |text: &str| ConfigFile { name: "file".into(), text: text.to_owned().into() };
         self.with_java_config(&file(properties), jaas.map(file).as_ref())
     }
 }

@@ -156,7 +156,7 @@ mod tests {
             ),
         ] {
             assert_eq!(record(holder, end).encode(), text);
-            assert_eq!(Record::decode(text.as_bytes()), Ok(record(holder, end)));
+            assert_eq!(LeaseRecord::decode(text.as_bytes()), Ok(record(holder, end)));
         }
     }
 
