@@ -1,12 +1,20 @@
-//! The additions of one client to one counter. Those that wait together go out as one write.
+//! Batches the concurrent additions of one client to one counter into one write.
 //!
-//! One caller at a time is the writer. It applies its own addition and then those that wait, and
-//! returns to each caller the numbers before and after its own. It takes along only callers whose
-//! deadlines are no later than its own, so that its deadline ends nobody else's call. If its call
-//! fails, each of the others continues by itself.
+//! ```text
+//! no writer yet ─▶ become the writer: read ─▶ add the own number, ─▶ write, if the version
+//!                          ▲           ▲      then the waiting ones   is still the same
+//!                          │           └──────── conflict: back off ──────┤
+//! otherwise ─▶ wait ───────┴──▶ return the own numbers ◀────── notify ────┘
+//! ```
+//!
+//! One caller at a time is the writer. It batches only additions whose deadlines are no later than
+//! its own, so that its deadline does not end another call early. When the writer's call ends, with
+//! or without success, one of the waiting callers becomes the next writer.
 
+use std::mem;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 
@@ -17,275 +25,322 @@ use crate::deadline::Deadline;
 use crate::error::{Applied, Error, RecipeError, Result};
 use crate::proto::stat::Stat;
 use crate::recipes::common::waitable::Waitable;
-use crate::recipes::value::atomic::{AtomicValue, Change, pause};
+use crate::recipes::value::atomic::{AtomicValue, CasOutcome, Change, back_off};
 use crate::session::state::SessionState;
 
-/// Computes the node's new data from the old. It runs on the writer's thread, so it must not be
-/// the program's code.
-type Step = dyn Fn(&[u8]) -> Result<Vec<u8>> + Send + Sync;
-
-/// The data before and after a step.
-type Sum = (Vec<u8>, Vec<u8>);
-
+/// The unfinished additions of one client to one counter.
 #[derive(Default)]
-pub(crate) struct Additions(Mutex<State>);
+pub(crate) struct Additions {
+    queue: Mutex<AdditionQueue>,
+}
 
+/// The additions that wait for the writer.
 #[derive(Default)]
-struct State {
+struct AdditionQueue {
     has_writer: bool,
     waiting: Vec<Arc<Addition>>,
-    last: Option<LastWrite>,
 }
 
+/// One call of `add`.
 struct Addition {
-    step: Box<Step>,
+    add_to: Box<AddFn>,
     deadline: Deadline,
-    /// The stage, and how many times another process was faster. The stage becomes `Waiting`, and
-    /// stops being so, only under the lock of the [`State`].
-    progress: Waitable<(Stage, u32)>,
+    /// The stage changes to and from `Waiting` only while the [`AdditionQueue`] is locked.
+    stage: Waitable<AdditionStage>,
+    /// How many writes have failed during this call because another process wrote first.
+    conflicts: AtomicU32,
 }
+
+/// Computes the node's new data from its old data. It runs on the writer's thread, so it must not
+/// contain the user's code.
+type AddFn = dyn Fn(&[u8]) -> Result<Vec<u8>> + Send + Sync;
 
 #[derive(Clone)]
-enum Stage {
+enum AdditionStage {
+    /// The addition is in the queue.
     Waiting,
-    Writer,
-    /// The step has failed. Its caller has to find out whether it does so with current data too.
-    Alone,
+    /// The addition is part of a write that was sent at this time.
     Sent(Instant),
-    /// Its call has ended during the write.
-    Left,
-    Done(Sum),
-    /// The write over this stat has lost its reply.
-    Unknown(Error, Option<Stat>),
+    /// The caller has stopped waiting for that write.
+    Abandoned,
+    /// The caller can stop waiting.
+    Ready(NextAction),
 }
 
-/// What the node holds, unless somebody else has written since.
-struct LastWrite {
+/// What the caller of an addition does next.
+#[derive(Clone)]
+enum NextAction {
+    /// Become the writer.
+    Write,
+    /// Return: the addition was applied.
+    Return(DataChange),
+    /// Repeat the addition outside the batch. Its function has failed, but perhaps only on stale
+    /// data, or on the result of other additions.
+    AddAlone,
+    /// Find out whether a write without a reply was applied. `expected` is the stat that the write
+    /// was conditional on.
+    Resolve { error: Error, expected: Option<Stat> },
+}
+
+/// The node's data before and after one addition.
+#[derive(Clone)]
+struct DataChange {
+    before: Vec<u8>,
+    after: Vec<u8>,
+}
+
+/// The content of one write.
+struct AdditionBatch {
+    /// The node's data after all additions.
     data: Vec<u8>,
-    stat: Stat,
-    /// When the write was sent.
-    at: Instant,
-    connection: u64,
-    /// Whether nobody else wrote between this write and the one before.
-    was_alone: bool,
+    /// The additions of other callers than the writer.
+    others: Vec<(Arc<Addition>, DataChange)>,
 }
 
 impl Additions {
-    /// Applies `step` to `value`, once or not at all.
+    /// Applies `add_to` to `value`, at most once.
     pub(crate) fn add(
         &self,
         value: &AtomicValue,
         call: &Call<'_>,
-        step: impl Fn(&[u8]) -> Result<Vec<u8>> + Send + Sync + 'static,
+        add_to: impl Fn(&[u8]) -> Result<Vec<u8>> + Send + Sync + 'static,
     ) -> Result<Change<Vec<u8>>> {
-        let progress = Waitable::new((Stage::Waiting, 0));
-        let own = Arc::new(Addition { step: Box::new(step), deadline: call.deadline(), progress });
-        loop {
-            let sum = match self.wait(&own, &value.target().client, call)? {
-                Stage::Done(sum) => Some(sum),
-                Stage::Writer => {
-                    let _writing = Writing(self);
-                    self.write(&own, value, call)?
-                }
-                Stage::Unknown(error, over) => {
-                    call.note_write::<()>(&Err(error.clone()));
-                    value.resolve(error, over.as_ref(), call)?;
-                    continue;
-                }
-                _ => None,
-            };
-            return match sum {
-                Some((before, after)) => Ok(Change { before, after, lost: own.lost() }),
-                None => value.update_by(call, |old| (own.step)(old).map(Some)),
-            };
-        }
-    }
-
-    /// Lines up, and waits until the caller has its result or something to do.
-    fn wait(&self, own: &Arc<Addition>, client: &Client, call: &Call<'_>) -> Result<Stage> {
-        {
-            let mut state = self.0.lock();
-            if !std::mem::replace(&mut state.has_writer, true) {
-                return Ok(Stage::Writer);
-            }
-            own.progress.lock().0 = Stage::Waiting;
-            state.waiting.push(own.clone());
-        }
-        let is_idle = |stage: &Stage| matches!(stage, Stage::Waiting | Stage::Sent(_));
-        let woken = own.progress.wait(call, |(stage, _)| (!is_idle(stage)).then(|| stage.clone()));
-        let Err(over) = woken else { return woken };
-        let mut has_waited = false;
-        loop {
-            let mut state = self.0.lock();
-            // From now on, no further write takes it along.
-            let was_waiting = state.remove(own);
-            let stage = own.progress.lock().0.clone();
-            if has_waited {
-                own.set(Stage::Left);
-            }
-            drop(state);
-            match stage {
-                Stage::Sent(at) if !std::mem::replace(&mut has_waited, true) => {
-                    let reply = || (!matches!(own.progress.lock().0, Stage::Sent(_))).then_some(());
-                    call.wait_for_write(client.shared(), &[&own.progress.waiters], at, reply);
-                }
-                Stage::Sent(_) if call.deadline().is_over() => {
-                    return Err(Error::Timeout { sent: true, at: call.at() });
-                }
-                Stage::Sent(_) => return Err(Error::ConnectionLoss { sent: true, at: call.at() }),
-                // Other processes have not kept it waiting, so the servers have.
-                _ if was_waiting && own.lost() == 0 && is_timed_out(&over) => {
-                    return Err(Error::Timeout { sent: false, at: call.at() });
-                }
-                _ if was_waiting => return Err(over),
-                stage => return Ok(stage),
-            }
-        }
-    }
-
-    /// Writes until the own addition is applied. `None` if its step fails.
-    fn write(&self, own: &Addition, value: &AtomicValue, call: &Call<'_>) -> Result<Option<Sum>> {
         let client = &value.target().client;
-        let mut last = self.0.lock().last.take();
-        let last_zxid = last.as_ref().map(|last| last.stat.mzxid);
+        let own = Arc::new(Addition::new(Box::new(add_to), call.deadline()));
+        let mut action = self.enqueue_and_wait(&own, client, call)?;
         loop {
-            let (began, connection) = (Instant::now(), client.shared().connection());
-            let remembered = last.take().filter(|last| last.is_usable(client));
-            let was_read = remembered.is_none();
-            let (before, stat) = match remembered {
-                Some(last) => (last.data, Some(last.stat)),
-                None => value.read(call)?,
+            action = match action {
+                NextAction::Write => self.write(&own, value, call)?,
+                NextAction::Return(DataChange { before, after }) => {
+                    return Ok(Change { before, after, lost: own.conflicts() });
+                }
+                NextAction::AddAlone => {
+                    return value.update_in_call(call, |old| (own.add_to)(old).map(Some));
+                }
+                NextAction::Resolve { error, expected } => {
+                    call.note_write::<()>(&Err(error.clone()));
+                    value.check_not_applied(error, expected.as_ref(), call)?;
+                    self.enqueue_and_wait(&own, client, call)?
+                }
             };
-            let Ok(after) = (own.step)(&before) else { return Ok(None) };
-            // A write that will not be sent must not make the others' outcomes unknown.
+        }
+    }
+
+    /// Makes the caller the writer if there is none. Otherwise waits in the queue.
+    fn enqueue_and_wait(
+        &self,
+        own: &Arc<Addition>,
+        client: &Client,
+        call: &Call<'_>,
+    ) -> Result<NextAction> {
+        let mut queue = self.queue.lock();
+        if !queue.has_writer {
+            queue.has_writer = true;
+            return Ok(NextAction::Write);
+        }
+        *own.stage.lock() = AdditionStage::Waiting;
+        queue.waiting.push(own.clone());
+        drop(queue);
+
+        let waited = own.stage.wait(call, |stage| match stage {
+            AdditionStage::Ready(action) => Some(action.clone()),
+            _ => None,
+        });
+        waited.or_else(|error| self.withdraw(own, error, client, call))
+    }
+
+    /// Takes an addition back after a cancel or the deadline has ended its wait with `error`. An
+    /// addition that was already sent cannot be taken back, so its caller waits for the reply.
+    fn withdraw(
+        &self,
+        own: &Arc<Addition>,
+        error: Error,
+        client: &Client,
+        call: &Call<'_>,
+    ) -> Result<NextAction> {
+        let mut queue = self.queue.lock();
+        let mut stage = own.stage.lock().clone();
+        if let AdditionStage::Sent(sent_at) = stage {
+            drop(queue);
+            own.wait_for_reply(sent_at, client, call);
+            queue = self.queue.lock();
+            stage = mem::replace(&mut *own.stage.lock(), AdditionStage::Abandoned);
+        }
+        queue.remove(own);
+        drop(queue);
+
+        let is_timed_out = matches!(error.recipe(), Some(RecipeError::TimedOut { .. }));
+        match stage {
+            AdditionStage::Ready(action) => Ok(action),
+            AdditionStage::Sent(_) if call.deadline().is_over() => {
+                Err(Error::Timeout { sent: true, at: call.at() })
+            }
+            AdditionStage::Sent(_) => Err(Error::ConnectionLoss { sent: true, at: call.at() }),
+            // Without a conflict, the servers have caused the delay, not other processes.
+            AdditionStage::Waiting if is_timed_out && own.conflicts() == 0 => {
+                Err(Error::Timeout { sent: false, at: call.at() })
+            }
+            AdditionStage::Waiting | AdditionStage::Abandoned => Err(error),
+        }
+    }
+
+    /// Reads and writes the node until the writer's own addition is applied, or its function fails.
+    fn write(&self, own: &Addition, value: &AtomicValue, call: &Call<'_>) -> Result<NextAction> {
+        let _guard = WriterGuard { queue: &self.queue };
+        let client = &value.target().client;
+        loop {
+            let started = Instant::now();
+            let (before, stat) = value.read(call)?;
+            let Ok(after) = (own.add_to)(&before) else { return Ok(NextAction::AddAlone) };
+
+            // A batched addition cannot be taken back, so the write must not wait once the batch is
+            // made: not for the throttle, for a quorum, or for the parents of a missing node.
             call.throttle(client)?;
-            // A create may have to wait for its parents, and any write for a quorum. A caller that
-            // gives up meanwhile could not take its addition back.
-            let (data, others) = match stat.is_some() && client.state() == SessionState::Connected {
-                true => self.take_along(own, &after),
-                false => (after.clone(), Vec::new()),
-            };
-            let (at, sending) =
-                (Instant::now(), if others.is_empty() { *call } else { call.urgent() });
-            let written = value.write_over(stat.as_ref(), &data, Repeat::Never, &sending);
-            let mut state = self.0.lock();
-            match written {
-                Ok(Some(written)) => {
-                    let was_alone = last_zxid.is_none() || last_zxid == stat.map(|it| it.mzxid);
-                    state.last = Some(LastWrite { data, stat: written, at, connection, was_alone });
-                    drop(state);
-                    others.into_iter().for_each(|(other, sum)| other.set(Stage::Done(sum)));
-                    return Ok(Some((before, after)));
+            let mut batch = AdditionBatch { data: after.clone(), others: Vec::new() };
+            if stat.is_some() && client.state() == SessionState::Connected {
+                self.queue.lock().fill_batch(&mut batch, own.deadline);
+            }
+            let write_call = if batch.others.is_empty() { *call } else { call.urgent() };
+
+            match value.compare_and_set(stat.as_ref(), &batch.data, Repeat::Never, &write_call) {
+                Ok(CasOutcome::Applied) => {
+                    batch.notify_applied();
+                    return Ok(NextAction::Return(DataChange { before, after }));
+                }
+                Ok(CasOutcome::NotApplied) => {
+                    self.note_conflict(own, batch);
+                    back_off(own.conflicts(), started.elapsed(), call)?;
                 }
                 Err(error) if error.applied() == Applied::Unknown => {
-                    let unknown = Stage::Unknown(error.clone(), stat);
-                    others.iter().for_each(|(other, _)| other.set(unknown.clone()));
+                    batch.notify_unknown(&error, stat);
                     return Err(error);
                 }
-                _ => state.take_back(others),
-            }
-            match written {
-                Err(error) if !client.scope().is_retryable(&error) => return Err(error),
-                Ok(None) if was_read => {
-                    let all = state.waiting.iter().map(|other| &**other).chain([own]);
-                    all.for_each(Addition::count_loss);
-                    drop(state);
-                    pause(own.lost(), began.elapsed(), call)?;
+                Err(error) => {
+                    self.queue.lock().put_back(batch);
+                    if !client.scope().is_retryable(&error) {
+                        return Err(error);
+                    }
                 }
-                _ => {}
             }
         }
     }
 
-    /// Applies the steps that wait to `data`. Returns the result, and the additions that are in it.
-    fn take_along(&self, own: &Addition, data: &[u8]) -> (Vec<u8>, Vec<(Arc<Addition>, Sum)>) {
-        let (mut data, mut taken, now) = (data.to_vec(), Vec::new(), Instant::now());
-        self.0.lock().waiting.retain(|other| {
-            if other.deadline.min(own.deadline) != other.deadline {
-                return true;
-            }
-            match (other.step)(&data) {
-                Ok(after) => {
-                    other.progress.lock().0 = Stage::Sent(now);
-                    taken.push((
-                        other.clone(),
-                        (std::mem::replace(&mut data, after.clone()), after),
-                    ));
-                }
-                Err(_) => other.set(Stage::Alone),
-            }
-            false
-        });
-        (data, taken)
+    /// Returns a batch to the queue, and counts a conflict for every unfinished addition.
+    fn note_conflict(&self, own: &Addition, batch: AdditionBatch) {
+        let mut queue = self.queue.lock();
+        queue.put_back(batch);
+        own.count_conflict();
+        for addition in &queue.waiting {
+            addition.count_conflict();
+        }
     }
 }
 
 /// Appoints the next writer when it is dropped.
-struct Writing<'a>(&'a Additions);
+struct WriterGuard<'a> {
+    queue: &'a Mutex<AdditionQueue>,
+}
 
-impl Drop for Writing<'_> {
+impl Drop for WriterGuard<'_> {
     fn drop(&mut self) {
-        self.0.0.lock().appoint_writer();
+        self.queue.lock().appoint_writer();
     }
 }
 
-impl State {
-    /// The caller with the latest deadline can take all others along.
-    fn appoint_writer(&mut self) {
-        let latest = self.waiting.iter().max_by_key(|it| (it.deadline.0.is_none(), it.deadline.0));
-        let latest = latest.cloned();
-        self.has_writer = latest.is_some();
-        if let Some(latest) = latest {
-            self.remove(&latest);
-            latest.set(Stage::Writer);
+impl AdditionQueue {
+    /// Moves the waiting additions into `batch`, except those with a later deadline than the
+    /// writer's.
+    fn fill_batch(&mut self, batch: &mut AdditionBatch, writer_deadline: Deadline) {
+        let now = Instant::now();
+        for addition in mem::take(&mut self.waiting) {
+            let has_later_deadline = addition.deadline.min(writer_deadline) != addition.deadline;
+            if has_later_deadline {
+                self.waiting.push(addition);
+                continue;
+            }
+            let Ok(after) = (addition.add_to)(&batch.data) else {
+                addition.notify(NextAction::AddAlone);
+                continue;
+            };
+            *addition.stage.lock() = AdditionStage::Sent(now);
+            let before = mem::replace(&mut batch.data, after.clone());
+            batch.others.push((addition, DataChange { before, after }));
         }
     }
 
-    fn remove(&mut self, addition: &Arc<Addition>) -> bool {
-        let at = self.waiting.iter().rposition(|other| Arc::ptr_eq(other, addition));
-        at.map(|at| self.waiting.remove(at)).is_some()
+    /// Returns the additions of a write that was not applied to the front of the queue.
+    fn put_back(&mut self, batch: AdditionBatch) {
+        let mut additions = Vec::new();
+        for (addition, _) in batch.others {
+            let is_abandoned = matches!(*addition.stage.lock(), AdditionStage::Abandoned);
+            if !is_abandoned {
+                addition.stage.change(|stage| *stage = AdditionStage::Waiting);
+                additions.push(addition);
+            }
+        }
+        self.waiting.splice(..0, additions);
     }
 
-    fn take_back(&mut self, others: Vec<(Arc<Addition>, Sum)>) {
-        let waiting = others.into_iter().map(|(other, _)| other);
-        let waiting = waiting.filter(|other| !matches!(other.progress.lock().0, Stage::Left));
-        let waiting: Vec<_> = waiting.inspect(|other| other.set(Stage::Waiting)).collect();
-        self.waiting.splice(..0, waiting);
+    /// Makes the caller with the latest deadline the writer, because it can batch all the others.
+    fn appoint_writer(&mut self) {
+        let latest = self.waiting.iter().max_by_key(|addition| {
+            let Deadline(end) = addition.deadline;
+            (end.is_none(), end)
+        });
+        let Some(writer) = latest.cloned() else {
+            self.has_writer = false;
+            return;
+        };
+        self.remove(&writer);
+        writer.notify(NextAction::Write);
+    }
+
+    fn remove(&mut self, addition: &Arc<Addition>) {
+        if let Some(index) = self.waiting.iter().rposition(|other| Arc::ptr_eq(other, addition)) {
+            self.waiting.remove(index);
+        }
+    }
+}
+
+impl AdditionBatch {
+    fn notify_applied(self) {
+        for (addition, change) in self.others {
+            addition.notify(NextAction::Return(change));
+        }
+    }
+
+    fn notify_unknown(self, error: &Error, expected: Option<Stat>) {
+        for (addition, _) in self.others {
+            addition.notify(NextAction::Resolve { error: error.clone(), expected });
+        }
     }
 }
 
 impl Addition {
-    fn set(&self, stage: Stage) {
-        self.progress.change(|progress| progress.0 = stage);
+    fn new(add_to: Box<AddFn>, deadline: Deadline) -> Self {
+        let stage = Waitable::new(AdditionStage::Waiting);
+        Self { add_to, deadline, stage, conflicts: AtomicU32::new(0) }
     }
 
-    fn lost(&self) -> u32 {
-        self.progress.lock().1
+    fn notify(&self, action: NextAction) {
+        self.stage.change(|stage| *stage = AdditionStage::Ready(action));
     }
 
-    fn count_loss(&self) {
-        let lost = &mut self.progress.lock().1;
-        *lost = lost.saturating_add(1);
+    /// Waits for the reply to the batch that contains this addition, as long as an ended call waits
+    /// for a write of its own.
+    fn wait_for_reply(&self, sent_at: Instant, client: &Client, call: &Call<'_>) {
+        let reply = || match *self.stage.lock() {
+            AdditionStage::Sent(_) => None,
+            _ => Some(()),
+        };
+        call.wait_for_write(client.shared(), &[&self.stage.waiters], sent_at, reply);
+    }
+
+    fn conflicts(&self) -> u32 {
+        self.conflicts.load(Ordering::SeqCst)
+    }
+
+    fn count_conflict(&self) {
+        self.conflicts.fetch_add(1, Ordering::SeqCst);
     }
 }
-
-impl LastWrite {
-    /// Whether the next write may go out without a read.
-    ///
-    /// The server compares only versions. A restore, which needs another connection, can repeat a
-    /// version. So can a node that is created again, but only after as many writes.
-    fn is_usable(&self, client: &Client) -> bool {
-        let writes = u32::try_from(self.stat.version).unwrap_or(0);
-        self.was_alone
-            && self.at.elapsed() < SHORTEST_WRITE * writes
-            && client.state() == SessionState::Connected
-            && client.shared().connection() == self.connection
-    }
-}
-
-fn is_timed_out(error: &Error) -> bool {
-    matches!(error.recipe(), Some(RecipeError::TimedOut { .. }))
-}
-
-/// A server needs longer than this for each write, even if they are pipelined.
-const SHORTEST_WRITE: Duration = Duration::from_micros(10);

@@ -1,13 +1,13 @@
 //! `AtomicValue`: bytes in one node, updated by compare-and-set.
 //!
-//! # A write is never made twice
+//! # A write is never applied twice
 //!
-//! The reply to a write can be lost with its connection. Writing again could apply the change
-//! twice; giving up is not needed if the write never reached the servers. So the node is read
-//! again, after a `sync`: once this session has another connection, or has ended, the servers
-//! accept nothing from the old connection (`SESSIONMOVED`, `SESSIONEXPIRED`). If the node is as it
-//! was before the write, the write was not made and never will be. If it differs, nobody can tell
-//! whose change that is, and the error says so.
+//! The reply to a write can be lost with its connection. A second write could apply the change
+//! twice, but the first write may never have reached the servers. So the client reads the node
+//! again, after a `sync`. By then the session has a new connection or has ended, and the servers
+//! accept nothing from the old connection (`SESSIONMOVED`, `SESSIONEXPIRED`). If the node is
+//! unchanged, the write was not applied and never will be. If the node has changed, the client
+//! cannot tell who changed it, and the error says that the outcome is unknown.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ use crate::proto::stat::Stat;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::mutex::Lock;
-use crate::recipes::value::turns::Turns;
+use crate::recipes::value::update_queue::UpdateQueue;
 use crate::recipes::watch::snapshot::is_same_data;
 
 /// Bytes that many processes update by compare-and-set. This is Curator's `DistributedAtomicValue`.
@@ -65,11 +65,19 @@ pub struct AtomicValue {
     promotion: Option<Promotion>,
 }
 
-/// After how many lost attempts an update goes on under a lock.
+/// The lock that an update acquires after `tries` conflicts.
 #[derive(Clone)]
 struct Promotion {
     lock: Lock,
     tries: u32,
+}
+
+/// The outcome of a conditional write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CasOutcome {
+    Applied,
+    /// Another client wrote first, or the write was lost before it reached the servers.
+    NotApplied,
 }
 
 /// The result of an update.
@@ -96,11 +104,11 @@ impl AtomicValue {
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str) -> Result<Self> {
-        Self::of(client, "atomic", path)
+        Self::for_recipe(client, "atomic", path)
     }
 
-    /// Creates the handle for `recipe`, whose errors name it.
-    pub(crate) fn of(client: &Client, recipe: &'static str, path: &str) -> Result<Self> {
+    /// Creates a handle whose errors name `recipe`.
+    pub(crate) fn for_recipe(client: &Client, recipe: &'static str, path: &str) -> Result<Self> {
         Ok(Self { target: Target::new(client, recipe, path)?, promotion: None })
     }
 
@@ -203,7 +211,7 @@ impl AtomicValue {
                 }
                 match self.create(value, call) {
                     Err(error) if error.is_node_exists() => {}
-                    done => return done.map(drop),
+                    done => return done,
                 }
             }
         })
@@ -218,7 +226,7 @@ impl AtomicValue {
         self.target.run(self.target.deadline(), "initialize", |call| {
             match self.create(value.as_ref(), call) {
                 Err(error) if error.is_node_exists() => Ok(false),
-                done => done.map(|_| true),
+                done => done.map(|()| true),
             }
         })
     }
@@ -239,7 +247,7 @@ impl AtomicValue {
         deadline: Deadline,
         change: impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Change<Vec<u8>>> {
-        self.run_update(op, deadline, |call| self.update_by(call, change))
+        self.run_update(op, deadline, |call| self.update_in_call(call, change))
     }
 
     /// Runs `work` as a call that other writers may keep waiting.
@@ -252,34 +260,39 @@ impl AtomicValue {
         self.target.run(deadline, (op, "a moment without other writers"), work)
     }
 
-    pub(super) fn update_by(
+    /// Repeats [`attempt`](Self::attempt) until it succeeds, within a running call.
+    pub(super) fn update_in_call(
         &self,
         call: &Call<'_>,
         mut change: impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Change<Vec<u8>>> {
-        let turns = self.target.shared_state::<Turns>();
-        let (mut lost, mut turn, mut guard, mut is_synced) = (0_u32, None, None, false);
+        let update_queue = self.target.shared_state::<UpdateQueue>();
+        let mut conflicts = 0_u32;
+        let mut ticket = None;
+        let mut lock_guard = None;
+        let mut needs_sync = false;
         loop {
-            if turn.is_none() && !self.is_promoted() && (lost > 0 || turns.are_taken()) {
-                turn = Some(turns.wait(call));
+            let must_queue = ticket.is_none() && !self.has_promotion();
+            if must_queue && (conflicts > 0 || !update_queue.is_empty()) {
+                ticket = Some(update_queue.wait_for_turn(call));
             }
-            let began = Instant::now();
-            if let Some(change) = self.attempt(call, &mut is_synced, &mut change)? {
-                return Ok(Change { lost, ..change });
+            let started = Instant::now();
+            if let Some(change) = self.attempt(call, &mut needs_sync, &mut change)? {
+                return Ok(Change { lost: conflicts, ..change });
             }
-            lost = lost.saturating_add(1);
+            conflicts = conflicts.saturating_add(1);
             match &self.promotion {
-                Some(Promotion { lock, tries }) if lost >= *tries && guard.is_none() => {
-                    // In the same call: a cancel before this wait began ends it too.
-                    guard = Some(lock.clone().queue().acquire_by(call)?);
+                Some(Promotion { lock, tries }) if conflicts >= *tries && lock_guard.is_none() => {
+                    // The lock is acquired in the same call, so an earlier cancel ends this wait too.
+                    lock_guard = Some(lock.clone().queue().acquire_by(call)?);
                 }
-                _ => pause(lost, began.elapsed(), call)?,
+                _ => back_off(conflicts, started.elapsed(), call)?,
             }
         }
     }
 
-    /// Whether an update may wait for a lock. No other update may wait for such an update.
-    pub(super) fn is_promoted(&self) -> bool {
+    /// Whether an update may wait for a lock. Other updates must not queue behind such an update.
+    pub(super) fn has_promotion(&self) -> bool {
         self.promotion.is_some()
     }
 
@@ -296,81 +309,89 @@ impl AtomicValue {
             .run(self.target.deadline(), op, |call| self.attempt(call, &mut false, &mut change))
     }
 
-    /// Reads, changes and writes once. `None` if somebody else wrote in between, or if the write
-    /// was certainly not made.
+    /// Reads, changes and writes once. Returns `None` if the caller has to start over.
     ///
-    /// `is_synced` makes it read up to date. It is set once `change` has left a value as it is, or
-    /// has failed.
+    /// With `needs_sync`, the read follows a `sync`. An attempt that ends without a write sets it.
     fn attempt(
         &self,
         call: &Call<'_>,
-        is_synced: &mut bool,
+        needs_sync: &mut bool,
         change: &mut impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Option<Change<Vec<u8>>>> {
-        let read = || self.read(call);
-        let (before, stat) =
-            if *is_synced { call.up_to_date(&self.target.client, read)? } else { read()? };
+        let (before, stat) = if *needs_sync { self.read_synced(call)? } else { self.read(call)? };
         let changed = change(&before);
         if let Ok(Some(after)) = changed {
-            let written = self.write_over(stat.as_ref(), &after, Repeat::IfNotApplied, call)?;
-            return Ok(written.map(|_| Change { before, after, lost: 0 }));
+            return match self.compare_and_set(stat.as_ref(), &after, Repeat::IfNotApplied, call)? {
+                CasOutcome::Applied => Ok(Some(Change { before, after, lost: 0 })),
+                CasOutcome::NotApplied => Ok(None),
+            };
         }
-        // No write finds out whether this value is an old one.
-        let may_be_old = !std::mem::replace(is_synced, true);
-        if may_be_old && call.up_to_date(&self.target.client, read)?.0 != before {
-            return Ok(None);
+        // Without a write, only a read after a `sync` shows whether `change` has seen stale data.
+        if !*needs_sync {
+            *needs_sync = true;
+            let (current, _) = self.read_synced(call)?;
+            if current != before {
+                return Ok(None);
+            }
         }
-        changed.map(|_| Some(Change { after: before.clone(), before, lost: 0 }))
+        changed?;
+        Ok(Some(Change { after: before.clone(), before, lost: 0 }))
     }
 
-    /// Replaces the value that was read with `stat`, and returns the new stat. Of a new node, that
-    /// has only the transaction. `None` if the write was certainly not made.
-    pub(super) fn write_over(
+    /// Writes `value` if the node still has the version in `expected`. Without `expected`, creates
+    /// the node if it is still missing.
+    pub(super) fn compare_and_set(
         &self,
-        stat: Option<&Stat>,
+        expected: Option<&Stat>,
         value: &[u8],
         repeat: Repeat,
         call: &Call<'_>,
-    ) -> Result<Option<Stat>> {
-        let written = match stat {
+    ) -> Result<CasOutcome> {
+        let written = match expected {
             Some(stat) => {
                 let version = Version::Exactly(stat.version);
                 let set = op::SetData::new(&*self.target.path, value).version(version);
-                call.write(&self.target.client, set, repeat)
+                call.write(&self.target.client, set, repeat).map(drop)
             }
-            None => self.create(value, call).map(|mzxid| Stat { mzxid, ..Stat::default() }),
+            None => self.create(value, call),
         };
-        let error = match written {
-            Ok(stat) => return Ok(Some(stat)),
-            Err(error) => error,
-        };
+        let Err(error) = written else { return Ok(CasOutcome::Applied) };
         match error.code() {
-            Some(Code::BadVersion | Code::NodeExists | Code::NoNode) => Ok(None),
-            _ if error.applied() == Applied::No => Err(error),
-            _ => self.resolve(error, stat, call).map(|()| None),
+            Some(Code::BadVersion | Code::NodeExists | Code::NoNode) => {}
+            _ if error.applied() == Applied::No => return Err(error),
+            _ => self.check_not_applied(error, expected, call)?,
         }
+        Ok(CasOutcome::NotApplied)
     }
 
-    /// Succeeds if the write over `stat`, which lost its reply with `error`, was not made.
-    pub(super) fn resolve(&self, error: Error, stat: Option<&Stat>, call: &Call<'_>) -> Result<()> {
-        // Why it could not be found out does not matter to the caller.
-        if error.is_terminal() || !self.is_untouched(stat, call).unwrap_or(false) {
+    /// Checks a conditional write that got `error` instead of a reply. Succeeds if the write was
+    /// certainly not applied, and returns `error` otherwise.
+    pub(super) fn check_not_applied(
+        &self,
+        error: Error,
+        expected: Option<&Stat>,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        // If the check itself fails, the caller needs the error of the write.
+        if error.is_terminal() || !self.is_unchanged(expected, call).unwrap_or(false) {
             return Err(error);
         }
         call.resolved();
         Ok(())
     }
 
-    /// Replaces the value that was `read`; `false` if somebody else has written since.
-    pub(crate) fn try_set(&self, read: &Stat, value: &[u8]) -> Result<bool> {
+    /// Writes `value` if the node is still as `expected` shows it. Returns whether it was written.
+    pub(crate) fn try_set(&self, expected: &Stat, value: &[u8]) -> Result<bool> {
         self.target.run(self.target.deadline(), "try_set", |call| {
             loop {
-                if self.write_over(Some(read), value, Repeat::IfNotApplied, call)?.is_some() {
+                let outcome =
+                    self.compare_and_set(Some(expected), value, Repeat::IfNotApplied, call)?;
+                if outcome == CasOutcome::Applied {
                     return Ok(true);
                 }
-                // Perhaps it was not written only because the connection broke.
+                // If the node is unchanged, the write was lost with its connection.
                 match self.read(call)? {
-                    (_, Some(now)) if is_same_data(&now, read) => {}
+                    (_, Some(current)) if is_same_data(&current, expected) => {}
                     _ => return Ok(false),
                 }
             }
@@ -386,26 +407,26 @@ impl AtomicValue {
                 }
                 match self.create(seed, &call.auxiliary()) {
                     Err(error) if error.is_node_exists() => {}
-                    // Whether it was this create that made the node does not matter.
+                    // The next read shows whether the node exists. It does not matter who created it.
                     Err(error) if self.target.client.scope().is_retryable(&error) => {}
-                    made => made.map(drop)?,
+                    created => created?,
                 }
             }
         })
     }
 
-    /// Whether the node is as it was when it was read, and no earlier write of this session can
-    /// still change it.
-    fn is_untouched(&self, then: Option<&Stat>, call: &Call<'_>) -> Result<bool> {
+    /// Whether the node is still as `expected` shows it, after all earlier writes of this session.
+    fn is_unchanged(&self, expected: Option<&Stat>, call: &Call<'_>) -> Result<bool> {
         let exists = || call.exists(&self.target.client, &self.target.path);
-        let now = call.up_to_date(&self.target.client, exists)?;
-        Ok(match (then, now) {
+        let current = call.up_to_date(&self.target.client, exists)?;
+        Ok(match (expected, current) {
             (None, Existence::Absent) => true,
-            (Some(then), Existence::Present(now)) => is_same_data(then, &now),
+            (Some(expected), Existence::Present(current)) => is_same_data(expected, &current),
             _ => false,
         })
     }
 
+    /// Returns the node's data and stat. A missing node has empty data and no stat.
     pub(super) fn read(&self, call: &Call<'_>) -> Result<(Vec<u8>, Option<Stat>)> {
         match call.read(&self.target.client, op::GetData::new(&*self.target.path)) {
             Ok((data, stat)) => Ok((data, Some(stat))),
@@ -414,8 +435,12 @@ impl AtomicValue {
         }
     }
 
-    /// Returns the id of the transaction.
-    fn create(&self, value: &[u8], call: &Call<'_>) -> Result<i64> {
+    fn read_synced(&self, call: &Call<'_>) -> Result<(Vec<u8>, Option<Stat>)> {
+        call.up_to_date(&self.target.client, || self.read(call))
+    }
+
+    /// Creates the node, and its parents if they are missing.
+    fn create(&self, value: &[u8], call: &Call<'_>) -> Result<()> {
         loop {
             let acl = self.target.acl.iter().cloned();
             let create = op::Create::new(&*self.target.path).data(value).acl(acl);
@@ -423,7 +448,7 @@ impl AtomicValue {
                 Err(error) if error.is_no_node() => {
                     self.target.ensure_above(call, &self.target.path)?;
                 }
-                done => return done.map(|created| created.zxid),
+                created => return created.map(drop),
             }
         }
     }
@@ -435,20 +460,28 @@ fn infallible(
     move |old| Ok(change(old))
 }
 
-/// From the second loss on, a random pause spreads the rivals. It grows with the time that the lost
-/// attempt `took`, which reflects both the distance to the servers and the number of rivals.
-pub(super) fn pause(lost: u32, took: Duration, call: &Call<'_>) -> Result<()> {
-    let most = match lost {
+/// Sleeps for a random time from the second conflict on, so that competing writers spread out.
+///
+/// The backoff grows with `attempt_time`, the duration of the failed attempt. That time reflects
+/// both the distance to the servers and the number of writers.
+pub(super) fn back_off(conflicts: u32, attempt_time: Duration, call: &Call<'_>) -> Result<()> {
+    let max_backoff = match conflicts {
         0 | 1 => return Ok(()),
-        2..=32 => took.saturating_mul(4).clamp(SHORTEST_STEP, LONGEST_STEP) * lost,
-        // The rivals do not seem to pause, so only frequent attempts can find a gap.
+        2..=32 => {
+            let step = attempt_time.saturating_mul(4).clamp(MIN_BACKOFF_STEP, MAX_BACKOFF_STEP);
+            step * conflicts
+        }
+        // The other writers do not seem to back off, so only frequent attempts can find a gap.
         _ => Duration::from_millis(20),
     };
-    call.back_off(most.mul_f64(fastrand::f64()))
+    call.back_off(max_backoff.mul_f64(fastrand::f64()))
 }
 
-const SHORTEST_STEP: Duration = Duration::from_micros(500);
-const LONGEST_STEP: Duration = Duration::from_millis(25);
+/// The least that each conflict adds to the backoff.
+const MIN_BACKOFF_STEP: Duration = Duration::from_micros(500);
+
+/// The most that each conflict adds to the backoff.
+const MAX_BACKOFF_STEP: Duration = Duration::from_millis(25);
 
 impl fmt::Debug for AtomicValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

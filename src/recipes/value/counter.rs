@@ -45,38 +45,33 @@ use crate::recipes::value::atomic::{AtomicValue, Change};
 /// * To count as part of a transaction. To count each item of a
 ///   [`LockingQueue`](crate::recipes::LockingQueue) exactly once, read the node, and pass a
 ///   `set_data` with its version to [`consume_with`](crate::recipes::queue::HeldItem::consume_with).
-/// * To notice that the node was deleted and created again: if its version happens to be the same,
-///   the addition overwrites it.
+/// * To notice that the node was deleted and created again between the addition's read and its
+///   write: if the new node has the same version, the addition overwrites it.
 /// * That a watch sees each number, or that the node's version counts the additions.
 /// * To read every number that Python writes, whose integers have no limit. If a number does not
 ///   fit the type, calls fail with [`RecipeError::Unreadable`], and the number stays as it is.
 ///
 /// # Cost
 /// An addition costs a read and a write. It repeats both each time another process was faster, with
-/// the backoff of an [`AtomicValue`]. There are two optimisations:
+/// the backoff of an [`AtomicValue`].
 ///
-/// * Concurrent additions of one client are batched into one write, even from different handles.
-///   Each caller gets its own numbers before and after, and keeps its own deadline and `cancel`.
-///   Such a write may exceed [`max_in_flight`](crate::ClientBuilder::max_in_flight).
-/// * A client that is the only writer skips the read, as long as a handle exists and its last write
-///   is recent. The limit is 10 µs times the node's version, counted from when the write was sent:
-///   10 ms at version 1,000. This assumes that a node that was created again needs longer to reach
-///   the same version. If another client did write, and the connection is lost just then, the
-///   outcome is `Unknown`.
-///
-/// Neither applies to [`try_add`](Self::try_add), or after
+/// Concurrent additions of one client are batched into one read and one write, even from different
+/// handles. Each caller gets its own numbers before and after, and keeps its own deadline and
+/// `cancel`. Such a write may exceed [`max_in_flight`](crate::ClientBuilder::max_in_flight). There
+/// is no batching for [`try_add`](Self::try_add), or after
 /// [`promote_to_lock`](Self::promote_to_lock).
 #[doc(alias("DistributedAtomicLong", "DistributedAtomicInteger"))]
 pub struct Counter<N: Number = i64> {
     value: AtomicValue,
     additions: Arc<Registered<Additions>>,
-    format: Format<N>,
+    format: NumberFormat<N>,
 }
 
-/// How a number is written and read; `read` returns `None` for data that is not such a number.
-struct Format<N> {
-    write: fn(N) -> Vec<u8>,
-    read: fn(&[u8]) -> Option<N>,
+/// How a number is stored in the node.
+struct NumberFormat<N> {
+    encode: fn(N) -> Vec<u8>,
+    /// Returns `None` for data that is not such a number.
+    decode: fn(&[u8]) -> Option<N>,
 }
 
 /// The numbers that a [`Counter`] can count: `i32`, `i64`, `f64`.
@@ -155,8 +150,8 @@ impl<N: Number> Counter<N> {
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str) -> Result<Self> {
-        let value = AtomicValue::of(client, "counter", path)?;
-        Ok(Self { additions: value.target().shared_state(), value, format: Format::text() })
+        let value = AtomicValue::for_recipe(client, "counter", path)?;
+        Ok(Self { additions: value.target().shared_state(), value, format: NumberFormat::text() })
     }
 
     /// See [`AtomicValue::acl`].
@@ -254,7 +249,7 @@ impl<N: Number> Counter<N> {
     /// See [`add`](Self::add).
     #[doc(alias("compareAndSet"))]
     pub fn compare_and_set(&self, expected: N, new: N) -> Result<bool> {
-        let change = |number| Ok((number == expected).then_some(new));
+        let change = |number| if number == expected { Ok(Some(new)) } else { Ok(None) };
         let change = self.update_until("compare_and_set", self.value.deadline(), change)?;
         Ok(change.before == expected)
     }
@@ -264,7 +259,7 @@ impl<N: Number> Counter<N> {
     /// # Errors
     /// See [`AtomicValue::set`].
     pub fn set(&self, number: N) -> Result<()> {
-        self.value.set((self.format.write)(number))
+        self.value.set((self.format.encode)(number))
     }
 
     /// See [`AtomicValue::initialize`].
@@ -272,7 +267,7 @@ impl<N: Number> Counter<N> {
     /// # Errors
     /// See [`AtomicValue::initialize`].
     pub fn initialize(&self, number: N) -> Result<bool> {
-        self.value.initialize((self.format.write)(number))
+        self.value.initialize((self.format.encode)(number))
     }
 
     /// See [`AtomicValue::cancel`].
@@ -281,16 +276,20 @@ impl<N: Number> Counter<N> {
     }
 
     fn add_until(&self, summand: N, deadline: Deadline) -> Result<Change<N>> {
-        let (format, path) = (self.format, self.value.target().path.clone());
-        let step = move |old: &[u8]| {
-            sum(format.parse(old, "add", &path)?, summand, &path).map(format.write)
+        let format = self.format;
+        let path = self.value.target().path.clone();
+        let add_to = move |old: &[u8]| {
+            let number = format.parse(old, "add", &path)?;
+            sum(number, summand, &path).map(format.encode)
         };
-        let change =
-            self.value.run_update("add", deadline, |call| match self.value.is_promoted() {
-                true => self.value.update_by(call, |old| step(old).map(Some)),
-                false => self.additions.add(&self.value, call, step),
-            });
-        change?.parse(|bytes| self.parse("add", &bytes))
+        let change = self.value.run_update("add", deadline, |call| {
+            if self.value.has_promotion() {
+                self.value.update_in_call(call, |old| add_to(old).map(Some))
+            } else {
+                self.additions.add(&self.value, call, add_to)
+            }
+        })?;
+        change.parse(|bytes| self.parse("add", &bytes))
     }
 
     fn update_until(
@@ -299,7 +298,7 @@ impl<N: Number> Counter<N> {
         deadline: Deadline,
         mut change: impl FnMut(N) -> Result<Option<N>>,
     ) -> Result<Change<N>> {
-        let change = |old: &[u8]| Ok(change(self.parse(op, old)?)?.map(self.format.write));
+        let change = |old: &[u8]| Ok(change(self.parse(op, old)?)?.map(self.format.encode));
         self.value.update_until(op, deadline, change)?.parse(|bytes| self.parse(op, &bytes))
     }
 
@@ -308,7 +307,7 @@ impl<N: Number> Counter<N> {
         op: &'static str,
         mut change: impl FnMut(N) -> Result<Option<N>>,
     ) -> Result<Option<Change<N>>> {
-        let change = |old: &[u8]| Ok(change(self.parse(op, old)?)?.map(self.format.write));
+        let change = |old: &[u8]| Ok(change(self.parse(op, old)?)?.map(self.format.encode));
         let change = self.value.update_once(op, change)?;
         change.map(|change| change.parse(|bytes| self.parse(op, &bytes))).transpose()
     }
@@ -328,18 +327,18 @@ impl<N: BinaryNumber> Counter<N> {
     /// big-endian, with 4 bytes (`i32`) or 8 (`i64`); Kazoo reads it with `support_curator=True`.
     pub fn name_style(mut self, style: NameStyle) -> Self {
         self.format = match style {
-            NameStyle::Curator => Format { write: N::to_bytes, read: N::of_bytes },
-            NameStyle::Kazoo => Format::text(),
+            NameStyle::Curator => NumberFormat { encode: N::to_bytes, decode: N::of_bytes },
+            NameStyle::Kazoo => NumberFormat::text(),
         };
         self
     }
 }
 
-impl<N: Number> Format<N> {
+impl<N: Number> NumberFormat<N> {
     fn text() -> Self {
         Self {
-            write: |number| number.to_text().into_bytes(),
-            read: |bytes| N::of_text(std::str::from_utf8(bytes).ok()?.trim()),
+            encode: |number| number.to_text().into_bytes(),
+            decode: |bytes| N::of_text(std::str::from_utf8(bytes).ok()?.trim()),
         }
     }
 
@@ -348,17 +347,17 @@ impl<N: Number> Format<N> {
             return Ok(N::default());
         }
         let unreadable = || Error::Recipe { why: RecipeError::Unreadable, at: At::new(op, path) };
-        (self.read)(bytes).ok_or_else(unreadable)
+        (self.decode)(bytes).ok_or_else(unreadable)
     }
 }
 
-impl<N> Clone for Format<N> {
+impl<N> Clone for NumberFormat<N> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<N> Copy for Format<N> {}
+impl<N> Copy for NumberFormat<N> {}
 
 impl<N: Number> Clone for Counter<N> {
     fn clone(&self) -> Self {

@@ -18,7 +18,7 @@ use crate::proto::stat::Stat;
 use crate::recipes::common::children;
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
-use crate::recipes::value::atomic::pause;
+use crate::recipes::value::atomic::back_off;
 use crate::recipes::value::codec::Codec;
 use crate::recipes::value::configuration::Configuration;
 use crate::recipes::watch::snapshot::is_same_data;
@@ -114,7 +114,7 @@ impl<T> Modeled<T> {
     /// * [`Error::Invalid`] if the codec cannot write the value.
     pub fn create(&self, value: &T) -> Result<()> {
         let bytes = self.encode("create", value)?;
-        self.run("create", |call| self.create_by(&bytes, call))
+        self.run("create", |call| self.create_in_call(&bytes, call))
     }
 
     /// Writes the value if the node has `version`, and returns the new [`Stat`].
@@ -123,8 +123,9 @@ impl<T> Modeled<T> {
     /// * [`Code::NoNode`], [`Code::BadVersion`]: nothing was written.
     /// * [`Error::Invalid`] if the codec cannot write the value.
     pub fn set(&self, value: &T, version: impl Into<Version>) -> Result<Stat> {
-        let (bytes, version) = (self.encode("set", value)?, version.into());
-        self.run("set", |call| self.set_by(&bytes, version, call))
+        let bytes = self.encode("set", value)?;
+        let version = version.into();
+        self.run("set", |call| self.set_in_call(&bytes, version, call))
     }
 
     /// Writes the value, whatever it was before. Creates the node and its parents if they are
@@ -136,11 +137,11 @@ impl<T> Modeled<T> {
         let bytes = self.encode("put", value)?;
         self.run("put", |call| {
             loop {
-                match self.set_by(&bytes, Version::Any, call) {
+                match self.set_in_call(&bytes, Version::Any, call) {
                     Err(error) if error.is_no_node() => {}
                     set => return set.map(drop),
                 }
-                match self.create_by(&bytes, call) {
+                match self.create_in_call(&bytes, call) {
                     Err(error) if error.is_node_exists() => {}
                     created => return created,
                 }
@@ -176,8 +177,8 @@ impl<T> Modeled<T> {
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
     pub fn put_fenced(&self, value: &T, hold: &Hold) -> Result<()> {
-        let (target, session) = (&self.target, hold.session());
-        if !Arc::ptr_eq(target.client.shared(), session.shared()) {
+        let session = hold.session();
+        if !Arc::ptr_eq(self.target.client.shared(), session.shared()) {
             return Err(Error::invalid(
                 "put_fenced",
                 self.path(),
@@ -186,7 +187,7 @@ impl<T> Modeled<T> {
         }
         let bytes = self.encode("put_fenced", value)?;
         self.run("put_fenced", |call| {
-            match self.put_fenced_by(&bytes, hold, &call.interrupted_by(session)) {
+            match self.put_fenced_in_call(&bytes, hold, &call.interrupted_by(session)) {
                 Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
                     hold.held().deletion().report();
                     Err(call.error(RecipeError::NotHeld))
@@ -212,42 +213,9 @@ impl<T> Modeled<T> {
     ///   nothing was written.
     /// * [`Error::ConnectionLoss`], [`Error::Timeout`]: see [`Error::applied`].
     pub fn update(&self, mut change: impl FnMut(T) -> Option<T>) -> Result<Stat> {
-        let task = ("update", "a moment without other writers");
-        self.target.run(self.target.deadline(), task, |call| {
-            let (read, mut is_synced, mut lost) = (|| self.read(call), false, 0_u32);
-            loop {
-                let began = Instant::now();
-                let found =
-                    if is_synced { call.up_to_date(&self.target.client, read) } else { read() };
-                let (value, stat) = match found {
-                    // A server that lags may show data that has been replaced.
-                    Err(Error::Recipe { why: RecipeError::Unreadable, .. }) if !is_synced => {
-                        is_synced = true;
-                        continue;
-                    }
-                    found => found?,
-                };
-                let Some(value) = change(value) else {
-                    if std::mem::replace(&mut is_synced, true) {
-                        return Ok(stat);
-                    }
-                    // No write finds out whether this value is an old one.
-                    let (_, now) = call.up_to_date(&self.target.client, || self.read(call))?;
-                    if is_same_data(&now, &stat) {
-                        return Ok(now);
-                    }
-                    continue;
-                };
-                match self.set_by(&self.encode("update", &value)?, stat.version.into(), call) {
-                    Err(error) if error.code() == Some(Code::BadVersion) => {
-                        lost = lost.saturating_add(1);
-                        call.check()?;
-                        pause(lost, began.elapsed(), call)?;
-                    }
-                    set => return set,
-                }
-            }
-        })
+        let label = ("update", "a moment without other writers");
+        self.target
+            .run(self.target.deadline(), label, |call| self.update_in_call(&mut change, call))
     }
 
     /// Deletes the node if it has `version`.
@@ -289,7 +257,48 @@ impl<T> Modeled<T> {
         self.target.run(self.target.deadline(), op, work)
     }
 
-    fn create_by(&self, bytes: &[u8], call: &Call<'_>) -> Result<()> {
+    fn update_in_call(
+        &self,
+        mut change: impl FnMut(T) -> Option<T>,
+        call: &Call<'_>,
+    ) -> Result<Stat> {
+        let mut needs_sync = false;
+        let mut conflicts = 0_u32;
+        loop {
+            let started = Instant::now();
+            let read = if needs_sync { self.read_synced(call) } else { self.read(call) };
+            let (value, stat) = match read {
+                // A server that lags may show data that has been replaced.
+                Err(Error::Recipe { why: RecipeError::Unreadable, .. }) if !needs_sync => {
+                    needs_sync = true;
+                    continue;
+                }
+                read => read?,
+            };
+            let Some(value) = change(value) else {
+                if needs_sync {
+                    return Ok(stat);
+                }
+                // Without a write, only a read after a `sync` shows whether the value was stale.
+                needs_sync = true;
+                let (_, current) = self.read_synced(call)?;
+                if is_same_data(&current, &stat) {
+                    return Ok(current);
+                }
+                continue;
+            };
+            match self.set_in_call(&self.encode("update", &value)?, stat.version.into(), call) {
+                Err(error) if error.code() == Some(Code::BadVersion) => {
+                    conflicts = conflicts.saturating_add(1);
+                    call.check()?;
+                    back_off(conflicts, started.elapsed(), call)?;
+                }
+                set => return set,
+            }
+        }
+    }
+
+    fn create_in_call(&self, bytes: &[u8], call: &Call<'_>) -> Result<()> {
         let target = &self.target;
         let create = || op::Create::new(&*target.path).data(bytes).acl(target.acl.iter().cloned());
         loop {
@@ -302,17 +311,20 @@ impl<T> Modeled<T> {
         }
     }
 
-    fn put_fenced_by(&self, bytes: &[u8], hold: &Hold, call: &Call<'_>) -> Result<()> {
-        // The guard's handle may have another chroot.
-        let (target, session) = (&self.target, hold.session());
-        let own = session.scope().chroot.down(hold.path());
-        let (path, root) = (target.client.scope().chroot.down(&target.path), session.unrooted());
+    fn put_fenced_in_call(&self, bytes: &[u8], hold: &Hold, call: &Call<'_>) -> Result<()> {
+        // The guard's handle may have another chroot, so the transaction uses absolute paths.
+        let target = &self.target;
+        let root = hold.session().unrooted();
+        let hold_path = hold.session().scope().chroot.down(hold.path());
+        let path = target.client.scope().chroot.down(&target.path);
         let mut exists = true;
         loop {
-            let held = Transaction::new().check(&*own, Version::Any);
-            let create = || op::Create::new(&*path).data(bytes).acl(target.acl.iter().cloned());
-            let put =
-                if exists { held.set_data(&*path, bytes, Version::Any) } else { held.op(create()) };
+            let check = Transaction::new().check(&*hold_path, Version::Any);
+            let put = if exists {
+                check.set_data(&*path, bytes, Version::Any)
+            } else {
+                check.op(op::Create::new(&*path).data(bytes).acl(target.acl.iter().cloned()))
+            };
             match call.write(&root, put, Repeat::IfNotApplied) {
                 Err(Error::Transaction { index: 1, code: Code::NoNode, .. }) if exists => {
                     exists = false;
@@ -326,7 +338,7 @@ impl<T> Modeled<T> {
         }
     }
 
-    fn set_by(&self, bytes: &[u8], version: Version, call: &Call<'_>) -> Result<Stat> {
+    fn set_in_call(&self, bytes: &[u8], version: Version, call: &Call<'_>) -> Result<Stat> {
         let set = op::SetData::new(&*self.target.path, bytes).version(version);
         call.write(&self.target.client, set, Repeat::IfNotApplied)
     }
@@ -334,6 +346,10 @@ impl<T> Modeled<T> {
     fn read(&self, call: &Call<'_>) -> Result<(T, Stat)> {
         let (bytes, stat) = call.read(&self.target.client, op::GetData::new(&*self.target.path))?;
         Ok((self.decode(&bytes, call.at())?, stat))
+    }
+
+    fn read_synced(&self, call: &Call<'_>) -> Result<(T, Stat)> {
+        call.up_to_date(&self.target.client, || self.read(call))
     }
 
     fn encode(&self, op: &'static str, value: &T) -> Result<Vec<u8>> {
@@ -370,9 +386,9 @@ impl<T: Send + Sync + 'static> Modeled<T> {
     /// # Errors
     /// See [`Configuration::open_with_default`].
     pub fn open_configuration_with_default(&self, default: T) -> Result<Configuration<T>> {
-        let (target, codec) = (&self.target, self.codec.clone());
+        let codec = self.codec.clone();
         let read = move |data: &[u8]| codec.decode(data);
-        Configuration::open_with_default(&target.client, &target.path, default, read)
+        Configuration::open_with_default(&self.target.client, &self.target.path, default, read)
     }
 }
 

@@ -69,7 +69,7 @@ impl SharedCount {
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str, seed: i32) -> Result<Self> {
-        let value = AtomicValue::of(client, "shared_count", path)?;
+        let value = AtomicValue::for_recipe(client, "shared_count", path)?;
         Ok(Self { value, watch: DataWatch::new(client, path)?, seed })
     }
 
@@ -120,7 +120,7 @@ impl SharedCount {
     /// # Errors
     /// Those of [`DataWatch::recv`], and [`RecipeError::Unreadable`].
     pub fn recv(&self) -> Result<i32> {
-        self.number("recv", self.watch.recv()?)
+        self.parse_or_seed("recv", self.watch.recv()?)
     }
 
     /// Like [`recv`](Self::recv), but waits up to `timeout`.
@@ -128,7 +128,7 @@ impl SharedCount {
     /// # Errors
     /// See [`recv`](Self::recv).
     pub fn recv_timeout(&self, timeout: Duration) -> Result<i32> {
-        self.number("recv", self.watch.recv_timeout(timeout)?)
+        self.parse_or_seed("recv", self.watch.recv_timeout(timeout)?)
     }
 
     /// Like [`recv`](Self::recv), but does not wait: returns `None` if nobody has set the number.
@@ -155,7 +155,7 @@ impl SharedCount {
         self.watch.cancel();
     }
 
-    fn number(&self, op: &'static str, node: Option<NodeData>) -> Result<i32> {
+    fn parse_or_seed(&self, op: &'static str, node: Option<NodeData>) -> Result<i32> {
         node.map_or(Ok(self.seed), |node| self.parse(op, &node.data))
     }
 

@@ -80,37 +80,6 @@ fn settled_children_are_those_that_did_not_change_for_a_while() {
     });
 }
 
-#[test]
-fn only_writer_skips_the_read_until_it_notices_another() {
-    in_virtual_time(|sim| {
-        let env = TestEnv::new(sim);
-        let proxy = env.proxy().near();
-        let (client, other) = (env.through(&proxy).connect().expect("serves"), env.client());
-        let counter = |client| Counter::<i64>::new(client, "/counter").expect("legal");
-        let sent = |op| proxy.counts().to_server.ops[&op];
-        // With this version, a client trusts its last write for 200 ms.
-        counter(&other).initialize(0).expect("answered");
-        for _ in 0..20 {
-            let mut all = other.transaction();
-            for _ in 0..1_000 {
-                all = all.set_data("/counter", "0", Version::Any);
-            }
-            all.commit().expect("written");
-        }
-        let own = counter(&client);
-        for _ in 0..50 {
-            own.add(1).expect("counted");
-        }
-        assert_eq!(sent(op::SET_DATA), 50);
-        assert!(sent(op::GET_DATA) < 10, "{:?}", proxy.counts());
-        for _ in 0..10 {
-            counter(&other).add(100).expect("counted");
-            own.add(1).expect("counted");
-        }
-        assert!(sent(op::SET_DATA) <= 61, "it goes on writing without a read");
-    });
-}
-
 /// An update takes a turn after it has lost. This one keeps it, so the second waits for 50 ms.
 #[test]
 fn updates_of_threads_take_turns() {

@@ -3,11 +3,11 @@
 use std::thread;
 
 use zookeeper_blocking::recipes::{AtomicValue, Counter};
-use zookeeper_blocking::{Applied, Client, Error, RecipeError, Version};
+use zookeeper_blocking::{Applied, Client, Error, RecipeError};
 
 use crate::fixtures::clients::patience;
 use crate::fixtures::locks::{TestEnv, cancelled, ms};
-use crate::support::proxy::{Pick, Proxy, Way};
+use crate::support::proxy::{Proxy, Way};
 use crate::support::wait::eventually;
 use crate::support::wire::op;
 
@@ -19,24 +19,12 @@ fn sent(proxy: &Proxy, op: i32) -> usize {
     proxy.counts().to_server.ops.get(&op).copied().unwrap_or(0)
 }
 
-/// Creates the counter with 0, and a version for which a client trusts its last write for 50 ms.
-fn create_old(client: &Client) {
-    counter(client).initialize(0).expect("answered");
-    for _ in 0..5 {
-        let mut all = client.transaction();
-        for _ in 0..1_000 {
-            all = all.set_data("/counter", "0", Version::Any);
-        }
-        all.commit().expect("written");
-    }
-}
-
 #[test]
 fn only_writer_notices_another() {
     let env = TestEnv::new();
     let proxy = env.proxy().near();
     let (client, other) = (env.through(&proxy).connect().expect("serves"), env.client());
-    create_old(&other);
+    counter(&other).initialize(0).expect("answered");
     let own = counter(&client);
     for number in 1..=50 {
         assert_eq!(own.add(1).expect("counted").after, number);
@@ -61,23 +49,6 @@ fn counter_that_was_created_again_with_the_same_version_is_read() {
         counter(&other).add(100).expect("counted");
     }
     assert_eq!(own.add(1).expect("counted").after, 301);
-}
-
-#[test]
-fn late_reply_does_not_make_the_last_write_look_recent() {
-    let env = TestEnv::new();
-    let proxy = env.proxy().near();
-    let (client, other) = (env.through(&proxy).connect().expect("serves"), env.client());
-    create_old(&other);
-    let own = counter(&client);
-    proxy.before(Way::ToClient, Pick::Op(op::SET_DATA), 1, move || {
-        other.delete("/counter", 5_001).expect("it has that version");
-        create_old(&other);
-        other.set_data("/counter", "500", Version::Any).expect("there");
-        thread::sleep(ms(60));
-    });
-    own.add(1).expect("counted");
-    assert_eq!(own.add(1).expect("counted").after, 501);
 }
 
 #[test]

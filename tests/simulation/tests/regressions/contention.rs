@@ -1,12 +1,13 @@
 //! Callers that compete for one item, one number or one place, and the requests that they cost.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
 use zookeeper_blocking::recipes::value::Codec;
 use zookeeper_blocking::recipes::{AtomicValue, Counter, Modeled, Queue};
 use zookeeper_blocking::testing::{Direction, Ensemble};
-use zookeeper_blocking::{Client, Version};
+use zookeeper_blocking::{Client, Result, Transaction, Version, op};
 use zookeeper_sim::{Sim, check};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -104,5 +105,57 @@ fn distant_writer_keeps_trying_beside_one_that_never_pauses() {
         assert!(update.is_err());
         // Without any pause, the call timeout has room for 1,500.
         assert!(attempts > 600, "{attempts}");
+    });
+}
+
+/// Returns a client with this round trip.
+fn distant_client(zk: &Ensemble, round_trip: Duration) -> Client {
+    let proxy = Box::leak(Box::new(zk.proxy().unwrap()));
+    proxy.delay(Direction::ToClient, round_trip);
+    proxy.client().unwrap()
+}
+
+/// Checks that `change` succeeds three times, while `threads` threads of the `busy` client add to
+/// an old counter at "/value" without a break.
+fn assert_progress_beside(busy: &Client, threads: usize, change: impl Fn() -> Result<()>) {
+    let created = Transaction::new().op(op::Create::new("/value"));
+    busy.call((0..15_000).fold(created, |all, _| all.set_data("/value", "0", Version::Any)))
+        .unwrap();
+    let counter: Counter = Counter::new(busy, "/value").unwrap();
+    let is_done = AtomicBool::new(false);
+    thread::scope(|scope| {
+        for _ in 0..threads {
+            scope.spawn(|| {
+                while !is_done.load(Ordering::SeqCst) {
+                    counter.add(1).unwrap();
+                }
+            });
+        }
+        for _ in 0..3 {
+            sleep(SECOND);
+            change().unwrap();
+        }
+        is_done.store(true, Ordering::SeqCst);
+    });
+}
+
+#[test]
+fn busy_adder_leaves_room_for_a_client_that_is_further_away() {
+    check(4, |sim| {
+        let zk = sim.ensemble(Ensemble::builder().keep_history(false));
+        let busy = distant_client(zk, Duration::from_millis(50));
+        let far = distant_client(zk, Duration::from_millis(65));
+        let counter: Counter = Counter::new(&far, "/value").unwrap();
+        assert_progress_beside(&busy, 1, || counter.add(1).map(drop));
+    });
+}
+
+#[test]
+fn busy_adders_leave_room_for_an_update_of_their_own_client() {
+    check(4, |sim| {
+        let zk = sim.ensemble(Ensemble::builder().keep_history(false));
+        let busy = distant_client(zk, Duration::from_millis(50));
+        let counter: Counter = Counter::new(&busy, "/value").unwrap();
+        assert_progress_beside(&busy, 8, || counter.update(|_| Some(0)).map(drop));
     });
 }

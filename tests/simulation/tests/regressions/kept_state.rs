@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::recipes::{Counter, Queue};
 use zookeeper_blocking::testing::Ensemble;
-use zookeeper_blocking::{Client, Version};
+use zookeeper_blocking::{Client, Transaction, Version, op};
 use zookeeper_sim::check;
 
 /// Puts 150 numbers. A handle keeps the names from 100 items on.
@@ -51,14 +51,7 @@ fn addition_reads_a_counter_that_has_the_same_version_after_a_restore() {
         let client = proxy.client().unwrap();
         let counter: Counter = Counter::new(&client, "/number").unwrap();
         counter.set(0).unwrap();
-        // At this version, the client trusts its last write for a second.
-        for _ in 0..100 {
-            let writes = 0..1_000;
-            let all = writes
-                .fold(client.transaction(), |all, _| all.set_data("/number", "0", Version::Any));
-            all.commit().unwrap();
-        }
-        let (copy, began) = (zk.snapshot(), sim.now());
+        let copy = zk.snapshot();
         counter.add(1).unwrap();
 
         proxy.partition();
@@ -67,7 +60,26 @@ fn addition_reads_a_counter_that_has_the_same_version_after_a_restore() {
         proxy.cut();
         proxy.heal();
         client.sync("/").or_else(|_| client.sync("/")).unwrap();
-        assert!(sim.now() - began < Duration::from_secs(1), "the write is too old anyway");
+        assert_eq!(counter.add(1).unwrap().after, 501);
+    });
+}
+
+#[test]
+fn addition_reads_a_counter_that_was_created_again_with_the_same_version() {
+    check(3, |sim| {
+        let zk = sim.ensemble(Ensemble::builder().keep_history(false));
+        let other = zk.client().unwrap();
+        // A transaction reaches any version in no time.
+        let create = |data: &'static str, version: i32| {
+            let created = Transaction::new().op(op::Create::new("/number").data(data));
+            (0..version).fold(created, |all, _| all.set_data("/number", data, Version::Any))
+        };
+        other.call(create("0", 10_000)).unwrap();
+        let counter: Counter = Counter::new(&zk.client().unwrap(), "/number").unwrap();
+        counter.add(1).unwrap();
+
+        let delete = Transaction::new().delete("/number", 10_001);
+        other.call(delete.and(create("500", 10_001))).unwrap();
         assert_eq!(counter.add(1).unwrap().after, 501);
     });
 }

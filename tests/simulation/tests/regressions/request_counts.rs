@@ -148,13 +148,13 @@ fn hold_in_a_long_queue_costs_the_same_with_any_backlog() {
 }
 
 #[test]
-fn only_writer_of_a_counter_needs_one_request_for_each_addition() {
+fn only_writer_of_a_counter_needs_a_read_and_a_write_for_each_addition() {
     check(2, |sim| {
         let zk = sim.ensemble(Ensemble::builder().keep_history(false));
         let clients = sessions(zk, 1);
         let counter: Counter = Counter::new(&clients[0], "/value").unwrap();
         counter.initialize(0).unwrap();
-        // At version 10,000, the client trusts its last write for 100 ms.
+        // The count does not depend on the version of the node.
         for _ in 0..10 {
             let set = |all: Transaction<'static>, _| all.set_data("/value", "0", Version::Any);
             clients[0].call((0..1_000).fold(Transaction::new(), set)).unwrap();
@@ -162,7 +162,7 @@ fn only_writer_of_a_counter_needs_one_request_for_each_addition() {
         counter.add(1).unwrap();
         let traffic =
             Traffic::during(&clients, || (0..50).for_each(|_| _ = counter.add(1).unwrap()));
-        assert_eq!(traffic.requests, 50);
+        assert_eq!(traffic.requests, 2 * 50);
     });
 }
 
