@@ -4,8 +4,8 @@ use std::fmt::{self, Display};
 use std::str::FromStr;
 use std::sync::Arc;
 
-type Write<T> = dyn Fn(&T) -> Result<Vec<u8>, String> + Send + Sync;
-type Read<T> = dyn Fn(&[u8]) -> Result<T, String> + Send + Sync;
+type EncodeFn<T> = dyn Fn(&T) -> Result<Vec<u8>, String> + Send + Sync;
+type DecodeFn<T> = dyn Fn(&[u8]) -> Result<T, String> + Send + Sync;
 
 /// Converts the values of a type to the data of a [`Modeled`](super::Modeled) node and back.
 ///
@@ -18,8 +18,8 @@ type Read<T> = dyn Fn(&[u8]) -> Result<T, String> + Send + Sync;
 /// assert!(ports.decode(b"many").is_err());
 /// ```
 pub struct Codec<T> {
-    write: Arc<Write<T>>,
-    read: Arc<Read<T>>,
+    write: Arc<EncodeFn<T>>,
+    read: Arc<DecodeFn<T>>,
 }
 
 impl<T> Codec<T> {

@@ -55,39 +55,42 @@ use crate::recipes::watch::subscription::Subscription;
 /// # Cost
 /// Each new value costs one round trip.
 pub struct Configuration<T> {
-    shared: Arc<Shared<T>>,
-    following: Arc<Following>,
+    shared: Arc<SharedConfiguration<T>>,
+    watch: Arc<WatchGuard>,
     path: Arc<str>,
-    /// The callback alone would not keep it alive.
+    /// Keeps the client alive, which the watch's callback does not.
     client: Client,
-    /// Whether a deprecated constructor made it. Then a callback outlives its subscription.
+    /// Whether a deprecated constructor created this handle. Then a callback stays registered when
+    /// its subscription is dropped.
     is_legacy: bool,
 }
 
-/// Keeps the value up to date until it is dropped.
-struct Following(Arc<CallbackWatch<Data>>);
+/// Stops the watch that updates the value when it is dropped.
+struct WatchGuard(Arc<CallbackWatch<Data>>);
 
-impl Drop for Following {
+impl Drop for WatchGuard {
     fn drop(&mut self) {
         self.0.stop();
     }
 }
 
-struct Shared<T> {
-    state: Waitable<State<T>>,
+/// What the handles share with the callback of the watch.
+struct SharedConfiguration<T> {
+    state: Waitable<CurrentValue<T>>,
     freshness: Arc<Freshness>,
-    /// Called on the event thread, one at a time.
-    listeners: Mutex<Vec<Arc<Listener<T>>>>,
+    /// The event thread calls the listeners, one at a time.
+    listeners: Mutex<Vec<Arc<ChangeListener<T>>>>,
     label: Arc<Label>,
 }
 
-struct State<T> {
-    good: Arc<T>,
+struct CurrentValue<T> {
+    /// The last value that the parser has accepted, or the default.
+    value: Arc<T>,
     problem: Option<ConfigurationProblem>,
 }
 
-/// `None` while it runs, and once its subscription has ended.
-type Listener<T> = Mutex<Option<Box<dyn FnMut(&Arc<T>) + Send>>>;
+/// A callback of `on_change`. It is `None` while it runs, and after its subscription has ended.
+type ChangeListener<T> = Mutex<Option<Box<dyn FnMut(&Arc<T>) + Send>>>;
 
 /// Why a [`Configuration`] does not have the value that is in the node now.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -162,68 +165,51 @@ impl<T: Send + Sync + 'static> Configuration<T> {
         let watch = DataWatch::new(client, path)?;
         let watch = if default.is_none() { watch.existing() } else { watch };
         let may_start_unread = default.is_some() && !is_legacy;
-        // The first read is made by this thread, which may be the event thread.
-        let first = if may_start_unread && !client.state().is_connected() {
-            None
-        } else {
-            match watch.recv() {
-                Err(error) if may_start_unread && error.is_transient() => None,
-                node => Some(node.map_err(|error| error.moved_to(At::new("open", path)))?),
+        let first_read = read_first(&watch, client, may_start_unread)
+            .map_err(|error| error.moved_to(At::new("open", path)))?;
+        let mut first_mark = None;
+        let parsed = match first_read {
+            FirstRead::Done(node) => {
+                first_mark = Some(mark(node.as_ref()));
+                parse(node, &mut read)
             }
+            FirstRead::Unreachable => Err(ConfigurationProblem::Unread),
         };
-        let mut known = first.as_ref().map(|node| mark(node.as_ref()));
-        let parsed = match first {
-            Some(node) => parse(node, &mut read),
-            None => Err(ConfigurationProblem::Unread),
-        };
-        let (good, problem) = match (parsed, default) {
-            (Ok(value), _) => (value, None),
-            (Err(problem), Some(default)) => (default, Some(problem)),
-            (Err(problem), None) => {
-                let why = match problem {
-                    ConfigurationProblem::Refused(reason) => {
-                        RecipeError::Refused { reason: reason.into() }
-                    }
-                    _ => RecipeError::Unreadable,
-                };
-                return Err(Error::Recipe { why, at: At::new("open", path) });
-            }
-        };
-        // The first watch tells whether the value is fresh, until the callback has one of its own.
-        let (freshness, mut first_watch) = (watch.0.freshness.clone(), watch.0.take_watch());
-        let shared = Arc::new(Shared {
+        let freshness = watch.0.freshness.clone();
+        let shared = Arc::new(SharedConfiguration {
             freshness: freshness.clone(),
-            state: Waitable::new(State { good: Arc::new(good), problem }),
+            state: Waitable::new(CurrentValue::initial(parsed, default, path)?),
             listeners: Mutex::default(),
             label: client.label().clone(),
         });
+
+        // The first watch shows whether the value is fresh, until the callback has its own watch.
+        let mut first_watch = watch.0.take_watch();
         let updated = shared.clone();
-        let update = move |node: Result<Option<NodeData>>| {
-            // The first call has the state that was read above.
-            let is_known = matches!((&node, known.take()), (Ok(node), Some(read)) if mark(node.as_ref()) == read);
+        let on_read = move |node: Result<Option<NodeData>>| {
             let _first_watch = first_watch.take();
-            if is_known {
+            // The first call usually gets the same data as the read above.
+            let is_unchanged = match (&node, first_mark.take()) {
+                (Ok(node), Some(first_mark)) => mark(node.as_ref()) == first_mark,
+                _ => false,
+            };
+            if is_unchanged {
                 updated.freshness.publish();
-            } else {
-                let parse = |node| {
-                    let parsed = catch_unwind(AssertUnwindSafe(|| parse(node, &mut read)));
-                    let panicked = || ConfigurationProblem::Refused("the parser panicked".into());
-                    parsed.unwrap_or_else(|_| Err(panicked()))
-                };
-                let problem = |error: Error| match (&error, error.code()) {
-                    (Error::TooLarge { .. }, _) | (_, Some(Code::NoAuth)) => {
-                        ConfigurationProblem::Unreadable(error)
-                    }
-                    _ => ConfigurationProblem::Ended(error),
-                };
-                updated.update(node.map_err(problem).and_then(parse));
+                return;
             }
+            let node = node.map_err(problem_of);
+            updated.update(node.and_then(|node| parse_catching_panic(node, &mut read)));
         };
         let ends_at = EndsAt { no_node: false, large_reply: false };
         let watch =
-            CallbackWatch::<Data>::start(client, path, ends_at, freshness, Box::new(update))?;
-        let (path, client) = (path.into(), client.clone());
-        Ok(Self { shared, following: Arc::new(Following(watch)), path, client, is_legacy })
+            CallbackWatch::<Data>::start(client, path, ends_at, freshness, Box::new(on_read))?;
+        Ok(Self {
+            shared,
+            watch: Arc::new(WatchGuard(watch)),
+            path: path.into(),
+            client: client.clone(),
+            is_legacy,
+        })
     }
 
     /// Returns the path of the node.
@@ -233,7 +219,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
 
     /// Returns the last good value, without asking a server.
     pub fn get(&self) -> Arc<T> {
-        self.shared.state.lock().good.clone()
+        self.shared.state.lock().value.clone()
     }
 
     /// Returns why [`get`](Self::get) does not return the node's current value, or `None` if it
@@ -243,8 +229,10 @@ impl<T: Send + Sync + 'static> Configuration<T> {
             return Some(ConfigurationProblem::Ended(forked));
         }
         let state = self.shared.state.lock();
-        let stale = || (!self.following.0.is_current()).then_some(ConfigurationProblem::Stale);
-        state.problem.clone().or_else(stale)
+        if state.problem.is_none() && !self.watch.0.is_current() {
+            return Some(ConfigurationProblem::Stale);
+        }
+        state.problem.clone()
     }
 
     /// Whether the client is connected and has read every change announced so far. During an outage
@@ -253,7 +241,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
     ///
     /// After a write or a [`sync`](Client::sync) of this client, a fresh configuration has read it.
     pub fn is_fresh(&self) -> bool {
-        self.following.0.is_fresh()
+        self.watch.0.is_fresh()
     }
 
     /// Waits up to `timeout` for a good value other than `known`.
@@ -262,21 +250,22 @@ impl<T: Send + Sync + 'static> Configuration<T> {
     /// [`problem`](Self::problem) shows which. Do not call this on the event thread, because that
     /// thread updates the value.
     pub fn wait_change(&self, known: &Arc<T>, timeout: Duration) -> Option<Arc<T>> {
-        let changed = self.shared.state.wait_timeout(&self.client, timeout, |state| {
-            if !Arc::ptr_eq(&state.good, known) {
-                return Some(Some(state.good.clone()));
+        let value = self.shared.state.wait_timeout(&self.client, timeout, |state| {
+            let has_ended = matches!(state.problem, Some(ConfigurationProblem::Ended(_)));
+            if has_ended || !Arc::ptr_eq(&state.value, known) {
+                return Some(state.value.clone());
             }
-            matches!(state.problem, Some(ConfigurationProblem::Ended(_))).then_some(None)
+            None
         });
-        changed.flatten()
+        value.filter(|value| !Arc::ptr_eq(value, known))
     }
 
     /// Calls `callback` on the event thread with each new good value from now on, until the
     /// returned handle is dropped. A callback that panics is called again with the next value.
     pub fn on_change(&self, callback: impl FnMut(&Arc<T>) + Send + 'static) -> Subscription {
-        let listener: Arc<Listener<T>> = Arc::new(Mutex::new(Some(Box::new(callback))));
+        let listener: Arc<ChangeListener<T>> = Arc::new(Mutex::new(Some(Box::new(callback))));
         self.shared.listeners.lock().push(listener.clone());
-        let watch = self.following.0.clone();
+        let watch = self.watch.0.clone();
         let is_fresh = move || watch.is_fresh();
         if self.is_legacy {
             return Subscription::new(&self.path, is_fresh, || {});
@@ -286,16 +275,16 @@ impl<T: Send + Sync + 'static> Configuration<T> {
             shared.listeners.lock().retain(|other| !Arc::ptr_eq(other, &listener));
             // The event thread may have begun to call the listeners, and must not call this one.
             let callback = listener.lock().take();
-            // Not under the lock: what the callback owns may do anything when it is dropped.
+            // Dropping the callback can run the user's code, so no lock is held.
             drop(callback);
         })
     }
 }
 
-impl<T> Shared<T> {
+impl<T> SharedConfiguration<T> {
     fn update(&self, parsed: Result<T, ConfigurationProblem>) {
-        // The freshness changes with the state, before anybody is woken or called.
-        let good = match parsed {
+        // The freshness is published together with the state, before any waiter or listener runs.
+        let value = match parsed {
             Ok(value) => Arc::new(value),
             Err(problem) => {
                 return self.state.change(|state| {
@@ -306,15 +295,15 @@ impl<T> Shared<T> {
         };
         let before = self.state.change(|state| {
             self.freshness.publish();
-            (std::mem::replace(&mut state.good, good.clone()), state.problem.take())
+            std::mem::replace(state, CurrentValue { value: value.clone(), problem: None })
         });
-        // Not under the lock: the program's type may do anything when it is dropped.
+        // Dropping the old value can run the user's code, so no lock is held.
         drop(before);
         let listeners = self.listeners.lock().clone();
         for listener in listeners {
             let Some(mut callback) = listener.lock().take() else { continue };
-            // One that panics must not keep the value from the others.
-            if catch_unwind(AssertUnwindSafe(|| callback(&good))).is_err() {
+            // If one callback panics, the other callbacks still get the value.
+            if catch_unwind(AssertUnwindSafe(|| callback(&value))).is_err() {
                 client_log!(Warn, self.label, "a callback for a new configuration panicked");
             }
             *listener.lock() = Some(callback);
@@ -322,7 +311,57 @@ impl<T> Shared<T> {
     }
 }
 
-/// Identifies a state of the node.
+impl<T> CurrentValue<T> {
+    /// Starts with the parsed value, or else with the default. Fails if there is neither.
+    fn initial(
+        parsed: Result<T, ConfigurationProblem>,
+        default: Option<T>,
+        path: &str,
+    ) -> Result<Self> {
+        let problem = match parsed {
+            Ok(value) => return Ok(Self { value: Arc::new(value), problem: None }),
+            Err(problem) => problem,
+        };
+        if let Some(default) = default {
+            return Ok(Self { value: Arc::new(default), problem: Some(problem) });
+        }
+        let why = match problem {
+            ConfigurationProblem::Refused(reason) => RecipeError::Refused { reason: reason.into() },
+            _ => RecipeError::Unreadable,
+        };
+        Err(Error::Recipe { why, at: At::new("open", path) })
+    }
+}
+
+/// The outcome of the read with which a configuration starts.
+enum FirstRead {
+    /// The node's data, or `None` if the node is missing.
+    Done(Option<NodeData>),
+    /// No server could be reached.
+    Unreachable,
+}
+
+/// Reads the node without a callback, because the calling thread may be the event thread.
+fn read_first(watch: &DataWatch, client: &Client, may_start_unread: bool) -> Result<FirstRead> {
+    if may_start_unread && !client.state().is_connected() {
+        return Ok(FirstRead::Unreachable);
+    }
+    match watch.recv() {
+        Err(error) if may_start_unread && error.is_transient() => Ok(FirstRead::Unreachable),
+        node => node.map(FirstRead::Done),
+    }
+}
+
+/// Converts an error that the watch has reported.
+fn problem_of(error: Error) -> ConfigurationProblem {
+    if matches!(error, Error::TooLarge { .. }) || error.code() == Some(Code::NoAuth) {
+        ConfigurationProblem::Unreadable(error)
+    } else {
+        ConfigurationProblem::Ended(error)
+    }
+}
+
+/// Identifies one version of the node's data. A missing node has no mark.
 fn mark(node: Option<&NodeData>) -> Option<Mark> {
     node.map(|node| Mark::of_data(&node.stat))
 }
@@ -335,11 +374,19 @@ fn parse<T>(
     read(&node.data).map_err(ConfigurationProblem::Refused)
 }
 
+fn parse_catching_panic<T>(
+    node: Option<NodeData>,
+    read: &mut impl FnMut(&[u8]) -> Result<T, String>,
+) -> Result<T, ConfigurationProblem> {
+    catch_unwind(AssertUnwindSafe(|| parse(node, read)))
+        .unwrap_or_else(|_| Err(ConfigurationProblem::Refused("the parser panicked".into())))
+}
+
 impl<T> Clone for Configuration<T> {
     fn clone(&self) -> Self {
         Self {
             shared: self.shared.clone(),
-            following: self.following.clone(),
+            watch: self.watch.clone(),
             path: self.path.clone(),
             client: self.client.clone(),
             is_legacy: self.is_legacy,
