@@ -5,10 +5,10 @@
 //! <path>/lock-delay                       persistent, "<fence in hex> <milliseconds>", while held
 //! ```
 //!
-//! When a holder fails, all that ZooKeeper shows is that its node is gone. It shows the same after
-//! a normal release. To tell the two apart something has to outlive the session: a marker, which
-//! the holder creates before it acts, and deletes in the same transaction that releases the lock.
-//! The next holder knows from a marker that is still there that the one before it failed.
+//! When a holder fails, ZooKeeper only shows that its node is gone, as it does after a normal
+//! release. A persistent *marker* tells the two cases apart. The holder creates the marker before
+//! it acts, and deletes the marker in the transaction that releases the lock. So if the next holder
+//! finds a marker, the previous holder has failed.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -91,16 +91,24 @@ use crate::recipes::lock::queue::LockQueue;
 pub struct DelayedLock {
     queue: LockQueue,
     delay: Duration,
-    found: Arc<Mutex<Option<Found>>>,
+    last_seen: Arc<Mutex<Option<SeenMarker>>>,
 }
 
-/// The marker of a failed holder, as it was found last.
+/// A marker that a failed holder has left.
 #[derive(Clone, Copy)]
-struct Found {
-    /// The transaction that wrote it.
+struct SeenMarker {
+    /// The transaction that wrote the marker.
     mzxid: i64,
     /// When this handle first knew that the holder was gone.
-    since: Instant,
+    delay_start: Instant,
+}
+
+/// The outcome of one attempt to write the marker.
+enum MarkerWrite {
+    Written,
+    LockLost,
+    /// The marker is not in the state that the write expected.
+    Conflict,
 }
 
 impl DelayedLock {
@@ -112,7 +120,7 @@ impl DelayedLock {
         let queue = lock.borrow().clone().queue();
         let queue =
             LockQueue { target: queue.target.with_own_cancel(), record: Some(MARKER), ..queue };
-        Self { queue, delay, found: Arc::default() }
+        Self { queue, delay, last_seen: Arc::default() }
     }
 
     /// Returns the lock's path.
@@ -159,76 +167,104 @@ impl DelayedLock {
     fn acquire_by(&self, call: &Call<'_>) -> Result<DelayedGuard> {
         self.queue.while_held(call, |hold| {
             let mut guard = DelayedGuard::new(hold, self);
-            if !self.mark(&mut guard, call)? {
+            guard.marker_owner = MarkerOwner::Unknown;
+            if !self.claim_marker(&guard, call)? {
                 return Ok(None);
             }
-            guard.marked = Marked::Yes;
-            // The hold may have been lost while this waited for the end of a delay.
-            Ok(guard.is_held().then_some(guard))
+            guard.marker_owner = MarkerOwner::ThisGuard;
+            // The lock may have been lost during the delay.
+            if guard.is_held() { Ok(Some(guard)) } else { Ok(None) }
         })
     }
 
-    /// Waits for the end of the delay if a failed holder left its marker, and creates the marker of
-    /// this one. `false` if the lock was lost meanwhile.
-    fn mark(&self, guard: &mut DelayedGuard, call: &Call<'_>) -> Result<bool> {
-        // By now no earlier holder is left.
-        let since = Instant::now();
-        let session = guard.hold.session().clone();
-        let (node, marker) = (guard.hold.path().to_owned(), guard.marker.clone());
-        let own = guard.text.clone();
-        let text = &*own;
-        // If this succeeds, the server has confirmed that the lock is held.
-        let held = || Transaction::new().check(node.as_str(), Version::Any);
-        let write = |change| call.auxiliary().write(&session, change, Repeat::Idempotent);
-        guard.marked = Marked::Maybe;
+    /// Writes the marker of `guard`, after the delay if a failed holder has left a marker. Returns
+    /// false if the lock was lost meanwhile.
+    fn claim_marker(&self, guard: &DelayedGuard, call: &Call<'_>) -> Result<bool> {
+        let acquired_at = Instant::now();
         loop {
-            let acl = self.queue.target.acl.iter().cloned();
-            let create = op::Create::new(&*marker).data(text).acl(acl);
-            match write(held().op(create)) {
-                Ok(_) => return Ok(true),
-                Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => return Ok(false),
-                Err(error) if error.is_node_exists() => {}
-                Err(error) => return Err(error),
+            let mut outcome = self.create_marker(guard, call)?;
+            if let MarkerWrite::Conflict = outcome {
+                outcome = self.replace_marker(guard, acquired_at, call)?;
             }
-            let read = |watcher| op::GetData::new(&*marker).watcher(watcher);
-            let ((found, stat), watch) = match call.watch(&session, read) {
-                Err(error) if error.is_no_node() => continue,
-                read => read?,
-            };
-            if found == text.as_bytes() {
-                return Ok(true);
-            }
-            // If somebody has deleted the node, the marker may be that of a later holder, which was
-            // not gone at `since`.
-            if !call.exists(&session, &node)?.exists() {
-                return Ok(false);
-            }
-            let since = self.gone_since(stat.mzxid, since);
-            // An unreadable marker still says that there is to be a delay.
-            let until = Deadline(since.checked_add(delay_in(&found).unwrap_or(self.delay)));
-            if !until.is_over() {
-                call.check_may_wait()?;
-            }
-            if call.wait_for_until(&[&watch], until)? != WakeReason::Time {
-                continue;
-            }
-            let version = stat.version;
-            match write(held().set_data(&*marker, text, version)) {
-                Ok(_) => return Ok(true),
-                Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => return Ok(false),
-                Err(Error::Transaction { code: Code::BadVersion | Code::NoNode, .. }) => {}
-                Err(error) => return Err(error),
+            match outcome {
+                MarkerWrite::Written => return Ok(true),
+                MarkerWrite::LockLost => return Ok(false),
+                MarkerWrite::Conflict => {}
             }
         }
     }
 
-    /// When the holder that wrote this marker was gone, as far as this handle knows; `now` at the
-    /// latest. Remembered, or a client that only tries, or gives up early, would never see the end
-    /// of the delay.
-    fn gone_since(&self, mzxid: i64, now: Instant) -> Instant {
-        let mut found = self.found.lock();
-        let known = found.filter(|found| found.mzxid == mzxid);
-        found.insert(known.unwrap_or(Found { mzxid, since: now })).since
+    fn create_marker(&self, guard: &DelayedGuard, call: &Call<'_>) -> Result<MarkerWrite> {
+        let acl = self.queue.target.acl.iter().cloned();
+        let create = op::Create::new(&*guard.marker_path).data(&*guard.marker_data).acl(acl);
+        let create = guard.check_held().op(create);
+        match call.auxiliary().write(guard.session(), create, Repeat::Idempotent) {
+            Ok(_) => Ok(MarkerWrite::Written),
+            Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
+                Ok(MarkerWrite::LockLost)
+            }
+            Err(error) if error.is_node_exists() => Ok(MarkerWrite::Conflict),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Waits for the delay that an existing marker asks for, and then overwrites the marker.
+    fn replace_marker(
+        &self,
+        guard: &DelayedGuard,
+        acquired_at: Instant,
+        call: &Call<'_>,
+    ) -> Result<MarkerWrite> {
+        let session = guard.session();
+        let read = |watcher| op::GetData::new(&*guard.marker_path).watcher(watcher);
+        let ((data, stat), watch) = match call.watch(session, read) {
+            Err(error) if error.is_no_node() => return Ok(MarkerWrite::Conflict),
+            read => read?,
+        };
+        // An earlier attempt has written the marker, and lost its reply.
+        if data == guard.marker_data.as_bytes() {
+            return Ok(MarkerWrite::Written);
+        }
+        // If somebody has deleted our node, the marker may belong to a later holder. That holder's
+        // delay must not be counted from `acquired_at`.
+        if !call.exists(session, guard.path())?.exists() {
+            return Ok(MarkerWrite::LockLost);
+        }
+        // If the marker cannot be parsed, this handle's own delay applies.
+        let delay = parse_delay(&data).unwrap_or(self.delay);
+        let delay_end = Deadline(self.delay_start(stat.mzxid, acquired_at).checked_add(delay));
+        if !delay_end.is_over() {
+            call.check_may_wait()?;
+        }
+        if call.wait_for_until(&[&watch], delay_end)? != WakeReason::Time {
+            return Ok(MarkerWrite::Conflict);
+        }
+        let set =
+            guard.check_held().set_data(&*guard.marker_path, &*guard.marker_data, stat.version);
+        match call.auxiliary().write(session, set, Repeat::Idempotent) {
+            Ok(_) => Ok(MarkerWrite::Written),
+            Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
+                Ok(MarkerWrite::LockLost)
+            }
+            Err(Error::Transaction { code: Code::BadVersion | Code::NoNode, .. }) => {
+                Ok(MarkerWrite::Conflict)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns when the delay of the marker `mzxid` began: at `acquired_at`, unless this handle has
+    /// seen the marker before. Otherwise a caller that only tries, or gives up early, would never
+    /// reach the end of the delay.
+    fn delay_start(&self, mzxid: i64, acquired_at: Instant) -> Instant {
+        let mut last_seen = self.last_seen.lock();
+        match *last_seen {
+            Some(seen) if seen.mzxid == mzxid => seen.delay_start,
+            _ => {
+                *last_seen = Some(SeenMarker { mzxid, delay_start: acquired_at });
+                acquired_at
+            }
+        }
     }
 }
 
@@ -239,26 +275,32 @@ impl DelayedLock {
 #[must_use = "dropping the guard releases the lock"]
 pub struct DelayedGuard {
     hold: Hold,
-    /// The path of the marker.
-    marker: Arc<str>,
+    marker_path: Arc<str>,
     /// The marker's data, which no other guard writes.
-    text: Box<str>,
-    marked: Marked,
+    marker_data: Box<str>,
+    marker_owner: MarkerOwner,
 }
 
-/// Whether the marker is that of a guard.
-enum Marked {
-    No,
-    /// A request that writes it may have been sent.
-    Maybe,
-    Yes,
+/// Whose marker exists, as far as a guard knows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MarkerOwner {
+    /// There is no marker, or it belongs to another holder.
+    NotThisGuard,
+    /// The guard may have sent a request that writes its marker.
+    Unknown,
+    ThisGuard,
 }
 
 impl DelayedGuard {
     fn new(hold: Hold, lock: &DelayedLock) -> Self {
-        let marker = lock.queue.target.below(MARKER).into();
-        let text = format!("{:x} {}", hold.fence(), lock.delay.as_millis()).into();
-        Self { hold, marker, text, marked: Marked::No }
+        let marker_path = lock.queue.target.below(MARKER).into();
+        let marker_data = format!("{:x} {}", hold.fence(), lock.delay.as_millis()).into();
+        Self { hold, marker_path, marker_data, marker_owner: MarkerOwner::NotThisGuard }
+    }
+
+    /// Begins a transaction that succeeds only while the guard's node exists.
+    fn check_held(&self) -> Transaction<'_> {
+        Transaction::new().check(self.hold.path(), Version::Any)
     }
 
     /// Releases the lock, with no delay for the next holder, and waits for the server to confirm
@@ -273,17 +315,18 @@ impl DelayedGuard {
         let session = self.hold.session().clone();
         let node = self.hold.path().to_owned();
         let call = session.new_call("release", &node).retry_until_deadline();
-        let released =
-            call.run(|call| unless_silent(&session, call, |call| self.open(&session, &node, call)));
-        // If this fails, the drop goes on in the background.
+        let released = call.run(|call| {
+            unless_silent(&session, call, |call| self.delete_nodes(&session, &node, call))
+        });
+        // After an error, the drop of the guard continues the release in the background.
         released.map_err(Error::continued)
     }
 
-    fn open(&mut self, session: &Session, node: &str, call: &Call<'_>) -> Result<()> {
-        let open = opening(&self.marker, node);
-        let left = match call.auxiliary().write(session, open, Repeat::Idempotent) {
+    fn delete_nodes(&mut self, session: &Session, node: &str, call: &Call<'_>) -> Result<()> {
+        let release = release_transaction(&self.marker_path, node);
+        let released = match call.auxiliary().write(session, release, Repeat::Idempotent) {
             Ok(_) => Ok(()),
-            // An attempt whose reply was lost has deleted both, and the marker may be that of the
+            // An attempt that lost its reply has deleted both nodes, and any marker belongs to the
             // next holder. Or somebody has deleted the marker by hand.
             Err(error) if error.is_no_node() && error.applied() == Applied::Unknown => {
                 self.hold.leave(call).map_err(Error::unsure)
@@ -294,9 +337,9 @@ impl DelayedGuard {
             Err(error) if error.is_no_node() => Err(call.error(RecipeError::NotHeld)),
             Err(error) => return Err(error),
         };
-        self.marked = Marked::No;
+        self.marker_owner = MarkerOwner::NotThisGuard;
         self.hold.disarm();
-        left
+        released
     }
 }
 
@@ -310,60 +353,69 @@ impl Deref for DelayedGuard {
 
 impl Drop for DelayedGuard {
     fn drop(&mut self) {
-        let text = match self.marked {
-            Marked::No => return,
-            Marked::Maybe => Some(self.text.clone()),
-            Marked::Yes => None,
-        };
+        if self.marker_owner == MarkerOwner::NotThisGuard {
+            return;
+        }
         self.hold.disarm();
-        let (background, node) = (Background::of(self.hold.session()), self.hold.path().into());
-        match text {
-            Some(text) => open_if_own(&background, node, self.marker.clone(), text),
-            None => open_in_background(&background, node, self.marker.clone()),
+        let background = Background::of(self.hold.session());
+        let node = self.hold.path().to_owned();
+        let marker = self.marker_path.clone();
+        if self.marker_owner == MarkerOwner::ThisGuard {
+            release_in_background(&background, node, marker);
+        } else {
+            release_after_reading_marker(&background, node, marker, self.marker_data.clone());
         }
     }
 }
 
-/// Deletes the marker and the holder's node: both, or neither if the lock was lost. No other client
-/// writes the marker while that node exists.
-fn opening(marker: &str, node: &str) -> Transaction<'static> {
+/// Returns the transaction that deletes the marker and the holder's node. It deletes neither if the
+/// lock was lost. No other client writes the marker while the holder's node exists.
+fn release_transaction(marker: &str, node: &str) -> Transaction<'static> {
     Transaction::new().delete(marker.to_owned(), Version::Any).delete(node.to_owned(), Version::Any)
 }
 
-/// The same in the background.
-fn open_in_background(background: &Background, node: String, marker: Arc<str>) {
-    // It may be sent twice: once the holder's node is gone, the transaction does nothing.
-    background.commit(opening(&marker, &node), |background, opened| match opened {
+/// Deletes the marker and the holder's node in the background.
+fn release_in_background(background: &Background, node: String, marker: Arc<str>) {
+    // The transaction may be sent twice: once the holder's node is gone, it does nothing.
+    background.commit(release_transaction(&marker, &node), |background, result| match result {
         Ok(_) => {}
         Err(ref error) if error.code() == Some(Code::NoAuth) => {
-            background.continue_after(opened, |again| open_in_background(again, node, marker));
+            background.continue_after(result, |again| release_in_background(again, node, marker));
         }
-        // One of the two is gone already. Delete at least the node.
+        // The marker or the node is gone already. The node must go in any case.
         Err(_) => background.delete(node),
     });
 }
 
-/// The same if the marker has this `text`. The request that writes it may have been abandoned and
-/// still be in a queue. The `sync` is answered after it, and then the marker is read.
+/// Deletes the holder's node in the background, and the marker too if it has `own_data`. The write
+/// of the marker may still be in flight, but the read follows a `sync`, and so sees its result.
 ///
-/// A marker that this client may not read stays: it may be that of a failed holder. To wait for the
-/// permission instead could block the lock for good.
-fn open_if_own(background: &Background, node: String, marker: Arc<str>, text: Box<str>) {
-    background.read(op::GetData::new(marker.to_string()), move |background, found| match found {
-        Ok((found, _)) if found == text.as_bytes() => open_in_background(background, node, marker),
+/// A marker that this client may not read stays, because it may belong to a failed holder. Waiting
+/// for the permission could block the lock for ever.
+fn release_after_reading_marker(
+    background: &Background,
+    node: String,
+    marker: Arc<str>,
+    own_data: Box<str>,
+) {
+    background.read(op::GetData::new(marker.to_string()), move |background, read| match read {
+        Ok((data, _)) if data == own_data.as_bytes() => {
+            release_in_background(background, node, marker)
+        }
         _ => background.delete(node),
     });
 }
 
-/// The delay that a marker asks for.
-fn delay_in(marker: &[u8]) -> Option<Duration> {
+/// Returns the delay that a marker's data asks for.
+fn parse_delay(marker: &[u8]) -> Option<Duration> {
     let (_, ms) = std::str::from_utf8(marker).ok()?.split_once(' ')?;
     // `Duration::MAX` has more milliseconds than fit into 64 bits.
     let ms: u128 = ms.parse().ok()?;
     Some(Duration::from_millis(u64::try_from(ms).unwrap_or(u64::MAX)))
 }
 
-/// Curator takes every child for a contender. This name sorts behind all real ones.
+/// The name of the marker. Curator treats every child as a contender, so this name sorts behind all
+/// real contenders.
 const MARKER: &str = "lock-delay";
 
 impl fmt::Debug for DelayedLock {
@@ -387,9 +439,9 @@ mod tests {
 
     #[test]
     fn marker_says_how_long_and_junk_says_nothing() {
-        assert_eq!(delay_in(b"10000002c 1500"), Some(Duration::from_millis(1_500)));
+        assert_eq!(parse_delay(b"10000002c 1500"), Some(Duration::from_millis(1_500)));
         for junk in [&b""[..], b"10000002c", b"10000002c -1", b"a b c", b"\xff 1"] {
-            assert_eq!(delay_in(junk), None, "{junk:?}");
+            assert_eq!(parse_delay(junk), None, "{junk:?}");
         }
     }
 }

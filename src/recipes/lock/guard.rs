@@ -14,7 +14,7 @@ use crate::error::{Error, RecipeError, Result};
 use crate::io::session_lease::Loss;
 use crate::recipes::common::held_node::HeldNode;
 use crate::recipes::common::protected_node::ProtectedNode;
-use crate::recipes::lock::hand_over::Place;
+use crate::recipes::lock::hand_over::SiblingHandle;
 use crate::recipes::lock::revocation::Revocation;
 use crate::recipes::lock::sequencer::Sequencer;
 
@@ -45,19 +45,25 @@ use crate::recipes::lock::sequencer::Sequencer;
 ///   its calls finds the node gone.
 pub struct Hold {
     own_node: ProtectedNode,
-    /// Its czxid is also the fence, except for a downgraded writer.
+    /// Tracks the loss of the node. Its czxid is also the fence, except for a downgraded writer.
     held: Box<HeldNode>,
-    released: bool,
-    /// Its place among the contenders of this client.
-    pub(super) place: Option<Box<Place>>,
+    /// Whether the drop leaves the node alone.
+    is_disarmed: bool,
+    /// The registration through which contenders of this client hand the lock over.
+    pub(super) sibling: Option<Box<SiblingHandle>>,
     report: HoldReport,
 }
 
 impl Hold {
     pub(crate) fn new(own_node: ProtectedNode) -> Self {
         let held = HeldNode::new(&own_node.session, &own_node.path, own_node.fence);
-        let (held, report) = (Box::new(held), HoldReport::default());
-        Self { own_node, held, released: false, place: None, report }
+        Self {
+            own_node,
+            held: Box::new(held),
+            is_disarmed: false,
+            sibling: None,
+            report: HoldReport::default(),
+        }
     }
 
     /// Reports to the monitors that the wait has ended with this hold.
@@ -65,20 +71,21 @@ impl Hold {
         self.report = wait.acquired(self.session(), self.fence(), self.held.deletion());
     }
 
-    /// The same hold, whose node was created by the transaction `czxid` in place of an earlier
-    /// node, and keeps the fence of that one.
-    pub(crate) fn in_place(mut self, czxid: i64) -> Self {
+    /// Sets the czxid of a node that has replaced an earlier node. The fence stays the czxid of the
+    /// earlier node.
+    pub(crate) fn with_czxid(mut self, czxid: i64) -> Self {
         *self.held = HeldNode::new(self.session(), self.path(), czxid);
         self
     }
 
-    /// Forgets the losses so far: the session has survived them, and the node was not held yet.
+    /// Forgets earlier silences of the session. The session has survived them, and the lock was not
+    /// held at the time.
     pub(crate) fn refresh(&mut self) {
         self.own_node.session = self.own_node.session.refreshed();
         self.held.session = self.own_node.session.clone();
     }
 
-    /// Deletes the node, unless it is gone. After an error, that continues in the background.
+    /// Deletes the node, unless it is gone. After an error, the delete continues in the background.
     pub(crate) fn leave(&mut self, call: &Call<'_>) -> Result<()> {
         self.disarm();
         match self.own_node.delete(call) {
@@ -198,43 +205,52 @@ impl Hold {
 
     /// Keeps the drop from releasing anything.
     pub(crate) fn disarm(&mut self) {
-        (self.released, self.place) = (true, None);
+        self.is_disarmed = true;
+        self.sibling = None;
     }
 
     /// Deletes the node and waits for the server to confirm it.
     pub(crate) fn release(self, op: &'static str) -> Result<()> {
         let deadline = self.session().call_deadline();
-        self.release_by(deadline, op)
+        self.release_until(deadline, op)
     }
 
-    /// Releases one hold after the other, in the time of one call. Returns the first error; after
-    /// that time the other holds are released in the background.
+    /// Releases one hold after the other, all within one call timeout, and returns the first error.
+    /// After the timeout, the remaining holds are released in the background.
     pub(crate) fn release_all(holds: impl IntoIterator<Item = Self>) -> Result<()> {
         let mut holds = holds.into_iter().peekable();
-        let first = holds.peek().map(|first| first.session().call_deadline());
-        // An error does not end it.
-        let released: Vec<_> = holds
-            .map(|hold| hold.release_by(first.unwrap_or(Deadline::NEVER), "release"))
-            .collect();
-        let is_partly = released.iter().any(Result::is_ok);
-        let all: Result<()> = released.into_iter().collect();
-        all.map_err(|error| if is_partly { error.unsure() } else { error })
+        let Some(first) = holds.peek() else { return Ok(()) };
+        let deadline = first.session().call_deadline();
+        let mut is_any_released = false;
+        let mut first_error = None;
+        for hold in holds {
+            match hold.release_until(deadline, "release") {
+                Ok(()) => is_any_released = true,
+                Err(error) => first_error = first_error.or(Some(error)),
+            }
+        }
+        match first_error {
+            None => Ok(()),
+            Some(error) if is_any_released => Err(error.unsure()),
+            Some(error) => Err(error),
+        }
     }
 
-    fn release_by(mut self, deadline: Deadline, op: &'static str) -> Result<()> {
-        let place = self.place.take();
+    fn release_until(mut self, deadline: Deadline, op: &'static str) -> Result<()> {
+        let sibling = self.sibling.take();
         self.disarm();
         let node = &self.own_node;
-        let hand_over = |call: &Call<'_>| place.is_some_and(|place| place.hand_over(node, call));
+        let hand_over =
+            |call: &Call<'_>| sibling.is_some_and(|sibling| sibling.try_hand_over(node, call));
         self.report.release(|| node.release(deadline, op, hand_over))
     }
 }
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        match self.place.take() {
-            Some(place) => place.release_in_background(&self.own_node),
-            None if self.released => {}
+        match self.sibling.take() {
+            Some(sibling) => sibling.release_in_background(&self.own_node),
+            None if self.is_disarmed => {}
             None => self.own_node.delete_in_background(),
         }
     }

@@ -1,17 +1,23 @@
-//! Passing a lock from one contender of a client to the next, without a watch or a listing.
+//! Passes a lock from one contender of a client to the next, without a watch or a listing.
 //!
-//! Each contender keeps its own node, number and fence, so other clients see no difference.
+//! *Siblings* are contenders of one client at one path, with the same role and on the same
+//! connection. Each sibling has its own node, number and fence, so other clients see no difference.
 //!
-//! * **Who is next?** The server numbers the nodes without gaps. If the previous number is that of
-//!   a contender of this client, nobody is in between. Otherwise a listing shows it.
-//! * **The release** is one transaction, which deletes the holder's node and checks the next one.
-//!   If it succeeds, the next contender is first in line: nobody was before the holder, and a new
-//!   node never gets an earlier place. A restore can bring one back, so all of this counts only
-//!   within one connection.
-//! * **Everything else** ends the wait, and the contender asks the servers: its predecessor gives
-//!   up, the transaction fails, or the client reconnects.
-//! * **An operator** may delete the holder's node, which only a watch reports. So the next
-//!   contender sets one as soon as the lock has been held for [`UNWATCHED`].
+//! 1. Each sibling registers under the sequence number of its node. The server assigns the numbers
+//!    without gaps. So if a sibling has the previous number, that sibling is the predecessor.
+//!    Otherwise a listing shows who the predecessor is.
+//! 2. A contender whose predecessor is a sibling signs up as its *successor*, and waits in memory.
+//! 3. The holder releases the lock with one transaction, which deletes the holder's node and checks
+//!    that the successor's node exists.
+//! 4. If the transaction succeeds, the successor holds the lock: no node was before the holder's,
+//!    and a new node never gets a lower number. A restore can bring an old node back, but it also
+//!    breaks the connection. That is why siblings must be on the same connection.
+//!
+//! In every other case the successor stops waiting and lists the contenders: if its predecessor
+//! gives up, if the transaction fails, or if the client reconnects.
+//!
+//! An operator may delete the holder's node, and only a watch reports that. So the successor sets a
+//! watch once the lock has been held for [`WATCH_DELAY`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,166 +43,236 @@ use crate::recipes::common::protected_node::ProtectedNode;
 use crate::recipes::common::target::Target;
 use crate::recipes::common::waitable::Waitable;
 use crate::recipes::lock::role::Role;
-use crate::recipes::lock::who_holds::{Contender, EXCLUSIVE};
+use crate::recipes::lock::who_holds::{ContenderName, EXCLUSIVE};
 
-/// The contenders of one client at one path.
-#[derive(Default)]
-struct Contenders {
-    by_number: Mutex<BTreeMap<i32, Arc<Entry>>>,
-    /// How many have no number yet. Only the change to 0 wakes the waiters.
-    creating: Waitable<usize>,
+/// A contender whose node is being created, so that it has no sequence number yet.
+pub(crate) struct PendingSibling {
+    siblings: Siblings,
 }
 
-/// What a new contender knows of the others in its client, from before its create.
-pub(crate) struct Siblings {
-    contenders: Arc<Registered<Contenders>>,
-    role: Role,
-    connection: u64,
-    is_creating: bool,
-}
-
-/// A contender's place among its siblings. Dropping it wakes the next one.
-pub(crate) struct Place {
+/// A contender's registration among its siblings. Dropping it wakes the contender's successor.
+pub(crate) struct SiblingHandle {
     siblings: Siblings,
     number: i32,
-    entry: Arc<Entry>,
+    own: Arc<Sibling>,
 }
 
-/// What siblings see of a contender.
-struct Entry {
-    name: Arc<str>,
-    role: Role,
-    connection: u64,
-    state: Waitable<State>,
-}
-
-struct State {
-    stage: Stage,
-    /// The sibling that waits for this one. It does not change once the release has begun.
-    next: Option<Arc<str>>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
-    Waiting,
-    Holding { since: Instant },
-    Releasing,
-    HandedOver,
-    Left,
-}
-
-/// How a wait for a sibling has ended.
+/// How the wait for a predecessor has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Waited {
-    /// The own node exists, and is first in line.
-    First,
-    /// The predecessor is no sibling, or it holds the lock for long.
+pub(crate) enum SiblingWait {
+    /// The predecessor has passed the lock on: the caller's node exists and is first in line.
+    HandedOver,
+    /// The predecessor is not a sibling, or has held the lock for [`WATCH_DELAY`].
     MustWatch,
     /// Only a listing can show who is first.
     MustList,
 }
 
-impl Siblings {
-    /// `None` for readers, which do not hold one after the other.
-    pub(crate) fn of(target: &Target, role: Role) -> Option<Self> {
-        (role != Role::Reader).then(|| {
-            let contenders = target.shared_state::<Contenders>();
-            *contenders.creating.lock() += 1;
-            Self {
-                contenders,
-                role,
-                connection: target.client.shared().connection(),
-                is_creating: true,
-            }
-        })
+/// All contenders of one client at one path, except readers.
+#[derive(Default)]
+struct LocalContenders {
+    by_number: Mutex<BTreeMap<i32, Arc<Sibling>>>,
+    /// The number of [`PendingSibling`]s. Only the change to 0 wakes the waiters.
+    pending: Waitable<usize>,
+}
+
+/// The local contenders that have one role and one connection.
+#[derive(Clone)]
+struct Siblings {
+    contenders: Arc<Registered<LocalContenders>>,
+    role: Role,
+    connection: u64,
+}
+
+/// The part of a contender that its siblings can see.
+struct Sibling {
+    /// The name of the contender's node.
+    name: Arc<str>,
+    role: Role,
+    connection: u64,
+    state: Waitable<SiblingState>,
+}
+
+struct SiblingState {
+    stage: SiblingStage,
+    /// The node name of the sibling that waits for this contender. It does not change once the
+    /// release has begun.
+    successor: Option<Arc<str>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SiblingStage {
+    Waiting,
+    Holding {
+        since: Instant,
+    },
+    /// The transaction that hands the lock over is in flight.
+    Releasing,
+    HandedOver,
+    /// The contender has released the lock or given up, without a hand-over.
+    Left,
+}
+
+impl PendingSibling {
+    /// Announces a new contender. Returns `None` for a reader, because readers share the lock and
+    /// have nothing to hand over.
+    pub(crate) fn announce(target: &Target, role: Role) -> Option<Self> {
+        if role == Role::Reader {
+            return None;
+        }
+        let contenders = target.shared_state::<LocalContenders>();
+        *contenders.pending.lock() += 1;
+        let connection = target.client.shared().connection();
+        Some(Self { siblings: Siblings { contenders, role, connection } })
     }
 
-    /// Whether a new node will probably follow that of a sibling.
-    pub(crate) fn are_in_line(&self) -> bool {
-        let Contenders { by_number, creating } = &**self.contenders;
-        let are_creating = *creating.lock() > 1;
-        are_creating || by_number.lock().values().next_back().is_some_and(|it| self.includes(it))
+    /// Whether the predecessor of this contender will probably be a sibling.
+    pub(crate) fn is_likely_behind_sibling(&self) -> bool {
+        let contenders = &self.siblings.contenders;
+        if *contenders.pending.lock() > 1 {
+            return true;
+        }
+        let by_number = contenders.by_number.lock();
+        by_number.values().next_back().is_some_and(|last| self.siblings.includes(last))
     }
 
-    /// Adds the contender with the node `name`. `None` if its number says nothing of its place.
-    pub(crate) fn join(mut self, name: &str) -> Option<Box<Place>> {
-        let number = number_of(name)?;
-        let (role, connection) = (self.role, self.connection);
-        let state = Waitable::new(State { stage: Stage::Waiting, next: None });
-        let entry = Arc::new(Entry { name: name.into(), role, connection, state });
-        self.contenders.by_number.lock().insert(number, entry.clone());
-        self.end_create();
-        self.get(number + 1).inspect(|next| next.state.waiters.wake_all());
-        Some(Box::new(Place { siblings: self, number, entry }))
+    /// Registers the contender under the number in its node's `name`. Returns `None` if the number
+    /// is exhausted, because such a number does not show the order.
+    pub(crate) fn register(self, name: &str) -> Option<Box<SiblingHandle>> {
+        let number = valid_number(name)?;
+        let siblings = self.siblings.clone();
+        let own = Arc::new(Sibling {
+            name: name.into(),
+            role: siblings.role,
+            connection: siblings.connection,
+            state: Waitable::new(SiblingState { stage: SiblingStage::Waiting, successor: None }),
+        });
+        siblings.contenders.by_number.lock().insert(number, own.clone());
+        drop(self);
+        // The sibling with the next number may be waiting for this registration.
+        if let Some(next) = siblings.get(number + 1) {
+            next.state.waiters.wake_all();
+        }
+        Some(Box::new(SiblingHandle { siblings, number, own }))
     }
+}
 
-    fn end_create(&mut self) {
-        if std::mem::take(&mut self.is_creating) {
-            let mut creating = self.contenders.creating.lock();
-            *creating -= 1;
-            if *creating == 0 {
-                self.contenders.creating.waiters.wake_all();
-            }
+impl Drop for PendingSibling {
+    fn drop(&mut self) {
+        let pending = &self.siblings.contenders.pending;
+        let mut count = pending.lock();
+        *count -= 1;
+        if *count == 0 {
+            pending.waiters.wake_all();
+        }
+    }
+}
+
+/// The successor's side of a hand-over.
+impl SiblingHandle {
+    /// Waits for the contender with the previous number, if that contender is a sibling.
+    pub(crate) fn wait_for_previous(
+        &self,
+        session: &Session,
+        call: &Call<'_>,
+    ) -> Result<SiblingWait> {
+        match self.find_previous(call)? {
+            Some(previous) => self.wait_as_successor(&previous, session, call),
+            None => Ok(SiblingWait::MustList),
         }
     }
 
-    /// Roles differ in whom they wait for, so the turn of one proves nothing for another.
-    fn includes(&self, entry: &Entry) -> bool {
-        entry.role == self.role && entry.connection == self.connection
-    }
-
-    fn get(&self, number: i32) -> Option<Arc<Entry>> {
-        self.contenders.by_number.lock().get(&number).filter(|entry| self.includes(entry)).cloned()
-    }
-}
-
-impl Drop for Siblings {
-    fn drop(&mut self) {
-        self.end_create();
-    }
-}
-
-impl Place {
-    /// Waits for the sibling with the previous number, if there is one.
-    pub(crate) fn wait_for_previous(&self, session: &Session, call: &Call<'_>) -> Result<Waited> {
-        // Its thread may not have seen the reply to its create yet.
-        let creating = &self.siblings.contenders.creating;
-        let find = || {
-            let are_all_known = *creating.lock() == 0;
-            self.siblings.get(self.number - 1).map(Some).or(are_all_known.then_some(None))
-        };
-        let lists = [&creating.waiters, &self.entry.state.waiters];
-        let previous = call.sleep(&lists, Deadline::after(UNWATCHED), find)?.flatten();
-        previous.map_or(Ok(Waited::MustList), |previous| self.wait(&previous, session, call))
-    }
-
-    /// Waits for the `predecessor` that a listing has shown, if it is a sibling.
+    /// Waits for the `predecessor` that a listing has shown, if that contender is a sibling.
     pub(crate) fn wait_for(
         &self,
         predecessor: &str,
         session: &Session,
         call: &Call<'_>,
-    ) -> Result<Waited> {
-        match number_of(predecessor).and_then(|number| self.siblings.get(number)) {
-            Some(sibling) if *sibling.name == *predecessor => self.wait(&sibling, session, call),
-            _ => Ok(Waited::MustWatch),
+    ) -> Result<SiblingWait> {
+        match valid_number(predecessor).and_then(|number| self.siblings.get(number)) {
+            Some(sibling) if *sibling.name == *predecessor => {
+                self.wait_as_successor(&sibling, session, call)
+            }
+            _ => Ok(SiblingWait::MustWatch),
         }
     }
 
-    /// Records that this contender holds the lock.
-    pub(crate) fn claim(&self) {
-        self.entry.state.change(|state| state.stage = Stage::Holding { since: Instant::now() });
+    /// Returns the sibling with the previous number. That sibling's thread may not have seen the
+    /// reply to its create yet, so this waits briefly while any sibling is pending.
+    fn find_previous(&self, call: &Call<'_>) -> Result<Option<Arc<Sibling>>> {
+        let pending = &self.siblings.contenders.pending;
+        let mut previous = None;
+        let is_decided = || {
+            // The count is read first, because a sibling registers before it lowers the count.
+            let are_all_registered = *pending.lock() == 0;
+            previous = self.siblings.get(self.number - 1);
+            if previous.is_some() || are_all_registered { Some(()) } else { None }
+        };
+        let waiters = [&pending.waiters, &self.own.state.waiters];
+        call.sleep(&waiters, Deadline::after(WATCH_DELAY), is_decided)?;
+        Ok(previous)
     }
 
-    /// Deletes `node` and passes the lock on. Returns false if the caller has to delete the node.
-    pub(crate) fn hand_over(self, node: &ProtectedNode, call: &Call<'_>) -> bool {
-        let Some(release) = self.begin_release(node) else { return false };
-        match call.auxiliary().write(&node.session, release, Repeat::Idempotent) {
+    fn wait_as_successor(
+        &self,
+        predecessor: &Sibling,
+        session: &Session,
+        call: &Call<'_>,
+    ) -> Result<SiblingWait> {
+        predecessor.set_successor(&self.own.name);
+        let waited = self.wait_for_release(predecessor, session, call);
+        predecessor.remove_successor(&self.own.name);
+        waited
+    }
+
+    fn wait_for_release(
+        &self,
+        predecessor: &Sibling,
+        session: &Session,
+        call: &Call<'_>,
+    ) -> Result<SiblingWait> {
+        loop {
+            let state = predecessor.state.lock();
+            let stage = state.stage;
+            let is_successor = state.successor.as_ref() == Some(&self.own.name);
+            drop(state);
+            if !session.is_alive() {
+                return Ok(SiblingWait::MustList);
+            }
+            let watch_from = match stage {
+                SiblingStage::HandedOver if is_successor => return Ok(SiblingWait::HandedOver),
+                SiblingStage::HandedOver | SiblingStage::Left => return Ok(SiblingWait::MustList),
+                SiblingStage::Holding { since } => Deadline(since.checked_add(WATCH_DELAY)),
+                SiblingStage::Waiting | SiblingStage::Releasing => Deadline::NEVER,
+            };
+            let change = StageChange { sibling: predecessor, from: stage, session };
+            match call.wait_for_signals(&[&change], watch_from)? {
+                WakeReason::Event => {}
+                WakeReason::Time => return Ok(SiblingWait::MustWatch),
+                WakeReason::Check => return Ok(SiblingWait::MustList),
+            }
+        }
+    }
+}
+
+/// The holder's side of a hand-over.
+impl SiblingHandle {
+    /// Records that this contender holds the lock from now on.
+    pub(crate) fn note_acquired(&self) {
+        let since = Instant::now();
+        self.own.state.change(|state| state.stage = SiblingStage::Holding { since });
+    }
+
+    /// Passes the lock to the successor, if there is one. Returns whether `node` was deleted;
+    /// otherwise the caller has to delete it.
+    pub(crate) fn try_hand_over(self, node: &ProtectedNode, call: &Call<'_>) -> bool {
+        let Some(hand_over) = self.begin_release(node) else { return false };
+        match call.auxiliary().write(&node.session, hand_over, Repeat::Idempotent) {
             Ok(_) => {
-                self.confirm(node.session.shared());
+                self.finish_hand_over(node.session.shared());
                 true
             }
-            // An attempt whose reply was lost has deleted it.
+            // If an earlier attempt lost its reply, that attempt has deleted the node.
             Err(error @ Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
                 error.applied() == Applied::Unknown
             }
@@ -207,98 +283,108 @@ impl Place {
         }
     }
 
-    /// Deletes `node` in the background, and passes the lock on if a sibling waits for it.
+    /// Deletes `node` in the background, and passes the lock to the successor if there is one.
     pub(crate) fn release_in_background(self, node: &ProtectedNode) {
-        let Some(release) = self.begin_release(node) else { return node.delete_in_background() };
-        let (path, shared) = (node.path.clone(), node.session.shared().clone());
-        Background::of(&node.session).commit(release, move |background, released| match released {
-            Ok(_) => self.confirm(&shared),
+        let Some(hand_over) = self.begin_release(node) else {
+            node.delete_in_background();
+            return;
+        };
+        let path = node.path.clone();
+        let shared = node.session.shared().clone();
+        Background::of(&node.session).commit(hand_over, move |background, result| match result {
+            Ok(_) => self.finish_hand_over(&shared),
             Err(_) => background.delete(path),
         });
     }
 
-    /// Returns the transaction that releases `node`, if it holds the lock and a sibling waits.
+    /// Returns the transaction that hands the lock over. Returns `None` if this contender does not
+    /// hold the lock, or has no successor.
     fn begin_release(&self, node: &ProtectedNode) -> Option<Transaction<'static>> {
-        self.unlist();
-        let mut state = self.entry.state.lock();
-        let is_held = matches!(state.stage, Stage::Holding { .. });
-        let next = path::join(path::parent(&node.path)?, state.next.as_ref().filter(|_| is_held)?);
-        // The sibling need not wake up for this.
-        state.stage = Stage::Releasing;
-        Some(Transaction::new().delete(node.path.clone(), Version::Any).check(next, Version::Any))
+        self.unregister();
+        let mut state = self.own.state.lock();
+        if !matches!(state.stage, SiblingStage::Holding { .. }) {
+            return None;
+        }
+        let successor = path::join(path::parent(&node.path)?, state.successor.as_ref()?);
+        // The successor is not woken: it can do nothing until the reply arrives.
+        state.stage = SiblingStage::Releasing;
+        let delete = Transaction::new().delete(node.path.clone(), Version::Any);
+        Some(delete.check(successor, Version::Any))
     }
 
-    /// Records that the transaction has succeeded. The drop wakes the sibling.
-    fn confirm(&self, shared: &Shared) {
-        if shared.connection() == self.entry.connection {
-            self.entry.state.lock().stage = Stage::HandedOver;
+    /// Records that the transaction has succeeded, and wakes the successor by dropping the handle.
+    /// After a reconnect the transaction proves nothing, and the successor lists the contenders.
+    fn finish_hand_over(self, shared: &Shared) {
+        if shared.connection() == self.own.connection {
+            self.own.state.lock().stage = SiblingStage::HandedOver;
         }
     }
 
-    fn wait(&self, sibling: &Entry, session: &Session, call: &Call<'_>) -> Result<Waited> {
-        let own = Some(self.entry.name.clone());
-        sibling.unless_releasing(|next| next.clone_from(&own));
-        let waited = loop {
-            let (stage, is_next) = {
-                let state = sibling.state.lock();
-                (state.stage, state.next == own)
-            };
-            let until = match stage {
-                _ if !session.is_alive() => break Ok(Waited::MustList),
-                Stage::HandedOver if is_next => break Ok(Waited::First),
-                Stage::HandedOver | Stage::Left => break Ok(Waited::MustList),
-                Stage::Holding { since } => Deadline(since.checked_add(UNWATCHED)),
-                Stage::Waiting | Stage::Releasing => Deadline::NEVER,
-            };
-            match call.wait_for_signals(&[&NextStage { sibling, stage, session }], until) {
-                Ok(WakeReason::Event) => {}
-                Ok(WakeReason::Time) => break Ok(Waited::MustWatch),
-                waited => break waited.map(|_| Waited::MustList),
-            }
-        };
-        sibling.unless_releasing(|next| drop(next.take_if(|next| *next == self.entry.name)));
-        waited
-    }
-
-    fn unlist(&self) {
-        let mut contenders = self.siblings.contenders.by_number.lock();
-        // Below a parent that was created again, another sibling may have the number.
-        if contenders.get(&self.number).is_some_and(|entry| Arc::ptr_eq(entry, &self.entry)) {
-            contenders.remove(&self.number);
+    fn unregister(&self) {
+        let mut by_number = self.siblings.contenders.by_number.lock();
+        // If the parent was created again, another sibling may have the same number by now.
+        if by_number.get(&self.number).is_some_and(|sibling| Arc::ptr_eq(sibling, &self.own)) {
+            by_number.remove(&self.number);
         }
     }
 }
 
-impl Drop for Place {
+impl Drop for SiblingHandle {
     fn drop(&mut self) {
-        self.unlist();
-        self.entry.state.change(|state| {
-            if state.stage != Stage::HandedOver {
-                state.stage = Stage::Left;
+        self.unregister();
+        self.own.state.change(|state| {
+            if state.stage != SiblingStage::HandedOver {
+                state.stage = SiblingStage::Left;
             }
         });
     }
 }
 
-impl Entry {
-    fn unless_releasing(&self, change_next: impl FnOnce(&mut Option<Arc<str>>)) {
+impl Siblings {
+    fn get(&self, number: i32) -> Option<Arc<Sibling>> {
+        let by_number = self.contenders.by_number.lock();
+        by_number.get(&number).filter(|contender| self.includes(contender)).cloned()
+    }
+
+    /// The role must match because roles have different rivals: a `Lock` may hold while a reader
+    /// is before it, but a writer may not.
+    fn includes(&self, contender: &Sibling) -> bool {
+        contender.role == self.role && contender.connection == self.connection
+    }
+}
+
+impl Sibling {
+    fn set_successor(&self, name: &Arc<str>) {
         let mut state = self.state.lock();
-        if matches!(state.stage, Stage::Waiting | Stage::Holding { .. }) {
-            change_next(&mut state.next);
+        if state.is_before_release() {
+            state.successor = Some(name.clone());
+        }
+    }
+
+    fn remove_successor(&self, name: &Arc<str>) {
+        let mut state = self.state.lock();
+        if state.is_before_release() && state.successor.as_ref() == Some(name) {
+            state.successor = None;
         }
     }
 }
 
-/// A sibling has left `stage`, or the session has ended.
-struct NextStage<'a> {
-    sibling: &'a Entry,
-    stage: Stage,
+impl SiblingState {
+    fn is_before_release(&self) -> bool {
+        matches!(self.stage, SiblingStage::Waiting | SiblingStage::Holding { .. })
+    }
+}
+
+/// Signals that `sibling` has left the stage `from`, or that the session has ended.
+struct StageChange<'a> {
+    sibling: &'a Sibling,
+    from: SiblingStage,
     session: &'a Session,
 }
 
-impl Signal for NextStage<'_> {
+impl Signal for StageChange<'_> {
     fn is_set(&self) -> bool {
-        self.sibling.state.lock().stage != self.stage || !self.session.is_alive()
+        self.sibling.state.lock().stage != self.from || !self.session.is_alive()
     }
 
     fn waiters(&self) -> &Waiters {
@@ -306,10 +392,11 @@ impl Signal for NextStage<'_> {
     }
 }
 
-fn number_of(name: &str) -> Option<i32> {
-    let contender = Contender::parse(name, EXCLUSIVE)?;
-    (!contender.is_exhausted()).then_some(contender.sequence)
+/// Returns the sequence number in the name of a contender's node, unless the number is exhausted.
+fn valid_number(name: &str) -> Option<i32> {
+    let contender = ContenderName::parse(name, EXCLUSIVE)?;
+    if contender.is_exhausted() { None } else { Some(contender.sequence) }
 }
 
-/// How long a sibling may hold the lock before the next one watches its node.
-const UNWATCHED: Duration = Duration::from_millis(10);
+/// How long a sibling may hold the lock before its successor sets a watch on its node.
+const WATCH_DELAY: Duration = Duration::from_millis(10);

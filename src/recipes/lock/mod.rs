@@ -76,6 +76,7 @@ pub(crate) mod mutex;
 pub(crate) mod queue;
 pub(crate) mod read_write;
 pub(crate) mod reentrant;
+mod renewal;
 pub(crate) mod revocation;
 pub(crate) mod role;
 pub(crate) mod semaphore;

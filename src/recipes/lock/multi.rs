@@ -56,20 +56,20 @@ impl MultiLock {
 
     /// Adds a lock.
     pub fn lock(self, lock: impl Borrow<Lock>) -> Self {
-        self.with(lock.borrow().clone().queue())
+        self.with_queue(lock.borrow().clone().queue())
     }
 
     /// Adds a read lock.
     pub fn read_lock(self, lock: impl Borrow<ReadLock>) -> Self {
-        self.with(lock.borrow().clone().queue())
+        self.with_queue(lock.borrow().clone().queue())
     }
 
     /// Adds a write lock.
     pub fn write_lock(self, lock: impl Borrow<WriteLock>) -> Self {
-        self.with(lock.borrow().clone().queue())
+        self.with_queue(lock.borrow().clone().queue())
     }
 
-    fn with(mut self, queue: LockQueue) -> Self {
+    fn with_queue(mut self, queue: LockQueue) -> Self {
         self.queues.push(queue);
         self.queues.sort_by(|a, b| a.path().cmp(b.path()));
         self
@@ -120,7 +120,7 @@ impl MultiLock {
         loop {
             let holds = self.queues.iter().map(|queue| queue.acquire_by(call));
             let guard = MultiLockGuard { holds: holds.collect::<Result<_>>()? };
-            // The first may have been lost while this waited for the last.
+            // An earlier lock may have been lost during the wait for a later lock.
             if guard.is_held() {
                 return Ok(guard);
             }
@@ -129,20 +129,20 @@ impl MultiLock {
         }
     }
 
-    /// The client of the first lock, if the locks can be acquired together.
+    /// Returns the client of the first lock. Fails if there is no lock, or a path occurs twice.
     fn client(&self) -> Result<&Client> {
-        let twice = self.queues.windows(2).find_map(|pair| match pair {
+        let duplicate = self.queues.windows(2).find_map(|pair| match pair {
             [a, b] if a.path() == b.path() => Some(a.path()),
             _ => None,
         });
-        if let Some(path) = twice {
+        if let Some(path) = duplicate {
             return Err(Error::invalid("multi_lock", path, "the same path twice"));
         }
         let first = self.queues.first().map(|queue| &queue.target.client);
         first.ok_or_else(|| Error::invalid("multi_lock", "", "no locks"))
     }
 
-    /// The path of the first lock, for errors.
+    /// Returns the path of the first lock, for error messages.
     fn path(&self) -> &str {
         self.queues.first().map_or("", LockQueue::path)
     }

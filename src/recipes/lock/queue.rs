@@ -1,9 +1,11 @@
 //! The queue of contenders at one path, which locks and elections share.
 //!
-//! Each contender creates a node at the end of the queue and waits until nobody before it is in its
-//! way. It watches only the last of those, so a release wakes one waiter (or the readers behind a
-//! writer), and it reads the whole queue again before it claims its turn. Contenders of one client
-//! that follow each other need neither: see [`hand_over`](super::hand_over).
+//! Each contender creates a node at the end of the queue, and waits until no rival is before it. It
+//! watches only its *predecessor*, the last rival before it. So a release wakes one waiter, or the
+//! readers behind a writer. The waiter then lists the queue again before it claims the lock.
+//!
+//! Consecutive contenders of one client need neither the watch nor the listing: see
+//! [`hand_over`](super::hand_over).
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,27 +14,24 @@ use std::time::Duration;
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::hold_report::WaitReport;
-use crate::client::op::{self, CreateMode, Version};
+use crate::client::op::{self, CreateMode};
 use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
-use crate::client::transaction::Transaction;
 use crate::deadline::Deadline;
-use crate::error::{Error, RecipeError, Result};
-use crate::io::logging::client_log;
+use crate::error::{Error, Result};
 use crate::io::session_lease::Loss;
 use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
-use crate::proto::code::Code;
 use crate::recipes::common::children::{self, Child};
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode, wait_for_other};
-use crate::recipes::common::renewal::NodeCopy;
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
-use crate::recipes::lock::hand_over::{Place, Siblings, Waited};
+use crate::recipes::lock::hand_over::{PendingSibling, SiblingWait};
+use crate::recipes::lock::renewal::ExhaustedParent;
 use crate::recipes::lock::revocation::REVOKE;
 use crate::recipes::lock::role::Role;
-use crate::recipes::lock::who_holds::{self, Decision, Rest};
+use crate::recipes::lock::who_holds::{self, Decision};
 
 /// A client that holds or waits for a lock, a semaphore's lease or the leadership of an election.
 /// (For the members of a party, see [`Member`](crate::recipes::membership::Member).)
@@ -48,7 +47,7 @@ pub struct Contender {
     pub session_id: i64,
     /// The [fence](crate::recipes::lock::Hold::fence) that the client has, or will have once it
     /// holds the lock. (After a [`downgrade`](crate::recipes::WriteLock::downgrade) the actual
-    /// fence is smaller: it is still that of the write lock.) 0 if the session is not known.
+    /// fence is smaller: it is still the write lock's fence.) 0 if the session is not known.
     pub fence: i64,
 }
 
@@ -58,7 +57,7 @@ impl Contender {
         String::from_utf8_lossy(&self.identifier).into_owned()
     }
 
-    /// The contender to which this node belongs.
+    /// Returns the contender that owns this node.
     pub(crate) fn of(Child { name, data, stat, .. }: Child) -> Self {
         Self { node: name, identifier: data, session_id: stat.ephemeral_owner, fence: stat.czxid }
     }
@@ -75,8 +74,22 @@ pub(crate) struct LockQueue {
     pub(crate) record: Option<&'static str>,
 }
 
+/// The next step of a contender on its way to the lock.
+enum AcquireStep {
+    /// List the contenders.
+    List,
+    /// Decide from these contenders who holds the lock.
+    Decide(ChildNames),
+    /// Wait until the node with this name is gone.
+    WaitFor(String),
+    /// The contender is first in line. Check that its session is alive, and take the lock.
+    Claim,
+    /// The contender's node is gone, so the caller needs a new node.
+    StartOver,
+}
+
 impl LockQueue {
-    /// `recipe` is its name in errors.
+    /// Creates a handle whose errors name `recipe`.
     pub(crate) fn new(
         client: &Client,
         path: &str,
@@ -106,44 +119,45 @@ impl LockQueue {
         &self.target.path
     }
 
-    /// Waits for `timeout`, or without one for the call timeout.
+    /// Acquires the lock. Waits up to `timeout`, or up to the call timeout if that is `None`.
     pub(crate) fn acquire(&self, timeout: Option<Duration>, op: &'static str) -> Result<Hold> {
         let deadline = timeout.map_or_else(|| self.target.deadline(), Deadline::after);
         let awaited = if self.role == Role::Candidate { "leadership" } else { "the lock" };
         self.target.run(deadline, (op, awaited), |call| self.acquire_by(call))
     }
 
-    /// The hold, if nobody is in the way; else `None`.
+    /// Acquires the lock if no rival holds it or waits for it.
     pub(crate) fn try_acquire(&self, op: &'static str) -> Result<Option<Hold>> {
         self.target.try_run(op, |call| self.acquire_by(call))
     }
 
-    /// Waits for the turn of a new contender. If the session expires, it lines up again in the next
-    /// one.
+    /// Acquires the lock within a running call. If the session expires, the contender queues again
+    /// in the next session.
     pub(crate) fn acquire_by(&self, call: &Call<'_>) -> Result<Hold> {
         call.in_a_session(&self.target.client, |session| self.acquire_in(session, call))
     }
 
-    /// Waits for the turn of a new contender in this session.
+    /// Acquires the lock in this session.
     pub(crate) fn acquire_in(&self, session: &Session, call: &Call<'_>) -> Result<Hold> {
         loop {
             if call.only_tries() {
                 self.check_free(session, call)?;
             }
-            let siblings = Siblings::of(&self.target, self.role);
-            let lists = call.only_tries() || !siblings.as_ref().is_some_and(Siblings::are_in_line);
-            let (own_node, listed) =
-                ProtectedNode::create_with(session, &self.new_node(), lists, call)?;
+            let pending = PendingSibling::announce(&self.target, self.role);
+            let expects_hand_over = !call.only_tries()
+                && pending.as_ref().is_some_and(PendingSibling::is_likely_behind_sibling);
+            let (own_node, children) =
+                ProtectedNode::create_with(session, &self.new_node(), !expects_hand_over, call)?;
             let mut hold = Hold::new(own_node);
-            hold.place = siblings.and_then(|siblings| siblings.join(hold.own_node().name()));
-            if self.wait_for_turn(&mut hold, listed, call)? {
+            hold.sibling = pending.and_then(|pending| pending.register(hold.own_node().name()));
+            if self.wait_for_turn(&mut hold, children, call)? {
                 return Ok(hold);
             }
         }
     }
 
-    /// Does `work` while holding. `None` from `work` says that the hold was lost meanwhile: then
-    /// this lines up again, as it does when the session expires.
+    /// Acquires the lock and calls `work`, which returns `None` if it finds the lock lost. Starts
+    /// over in that case, and if the session expires.
     pub(crate) fn while_held<T>(
         &self,
         call: &Call<'_>,
@@ -158,10 +172,11 @@ impl LockQueue {
         }
     }
 
-    /// Ends a call that only tries if somebody is in its way. So it creates no node that could hold
-    /// up others.
+    /// Ends a `try_` call if the lock has a rival, before the call creates a node that could delay
+    /// other contenders.
     fn check_free(&self, session: &Session, call: &Call<'_>) -> Result<()> {
-        let is_free = |children: &ChildNames| !who_holds::is_any(children, self.role.rivals());
+        let is_free =
+            |children: &ChildNames| !who_holds::has_contender(children, self.role.rivals());
         let list = || call.read(session, op::GetChildren::new(self.path()));
         match call.find(session, is_free, list) {
             Ok(children) if !is_free(&children) => call.check_may_wait(),
@@ -170,72 +185,107 @@ impl LockQueue {
         }
     }
 
-    /// Waits until the node of `hold` is first in line. `listed` are the contenders, if they are
-    /// known. Returns false if the node no longer exists, and the caller needs a new one.
+    /// Waits until the node of `hold` is first in line. `children` is a listing of the contenders,
+    /// if the caller has one. Returns false if the node is gone, and the caller needs a new node.
     pub(crate) fn wait_for_turn(
         &self,
         hold: &mut Hold,
-        mut listed: Option<ChildNames>,
+        children: Option<ChildNames>,
         call: &Call<'_>,
     ) -> Result<bool> {
-        let (session, path, rivals) = (hold.session().clone(), self.path(), self.role.rivals());
-        let mut report = WaitReport::begin(&session, self.role.recipe(), path, call);
-        let mut waited = match &hold.place {
-            Some(place) if listed.is_none() && !call.only_tries() => {
-                place.wait_for_previous(&session, call)?
-            }
-            _ => Waited::MustList,
+        let session = hold.session().clone();
+        let mut report = WaitReport::begin(&session, self.role.recipe(), self.path(), call);
+        let mut step = match children {
+            Some(children) => AcquireStep::Decide(children),
+            None => wait_for_previous_sibling(hold, &session, call)?,
         };
         loop {
-            let list = || call.read(&session, op::GetChildren::new(path));
-            let is_first = std::mem::replace(&mut waited, Waited::MustList) == Waited::First;
-            let children = match (!is_first).then(|| listed.take().map_or_else(list, Ok)) {
-                Some(Err(error)) if !error.is_no_node() => return Err(error),
-                children => children.and_then(Result::ok).unwrap_or_default(),
-            };
-            let decide = || who_holds::decide(&children, hold.own_node().name(), rivals, 1);
-            match if is_first { Decision::Held } else { decide() } {
-                Decision::Held => {
+            step = match step {
+                AcquireStep::List => AcquireStep::Decide(self.list(&session, call)?),
+                AcquireStep::Decide(children) => self.decide(hold, children, call)?,
+                AcquireStep::WaitFor(predecessor) => {
+                    self.wait_for_predecessor(hold, &predecessor, &session, call)?
+                }
+                AcquireStep::Claim => {
                     hold.refresh();
                     match hold.lost() {
-                        None => {
-                            hold.place.iter().for_each(|place| place.claim());
-                            hold.report_acquired(&mut report);
-                            return Ok(true);
+                        None => break,
+                        Some(Loss::NodeDeleted) => AcquireStep::StartOver,
+                        // This process was paused after the read, or the server has no quorum. The
+                        // session may have ended, and another client may hold the lock.
+                        Some(_) => {
+                            call.sync(&session)?;
+                            AcquireStep::List
                         }
-                        Some(Loss::NodeDeleted) => return Ok(false),
-                        Some(_) => {}
-                    }
-                    // This process stood still since the read, or the server has no quorum. The
-                    // session may have ended, and another client may hold.
-                    call.sync(&session)?;
-                }
-                Decision::Missing => {
-                    hold.disarm();
-                    return Ok(false);
-                }
-                Decision::Exhausted => {
-                    return self.renew_parent(hold, children, call).map(|()| false);
-                }
-                Decision::Wait { predecessor } if call.only_tries() => {
-                    // It may have left since the list was made.
-                    if call.exists(&session, &self.target.below(predecessor))?.exists() {
-                        hold.leave(call)?;
-                        call.check_may_wait()?;
                     }
                 }
-                Decision::Wait { predecessor } => {
-                    // Or all waiters together would keep the square of their number in names.
-                    let predecessor = &predecessor.to_owned();
-                    drop(children);
-                    let wait = |place: &Place| place.wait_for(predecessor, &session, call);
-                    waited = hold.place.as_deref().map_or(Ok(Waited::MustWatch), wait)?;
-                    if waited == Waited::MustWatch {
-                        wait_for_other(&session, path, predecessor, call)?;
-                    }
-                }
+                AcquireStep::StartOver => return Ok(false),
+            };
+        }
+        if let Some(sibling) = &hold.sibling {
+            sibling.note_acquired();
+        }
+        hold.report_acquired(&mut report);
+        Ok(true)
+    }
+
+    /// Lists the children of the lock's node. A missing node has no children.
+    fn list(&self, session: &Session, call: &Call<'_>) -> Result<ChildNames> {
+        match call.read(session, op::GetChildren::new(self.path())) {
+            Err(error) if error.is_no_node() => Ok(ChildNames::default()),
+            children => children,
+        }
+    }
+
+    /// Turns a listing into the next step. The listing is freed before any wait; otherwise n
+    /// waiters would keep n² names in memory.
+    fn decide(
+        &self,
+        hold: &mut Hold,
+        children: ChildNames,
+        call: &Call<'_>,
+    ) -> Result<AcquireStep> {
+        match who_holds::decide(&children, hold.own_node().name(), self.role.rivals(), 1) {
+            Decision::Held => Ok(AcquireStep::Claim),
+            Decision::Wait { predecessor } => Ok(AcquireStep::WaitFor(predecessor.to_owned())),
+            Decision::Missing => {
+                hold.disarm();
+                Ok(AcquireStep::StartOver)
+            }
+            Decision::Exhausted => {
+                let parent = ExhaustedParent { target: &self.target, record: self.record };
+                parent.renew(hold, children, call)?;
+                Ok(AcquireStep::StartOver)
             }
         }
+    }
+
+    /// Waits until `predecessor` hands the lock over, or may be gone. A `try_` call leaves the queue
+    /// instead.
+    fn wait_for_predecessor(
+        &self,
+        hold: &mut Hold,
+        predecessor: &str,
+        session: &Session,
+        call: &Call<'_>,
+    ) -> Result<AcquireStep> {
+        if call.only_tries() {
+            // The predecessor may have left since the listing.
+            if call.exists(session, &self.target.below(predecessor))?.exists() {
+                hold.leave(call)?;
+                call.check_may_wait()?;
+            }
+            return Ok(AcquireStep::List);
+        }
+        if let Some(sibling) = &hold.sibling {
+            match sibling.wait_for(predecessor, session, call)? {
+                SiblingWait::HandedOver => return Ok(AcquireStep::Claim),
+                SiblingWait::MustList => return Ok(AcquireStep::List),
+                SiblingWait::MustWatch => {}
+            }
+        }
+        wait_for_other(session, self.path(), predecessor, call)?;
+        Ok(AcquireStep::List)
     }
 
     /// Describes a new contender's node.
@@ -250,85 +300,7 @@ impl LockQueue {
         }
     }
 
-    /// Replaces the parent, whose sequence numbers are exhausted: every new child gets the same
-    /// number, and only a new parent counts from 0. That is possible when `hold` is the only
-    /// contender among its `children`. Returns when the caller is to try again with a new node.
-    fn renew_parent(
-        &self,
-        hold: &mut Hold,
-        mut children: ChildNames,
-        call: &Call<'_>,
-    ) -> Result<()> {
-        let (session, own) = (hold.session().clone(), hold.own_node().name().to_owned());
-        let (mut tries, mut before) = (0, ChildNames::default());
-        while tries < RENEWALS {
-            children.sort();
-            let names = || children.iter().filter(|name| Some(*name) != self.record);
-            let (rest, first) = (who_holds::rest(names()), names().next());
-            // Of several clients that find the same, the one with the first name stays.
-            if children.contains(&own) && (rest != Rest::Exhausted || first != Some(&own)) {
-                hold.leave(call)?;
-            }
-            match rest {
-                Rest::Other => break,
-                Rest::Valid(last) => {
-                    call.check_may_wait()?;
-                    return wait_for_other(&session, self.path(), last, call);
-                }
-                Rest::Exhausted if first.is_none() => return Ok(()),
-                Rest::Exhausted if names().eq([own.as_str()]) => {
-                    let record = self.record.filter(|name| children.contains(name));
-                    match self.replace_parent(hold, record, call) {
-                        // Another client was in between, or the reply to an attempt was lost.
-                        Err(error) if is_overtaken(&error) => {}
-                        Err(error) if error.code() == Some(Code::NoAuth) => break,
-                        Ok(false) => break,
-                        replaced => return replaced.map(|_| hold.disarm()),
-                    }
-                }
-                // The others are about to leave, if they are clients of this crate. That is the
-                // case as long as the list changes.
-                Rest::Exhausted => {}
-            }
-            tries = if children == before { tries + 1 } else { 1 };
-            before = children;
-            call.pause(RENEWAL_PAUSE.mul_f64(fastrand::f64()))?;
-            children = match call.read(&session, op::GetChildren::new(self.path())) {
-                Err(error) if error.is_no_node() => return Ok(()),
-                children => children?,
-            };
-        }
-        hold.leave(call)?;
-        Err(call.error(RecipeError::SequenceExhausted))
-    }
-
-    /// Replaces the parent and its `record` with copies. Returns false if there can be no true
-    /// copy. The same transaction deletes the node of `hold`: while that exists, no other client
-    /// can replace the parent and outdate the copies.
-    fn replace_parent(&self, hold: &Hold, record: Option<&str>, call: &Call<'_>) -> Result<bool> {
-        let session = hold.session();
-        let copy = |path: String| -> Result<_> {
-            let node = call.read(session, op::GetData::new(path.as_str()))?;
-            let (acl, _) = call.read(session, op::GetAcl::new(path.as_str()))?;
-            Ok(NodeCopy::new(path, node, acl))
-        };
-        let record = record.map(|name| copy(self.target.below(name))).transpose()?;
-        let replace = match (copy(self.path().to_owned())?, record) {
-            (None, _) | (_, Some(None)) => return Ok(false),
-            (Some(parent), record) => parent.replace(record.flatten()),
-        };
-        let both = Transaction::new().delete(hold.path().to_owned(), Version::Any).and(replace);
-        call.auxiliary().write(session, both, Repeat::Idempotent)?;
-        client_log!(
-            Warn,
-            session.label(),
-            "{}: the sequence numbers were exhausted, and start again",
-            self.path()
-        );
-        Ok(true)
-    }
-
-    /// All contenders, in the order in which they hold.
+    /// Returns all contenders, in the order in which they get the lock.
     pub(crate) fn contenders(&self) -> Result<Vec<Contender>> {
         self.target.run(self.target.deadline(), "contenders", |call| {
             let children = children::read_chosen(&self.target, call, |names| {
@@ -354,14 +326,18 @@ impl fmt::Debug for LockQueue {
     }
 }
 
-fn is_overtaken(error: &Error) -> bool {
-    matches!(error.code(), Some(Code::NotEmpty | Code::NoNode | Code::BadVersion))
+/// Waits without a listing, if the contender with the previous number is a sibling.
+fn wait_for_previous_sibling(
+    hold: &Hold,
+    session: &Session,
+    call: &Call<'_>,
+) -> Result<AcquireStep> {
+    let Some(sibling) = &hold.sibling else { return Ok(AcquireStep::List) };
+    if call.only_tries() {
+        return Ok(AcquireStep::List);
+    }
+    Ok(match sibling.wait_for_previous(session, call)? {
+        SiblingWait::HandedOver => AcquireStep::Claim,
+        SiblingWait::MustList | SiblingWait::MustWatch => AcquireStep::List,
+    })
 }
-
-/// How often to look at an exhausted parent while the same nodes are in the way, whose
-/// numbers are exhausted too. Clients of this crate leave at once, unless their machine is busy;
-/// other clients stay. That makes two seconds in all.
-const RENEWALS: usize = 200;
-
-/// The longest pause between two tries. On average it is half as long.
-const RENEWAL_PAUSE: Duration = Duration::from_millis(20);

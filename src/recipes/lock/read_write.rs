@@ -1,8 +1,8 @@
 //! A lock that readers share.
 //!
-//! Readers and writers stand in one queue. A reader waits for the last writer before it, a writer
-//! for the last contender before it. Nobody overtakes, so neither side starves. A release by a
-//! reader wakes at most the writer behind it; a release by a writer wakes the writer or the readers
+//! Readers and writers wait in one queue. A reader waits for the last writer before it, and a writer
+//! waits for the last contender before it. Nobody overtakes, so neither side starves. A reader's
+//! release wakes at most the writer behind it. A writer's release wakes the writer or the readers
 //! behind it.
 
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::recipes::common::protected_node::ProtectedNode;
 use crate::recipes::lock::guard::{Hold, LockGuard};
 use crate::recipes::lock::queue::{Contender, LockQueue};
 use crate::recipes::lock::role::Role;
-use crate::recipes::lock::who_holds::{self, Kind};
+use crate::recipes::lock::who_holds::{ContenderKind, ContenderName};
 
 /// The shared side of a read-write lock: any number of readers can hold it while no writer does.
 ///
@@ -232,17 +232,14 @@ impl WriteLock {
     pub fn downgrade(&self, guard: LockGuard) -> Result<LockGuard> {
         let writer = guard.into_hold();
         let own_node = writer.own_node();
-        let number = who_holds::Contender::parse(own_node.name(), Role::Writer.rivals())
-            .filter(|contender| contender.kind == Kind::Exclusive)
-            .filter(|_| path::parent(&own_node.path) == Some(self.path()));
-        let Some(number) = number.map(|contender| contender.sequence) else {
+        let Some(number) = self.writer_number(own_node) else {
             let why = "not a write lock of this path";
             return Err(Error::invalid("downgrade", &own_node.path, why));
         };
         let unique = self.0.style.unique(Role::Reader.mark(self.0.style));
         let path = path::join(self.path(), &format!("{unique}{number:010}"));
         let reader = Hold::new(ProtectedNode { path, ..own_node.clone() });
-        // If this fails, the drop of both holds deletes what is left of them.
+        // If the call fails, both holds are dropped, which deletes whichever node exists.
         let call = writer.session().new_call("downgrade", &own_node.path).retry_until_deadline();
         let (czxid, mut report) = call.run(|call| {
             let report =
@@ -250,12 +247,20 @@ impl WriteLock {
             Ok((self.swap(own_node, &reader, call)?, report))
         })?;
         writer.forget();
-        let mut reader = reader.in_place(czxid);
+        let mut reader = reader.with_czxid(czxid);
         reader.report_acquired(&mut report);
         Ok(LockGuard::new(reader))
     }
 
-    /// Deletes the writer's node and creates the reader's, in one transaction. Returns its id.
+    /// Returns the sequence number of `node`, if it is the node of a writer at this path.
+    fn writer_number(&self, node: &ProtectedNode) -> Option<i32> {
+        let name = ContenderName::parse(node.name(), Role::Writer.rivals())?;
+        let is_at_path = path::parent(&node.path) == Some(self.path());
+        if is_at_path && name.kind == ContenderKind::Exclusive { Some(name.sequence) } else { None }
+    }
+
+    /// Deletes the writer's node and creates the reader's node, in one transaction. Returns the czxid
+    /// of the reader's node.
     fn swap(&self, writer: &ProtectedNode, reader: &Hold, call: &Call<'_>) -> Result<i64> {
         let session = &writer.session;
         let create = op::Create::new(reader.path())
@@ -265,7 +270,7 @@ impl WriteLock {
         let swap = Transaction::new().delete(writer.path.as_str(), Version::Any).op(create);
         match call.auxiliary().write(session, swap, Repeat::Idempotent) {
             Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
-                // The swap whose reply was lost had been done, or the writer's node is lost.
+                // Either an earlier attempt was applied and lost its reply, or the lock is lost.
                 match call.exists(session, reader.path())? {
                     Existence::Present(stat) => Ok(stat.czxid),
                     Existence::Hidden => Ok(UNKNOWN_CZXID),

@@ -39,8 +39,8 @@ use crate::recipes::lock::mutex::Lock;
 #[doc(alias = "InterProcessMutex")]
 pub struct ReentrantLock {
     lock: Lock,
-    /// The lock of each thread that has guards left. Several threads may have some if the lock was
-    /// lost and another thread has it now.
+    /// The inner guard of each thread that has re-entrant guards. There are several entries if one
+    /// thread has lost the lock and another thread holds it now.
     owners: Arc<Mutex<HashMap<ThreadId, Weak<LockGuard>>>>,
 }
 
@@ -57,9 +57,9 @@ impl ReentrantLock {
     /// Those of [`Lock::acquire`], and [`RecipeError::NotHeld`] if this thread held the lock and
     /// lost it.
     pub fn acquire(&self) -> Result<ReentrantGuard> {
-        match self.again("acquire")? {
+        match self.reenter("acquire")? {
             Some(guard) => Ok(guard),
-            None => self.lock.acquire().map(|guard| self.own(guard)),
+            None => self.lock.acquire().map(|guard| self.register_owner(guard)),
         }
     }
 
@@ -68,9 +68,9 @@ impl ReentrantLock {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn acquire_timeout(&self, timeout: Duration) -> Result<ReentrantGuard> {
-        match self.again("acquire_timeout")? {
+        match self.reenter("acquire_timeout")? {
             Some(guard) => Ok(guard),
-            None => self.lock.acquire_timeout(timeout).map(|guard| self.own(guard)),
+            None => self.lock.acquire_timeout(timeout).map(|guard| self.register_owner(guard)),
         }
     }
 
@@ -79,9 +79,9 @@ impl ReentrantLock {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn try_acquire(&self) -> Result<Option<ReentrantGuard>> {
-        match self.again("try_acquire")? {
+        match self.reenter("try_acquire")? {
             Some(guard) => Ok(Some(guard)),
-            None => Ok(self.lock.try_acquire()?.map(|guard| self.own(guard))),
+            None => Ok(self.lock.try_acquire()?.map(|guard| self.register_owner(guard))),
         }
     }
 
@@ -96,8 +96,8 @@ impl ReentrantLock {
         &self.lock
     }
 
-    /// Another guard of the lock if this thread has it.
-    fn again(&self, op: &'static str) -> Result<Option<ReentrantGuard>> {
+    /// Returns another guard if this thread holds the lock.
+    fn reenter(&self, op: &'static str) -> Result<Option<ReentrantGuard>> {
         let own = self.owners.lock().get(&thread::current().id()).and_then(Weak::upgrade);
         let Some(guard) = own else { return Ok(None) };
         if !guard.is_held() {
@@ -107,7 +107,7 @@ impl ReentrantLock {
         Ok(Some(ReentrantGuard { guard, thread: PhantomData }))
     }
 
-    fn own(&self, guard: LockGuard) -> ReentrantGuard {
+    fn register_owner(&self, guard: LockGuard) -> ReentrantGuard {
         let guard = Arc::new(guard);
         let mut owners = self.owners.lock();
         owners.retain(|_, guard| guard.strong_count() > 0);
@@ -131,7 +131,7 @@ impl ReentrantLock {
 #[must_use = "dropping the last guard releases the lock"]
 pub struct ReentrantGuard {
     guard: Arc<LockGuard>,
-    /// Keeps it in the thread.
+    /// Makes the guard neither `Send` nor `Sync`.
     thread: PhantomData<*const ()>,
 }
 

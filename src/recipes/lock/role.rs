@@ -1,10 +1,11 @@
 //! The roles of contenders: the marks in their nodes' names, and whom each role waits for.
 
 use crate::recipes::common::name_style::NameStyle;
-use crate::recipes::lock::who_holds::{EXCLUSIVE, EXCLUSIVE_AND_SHARED, Pattern};
+use crate::recipes::lock::who_holds::{EXCLUSIVE, EXCLUSIVE_AND_SHARED, NamePattern};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
+    /// A candidate in an election.
     Candidate,
     Lock,
     Reader,
@@ -12,7 +13,7 @@ pub(crate) enum Role {
 }
 
 impl Role {
-    /// The part of the name between the unique part and the number.
+    /// Returns the part of the node's name between the unique prefix and the number.
     pub(crate) fn mark(self, style: NameStyle) -> &'static str {
         match (style, self) {
             (NameStyle::Kazoo, Self::Reader) => "__rlock__",
@@ -24,7 +25,7 @@ impl Role {
         }
     }
 
-    /// Its name for the monitors.
+    /// Returns the recipe's name, as monitors report it.
     pub(crate) fn recipe(self) -> &'static str {
         match self {
             Self::Candidate => "election",
@@ -34,16 +35,16 @@ impl Role {
         }
     }
 
-    /// The contenders that it waits for if they came earlier.
-    pub(crate) fn rivals(self) -> &'static [Pattern<'static>] {
+    /// Returns the patterns of the contenders that this role waits for if they came earlier.
+    pub(crate) fn rivals(self) -> &'static [NamePattern<'static>] {
         match self {
             Self::Candidate | Self::Lock | Self::Reader => EXCLUSIVE,
             Self::Writer => EXCLUSIVE_AND_SHARED,
         }
     }
 
-    /// The contenders that it lists, its own role included.
-    pub(crate) fn company(self) -> &'static [Pattern<'static>] {
+    /// Returns the patterns of the contenders that `contenders` lists for this role.
+    pub(crate) fn company(self) -> &'static [NamePattern<'static>] {
         match self {
             Self::Candidate | Self::Lock => EXCLUSIVE,
             Self::Reader | Self::Writer => EXCLUSIVE_AND_SHARED,
@@ -54,19 +55,19 @@ impl Role {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::recipes::lock::who_holds::{Contender, Kind};
+    use crate::recipes::lock::who_holds::{ContenderKind, ContenderName};
 
     #[test]
     fn own_names_are_read_as_what_they_are() {
         for (role, kind) in [
-            (Role::Candidate, Kind::Exclusive),
-            (Role::Lock, Kind::Exclusive),
-            (Role::Reader, Kind::Shared),
-            (Role::Writer, Kind::Exclusive),
+            (Role::Candidate, ContenderKind::Exclusive),
+            (Role::Lock, ContenderKind::Exclusive),
+            (Role::Reader, ContenderKind::Shared),
+            (Role::Writer, ContenderKind::Exclusive),
         ] {
             for style in [NameStyle::Kazoo, NameStyle::Curator] {
                 let name = format!("{}0000000007", style.unique(role.mark(style)));
-                let read = Contender::parse(&name, role.company());
+                let read = ContenderName::parse(&name, role.company());
                 assert_eq!(read.map(|read| (read.kind, read.sequence)), Some((kind, 7)), "{name}");
             }
         }

@@ -1,4 +1,4 @@
-//! A proof of holding that can be sent to another process as text: Chubby's sequencer.
+//! Chubby's sequencer: a text that proves to another process that a lock is held.
 //!
 //! ```text
 //! 10000002c/app/lock/514e5a831836450cb1a56c741e990fd8__lock__0000000032
@@ -64,9 +64,9 @@ pub struct Sequencer {
     /// The transaction that created the node: the same as the fence, except for a downgraded
     /// writer.
     czxid: i64,
-    /// With the chroot, because the process that checks may have another one.
+    /// The path includes the chroot, because the process that checks it may use another chroot.
     path: Arc<str>,
-    /// That of the guard, unless the sequencer was parsed.
+    /// Reports a missing node to the guard. A parsed sequencer has no guard to report to.
     deletion: Arc<Deletion>,
 }
 
@@ -102,13 +102,13 @@ impl Sequencer {
     /// # Blocking
     /// Up to the client's call timeout (30 s by default).
     pub fn check(&self, client: &Client) -> Result<bool> {
-        let path = self.seen_by(client)?;
+        let path = self.path_for(client)?;
         let target = Target::of(client.clone(), path.into(), [].into());
         target.run(target.deadline(), "check", |call| {
             let exists = || call.exists(client, &target.path);
             // A server that lags behind could still show the node of a former holder.
             let found = call.up_to_date(&target.client, exists)?;
-            // The name of a holder's node is unique, so that of a hidden one is proof enough.
+            // If the node is unreadable, its existence is proof enough, because its name is unique.
             let is_held = found.may_be(self.czxid);
             if !is_held {
                 self.deletion.report();
@@ -124,11 +124,11 @@ impl Sequencer {
     /// # Errors
     /// [`Error::Invalid`] if the node is outside the chroot of `client`.
     pub fn transaction<'c>(&self, client: &'c Client) -> Result<ClientTransaction<'c>> {
-        Ok(client.transaction().check_hold(self.seen_by(client)?, Version::Any, &self.deletion))
+        Ok(client.transaction().check_hold(self.path_for(client)?, Version::Any, &self.deletion))
     }
 
-    /// The path of the node below the chroot of `client`.
-    fn seen_by(&self, client: &Client) -> Result<String> {
+    /// Returns the path of the node relative to the chroot of `client`.
+    fn path_for(&self, client: &Client) -> Result<String> {
         let chroot = &client.scope().chroot;
         if !chroot.contains(&self.path) {
             let why = "it is outside the client's chroot";
@@ -176,7 +176,8 @@ impl FromStr for Sequencer {
             i64::from_str_radix(digits, 16).map_err(|_| invalid("no fence"))
         };
         let (fence, czxid) = digits.split_once('-').unwrap_or((digits, digits));
-        let (fence, czxid) = (number(fence)?, number(czxid)?);
+        let fence = number(fence)?;
+        let czxid = number(czxid)?;
         path::validate(path).map_err(invalid)?;
         Ok(Self::new(fence, czxid, path.into(), Arc::default()))
     }

@@ -12,57 +12,62 @@ use crate::error::{Error, RecipeError, Result};
 
 /// The maximum, as one handle knows it.
 #[derive(Clone, Debug)]
-pub(super) struct Limit {
+pub(super) struct LeaseLimit {
     /// The maximum that the handle was created with.
     pub(super) own: u32,
-    pub(super) kept: Kept,
+    pub(super) storage: LimitStorage,
 }
 
 /// Where the maximum is stored for all clients.
 #[derive(Clone, Debug)]
-pub(super) enum Kept {
+pub(super) enum LimitStorage {
     Nowhere,
-    /// On the semaphore's node. The handle's own has to be the same.
+    /// On the semaphore's node. The handle's maximum must be the same.
     OnNode,
-    /// On the semaphore's node, whatever the handle's own is.
+    /// On the semaphore's node. The handle uses the stored maximum instead of its own.
     OnNodeFollowed,
+    /// In Curator's `SharedCount` at this path.
     SharedCount(Arc<str>),
 }
 
-impl Limit {
-    /// The path of the node that stores it. `semaphore` is the semaphore's own path.
+impl LeaseLimit {
+    /// Returns the path of the node that stores the maximum. `semaphore` is the semaphore's path.
     pub(super) fn node<'a>(&'a self, semaphore: &'a str) -> Option<&'a str> {
-        match &self.kept {
-            Kept::Nowhere => None,
-            Kept::OnNode | Kept::OnNodeFollowed => Some(semaphore),
-            Kept::SharedCount(path) => Some(path),
+        match &self.storage {
+            LimitStorage::Nowhere => None,
+            LimitStorage::OnNode | LimitStorage::OnNodeFollowed => Some(semaphore),
+            LimitStorage::SharedCount(path) => Some(path),
         }
     }
 
-    /// Whether the handle follows changes.
+    /// Whether the handle follows changes of the stored maximum.
     pub(super) fn is_followed(&self) -> bool {
-        matches!(self.kept, Kept::OnNodeFollowed | Kept::SharedCount(_))
+        matches!(self.storage, LimitStorage::OnNodeFollowed | LimitStorage::SharedCount(_))
     }
 
-    /// `max` as the node stores it.
-    pub(super) fn bytes(&self, max: u32) -> Vec<u8> {
-        match &self.kept {
-            Kept::SharedCount(_) => i32::try_from(max).unwrap_or(i32::MAX).to_be_bytes().into(),
+    /// Returns `max` in the format in which it is stored.
+    pub(super) fn encode(&self, max: u32) -> Vec<u8> {
+        match &self.storage {
+            LimitStorage::SharedCount(_) => {
+                i32::try_from(max).unwrap_or(i32::MAX).to_be_bytes().into()
+            }
             _ => max.to_string().into_bytes(),
         }
     }
 
     /// Reads the maximum from the node's data.
-    pub(super) fn read(&self, data: &[u8]) -> Result<u32, RecipeError> {
-        match &self.kept {
-            Kept::SharedCount(_) => {
+    pub(super) fn decode(&self, data: &[u8]) -> Result<u32, RecipeError> {
+        match &self.storage {
+            LimitStorage::SharedCount(_) => {
                 let bytes = data.try_into().map_err(|_| RecipeError::Unreadable)?;
                 // With a negative count nobody gets a lease.
                 Ok(u32::try_from(i32::from_be_bytes(bytes)).unwrap_or(0))
             }
             // As in Kazoo, data that is not a number is ignored.
-            _ => match (number(data), &self.kept) {
-                (Some(stored), Kept::OnNodeFollowed) => Ok(u32::try_from(stored).unwrap_or(0)),
+            _ => match (parse_number(data), &self.storage) {
+                (Some(stored), LimitStorage::OnNodeFollowed) => {
+                    Ok(u32::try_from(stored).unwrap_or(0))
+                }
                 (Some(stored), _) if stored != i64::from(self.own) => {
                     Err(RecipeError::LimitMismatch { stored, own: self.own })
                 }
@@ -81,7 +86,7 @@ impl Limit {
 }
 
 /// Parses a number as Python's `int()` does.
-fn number(data: &[u8]) -> Option<i64> {
+fn parse_number(data: &[u8]) -> Option<i64> {
     std::str::from_utf8(data).ok()?.trim().parse().ok()
 }
 
@@ -89,9 +94,11 @@ fn number(data: &[u8]) -> Option<i64> {
 mod tests {
     use super::*;
 
-    fn read(kept: Kept, data: &[u8]) -> Result<u32> {
-        let limit = Limit { own: 3, kept };
-        limit.read(data).map_err(|why| Error::Recipe { why, at: crate::At::new("acquire", "/sem") })
+    fn read(storage: LimitStorage, data: &[u8]) -> Result<u32> {
+        let limit = LeaseLimit { own: 3, storage };
+        limit
+            .decode(data)
+            .map_err(|why| Error::Recipe { why, at: crate::At::new("acquire", "/sem") })
     }
 
     fn why(result: Result<u32>) -> RecipeError {
@@ -104,29 +111,29 @@ mod tests {
     #[test]
     fn number_of_kazoo_has_to_be_ours_or_no_number() {
         for ours in ["3", " 3\n", "", "a$", "3.0"] {
-            assert_eq!(read(Kept::OnNode, ours.as_bytes()).unwrap(), 3, "{ours:?}");
+            assert_eq!(read(LimitStorage::OnNode, ours.as_bytes()).unwrap(), 3, "{ours:?}");
         }
         for other in ["2", "0", "-3", "99999999999"] {
             let stored = other.parse().expect("a number");
             let wanted = RecipeError::LimitMismatch { stored, own: 3 };
-            assert_eq!(why(read(Kept::OnNode, other.as_bytes())), wanted);
+            assert_eq!(why(read(LimitStorage::OnNode, other.as_bytes())), wanted);
         }
     }
 
     #[test]
     fn followed_number_is_what_the_node_says() {
         for (data, max) in [("7", 7), ("0", 0), ("-1", 0), ("x", 3), ("", 3)] {
-            assert_eq!(read(Kept::OnNodeFollowed, data.as_bytes()).unwrap(), max, "{data}");
+            assert_eq!(read(LimitStorage::OnNodeFollowed, data.as_bytes()).unwrap(), max, "{data}");
         }
     }
 
     #[test]
     fn shared_count_is_four_bytes() {
-        let count = || Kept::SharedCount("/count".into());
+        let count = || LimitStorage::SharedCount("/count".into());
         assert_eq!(read(count(), &[0, 0, 1, 0]).unwrap(), 256);
         assert_eq!(read(count(), &(-1_i32).to_be_bytes()).unwrap(), 0);
         assert_eq!(why(read(count(), b"3")), RecipeError::Unreadable);
-        assert_eq!(Limit { own: 3, kept: count() }.bytes(258), [0, 0, 1, 2]);
-        assert_eq!(Limit { own: 3, kept: Kept::OnNode }.bytes(258), b"258");
+        assert_eq!(LeaseLimit { own: 3, storage: count() }.encode(258), [0, 0, 1, 2]);
+        assert_eq!(LeaseLimit { own: 3, storage: LimitStorage::OnNode }.encode(258), b"258");
     }
 }

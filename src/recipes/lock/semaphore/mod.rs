@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use crate::client::call::Call;
 use crate::client::call::ensure_path::EnsurePath;
-use crate::client::call::read::Read;
+use crate::client::call::read::{Existence, PendingExists};
 use crate::client::hold_report::WaitReport;
 use crate::client::op::{self, CreateMode};
 use crate::client::rules::retry::Repeat;
-use crate::client::watch::{Watch, Watcher};
+use crate::client::watch::Watch;
 use crate::client::{Client, Pending};
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
@@ -30,8 +30,8 @@ use crate::recipes::common::target::{Target, check_path};
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::queue::{Contender, LockQueue};
 use crate::recipes::lock::role::Role;
-use crate::recipes::lock::who_holds::{self, LEASES};
-use limit::{Kept, Limit};
+use crate::recipes::lock::who_holds::{ContenderName, LEASES};
+use limit::{LeaseLimit, LimitStorage};
 
 /// A semaphore: up to N holders at a time, first come, first served.
 ///
@@ -73,7 +73,7 @@ use limit::{Kept, Limit};
 #[doc(alias = "InterProcessSemaphoreV2")]
 pub struct Semaphore {
     target: Target,
-    limit: Limit,
+    limit: LeaseLimit,
     identifier: Arc<[u8]>,
     style: NameStyle,
 }
@@ -91,11 +91,11 @@ impl Semaphore {
     /// 2147483647.
     pub fn new(client: &Client, path: &str, max: u32) -> Result<Self> {
         let target = Target::new(client, "semaphore", path)?;
-        Limit::check(max, "semaphore", path)?;
+        LeaseLimit::check(max, "semaphore", path)?;
         if max == 0 {
             return Err(Error::invalid("semaphore", path, "the maximum is 0"));
         }
-        let limit = Limit { own: max, kept: Kept::OnNode };
+        let limit = LeaseLimit { own: max, storage: LimitStorage::OnNode };
         Ok(Self { target, limit, identifier: [].into(), style: NameStyle::Kazoo })
     }
 
@@ -108,7 +108,7 @@ impl Semaphore {
     /// lease. In Curator's layout, acquiring costs one more round trip.
     pub fn follow_max(mut self) -> Self {
         self.target.client = self.target.client.with_persistent_parents();
-        self.limit.kept = Kept::OnNodeFollowed;
+        self.limit.storage = LimitStorage::OnNodeFollowed;
         self
     }
 
@@ -119,7 +119,7 @@ impl Semaphore {
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/".
     pub fn shared_count(mut self, path: &str) -> Result<Self> {
         check_path(path, "shared_count")?;
-        self.limit.kept = Kept::SharedCount(path.into());
+        self.limit.storage = LimitStorage::SharedCount(path.into());
         Ok(self)
     }
 
@@ -143,10 +143,10 @@ impl Semaphore {
     /// Curator's layout does not store the maximum. So create all handles with the same one, or use
     /// a [shared count](Self::shared_count).
     pub fn name_style(mut self, style: NameStyle) -> Self {
-        self.limit.kept = match (style, self.limit.kept) {
-            (NameStyle::Kazoo, Kept::Nowhere) => Kept::OnNode,
-            (NameStyle::Curator, Kept::OnNode) => Kept::Nowhere,
-            (_, kept) => kept,
+        self.limit.storage = match (style, self.limit.storage) {
+            (NameStyle::Kazoo, LimitStorage::Nowhere) => LimitStorage::OnNode,
+            (NameStyle::Curator, LimitStorage::OnNode) => LimitStorage::Nowhere,
+            (_, storage) => storage,
         };
         self.style = style;
         self
@@ -172,7 +172,7 @@ impl Semaphore {
     /// * Those of [`Lock::acquire`](crate::recipes::Lock::acquire).
     pub fn acquire(&self) -> Result<SemaphoreGuard> {
         self.acquire_until(1, self.target.deadline(), "acquire")
-            .and_then(|leases| self.only(leases))
+            .and_then(|leases| self.single_lease(leases))
     }
 
     /// Acquires a lease. Waits up to `timeout`.
@@ -181,7 +181,8 @@ impl Semaphore {
     /// See [`acquire`](Self::acquire).
     pub fn acquire_timeout(&self, timeout: Duration) -> Result<SemaphoreGuard> {
         let deadline = Deadline::after(timeout);
-        self.acquire_until(1, deadline, "acquire_timeout").and_then(|leases| self.only(leases))
+        self.acquire_until(1, deadline, "acquire_timeout")
+            .and_then(|leases| self.single_lease(leases))
     }
 
     /// Acquires a lease if one is free. Returns `None` if none is, or if another client is
@@ -191,7 +192,7 @@ impl Semaphore {
     /// See [`acquire`](Self::acquire).
     pub fn try_acquire(&self) -> Result<Option<SemaphoreGuard>> {
         let leases = self.target.try_run("try_acquire", |call| self.acquire_by(1, call))?;
-        leases.map(|leases| self.only(leases)).transpose()
+        leases.map(|leases| self.single_lease(leases)).transpose()
     }
 
     /// Acquires `count` leases, all or none. Waits up to the client's call timeout, 30 s by
@@ -257,7 +258,7 @@ impl Semaphore {
             let Some(node) = self.limit.node(self.path()) else { return Ok(self.limit.own) };
             match call.read(&self.target.client, op::GetData::new(node)) {
                 Err(error) if error.is_no_node() => Ok(self.limit.own),
-                data => self.limit.read(&data?.0).map_err(|why| call.error(why)),
+                data => self.limit.decode(&data?.0).map_err(|why| call.error(why)),
             }
         })
     }
@@ -269,14 +270,16 @@ impl Semaphore {
     /// [`Error::Invalid`] unless the handle [follows](Self::follow_max) the stored maximum or uses
     /// a [shared count](Self::shared_count), and for numbers above 2147483647.
     pub fn set_max(&self, max: u32) -> Result<()> {
-        Limit::check(max, "set_max", self.path())?;
-        let node = self.limit.node(self.path()).filter(|_| self.limit.is_followed());
-        let Some(node) = node else {
-            let why = "this handle does not follow a stored maximum (see `follow_max`)";
-            return Err(Error::invalid("set_max", self.path(), why));
+        LeaseLimit::check(max, "set_max", self.path())?;
+        let node = match self.limit.node(self.path()) {
+            Some(node) if self.limit.is_followed() => node,
+            _ => {
+                let why = "this handle does not follow a stored maximum (see `follow_max`)";
+                return Err(Error::invalid("set_max", self.path(), why));
+            }
         };
         self.run("set_max", |call| {
-            let bytes = self.limit.bytes(max);
+            let bytes = self.limit.encode(max);
             loop {
                 let set = op::SetData::new(node, &bytes);
                 match call.write(&self.target.client, set, Repeat::Idempotent) {
@@ -306,47 +309,68 @@ impl Semaphore {
 
     fn acquire_by(&self, count: u32, call: &Call<'_>) -> Result<Vec<SemaphoreGuard>> {
         let mut report = WaitReport::begin(&self.target.client, "semaphore", self.path(), call);
-        if self.style == NameStyle::Curator && matches!(self.limit.kept, Kept::OnNodeFollowed) {
-            // Or the node would be created empty, as one above the lock and the leases.
-            let Target { client, path, acl, .. } = &self.target;
-            if !call.exists(client, path)?.exists() {
-                let data = &self.limit.bytes(self.limit.own);
-                EnsurePath { data, ..EnsurePath::parents(acl) }.create(
-                    &call.auxiliary(),
-                    client,
-                    path,
-                )?;
-            }
+        if self.style == NameStyle::Curator
+            && matches!(self.limit.storage, LimitStorage::OnNodeFollowed)
+        {
+            self.ensure_node_with_max(call)?;
         }
         if call.only_tries() {
-            // Before it takes the lock too: its node there would hold up others for nothing.
-            let view = call.in_a_session(&self.target.client, |session| {
-                let read = || self.read_leases(session, call, false);
-                call.find(session, |view| view.has_free(count), read)
-            })?;
-            if !view.has_free(count) {
-                call.check_may_wait()?;
-            }
+            self.check_free(count, call)?;
         }
         let mut leases = self.lock().while_held(call, |lock| {
-            // The first read sets no watches: mostly there are free leases.
-            let mut view = self.read_leases(lock.session(), call, false)?;
-            while !view.has_free(count) {
-                call.check_may_wait()?;
-                call.wait_for(&view.watches.iter().collect::<Vec<_>>())?;
-                view = self.read_leases(lock.session(), call, true)?;
-            }
+            self.wait_for_free_leases(count, lock.session(), call)?;
             let leases = (0..count).map(|_| self.take_lease(&lock, call));
             let leases: Option<Vec<_>> = leases.collect::<Result<_>>()?;
-            // They may have been lost while this waited for the answers.
+            // A lease may have been lost during the wait for the replies.
             Ok(leases.filter(|leases| leases.iter().all(|lease| lease.is_held())))
         })?;
-        leases.iter_mut().for_each(|lease| lease.0.report_acquired(&mut report));
+        for lease in &mut leases {
+            lease.0.report_acquired(&mut report);
+        }
         Ok(leases)
     }
 
-    /// Takes a lease. `None` if somebody deleted the node of the `lock`: another client may have
-    /// the lock now, and have seen the same free lease.
+    /// Creates the semaphore's node with the handle's maximum, if it is missing. In Curator's layout
+    /// the node would otherwise be created without data, as a parent of the lock.
+    fn ensure_node_with_max(&self, call: &Call<'_>) -> Result<()> {
+        let Target { client, path, acl, .. } = &self.target;
+        if call.exists(client, path)?.exists() {
+            return Ok(());
+        }
+        let data = &self.limit.encode(self.limit.own);
+        EnsurePath { data, ..EnsurePath::parents(acl) }.create(&call.auxiliary(), client, path)
+    }
+
+    /// Ends a `try_` call if too few leases are free, before the call takes the lock and delays other
+    /// clients.
+    fn check_free(&self, count: u32, call: &Call<'_>) -> Result<()> {
+        let usage = call.in_a_session(&self.target.client, |session| {
+            let read = || self.read_usage(session, UsageRead::List, call);
+            call.find(session, |usage| usage.has_free(count), read)
+        })?;
+        if usage.has_free(count) { Ok(()) } else { call.check_may_wait() }
+    }
+
+    fn wait_for_free_leases(&self, count: u32, client: &Client, call: &Call<'_>) -> Result<()> {
+        // The first read sets no watches, because usually enough leases are free.
+        let is_list_cheap = self.limit.own <= MAX_LISTED_LEASES;
+        let first_read = if is_list_cheap || call.only_tries() {
+            UsageRead::List
+        } else {
+            UsageRead::CountChildren
+        };
+        let mut usage = self.read_usage(client, first_read, call)?;
+        while !usage.has_free(count) {
+            call.check_may_wait()?;
+            // Without watches, this returns at once.
+            call.wait_for(&usage.watches.iter().collect::<Vec<_>>())?;
+            usage = self.read_usage(client, UsageRead::ListAndWatch, call)?;
+        }
+        Ok(())
+    }
+
+    /// Takes a lease. Returns `None` if somebody has deleted the node of the `lock`: another client
+    /// may hold the lock now, and may have seen the same free lease.
     fn take_lease(&self, lock: &Hold, call: &Call<'_>) -> Result<Option<SemaphoreGuard>> {
         let (mode, mark) = match self.style {
             NameStyle::Kazoo => (CreateMode::Ephemeral, ""),
@@ -367,68 +391,78 @@ impl Semaphore {
         }))
     }
 
-    fn only(&self, leases: Vec<SemaphoreGuard>) -> Result<SemaphoreGuard> {
+    fn single_lease(&self, leases: Vec<SemaphoreGuard>) -> Result<SemaphoreGuard> {
         let lease = leases.into_iter().next();
         lease.ok_or_else(|| Error::invalid("acquire", self.path(), "no lease"))
     }
 
-    /// Counts the leases and reads the maximum, in one round trip. Sets watches if `armed`.
-    fn read_leases(&self, client: &Client, call: &Call<'_>, armed: bool) -> Result<View> {
-        let (leases_path, node) = (self.leases_path(), self.limit.node(self.path()));
-        let list = |watcher| match watcher {
-            Some(watcher) => op::GetChildren::new(&*leases_path).watcher(watcher),
-            None => op::GetChildren::new(&*leases_path),
-        };
-        let read = |node| {
-            submit(client, call, armed && self.limit.is_followed(), move |watcher| match watcher {
-                Some(watcher) => op::GetData::new(node).watcher(watcher),
-                None => op::GetData::new(node),
-            })
-        };
-        // The number of children may include other nodes. If it is too high, a listing follows.
-        let counts_only = !armed && !call.only_tries() && self.limit.own > FEW_LEASES;
-        // Returns `None` if it had to create a node.
-        let attempt = |client: &Client| {
-            let listed = (!counts_only).then(|| submit(client, call, armed, list)).transpose()?;
-            let count = || call.submit_exists(client, &leases_path, false);
-            let counted = counts_only.then(count).transpose()?;
-            let data = node.map(read).transpose()?;
-            let (mut leased, mut watches) = (None, Vec::new());
-            if let Some((children, watch)) = listed {
-                watches.extend(watch);
-                match call.wait(children) {
-                    Err(error) if error.is_no_node() => {}
-                    children => leased = Some(self.leases(&children?).count()),
-                }
-            } else if let Some(counted) = counted {
-                let (found, _) = call.wait_exists(counted)?;
-                let children = found.stat().map_or(i32::MAX, |stat| stat.num_children);
-                leased = found.exists().then_some(children.unsigned_abs() as usize);
-            }
-            let Some(leased) = leased else {
-                let (data, acl) = (&self.leases_data(), &self.target.acl);
-                let parent = EnsurePath { data, ..EnsurePath::parents(acl) };
-                return parent.create(&call.auxiliary(), client, &leases_path).map(|()| None);
-            };
-            let mut view = View { max: self.limit.own, leased, watches };
-            if let (Some((data, watch)), Some(node)) = (data, node) {
-                match call.wait(data) {
-                    Err(error) if error.is_no_node() => {
-                        let bytes = self.limit.bytes(self.limit.own);
-                        let created =
-                            self.limit_node(&bytes).create(&call.auxiliary(), client, node);
-                        return created.map(|()| None);
-                    }
-                    data => view.max = self.limit.read(&data?.0).map_err(|why| call.error(why))?,
-                }
-                view.watches.extend(watch);
-            }
-            Ok(Some(view))
-        };
+    /// Counts the leases and reads the maximum, in one round trip. Creates missing nodes.
+    fn read_usage(&self, client: &Client, how: UsageRead, call: &Call<'_>) -> Result<LeaseUsage> {
         loop {
-            if let Some(view) = call.repeat(client, Repeat::Read, attempt)? {
-                return Ok(view);
+            let attempt = |client: &Client| self.try_read_usage(client, how, call);
+            if let Some(usage) = call.repeat(client, Repeat::Read, attempt)? {
+                return Ok(usage);
             }
+        }
+    }
+
+    /// Returns `None` if a node was missing, after it has created that node.
+    fn try_read_usage(
+        &self,
+        client: &Client,
+        how: UsageRead,
+        call: &Call<'_>,
+    ) -> Result<Option<LeaseUsage>> {
+        let leases_path = self.leases_path();
+        let mut watches = Vec::new();
+        let pending_count = submit_count(client, &leases_path, how, &mut watches, call)?;
+        let mut pending_max = None;
+        if let Some(node) = self.limit.node(self.path()) {
+            let read = op::GetData::new(node);
+            let pending = if how == UsageRead::ListAndWatch && self.limit.is_followed() {
+                let (pending, watch) =
+                    call.submit_watched(client, |watcher| read.watcher(watcher))?;
+                watches.push(watch);
+                pending
+            } else {
+                call.submit(client, read)?
+            };
+            pending_max = Some((node, pending));
+        }
+
+        let Some(leased) = self.wait_for_count(pending_count, call)? else {
+            let data = &self.leases_data();
+            let parent = EnsurePath { data, ..EnsurePath::parents(&self.target.acl) };
+            parent.create(&call.auxiliary(), client, &leases_path)?;
+            return Ok(None);
+        };
+        let mut max = self.limit.own;
+        if let Some((node, pending)) = pending_max {
+            match call.wait(pending) {
+                Ok((data, _)) => max = self.limit.decode(&data).map_err(|why| call.error(why))?,
+                Err(error) if error.is_no_node() => {
+                    let data = self.limit.encode(self.limit.own);
+                    self.limit_node(&data).create(&call.auxiliary(), client, node)?;
+                    return Ok(None);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Some(LeaseUsage { max, leased, watches }))
+    }
+
+    /// Returns the number of leases, or `None` if their parent is missing.
+    fn wait_for_count(&self, pending: PendingCount, call: &Call<'_>) -> Result<Option<usize>> {
+        match pending {
+            PendingCount::Listing(pending) => match call.wait(pending) {
+                Err(error) if error.is_no_node() => Ok(None),
+                children => Ok(Some(self.leases(&children?).count())),
+            },
+            PendingCount::Stat(pending) => Ok(match call.wait_exists(pending)?.0 {
+                Existence::Absent => None,
+                Existence::Hidden => Some(i32::MAX as usize),
+                Existence::Present(stat) => Some(stat.num_children.unsigned_abs() as usize),
+            }),
         }
     }
 
@@ -441,17 +475,18 @@ impl Semaphore {
         }
     }
 
-    /// The lock under which leases are taken.
+    /// Returns the lock under which leases are taken.
     fn lock(&self) -> LockQueue {
         let path = match self.style {
             NameStyle::Kazoo => format!("{}-__lock__", self.path()),
             NameStyle::Curator => self.target.below("locks"),
         };
-        let (target, identifier) = (self.target.at(path), self.identifier.clone());
+        let target = self.target.at(path);
+        let identifier = self.identifier.clone();
         LockQueue { target, identifier, style: self.style, role: Role::Lock, record: None }
     }
 
-    /// The parent of the leases.
+    /// Returns the path of the leases' parent.
     fn leases_path(&self) -> String {
         match self.style {
             NameStyle::Kazoo => self.path().to_owned(),
@@ -459,21 +494,21 @@ impl Semaphore {
         }
     }
 
-    /// The data of that node, should it have to be created.
+    /// Returns the data with which the leases' parent is created.
     fn leases_data(&self) -> Vec<u8> {
         match self.limit.node(self.path()) {
-            Some(node) if *node == *self.leases_path() => self.limit.bytes(self.limit.own),
+            Some(node) if *node == *self.leases_path() => self.limit.encode(self.limit.own),
             _ => Vec::new(),
         }
     }
 
-    /// Those of the children that are leases. (Kazoo counts all children, so it may let in fewer
+    /// Returns the children that are leases. (Kazoo counts all children, so it may admit fewer
     /// clients than this crate, but never more.)
     fn leases<'c>(&self, children: &'c ChildNames) -> impl Iterator<Item = &'c str> + use<'c> {
         let style = self.style;
         children.iter().filter(move |name| match style {
             NameStyle::Kazoo => name.len() == 32 && name.bytes().all(|b| b.is_ascii_hexdigit()),
-            NameStyle::Curator => who_holds::Contender::parse(name, LEASES).is_some(),
+            NameStyle::Curator => ContenderName::parse(name, LEASES).is_some(),
         })
     }
 
@@ -485,32 +520,55 @@ impl Semaphore {
     }
 }
 
-/// Sends a read, which sets a watch if `armed`.
-fn submit<O: Read>(
+/// Sends the request that counts the leases below `path`. Adds its watch, if any, to `watches`.
+fn submit_count(
     client: &Client,
+    path: &str,
+    how: UsageRead,
+    watches: &mut Vec<Watch>,
     call: &Call<'_>,
-    armed: bool,
-    read: impl FnOnce(Option<Watcher>) -> O,
-) -> Result<(Pending<O::Reply>, Option<Watch>)> {
-    if armed {
-        let watched = call.submit_watched(client, |watcher| read(Some(watcher)))?;
-        return Ok((watched.0, Some(watched.1)));
-    }
-    Ok((call.submit(client, read(None))?, None))
+) -> Result<PendingCount> {
+    let list = op::GetChildren::new(path);
+    Ok(match how {
+        UsageRead::CountChildren => PendingCount::Stat(call.submit_exists(client, path, false)?),
+        UsageRead::List => PendingCount::Listing(call.submit(client, list)?),
+        UsageRead::ListAndWatch => {
+            let (pending, watch) = call.submit_watched(client, |watcher| list.watcher(watcher))?;
+            watches.push(watch);
+            PendingCount::Listing(pending)
+        }
+    })
 }
 
-/// A list of this many leases costs no more than their number.
-const FEW_LEASES: u32 = 16;
+/// Up to this maximum, listing the leases costs no more than reading their number from a stat.
+const MAX_LISTED_LEASES: u32 = 16;
 
-/// What a look at the leases showed.
-struct View {
+/// How the leases are counted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum UsageRead {
+    /// By the stat of their parent. The count is too high if the parent has other children or is
+    /// unreadable; then a listing follows.
+    CountChildren,
+    List,
+    /// By a listing, with watches on the leases and on a maximum that the handle follows.
+    ListAndWatch,
+}
+
+/// The request that counts the leases.
+enum PendingCount {
+    Listing(Pending<ChildNames>),
+    Stat(PendingExists),
+}
+
+/// How many leases are taken, and how many are allowed.
+struct LeaseUsage {
     max: u32,
     leased: usize,
-    /// Empty unless the look was armed.
+    /// Only [`UsageRead::ListAndWatch`] sets watches.
     watches: Vec<Watch>,
 }
 
-impl View {
+impl LeaseUsage {
     fn has_free(&self, count: u32) -> bool {
         self.leased as u64 + u64::from(count) <= u64::from(self.max)
     }

@@ -16,25 +16,28 @@ fn each(children: &[String]) -> impl Iterator<Item = &str> + Clone {
     children.iter().map(String::as_str)
 }
 
-fn parse_all<'a>(children: &'a [String], p: &[Pattern<'_>]) -> impl Iterator<Item = Contender<'a>> {
+fn parse_all<'a>(
+    children: &'a [String],
+    p: &[NamePattern<'_>],
+) -> impl Iterator<Item = ContenderName<'a>> {
     super::parse_all(each(children), p)
 }
 
 fn decide<'a>(
     children: &'a [String],
     own: &str,
-    rivals: &[Pattern<'_>],
+    rivals: &[NamePattern<'_>],
     leases: usize,
 ) -> Decision<'a> {
     super::decide(each(children), own, rivals, leases)
 }
 
-fn ordered<'a>(children: &'a [String], patterns: &[Pattern<'_>]) -> Vec<&'a str> {
+fn ordered<'a>(children: &'a [String], patterns: &[NamePattern<'_>]) -> Vec<&'a str> {
     super::ordered(each(children), patterns)
 }
 
-fn rest(children: &[String]) -> Rest<'_> {
-    super::rest(each(children))
+fn obstacle(children: &[String]) -> Obstacle<'_> {
+    super::obstacle(each(children))
 }
 
 fn lock(guid: impl std::fmt::Display, sequence: i32) -> String {
@@ -42,11 +45,11 @@ fn lock(guid: impl std::fmt::Display, sequence: i32) -> String {
 }
 
 /// All names that hold, each asked for itself with the rivals of its kind.
-fn holders(children: &[String], leases: usize) -> Vec<Contender<'_>> {
+fn holders(children: &[String], leases: usize) -> Vec<ContenderName<'_>> {
     let all = parse_all(children, EXCLUSIVE_AND_SHARED);
     all.filter(|contender| {
         let rivals = match contender.kind {
-            Kind::Shared => EXCLUSIVE,
+            ContenderKind::Shared => EXCLUSIVE,
             _ => EXCLUSIVE_AND_SHARED,
         };
         decide(children, contender.name, rivals, leases) == Decision::Held
@@ -78,32 +81,32 @@ fn first_holds_and_each_other_waits_for_the_one_before() {
 #[test]
 fn used_up_parent_waits_for_sound_contenders_and_gives_up_for_strangers() {
     let sound = [lock("a", 7), lock("b", i32::MAX - 1), lock("c", i32::MAX), lock("d", -5)];
-    assert_eq!(rest(&sound), Rest::Valid(&sound[1]));
-    assert_eq!(rest(&sound[2..]), Rest::Exhausted);
-    assert_eq!(rest(&[]), Rest::Exhausted);
+    assert_eq!(obstacle(&sound), Obstacle::ValidContender(&sound[1]));
+    assert_eq!(obstacle(&sound[2..]), Obstacle::None);
+    assert_eq!(obstacle(&[]), Obstacle::None);
     let reader = children(&["r__rlock__0000000007", "c__lock__2147483647"]);
-    assert_eq!(rest(&reader), Rest::Valid("r__rlock__0000000007"));
-    assert_eq!(rest(&children(&["config", "a__lock__0000000007"])), Rest::Other);
+    assert_eq!(obstacle(&reader), Obstacle::ValidContender("r__rlock__0000000007"));
+    assert_eq!(obstacle(&children(&["config", "a__lock__0000000007"])), Obstacle::ForeignChild);
 }
 
 #[test]
 fn names_of_all_clients_are_read() {
     for (name, kind) in [
-        ("514e5a831836450cb1a56c741e990fd8__lock__0000000032", Kind::Exclusive),
-        ("514e5a831836450cb1a56c741e990fd8__rlock__0000000032", Kind::Shared),
-        ("_c_8eb33557-3c2f-4a3c-8eb3-35573c2f4a3c-lock-0000000032", Kind::Exclusive),
-        ("_c_8eb33557-3c2f-4a3c-8eb3-35573c2f4a3c-latch-0000000032", Kind::Exclusive),
-        ("_c_8eb33557-3c2f-4a3c-8eb3-35573c2f4a3c-__WRIT__0000000032", Kind::Exclusive),
-        ("_c_8eb33557-3c2f-4a3c-8eb3-35573c2f4a3c-__READ__0000000032", Kind::Shared),
-        ("_c_514e5a831836450cb1a56c741e990fd8-lock-0000000032", Kind::Exclusive),
+        ("514e5a831836450cb1a56c741e990fd8__lock__0000000032", ContenderKind::Exclusive),
+        ("514e5a831836450cb1a56c741e990fd8__rlock__0000000032", ContenderKind::Shared),
+        ("_c_8eb33557-3c2f-4a3c-8eb3-35573c2f4a3c-lock-0000000032", ContenderKind::Exclusive),
+        ("_c_8eb33557-3c2f-4a3c-8eb3-35573c2f4a3c-latch-0000000032", ContenderKind::Exclusive),
+        ("_c_8eb33557-3c2f-4a3c-8eb3-35573c2f4a3c-__WRIT__0000000032", ContenderKind::Exclusive),
+        ("_c_8eb33557-3c2f-4a3c-8eb3-35573c2f4a3c-__READ__0000000032", ContenderKind::Shared),
+        ("_c_514e5a831836450cb1a56c741e990fd8-lock-0000000032", ContenderKind::Exclusive),
     ] {
-        let read = Contender::parse(name, EXCLUSIVE_AND_SHARED);
-        assert_eq!(read, Some(Contender { name, kind, sequence: 32 }));
-        let exclusive = Contender::parse(name, EXCLUSIVE).is_some();
-        assert_eq!(exclusive, kind == Kind::Exclusive, "{name}");
+        let read = ContenderName::parse(name, EXCLUSIVE_AND_SHARED);
+        assert_eq!(read, Some(ContenderName { name, kind, sequence: 32 }));
+        let exclusive = ContenderName::parse(name, EXCLUSIVE).is_some();
+        assert_eq!(exclusive, kind == ContenderKind::Exclusive, "{name}");
     }
-    let lease = Contender::parse("_c_8eb33557-lease-0000000032", LEASES).unwrap();
-    assert_eq!((lease.kind, lease.sequence), (Kind::Lease, 32));
+    let lease = ContenderName::parse("_c_8eb33557-lease-0000000032", LEASES).unwrap();
+    assert_eq!((lease.kind, lease.sequence), (ContenderKind::Lease, 32));
 }
 
 // Every way to take the wrong part of the name for the order: a session id or GUID that sorts
@@ -138,7 +141,7 @@ fn go_lock_is_predecessor_of_kazoo_lock() {
     let names = children(&["hello", go, "_c_8eb33557-lock-00000000", kazoo]);
     assert_eq!(decide(&names, kazoo, EXCLUSIVE, 1), Decision::Wait { predecessor: go });
     assert_eq!(decide(&names, go, EXCLUSIVE, 1), Decision::Held);
-    let kazoo_only = [Pattern::KAZOO_LOCK];
+    let kazoo_only = [NamePattern::KAZOO_LOCK];
     assert_eq!(decide(&names, kazoo, &kazoo_only, 1), Decision::Held);
 }
 
@@ -270,10 +273,10 @@ fn minus_sign_is_distinguished_from_the_dash_of_the_pattern() {
         ("x__lock__-000000001", -1),
         ("_c_x-lock--2147483648", i32::MIN),
     ] {
-        let read = Contender::parse(name, EXCLUSIVE).map(|contender| contender.sequence);
+        let read = ContenderName::parse(name, EXCLUSIVE).map(|contender| contender.sequence);
         assert_eq!(read, Some(sequence), "{name}");
     }
-    assert_eq!(Contender::parse("_c_x-lock-000000001", EXCLUSIVE), None);
+    assert_eq!(ContenderName::parse("_c_x-lock-000000001", EXCLUSIVE), None);
 }
 
 #[test]
@@ -341,10 +344,10 @@ proptest! {
     #[test]
     fn never_two_holders(names in group()) {
         let holding = holders(&names, 1);
-        if holding.iter().any(|holder| holder.kind == Kind::Exclusive) {
+        if holding.iter().any(|holder| holder.kind == ContenderKind::Exclusive) {
             prop_assert_eq!(holding.len(), 1, "{:?}", holding);
         }
-        prop_assert!(!holding.iter().any(Contender::is_exhausted));
+        prop_assert!(!holding.iter().any(ContenderName::is_exhausted));
         // And no one waits for nothing: if anyone is sound, someone holds.
         let sound = parse_all(&names, EXCLUSIVE_AND_SHARED).any(|c| !c.is_exhausted());
         prop_assert_eq!(sound, !holding.is_empty());
@@ -366,7 +369,7 @@ proptest! {
             if let Decision::Wait { predecessor } = decided {
                 prop_assert!(names.iter().any(|name| name == predecessor));
                 let sequence = |name| {
-                    Contender::parse(name, EXCLUSIVE_AND_SHARED).unwrap().sequence
+                    ContenderName::parse(name, EXCLUSIVE_AND_SHARED).unwrap().sequence
                 };
                 let (mine, theirs) = (sequence(own), sequence(predecessor));
                 prop_assert!(theirs <= mine && predecessor != own);
@@ -395,7 +398,7 @@ proptest! {
         let order: Vec<String> = ordered(&names, EXCLUSIVE_AND_SHARED)
             .into_iter()
             .filter(|name| {
-                !Contender::parse(name, EXCLUSIVE_AND_SHARED).unwrap().is_exhausted()
+                !ContenderName::parse(name, EXCLUSIVE_AND_SHARED).unwrap().is_exhausted()
             })
             .map(String::from)
             .collect();
@@ -453,6 +456,6 @@ proptest! {
         leases: usize,
     ) {
         let _ = decide(&names, &own, EXCLUSIVE_AND_SHARED, leases);
-        let _ = ordered(&names, &[Pattern::new("", Kind::Lease)]);
+        let _ = ordered(&names, &[NamePattern::new("", ContenderKind::Lease)]);
     }
 }
