@@ -85,7 +85,7 @@ macro_rules! shared_methods {
 }
 
 shared_methods!(Queue, items);
-shared_methods!(LockingQueue, holds.entries);
+shared_methods!(LockingQueue, store.items);
 
 #[doc(hidden)]
 impl Queue {
@@ -132,7 +132,7 @@ impl LockingQueue {
 
     #[deprecated = "use `get_many`, which waits up to the client's call timeout"]
     pub fn get_all_timeout(&self, max_count: usize, timeout: Duration) -> Result<Vec<HeldItem>> {
-        self.holds.get_until("get", max_count, deadline(timeout)).map_err(to_legacy_timeout)
+        self.store.get_until("get", max_count, deadline(timeout)).map_err(to_legacy_timeout)
     }
 
     #[deprecated = "use `try_get_many`"]

@@ -1,11 +1,13 @@
-//! Acquires items of a locking queue that nobody holds yet.
+//! Acquires holds on the free items of a locking queue.
 //!
-//! ```text
-//! read the item ─▶ one transaction: make the hold, write it again, write the item again
-//!                                   └ a version above others' 0 ┘  └ a version nobody has seen
-//! ```
+//! After a [search](super::search) has read an item, one transaction does three things:
 //!
-//! For several items, up to a hundred, each step is done for all at once. [`Front`] does the first.
+//! 1. It creates the hold's node, which fails if another consumer holds the item.
+//! 2. It writes the hold's node again. So the hold's version differs from the version 0 that other
+//!    libraries' holds have.
+//! 3. It writes the item's node again. So the item's version identifies this hold.
+//!
+//! The transactions for up to [`MAX_PENDING_HOLDS`] items share one round trip.
 
 use std::time::Instant;
 
@@ -22,202 +24,285 @@ use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::named_node::{INITIAL_VERSION, NamedNode, PendingNode};
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::curator_format;
-use crate::recipes::queue::front::{Batch, Front, Reply};
+use crate::recipes::queue::fetch::{ItemBatch, ItemNode};
 use crate::recipes::queue::held_item::HeldItem;
-use crate::recipes::queue::items::{Items, MOST_AT_ONCE};
-use crate::recipes::queue::kind::Entry;
+use crate::recipes::queue::kind::QueueEntry;
+use crate::recipes::queue::reader::{AfterConflict, QueueReader};
+use crate::recipes::queue::search::SearchOutcome;
+use crate::recipes::queue::store::{ItemStore, MAX_BATCH_LEN};
 
-/// One attempt to hold items: where they are, and for which session.
-pub(crate) struct Holding<'a> {
-    pub(crate) target: &'a Target,
-    pub(crate) entries: &'a Items,
-    pub(crate) taken: &'a Target,
-    pub(crate) session: &'a Session,
-    pub(crate) call: &'a Call<'a>,
+/// Acquires holds for one call, in one session.
+pub(super) struct HoldAcquirer<'a> {
+    /// The path of the locking queue.
+    pub(super) target: &'a Target,
+    pub(super) items: &'a ItemStore,
+    /// The parent of the holds.
+    pub(super) holds: &'a Target,
+    pub(super) session: &'a Session,
+    pub(super) call: &'a Call<'a>,
 }
 
-impl Holding<'_> {
-    /// Holds the first `most` items that no other consumer gets first. Returns none if none is
-    /// ready. Stops at an item that cannot be read; that is an error only if none before it is
-    /// held.
-    pub(crate) fn hold(&self, front: &mut Front<'_>, most: usize) -> Result<Vec<HeldItem>> {
-        let (most, mut held) = (most.min(MOST_AT_ONCE), Vec::new());
-        front.view.contention.begin();
-        loop {
-            let (before, count) = (held.len(), AT_ONCE.min(most - held.len()));
-            let Some(batch) = front.read(count)? else { break };
-            let is_last = batch.items.len() < count;
-            let is_blocked = self.hold_from(batch, count, &mut held, front)?;
-            let is_done = is_last || is_blocked || [before, most].contains(&held.len());
-            if is_done && !held.is_empty() {
+/// An item that nobody held when it was read.
+struct FreeItem {
+    path: String,
+    entry: QueueEntry,
+    /// The version of the item's node.
+    version: i32,
+    /// The version that the hold's node will have.
+    hold_version: i32,
+    /// The whole data of the item's node.
+    node_data: Vec<u8>,
+    /// The content of the first item in the node.
+    payload: Vec<u8>,
+    /// The other items in the node, packed. Only Curator puts several items into one node.
+    remainder: Option<Vec<u8>>,
+}
+
+/// A hold whose transaction is in flight.
+struct PendingHold {
+    node: PendingNode,
+    item: FreeItem,
+    item_op: ItemOp,
+}
+
+/// What the transaction of a hold does with the item's node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ItemOp {
+    /// It writes the same data again, which raises the version.
+    Rewrite,
+    /// It only checks the version, because the item is large or this client may not write it.
+    CheckVersion,
+}
+
+/// Whether a consumer can continue after a batch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BatchEnd {
+    Continue,
+    /// The next item cannot be read, and blocks the items behind it.
+    Blocked,
+}
+
+impl HoldAcquirer<'_> {
+    /// Holds up to `max` of the first free items. Returns no items if none is ready. Stops at an
+    /// item that cannot be read; that is an error only if no earlier item is held.
+    pub(super) fn acquire(
+        &self,
+        reader: &mut QueueReader<'_>,
+        max: usize,
+    ) -> Result<Vec<HeldItem>> {
+        let max = max.min(MAX_BATCH_LEN);
+        let mut held = Vec::new();
+        reader.cache.contention.begin_call();
+        while held.len() < max {
+            let wanted = MAX_PENDING_HOLDS.min(max - held.len());
+            let batch = match reader.read_ready(wanted)? {
+                SearchOutcome::Found(batch) => batch,
+                SearchOutcome::Empty => break,
+                SearchOutcome::NeedsListing => {
+                    reader.list()?;
+                    continue;
+                }
+            };
+            let is_last_batch = batch.nodes.len() < wanted;
+            let held_before = held.len();
+            let end = self.hold_batch(batch, wanted, &mut held, reader)?;
+            // A call that has some items continues only while it gets more.
+            let may_get_more =
+                end == BatchEnd::Continue && !is_last_batch && held.len() > held_before;
+            if !held.is_empty() && !may_get_more {
                 break;
             }
         }
         Ok(held)
     }
 
-    /// Tries to hold the first `count` items of the batch, in one round trip, and adds them to
-    /// `held`. Returns whether it has stopped at an item that cannot be read.
-    fn hold_from(
+    /// Tries to hold the first `wanted` items of `batch`, and adds them to `held`. If other consumers
+    /// get all of these items, tries the next items of the batch.
+    fn hold_batch(
         &self,
-        batch: Batch,
-        count: usize,
+        batch: ItemBatch,
+        wanted: usize,
         held: &mut Vec<HeldItem>,
-        front: &mut Front<'_>,
-    ) -> Result<bool> {
-        let Batch { check, items, .. } = batch;
-        let mut items = items.into_iter();
+        reader: &mut QueueReader<'_>,
+    ) -> Result<BatchEnd> {
+        let mut nodes = batch.nodes.into_iter();
         loop {
-            let (mut all_found, mut is_blocked) = (Vec::new(), false);
-            for (entry, read) in items.by_ref().take(count) {
-                match self.found(&entry, read) {
-                    Ok(found) => all_found.extend(found),
-                    Err(_) if !(all_found.is_empty() && held.is_empty()) => {
-                        is_blocked = true;
+            let mut free_items = Vec::new();
+            let mut end = BatchEnd::Continue;
+            for node in nodes.by_ref().take(wanted) {
+                match self.unpack(node) {
+                    Ok(item) => free_items.extend(item),
+                    Err(error) if free_items.is_empty() && held.is_empty() => return Err(error),
+                    Err(_) => {
+                        end = BatchEnd::Blocked;
                         break;
                     }
-                    Err(error) => return Err(error),
                 }
             }
-            let (began, mut attempts) = (Instant::now(), Vec::with_capacity(all_found.len()));
-            for found in all_found {
-                let is_rewritten = found.whole.len() <= MOST_REWRITTEN;
-                attempts.push(self.attempt(found, is_rewritten, &check)?);
+            if free_items.is_empty() {
+                return Ok(end);
             }
-            let is_race = !attempts.is_empty();
-            for attempt in attempts {
-                // It may have been lost while this waited for the answer.
-                if let Some(item) = self.finish(attempt, &check)?.filter(HeldItem::is_held) {
-                    front.view.held.insert(item.entry.name.clone());
-                    front.view.contention.note_won();
-                    held.push(item);
-                }
-            }
-            if !held.is_empty() || !is_race {
-                return Ok(is_blocked);
+
+            let started = Instant::now();
+            held.extend(self.hold_all(free_items, &batch.directory_check, reader)?);
+            if !held.is_empty() {
+                return Ok(end);
             }
             self.call.check()?;
-            if !front.lose(began.elapsed())? || is_blocked || items.len() < count {
-                return Ok(is_blocked);
+            let next = reader.note_conflict(started.elapsed())?;
+            if next == AfterConflict::ReadAgain || end == BatchEnd::Blocked || nodes.len() < wanted
+            {
+                return Ok(end);
             }
         }
     }
 
-    /// The item as read; `None` if its node has none.
-    fn found(&self, entry: &Entry, read: Reply) -> Result<Option<Found>> {
-        let (session, call) = (self.session, self.call);
-        let path = self.entries.target.below(&entry.name);
-        let (whole, stat) = read?;
-        let items = self.entries.kind.unpack(&whole);
-        let Some(items) = items else {
+    /// Tries to hold each of `free_items`, in one round trip. Returns the items that it has got.
+    fn hold_all(
+        &self,
+        free_items: Vec<FreeItem>,
+        directory_check: &Transaction<'static>,
+        reader: &mut QueueReader<'_>,
+    ) -> Result<Vec<HeldItem>> {
+        let mut pending_holds = Vec::with_capacity(free_items.len());
+        for item in free_items {
+            let is_small = item.node_data.len() <= MAX_REWRITTEN_BYTES;
+            let item_op = if is_small { ItemOp::Rewrite } else { ItemOp::CheckVersion };
+            pending_holds.push(self.submit_hold(item, item_op, directory_check)?);
+        }
+        let mut held = Vec::new();
+        for pending in pending_holds {
+            let Some(item) = self.wait_for_hold(pending, directory_check)? else { continue };
+            // The hold may have been lost during the wait for the reply.
+            if item.is_held() {
+                reader.cache.held.insert(item.entry.name.clone());
+                reader.cache.contention.note_success();
+                held.push(item);
+            }
+        }
+        Ok(held)
+    }
+
+    /// Returns the first item in `node`. Curator can put a node without any item; this deletes such
+    /// a node, and returns `None`.
+    fn unpack(&self, node: ItemNode) -> Result<Option<FreeItem>> {
+        let ItemNode { entry, content } = node;
+        let path = self.items.target.below(&entry.name);
+        let (node_data, stat) = content?;
+        let Some(payloads) = self.items.kind.unpack(&node_data) else {
             return Err(Error::Recipe { why: RecipeError::Unreadable, at: At::new("get", path) });
         };
-        let Some((first, rest)) = items.split_first() else {
-            // Curator can put a node without any item: there is nothing to work on.
-            let delete = op::Delete::new(path.as_str()).version(stat.version);
-            return match call.auxiliary().write(session, delete, Repeat::Idempotent) {
-                Err(error) if !matches!(error.code(), Some(Code::NoNode | Code::BadVersion)) => {
-                    Err(error)
-                }
-                _ => Ok(None),
-            };
+        let Some((first, others)) = payloads.split_first() else {
+            self.delete_empty_node(&path, stat.version)?;
+            return Ok(None);
         };
-        let item = first.to_vec();
-        let rest = (!rest.is_empty()).then(|| curator_format::pack(rest));
-        let (entry, version, hold_version) =
-            (entry.clone(), stat.version, hold_version(entry, &stat));
-        Ok(Some(Found { path, entry, version, hold_version, whole, item, rest }))
+        Ok(Some(FreeItem {
+            path,
+            version: stat.version,
+            hold_version: hold_version(&entry, &stat),
+            entry,
+            payload: first.to_vec(),
+            remainder: if others.is_empty() { None } else { Some(curator_format::pack(others)) },
+            node_data,
+        }))
     }
 
-    /// Sends the transaction that makes the hold, if `check` passes.
-    fn attempt(
+    fn delete_empty_node(&self, path: &str, version: i32) -> Result<()> {
+        let delete = op::Delete::new(path).version(version);
+        match self.call.auxiliary().write(self.session, delete, Repeat::Idempotent) {
+            Err(error) if matches!(error.code(), Some(Code::NoNode | Code::BadVersion)) => Ok(()),
+            deleted => deleted,
+        }
+    }
+
+    /// Sends the transaction that creates the hold.
+    fn submit_hold(
         &self,
-        found: Found,
-        is_rewritten: bool,
-        check: &Transaction<'static>,
-    ) -> Result<Attempt> {
-        // Kazoo has one mark per consumer; here threads of one session compete as well.
-        let mark = NameStyle::Kazoo.unique("");
-        let hold = self.taken.below(&found.entry.name);
-        let path = found.path.clone();
-        let own = match is_rewritten {
-            true => Transaction::new().set_data(path, found.whole.clone(), found.version),
-            false => Transaction::new().check(path, found.version),
+        item: FreeItem,
+        item_op: ItemOp,
+        directory_check: &Transaction<'static>,
+    ) -> Result<PendingHold> {
+        // Kazoo stores one id for each consumer. Here the threads of one session compete too, so
+        // each hold has its own id.
+        let id = NameStyle::Kazoo.unique("").into_bytes();
+        let hold_path = self.holds.below(&item.entry.name);
+        let item_path = item.path.clone();
+        let mut ops = match item_op {
+            ItemOp::Rewrite => {
+                Transaction::new().set_data(item_path, item.node_data.clone(), item.version)
+            }
+            ItemOp::CheckVersion => Transaction::new().check(item_path, item.version),
         };
-        let write = |own: Transaction<'static>, version: i32| {
-            own.set_data(hold.clone(), mark.clone().into_bytes(), version)
-        };
-        let own = (INITIAL_VERSION..found.hold_version).fold(own.and(check.clone()), write);
-        let making =
-            NamedNode::begin(self.taken, self.session, &hold, mark.as_bytes(), own, self.call)?;
-        Ok(Attempt { making, found, is_rewritten })
+        ops = ops.and(directory_check.clone());
+        for version in INITIAL_VERSION..item.hold_version {
+            ops = ops.set_data(hold_path.clone(), id.clone(), version);
+        }
+        let node = NamedNode::begin(self.holds, self.session, &hold_path, &id, ops, self.call)?;
+        Ok(PendingHold { node, item, item_op })
     }
 
-    /// The held item, or `None` if another consumer was first.
-    fn finish(&self, attempt: Attempt, check: &Transaction<'static>) -> Result<Option<HeldItem>> {
-        let Attempt { making, found, is_rewritten } = attempt;
-        match making.finish(self.taken, self.call) {
-            Ok(hold) => Ok(hold.map(|hold| HeldItem {
-                // A cancel of those who wait for items is none of an item that is held.
-                target: self.target.with_own_cancel(),
-                held: HeldNode::new(&hold.session, &hold.path, hold.czxid),
-                hold,
-                hold_version: found.hold_version,
-                path: found.path,
-                version: found.version.wrapping_add(i32::from(is_rewritten)),
-                item: self.entries.kind.item(&found.entry, found.item),
-                entry: found.entry,
-                kind: self.entries.kind,
-                rest: found.rest,
-                stop: None,
-            })),
-            // Consumed, or held and given back, or deleted with the queue, since it was listed.
+    /// Waits for the reply to the transaction. Returns `None` if another consumer was faster.
+    fn wait_for_hold(
+        &self,
+        pending: PendingHold,
+        directory_check: &Transaction<'static>,
+    ) -> Result<Option<HeldItem>> {
+        let PendingHold { node, item, item_op } = pending;
+        // Operation 2 is the `item_op`, and operation 3 is the directory check.
+        match node.finish(self.holds, self.call) {
+            Ok(hold) => Ok(hold.map(|hold| self.held_item(item, item_op, hold))),
+            // Since the read, the item was consumed, held and released, or deleted with its queue.
             Err(Error::Transaction {
                 index: 2 | 3, code: Code::NoNode | Code::BadVersion, ..
             }) => Ok(None),
-            Err(Error::Transaction { index: 2, code: Code::NoAuth, .. }) if is_rewritten => {
-                let attempt = self.attempt(found, false, check)?;
-                self.finish(attempt, check)
+            Err(Error::Transaction { index: 2, code: Code::NoAuth, .. })
+                if item_op == ItemOp::Rewrite =>
+            {
+                let pending = self.submit_hold(item, ItemOp::CheckVersion, directory_check)?;
+                self.wait_for_hold(pending, directory_check)
             }
             Err(error) => Err(error),
         }
     }
+
+    fn held_item(&self, item: FreeItem, item_op: ItemOp, hold: NamedNode) -> HeldItem {
+        let version = match item_op {
+            ItemOp::Rewrite => item.version.wrapping_add(1),
+            ItemOp::CheckVersion => item.version,
+        };
+        HeldItem {
+            // The queue's `cancel` ends the waits for items, but not the calls of a held item.
+            target: self.target.with_own_cancel(),
+            held: HeldNode::new(&hold.session, &hold.path, hold.czxid),
+            hold,
+            hold_version: item.hold_version,
+            path: item.path,
+            version,
+            item: self.items.kind.item(&item.entry, item.payload),
+            entry: item.entry,
+            kind: self.items.kind,
+            remainder: item.remainder,
+            stop: None,
+        }
+    }
 }
 
-/// Returns the version for the hold of an item.
+/// Returns the version for the hold of an item, which depends on the item's czxid.
 ///
-/// After a purge, another consumer may hold a new item with the same name and version. The version
-/// of the hold tells the two apart. Each step of it costs an operation, so this is done only for
-/// the numbers that a new queue soon reaches.
-fn hold_version(entry: &Entry, item: &Stat) -> i32 {
-    let steps = if entry.sequence < FIRST_NUMBERS { item.czxid & 15 } else { 0 };
-    INITIAL_VERSION + i32::try_from(steps).unwrap_or(0)
+/// If the queue is deleted and created again, another consumer may hold a new item with the same
+/// name and version. The versions of the holds then tell the two items apart, 15 times out of 16.
+/// Each further version costs an operation, so only the first items of a queue get this protection.
+fn hold_version(entry: &QueueEntry, item: &Stat) -> i32 {
+    let extra_writes = if entry.sequence < PROTECTED_NUMBERS { item.czxid & 15 } else { 0 };
+    INITIAL_VERSION + i32::try_from(extra_writes).unwrap_or(0)
 }
 
-/// An item that nobody held when it was listed.
-struct Found {
-    path: String,
-    entry: Entry,
-    version: i32,
-    hold_version: i32,
-    /// The content of its node: the item, and others that were put with it.
-    whole: Vec<u8>,
-    item: Vec<u8>,
-    rest: Option<Vec<u8>>,
-}
+/// How many items are read and held in one round. This bounds the memory for their data.
+const MAX_PENDING_HOLDS: usize = 100;
 
-/// An item whose hold is being made.
-struct Attempt {
-    making: PendingNode,
-    found: Found,
-    is_rewritten: bool,
-}
+/// Items with a lower sequence number get a varying [`hold_version`]. A queue that was created again
+/// soon reuses these numbers.
+const PROTECTED_NUMBERS: u32 = 1_000;
 
-/// How many items are read and then held at a time; their data are in memory meanwhile.
-const AT_ONCE: usize = 100;
-
-/// How many numbers count as the first ones in [`hold_version`].
-const FIRST_NUMBERS: u32 = 1_000;
-
-/// Larger items are not written again when they are held.
-const MOST_REWRITTEN: usize = 64 * 1024;
+/// A hold does not rewrite a larger item. This bounds the size of its transaction.
+const MAX_REWRITTEN_BYTES: usize = 64 * 1024;

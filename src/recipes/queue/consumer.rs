@@ -3,9 +3,9 @@
 //! ```text
 //!            ┌──────────────────────────────────────────────────────────────┐
 //!            ▼                                                              │
-//!  wait for an item, however long ─▶ handler ─▶ done: out of the queue ─────┤
-//!            │                          └─ failed: out, or to its end ──────┤
-//!            └─ error: report, pause ─────────────────────────────────────────┘
+//!  wait for an item ─▶ handler ─▶ success: remove the item ─────────────────┤
+//!            │            └─────▶ failure: remove or requeue the item ──────┤
+//!            └─ error: report it, back off ─────────────────────────────────┘
 //! ```
 
 use std::error::Error as StdError;
@@ -24,7 +24,8 @@ use crate::recipes::common::worker::{Worker, WorkerContext};
 use crate::recipes::queue::consumer_error::{ConsumerError, ErrorMode};
 use crate::recipes::queue::held_item::HeldItem;
 use crate::recipes::queue::item::Item;
-use crate::recipes::queue::items::Items;
+use crate::recipes::queue::store::ItemStore;
+use crate::recipes::queue::take::WhenEmpty;
 
 /// A thread that calls a handler with each item of a queue, one after the other.
 ///
@@ -94,51 +95,58 @@ pub struct Consumer {
 /// The options of a [`Consumer`]. Call [`start`](Self::start) to start it.
 #[must_use = "a consumer does nothing until it is started"]
 pub struct ConsumerBuilder<I> {
-    supply: Box<dyn Supply<I>>,
-    work: Handler<I>,
+    queue: Box<dyn ItemSource<I>>,
+    handler: HandlerFn<I>,
     mode: ErrorMode,
     batch: usize,
-    on_error: OnError,
+    on_error: OnErrorFn,
 }
 
-/// Where items come from, and what happens to them after the handler.
-pub(crate) trait Supply<I>: Send {
+/// The queue from which a consumer gets its items.
+pub(crate) trait ItemSource<I>: Send {
     fn target(&self) -> &Target;
 
-    /// For the consumer's thread, which must not keep the client alive while it waits: see
-    /// [`Client::non_owning`](crate::Client).
+    /// Stops keeping the client alive, so that a waiting consumer does not keep it open.
     fn make_non_owning(&mut self);
 
-    /// The next `most`; waits until there is one. Held items report `stop` to the handler.
-    fn next(&self, most: usize, stop: &Arc<StopRequest>, call: &Call<'_>) -> Result<Vec<I>>;
+    /// Waits for an item, and returns up to `max` items. Held items report `stop` to the handler.
+    fn next_batch(&self, max: usize, stop: &Arc<StopRequest>, call: &Call<'_>) -> Result<Vec<I>>;
 
-    /// The path of its node.
-    fn node(&self, item: &I) -> String;
+    /// Returns the path of the item's node.
+    fn path_of(&self, item: &I) -> String;
 
-    /// Whether other consumers get the items that are not worked on.
-    fn is_held(&self) -> bool;
+    /// Whether the items stay in the queue while this consumer has them.
+    fn holds_items(&self) -> bool;
 
     /// Whether the hold on the item has been lost.
     fn is_lost(&self, item: &I) -> bool;
 
-    /// Removes or returns the item after the handler was called. Returns the path of its new node,
-    /// if it has one.
-    fn finish(&self, item: I, failed_in: Option<ErrorMode>) -> Result<Option<String>>;
+    /// Removes or requeues the item after its handler has returned. Returns the new path of a
+    /// requeued item, if that path is known.
+    fn settle(&self, item: I, outcome: HandlerOutcome) -> Result<Option<String>>;
 }
 
-type Handler<I> = Box<dyn FnMut(&I) -> Result<(), Box<dyn StdError + Send + Sync>> + Send>;
-type OnError = Box<dyn FnMut(&ConsumerError) + Send>;
+/// How the handler has ended for one item.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HandlerOutcome {
+    Succeeded,
+    /// The handler has returned an error or panicked, and this mode applies.
+    Failed(ErrorMode),
+}
+
+type HandlerFn<I> = Box<dyn FnMut(&I) -> Result<(), Box<dyn StdError + Send + Sync>> + Send>;
+type OnErrorFn = Box<dyn FnMut(&ConsumerError) + Send>;
 
 impl<I: 'static> ConsumerBuilder<I> {
     pub(crate) fn new<E: Into<Box<dyn StdError + Send + Sync>>>(
-        supply: impl Supply<I> + 'static,
-        mut work: impl FnMut(&I) -> Result<(), E> + Send + 'static,
+        queue: impl ItemSource<I> + 'static,
+        mut handler: impl FnMut(&I) -> Result<(), E> + Send + 'static,
     ) -> Self {
-        let label = supply.target().client.label().clone();
+        let label = queue.target().client.label().clone();
         let on_error = move |error: &ConsumerError| client_log!(Warn, label, "{error}");
         Self {
-            supply: Box::new(supply),
-            work: Box::new(move |item| work(item).map_err(Into::into)),
+            queue: Box::new(queue),
+            handler: Box::new(move |item| handler(item).map_err(Into::into)),
             mode: ErrorMode::default(),
             batch: 1,
             on_error: Box::new(on_error),
@@ -173,13 +181,20 @@ impl<I: 'static> ConsumerBuilder<I> {
     where
         I: Send,
     {
-        let target = self.supply.target().with_own_cancel();
-        let own = target.non_owning();
-        self.supply.make_non_owning();
+        let target = self.queue.target().with_own_cancel();
+        let thread_target = target.non_owning();
+        self.queue.make_non_owning();
         let stop = Arc::<StopRequest>::default();
-        let own_stop = stop.clone();
-        let worker = Worker::start("zk-consumer", &target.client, move |work| {
-            Running { target: own, work, stop: own_stop, builder: self, failed_since: None }.run()
+        let thread_stop = stop.clone();
+        let worker = Worker::start("zk-consumer", &target.client, move |worker| {
+            let thread = ConsumerThread {
+                target: thread_target,
+                worker,
+                stop: thread_stop,
+                builder: self,
+                first_requeued: None,
+            };
+            thread.run()
         })?;
         Ok(Consumer { target, worker, stop })
     }
@@ -196,7 +211,7 @@ impl ConsumerBuilder<HeldItem> {
 impl<I> fmt::Debug for ConsumerBuilder<I> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut f = f.debug_struct("ConsumerBuilder");
-        f.field("path", &self.supply.target().path).field("batch", &self.batch);
+        f.field("path", &self.queue.target().path).field("batch", &self.batch);
         f.finish_non_exhaustive()
     }
 }
@@ -210,7 +225,7 @@ impl Consumer {
     /// Whether the consumer is running: it processes an item or waits for one. Returns false once
     /// the client is closed.
     pub fn is_running(&self) -> bool {
-        // A thread that pauses does not notice the end of the client.
+        // During a backoff, the thread does not notice that the client is closed.
         self.worker.is_running() && !self.target.client.state().is_terminal()
     }
 
@@ -228,7 +243,7 @@ impl Consumer {
     ///   [`Error::Closed`](crate::Error::Closed).
     pub fn close(self) -> Result<()> {
         let deadline = self.target.deadline();
-        self.close_by(deadline)
+        self.close_until(deadline)
     }
 
     /// Like [`close`](Self::close), but waits up to `timeout`.
@@ -236,16 +251,17 @@ impl Consumer {
     /// # Errors
     /// See [`close`](Self::close).
     pub fn close_timeout(self, timeout: Duration) -> Result<()> {
-        self.close_by(Deadline::after(timeout))
+        self.close_until(Deadline::after(timeout))
     }
 
-    fn close_by(self, deadline: Deadline) -> Result<()> {
+    fn close_until(self, deadline: Deadline) -> Result<()> {
         self.request_stop();
         self.worker.wait_end(deadline, "the handler", self.path())
     }
 
     fn request_stop(&self) {
-        // In this order, or the thread could get again the item that its handler has just left.
+        // The worker is closed first. Otherwise the thread could get the same item again after its
+        // handler has stopped.
         self.worker.close();
         self.stop.request();
     }
@@ -262,7 +278,7 @@ impl Drop for Consumer {
 pub(crate) trait FromItem {
     fn from_item(item: Item) -> Self;
 
-    /// The name of the item's node.
+    /// Returns the name of the item's node.
     fn name(&self) -> &str;
 }
 
@@ -276,8 +292,8 @@ impl FromItem for Item {
     }
 }
 
-/// Supplies items that are taken out before they are worked on.
-impl<I: FromItem> Supply<I> for Items {
+/// A plain queue, whose items are removed before they are processed.
+impl<I: FromItem> ItemSource<I> for ItemStore {
     fn target(&self) -> &Target {
         &self.target
     }
@@ -286,15 +302,15 @@ impl<I: FromItem> Supply<I> for Items {
         self.target = self.target.non_owning();
     }
 
-    fn next(&self, most: usize, _: &Arc<StopRequest>, call: &Call<'_>) -> Result<Vec<I>> {
-        Ok(self.take_by(most, call)?.into_iter().map(I::from_item).collect())
+    fn next_batch(&self, max: usize, _: &Arc<StopRequest>, call: &Call<'_>) -> Result<Vec<I>> {
+        Ok(self.take_in_call(max, WhenEmpty::Wait, call)?.into_iter().map(I::from_item).collect())
     }
 
-    fn node(&self, item: &I) -> String {
+    fn path_of(&self, item: &I) -> String {
         self.target.below(item.name())
     }
 
-    fn is_held(&self) -> bool {
+    fn holds_items(&self) -> bool {
         false
     }
 
@@ -302,7 +318,7 @@ impl<I: FromItem> Supply<I> for Items {
         false
     }
 
-    fn finish(&self, _: I, _: Option<ErrorMode>) -> Result<Option<String>> {
+    fn settle(&self, _: I, _: HandlerOutcome) -> Result<Option<String>> {
         Ok(None)
     }
 }
@@ -316,100 +332,115 @@ impl fmt::Debug for Consumer {
     }
 }
 
-struct Running<'a, I> {
+/// The state of a consumer's thread.
+struct ConsumerThread<'a, I> {
     target: Target,
-    work: &'a WorkerContext,
+    worker: &'a WorkerContext,
     stop: Arc<StopRequest>,
     builder: ConsumerBuilder<I>,
-    /// The number of the first item that went back to the queue since the handler last succeeded.
-    /// What has a larger one came behind it, whichever consumer put it back.
-    failed_since: Option<u32>,
+    /// The sequence number of the first item that was requeued since the handler last succeeded.
+    /// When the consumer reaches this number, it has tried all items that were before it.
+    first_requeued: Option<u32>,
 }
 
-impl<I> Running<'_, I> {
+impl<I> ConsumerThread<'_, I> {
     fn run(mut self) -> Result<()> {
-        while !self.work.is_closed() {
-            let round = match self.next() {
+        while !self.worker.is_closed() {
+            let round = match self.next_batch() {
                 Ok(items) => self.consume_all(items),
                 Err(source) => {
-                    // While it is closed, only an error that may have cost an item.
-                    if !self.work.is_closed() || source.applied() != Applied::No {
+                    // A closed consumer reports only an error that may have lost an item.
+                    if !self.worker.is_closed() || source.applied() != Applied::No {
                         self.report(&ConsumerError::Queue { source: source.clone() });
                     }
                     Err(source)
                 }
             };
-            self.work.after_round(round, self.target.may_renew())?;
+            self.worker.after_round(round, self.target.may_renew())?;
         }
         Ok(())
     }
 
-    /// Waits for items without a limit, until the consumer is closed.
-    fn next(&self) -> Result<Vec<I>> {
+    /// Waits for items, until the consumer is closed.
+    fn next_batch(&self) -> Result<Vec<I>> {
         let builder = &self.builder;
-        self.work.until_closed(&self.target.client, "consumer", &self.target.path, |call| {
-            builder.supply.next(builder.batch, &self.stop, call)
+        self.worker.until_closed(&self.target.client, "consumer", &self.target.path, |call| {
+            builder.queue.next_batch(builder.batch, &self.stop, call)
         })
     }
 
-    /// Fails if the consumer must not go on without a pause: it would only get again what it has
-    /// failed with, or what the servers refuse for good to remove.
+    /// Consumes each item. Returns the first error of [`consume`](Self::consume).
     fn consume_all(&mut self, items: Vec<I>) -> Result<()> {
-        // Items that were begun are finished, even if the program drops its last handle meanwhile.
-        let _alive = self.target.client.downgrade().upgrade();
-        let mut finished = Ok(());
+        // The client stays open for this batch, even if the caller drops its last handle.
+        let _client = self.target.client.downgrade().upgrade();
+        let mut result = Ok(());
         for item in items {
-            // Held items return to the queue; others would be lost.
-            if self.work.is_closed() && self.builder.supply.is_held() {
+            // A closed consumer lets held items return to the queue. It finishes items that were
+            // already removed, because those would be lost.
+            if self.worker.is_closed() && self.builder.queue.holds_items() {
                 break;
             }
-            // Lost while the items before it were worked on: another consumer gets it.
-            if self.builder.supply.is_lost(&item) {
+            // If the hold was lost during an earlier item, another consumer gets this item.
+            if self.builder.queue.is_lost(&item) {
                 continue;
             }
             let consumed = self.consume(item);
-            finished = finished.and(consumed);
+            result = result.and(consumed);
         }
-        finished
+        result
     }
 
+    /// Calls the handler and settles the item. Fails if the consumer must back off, because it would
+    /// get the same item again: the handler has failed repeatedly, or the item cannot be removed.
     fn consume(&mut self, item: I) -> Result<()> {
-        let node = self.builder.supply.node(&item);
-        let worked = self.work.run_user_code(|| (self.builder.work)(&item));
-        let worked = worked.unwrap_or_else(|_| Err("the handler panicked".into()));
-        let mut failed_in = None;
-        let failed_before =
-            self.failed_since.is_some_and(|first| number(&node).is_some_and(|own| own >= first));
-        if worked.is_ok() {
-            self.failed_since = None;
+        let node = self.builder.queue.path_of(&item);
+        let outcome = self.call_handler(&item, &node);
+        if outcome == HandlerOutcome::Succeeded {
+            self.first_requeued = None;
         }
-        if let Err(source) = worked {
-            failed_in = Some(self.builder.mode);
-            self.report(&ConsumerError::Handler { node: node.clone(), source });
-        }
-        let finished = self.builder.supply.finish(item, failed_in);
-        if let Err(source) = &finished {
-            self.report(&ConsumerError::Settle { node: node.clone(), source: source.clone() });
-        }
-        match finished {
-            // Another consumer has the item now, or the way to the servers was cut: the next
-            // request waits for them by itself.
-            Err(error) if error.is_lost() || error.is_transient() => Ok(()),
-            Err(error) => Err(error),
-            Ok(moved) => {
-                // In a queue that was created again, the numbers start again.
-                let moved = moved.as_deref().and_then(number);
-                self.failed_since = self.failed_since.into_iter().chain(moved).min();
-                if failed_before && failed_in.is_some() {
-                    return Err(Error::invalid("consumer", &node, "the handler has failed again"));
-                }
-                Ok(())
+        let has_failed_again = self.is_behind_first_requeued(&node);
+        match self.builder.queue.settle(item, outcome) {
+            Ok(new_path) => self.note_requeued(new_path.as_deref()),
+            Err(error) => {
+                self.report(&ConsumerError::Settle { node, source: error.clone() });
+                // No backoff is needed if another consumer has the item, or if the next request
+                // waits for a connection anyway.
+                return if error.is_lost() || error.is_transient() { Ok(()) } else { Err(error) };
             }
         }
+        if has_failed_again {
+            return Err(Error::invalid("consumer", &node, "the handler has failed again"));
+        }
+        Ok(())
+    }
+
+    /// Calls the handler, and reports its error or panic.
+    fn call_handler(&mut self, item: &I, node: &str) -> HandlerOutcome {
+        let source = match self.worker.run_user_code(|| (self.builder.handler)(item)) {
+            Ok(Ok(())) => return HandlerOutcome::Succeeded,
+            Ok(Err(error)) => error,
+            Err(_) => "the handler panicked".into(),
+        };
+        self.report(&ConsumerError::Handler { node: node.to_owned(), source });
+        HandlerOutcome::Failed(self.builder.mode)
+    }
+
+    fn is_behind_first_requeued(&self, node: &str) -> bool {
+        match (self.first_requeued, sequence_of(node)) {
+            (Some(first), Some(sequence)) => sequence >= first,
+            _ => false,
+        }
+    }
+
+    fn note_requeued(&mut self, new_path: Option<&str>) {
+        let Some(sequence) = new_path.and_then(sequence_of) else { return };
+        // The new number is lower if the queue's node was created again.
+        self.first_requeued =
+            Some(self.first_requeued.map_or(sequence, |first| first.min(sequence)));
     }
 
     fn report(&mut self, error: &ConsumerError) {
-        if self.work.run_user_code(|| (self.builder.on_error)(error)).is_err() {
+        if self.worker.run_user_code(|| (self.builder.on_error)(error)).is_err() {
             let Target { client, path, .. } = &self.target;
             client_log!(
                 Warn,
@@ -420,7 +451,7 @@ impl<I> Running<'_, I> {
     }
 }
 
-/// The number in the name of an item's node.
-fn number(node: &str) -> Option<u32> {
+/// Returns the sequence number in the path of an item's node.
+fn sequence_of(node: &str) -> Option<u32> {
     path::sequence(path::name(node)).map(path::creation_order)
 }

@@ -1,93 +1,93 @@
-//! What a consumer does if others take the first item before it.
+//! What a consumer does if other consumers take the first item before it.
 //!
 //! Items leave a queue in order, so only one of the consumers that ask for the first item gets it.
-//! If all losers tried again at once, each item would cost a request of every consumer. So a loser
-//! tries the next item, which it has read as a spare, and pauses if it loses that too. The pauses
-//! grow until about two consumers are active, which is enough to keep the server busy.
+//! If all others tried again at once, each item would cost a request from every consumer. So after
+//! a conflict, a consumer tries the next item, which it has read ahead. After a second conflict it
+//! backs off. The backoff grows until about two consumers are active, which keeps the server busy.
 
 use std::time::{Duration, Instant};
 
 use crate::backoff::Backoff;
 
-/// What the last races of a consumer imply for its next one.
+/// A consumer's backoff and read-ahead, which follow from its recent conflicts.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Contention {
-    /// The last pause. It shrinks with each item that the consumer gets.
-    pause: Duration,
-    /// Whether the last attempt was lost, and no pause has followed.
-    has_lost: bool,
-    won_at: Option<Instant>,
-    /// How many items to read beyond those that are wanted.
-    spare: usize,
+pub(super) struct Contention {
+    /// The last backoff. It shrinks with each item that the consumer gets.
+    backoff: Duration,
+    /// Whether the last attempt had a conflict, and no backoff has followed.
+    has_conflicted: bool,
+    last_success: Option<Instant>,
+    /// How many items to read beyond those that the caller wants.
+    read_ahead: usize,
     has_large_items: bool,
 }
 
 impl Contention {
-    /// Records that a call begins. A consumer that has been away competes like a new one.
-    pub(crate) fn begin(&mut self) {
-        if self.won_at.take().is_none_or(|at| at.elapsed() > self.pause) {
-            self.end_pauses();
+    /// Records that a call begins. A consumer that has been idle for longer than its backoff starts
+    /// without one.
+    pub(super) fn begin_call(&mut self) {
+        if self.last_success.take().is_none_or(|at| at.elapsed() > self.backoff) {
+            self.reset_backoff();
         }
     }
 
-    pub(crate) fn end_pauses(&mut self) {
-        (self.pause, self.has_lost) = (Duration::ZERO, false);
+    pub(super) fn reset_backoff(&mut self) {
+        self.backoff = Duration::ZERO;
+        self.has_conflicted = false;
     }
 
-    pub(crate) fn spare(&self) -> usize {
-        if self.has_large_items { 0 } else { self.spare }
+    pub(super) fn read_ahead(&self) -> usize {
+        if self.has_large_items { 0 } else { self.read_ahead }
     }
 
-    /// Whether it is cheaper to read this many items in vain than to spend a round trip.
-    pub(crate) fn may_read_in_vain(&self, count: usize) -> bool {
-        !self.has_large_items && count <= MOST_SPARE
+    /// Whether reading `count` items that may not be needed is cheaper than another round trip.
+    pub(super) fn are_extra_reads_cheap(&self, count: usize) -> bool {
+        !self.has_large_items && count <= MAX_READ_AHEAD
     }
 
-    /// Records a read of items: the size of the largest, or `None` if all of them were gone.
-    pub(crate) fn note_read(&mut self, largest: Option<usize>) {
-        match largest {
-            Some(len) => {
-                self.has_large_items = len > LARGE;
-                self.spare = self.spare.saturating_sub(1);
-            }
-            // Those that are gone cost little, whatever their size was.
-            None => {
-                self.has_large_items &= self.spare < MOST_SPARE;
-                self.spare = (self.spare * 2).clamp(SPARE, MOST_SPARE);
-            }
+    /// Records a read that has found items. The largest had `largest_len` bytes.
+    pub(super) fn note_items_found(&mut self, largest_len: usize) {
+        self.has_large_items = largest_len > MAX_READ_AHEAD_BYTES;
+        self.read_ahead = self.read_ahead.saturating_sub(1);
+    }
+
+    /// Records a read whose items were all gone.
+    pub(super) fn note_all_missing(&mut self) {
+        // A read of a missing node is cheap, however large the item was.
+        if self.read_ahead >= MAX_READ_AHEAD {
+            self.has_large_items = false;
         }
+        self.read_ahead = (self.read_ahead * 2).clamp(MIN_READ_AHEAD, MAX_READ_AHEAD);
     }
 
-    pub(crate) fn note_won(&mut self) {
-        self.pause -= self.pause / WINS_PER_DOUBLING;
-        (self.has_lost, self.won_at) = (false, Some(Instant::now()));
+    /// Records that the consumer has got an item.
+    pub(super) fn note_success(&mut self) {
+        self.backoff -= self.backoff / BACKOFF_DECAY;
+        self.has_conflicted = false;
+        self.last_success = Some(Instant::now());
     }
 
-    /// Records that an attempt was lost, which `took` this time. Returns the pause before the next
-    /// one, or `None` if that may follow at once.
-    pub(crate) fn lose(&mut self, took: Duration) -> Option<Duration> {
-        self.spare = self.spare.max(SPARE);
-        self.has_lost = !self.has_lost;
-        if self.has_lost {
+    /// Records that another consumer was faster, in an attempt that lasted `attempt_time`. Returns
+    /// the backoff, or `None` if the next attempt may follow at once.
+    pub(super) fn note_conflict(&mut self, attempt_time: Duration) -> Option<Duration> {
+        self.read_ahead = self.read_ahead.max(MIN_READ_AHEAD);
+        if !self.has_conflicted {
+            self.has_conflicted = true;
             return None;
         }
-        self.pause = Backoff::new(took.saturating_mul(2), LONGEST_PAUSE).after(self.pause);
-        Some(self.pause)
+        self.has_conflicted = false;
+        self.backoff =
+            Backoff::new(attempt_time.saturating_mul(2), MAX_BACKOFF).after(self.backoff);
+        Some(self.backoff)
     }
 }
 
-/// Each return from a pause costs a dozen requests or more. So the pauses must grow with the number
-/// of consumers, and only a large crowd should reach this limit.
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
-/// A pause shrinks by this part with each item. So it settles where a consumer gets about eleven
-/// items between two pauses.
-const WINS_PER_DOUBLING: u32 = 16;
+const BACKOFF_DECAY: u32 = 16;
 
-const SPARE: usize = 4;
+const MIN_READ_AHEAD: usize = 4;
 
-/// About as many reads are merged into one request.
-const MOST_SPARE: usize = 24;
+const MAX_READ_AHEAD: usize = 24;
 
-/// Larger items are not read as spares.
-const LARGE: usize = 16 * 1024;
+const MAX_READ_AHEAD_BYTES: usize = 16 * 1024;

@@ -11,43 +11,43 @@
 pub(crate) fn pack<I: AsRef<[u8]>>(items: &[I]) -> Vec<u8> {
     let len: usize = items.iter().map(|item| 5 + item.as_ref().len()).sum();
     let mut packed = Vec::with_capacity(5 + len);
-    packed.extend(VERSION.to_be_bytes());
+    packed.extend(FORMAT_VERSION.to_be_bytes());
     for item in items.iter().map(AsRef::as_ref) {
-        packed.push(ITEM);
+        packed.push(ITEM_TAG);
         // An item whose length does not fit is far larger than the servers accept, and refused
         // before it is sent.
         packed.extend(u32::try_from(item.len()).unwrap_or(u32::MAX).to_be_bytes());
         packed.extend(item);
     }
-    packed.push(END);
+    packed.push(END_TAG);
     packed
 }
 
-/// The packed items; `None` if the bytes are not in this format. Bytes after the end are ignored,
+/// Returns the packed items, or `None` if the bytes are not in this format. Bytes after the end are ignored,
 /// as in Curator.
 pub(crate) fn unpack(packed: &[u8]) -> Option<Vec<&[u8]>> {
     let (version, mut rest) = packed.split_first_chunk()?;
-    if u32::from_be_bytes(*version) != VERSION {
+    if u32::from_be_bytes(*version) != FORMAT_VERSION {
         return None;
     }
     let mut items = Vec::new();
     loop {
-        let (sort, behind) = rest.split_first()?;
-        match *sort {
-            END => return Some(items),
-            ITEM => {}
+        let (tag, after) = rest.split_first()?;
+        match *tag {
+            END_TAG => return Some(items),
+            ITEM_TAG => {}
             _ => return None,
         }
-        let (len, behind) = behind.split_first_chunk()?;
-        let (item, behind) = behind.split_at_checked(u32::from_be_bytes(*len) as usize)?;
+        let (len, after) = after.split_first_chunk()?;
+        let (item, after) = after.split_at_checked(u32::from_be_bytes(*len) as usize)?;
         items.push(item);
-        rest = behind;
+        rest = after;
     }
 }
 
-const VERSION: u32 = 0x0001_0001;
-const ITEM: u8 = 1;
-const END: u8 = 2;
+const FORMAT_VERSION: u32 = 0x0001_0001;
+const ITEM_TAG: u8 = 1;
+const END_TAG: u8 = 2;
 
 #[cfg(test)]
 mod tests {
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parcel_is_as_curators() {
+    fn items_are_packed_as_curator_packs_them() {
         let packed = pack(&["hi", ""]);
         assert_eq!(packed, b"\0\x01\0\x01\x01\0\0\0\x02hi\x01\0\0\0\0\x02");
         assert_eq!(unpack(&packed), Some(vec![&b"hi"[..], b""]));
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_parcel_is_none() {
+    fn other_formats_are_not_unpacked() {
         for bytes in [
             &b""[..],
             b"hello",

@@ -1,13 +1,13 @@
-//! The node whose children are the items of a queue.
+//! Protects a queue against delayed transactions when the names of its items repeat.
 //!
-//! If that node is deleted and created again, the names and versions of the items repeat. A
-//! transaction that was meant for an old item, and was delayed, would then remove a new one. It
-//! cannot check a czxid, only versions. So the first consumer writes the node once, and each
-//! transaction that takes an item checks for that version. A new node has version 0, whoever has
-//! created it.
+//! The *directory* is the queue's node, whose children are the items. If the directory is deleted
+//! and created again, the names and versions of the items repeat. A delayed transaction for an old
+//! item would then remove a new item. A transaction cannot check a czxid, only a version. So the
+//! first consumer writes the directory once, and each transaction that takes an item checks for
+//! that version. A new directory has version 0, whoever has created it.
 //!
-//! Names also repeat below one node, once its numbers are used up. Then each such transaction
-//! writes the node, which makes all delayed ones fail.
+//! Names also repeat within one directory, once its sequence numbers are used up. Then each
+//! transaction that takes an item writes the directory, which makes all delayed transactions fail.
 
 use parking_lot::Mutex;
 
@@ -22,57 +22,62 @@ use crate::path;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::kind::Entry;
+use crate::recipes::queue::kind::QueueEntry;
 
-/// What a handle and its clones know of the node.
+/// What a handle and its clones know about the directory.
 #[derive(Debug, Default)]
-pub(crate) struct Directory {
-    /// The czxid of a node that this client may not write.
-    refused: Mutex<Option<i64>>,
+pub(crate) struct QueueDirectory {
+    /// The czxid of a directory that this client may not write.
+    unwritable_czxid: Mutex<Option<i64>>,
 }
 
-impl Directory {
-    /// Whether [`check`](Self::check) writes the node. Then `stat` must be a new one.
+impl QueueDirectory {
+    /// Whether [`check`](Self::check) would write the directory. In that case `check` needs a
+    /// current `stat`.
     pub(crate) fn needs_write(&self, stat: &Stat) -> bool {
-        stat.version == 0 && *self.refused.lock() != Some(stat.czxid)
+        stat.version == 0 && *self.unwritable_czxid.lock() != Some(stat.czxid)
     }
 
-    /// Returns the check for a transaction on the `entries`, which are read after this call. It is
-    /// empty if the node's version is of no use. Updates the version in `stat`, that of the node.
+    /// Returns the operation that protects a transaction on `entries`, or an empty transaction if no
+    /// protection is possible. The caller must read the entries after this call.
+    ///
+    /// `stat` is the directory's stat. If this writes the directory, it updates the version there.
     pub(crate) fn check(
         &self,
-        entries: &[Entry],
+        entries: &[QueueEntry],
         stat: &mut Stat,
         target: &Target,
         session: &Session,
         call: &Call<'_>,
     ) -> Result<Transaction<'static>> {
-        if let Some(check) = check_last_numbers(entries, target, session, call)? {
+        if let Some(check) = check_for_last_numbers(entries, target, session, call)? {
             return Ok(check);
         }
         if self.needs_write(stat) {
-            match write(stat, target, session, call) {
+            match mark_in_use(stat, target, session, call) {
                 Err(error) if error.code() == Some(Code::NoAuth) => {
-                    *self.refused.lock() = Some(stat.czxid);
+                    *self.unwritable_czxid.lock() = Some(stat.czxid);
                 }
                 Err(error) if !matches!(error.code(), Some(Code::BadVersion | Code::NoNode)) => {
                     return Err(error);
                 }
-                // If another client has written or deleted it, the check shows which.
-                _ => stat.version = IN_USE,
+                // If another client has written or deleted the directory, the check will notice.
+                _ => stat.version = IN_USE_VERSION,
             }
         }
-        // Each put with a limit writes the node too, and would make the check fail.
-        let is_checked = stat.version == IN_USE;
-        let check = Transaction::new();
-        Ok(if is_checked { check.check(target.path.to_string(), IN_USE) } else { check })
+        // Another version means that others write the directory too, as each bounded put does. A
+        // check would keep failing.
+        if stat.version != IN_USE_VERSION {
+            return Ok(Transaction::new());
+        }
+        Ok(Transaction::new().check(target.path.to_string(), IN_USE_VERSION))
     }
 }
 
-/// Returns the write that a transaction on the `entries` needs if their names can repeat. `None` if
-/// they cannot, or this client may not write the node.
-pub(crate) fn check_last_numbers(
-    entries: &[Entry],
+/// Returns the write to the directory that a transaction needs if one of `entries` has an exhausted
+/// number. Returns `None` if no entry has, or if this client may not write the directory.
+pub(crate) fn check_for_last_numbers(
+    entries: &[QueueEntry],
     target: &Target,
     client: &Client,
     call: &Call<'_>,
@@ -84,7 +89,7 @@ pub(crate) fn check_last_numbers(
         Err(error) if error.is_no_node() => return Ok(None),
         read => read?,
     };
-    // With a wrong version, this only asks for the permission.
+    // This write has a wrong version, so it only tests the permission.
     let probe = op::SetData::new(&*target.path, data.clone()).version(i32::MAX);
     match call.auxiliary().write(client, probe, Repeat::Idempotent) {
         Err(error) if error.code() == Some(Code::NoAuth) => Ok(None),
@@ -93,8 +98,8 @@ pub(crate) fn check_last_numbers(
     }
 }
 
-/// Writes the data that the node has, which makes its version [`IN_USE`].
-fn write(stat: &Stat, target: &Target, session: &Session, call: &Call<'_>) -> Result<()> {
+/// Rewrites the directory with its own data, which makes its version [`IN_USE_VERSION`].
+fn mark_in_use(stat: &Stat, target: &Target, session: &Session, call: &Call<'_>) -> Result<()> {
     let data = match stat.data_length {
         0 => Vec::new(),
         _ => call.read(session, op::GetData::new(&*target.path))?.0,
@@ -103,5 +108,5 @@ fn write(stat: &Stat, target: &Target, session: &Session, call: &Call<'_>) -> Re
     call.auxiliary().write(session, write, Repeat::Idempotent).map(drop)
 }
 
-/// The version of a node from which items are taken.
-const IN_USE: i32 = 1;
+/// The version of a directory after its first consumer has written it.
+const IN_USE_VERSION: i32 = 1;

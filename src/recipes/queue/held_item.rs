@@ -20,7 +20,7 @@ use crate::recipes::common::named_node::NamedNode;
 use crate::recipes::common::stop::{StopRequest, unless_silent};
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::item::Item;
-use crate::recipes::queue::kind::{Entry, QueueKind, due_prefix};
+use crate::recipes::queue::kind::{QueueEntry, QueueKind, due_prefix};
 use crate::recipes::queue::renewal::renew_if_due;
 
 /// An item of a [`LockingQueue`](super::LockingQueue) that this process holds.
@@ -39,19 +39,20 @@ use crate::recipes::queue::renewal::renew_if_due;
 #[derive(Debug)]
 pub struct HeldItem {
     pub(crate) target: Target,
+    /// The hold's ephemeral node.
     pub(crate) hold: NamedNode,
     pub(crate) hold_version: i32,
-    /// Whether `hold` is still held.
+    /// Tracks the loss of the hold.
     pub(crate) held: HeldNode,
     pub(crate) path: String,
-    /// The version of the item's node since it is held.
+    /// The version that the item's node has during this hold.
     pub(crate) version: i32,
-    pub(crate) entry: Entry,
+    pub(crate) entry: QueueEntry,
     pub(crate) kind: QueueKind,
     pub(crate) item: Item,
-    /// What stays in the node when this item is removed from it, if it is not alone there.
-    pub(crate) rest: Option<Vec<u8>>,
-    /// That of the consumer whose handler has the item.
+    /// The other items in the same node, packed. They stay when this item is removed.
+    pub(crate) remainder: Option<Vec<u8>>,
+    /// The stop request of the consumer that is handling this item.
     pub(crate) stop: Option<Arc<StopRequest>>,
 }
 
@@ -123,7 +124,7 @@ impl HeldItem {
         self.held.wait_stop(timeout)
     }
 
-    /// Lets a consumer ask for the end of the work on this item.
+    /// Makes `should_stop` report the consumer's stop request.
     pub(crate) fn stop_at(&mut self, stop: &Arc<StopRequest>) {
         self.held.stop_at(stop.clone());
         self.stop = Some(stop.clone());
@@ -164,15 +165,18 @@ impl HeldItem {
         self.finish("consume", more).map(drop)
     }
 
-    /// Removes the item and the hold in one transaction with `more`. Returns its results, or none
-    /// if the answer was lost.
+    /// Removes the item and the hold, in one transaction with `more`. Returns the transaction's
+    /// results, which are empty if its reply was lost.
     fn finish(mut self, op: &'static str, more: Transaction<'_>) -> Result<Vec<OpResult>> {
-        let (target, session) = (self.target.clone(), self.hold.session.clone());
-        let (stop, mut lost) = (self.stop.take(), None);
+        let target = self.target.clone();
+        let session = self.hold.session.clone();
+        let stop = self.stop.take();
+        let mut lost_reply = None;
         target.run(target.deadline(), op, |call| {
-            let mut remove = |call: &Call<'_>| self.remove(&more, &mut lost, call);
+            let mut remove = |call: &Call<'_>| self.remove(&more, &mut lost_reply, call);
             let Some(stop) = &stop else { return remove(call) };
-            // A silent session may survive, but a consumer that is closed does not wait for that.
+            // A running consumer waits even for a silent session, because the session may survive.
+            // Once the consumer is closed, it waits only while the servers reply.
             if !stop.is_set() {
                 match remove(&call.interrupted_by(&**stop)) {
                     Err(error) if error.recipe() == Some(&RecipeError::Cancelled) => {}
@@ -183,56 +187,70 @@ impl HeldItem {
         })
     }
 
-    /// Does the work of [`finish`](Self::finish), and can be called again after a cancel. `lost` is
-    /// the error of an attempt whose outcome is not known.
+    /// Sends the transaction of [`finish`](Self::finish) until its outcome is known. `lost_reply`
+    /// keeps the error of an attempt without a reply, so that this can resume after a cancel.
     fn remove(
         &mut self,
         more: &Transaction<'_>,
-        lost: &mut Option<Error>,
+        lost_reply: &mut Option<Error>,
         call: &Call<'_>,
     ) -> Result<Vec<OpResult>> {
-        let session = self.hold.session.clone();
-        let (item, hold) = (self.path.as_str(), &*self.hold.path);
-        let error = loop {
-            // If the hold is still there, the transaction was not applied. Otherwise it must not be
-            // repeated: the next hold may have the same versions.
-            if let Some(error) = lost {
-                if !self.has_node(call)? {
-                    break error.clone();
+        loop {
+            // The transaction is repeated only if our hold still exists. Otherwise it could remove
+            // the next consumer's hold, which may have the same versions.
+            if let Some(error) = lost_reply {
+                if !self.hold_exists(call)? {
+                    self.check_item_removed(error, call)?;
+                    self.hold.disarm();
+                    return Ok(Vec::new());
                 }
                 call.resolved();
-                *lost = None;
+                *lost_reply = None;
             }
-            let own = match &self.rest {
-                Some(rest) => Transaction::new().set_data(item, rest.as_slice(), self.version),
-                None => Transaction::new().delete(item, self.version),
-            };
-            let consume = own.delete(hold, self.hold_version).and(more.clone());
-            match call.write(&session, consume, Repeat::IfNotApplied) {
+            let transaction = self.removal().and(more.clone());
+            match call.write(&self.hold.session, transaction, Repeat::IfNotApplied) {
                 Ok(results) => {
                     self.hold.disarm();
                     renew_if_due(&self.target.client, &self.path);
                     return Ok(results);
                 }
-                Err(error) if is_of_another(&error) => return Err(call.error(RecipeError::NotHeld)),
+                Err(error) if is_hold_lost(&error) => return Err(call.error(RecipeError::NotHeld)),
                 Err(error) if error.applied() != Applied::No && error.is_transient() => {
-                    *lost = Some(error);
+                    *lost_reply = Some(error);
                 }
                 Err(error) => return Err(error),
             }
-        };
-        // A node that is younger than the hold is another item of the same name.
-        let left = call.exists(&session, item)?;
-        if left == Existence::Hidden {
-            return Err(error);
         }
-        let left = left.stat().filter(|left| left.czxid < self.hold.czxid);
-        if left.is_some_and(|left| self.rest.is_none() || left.version == self.version) {
+    }
+
+    /// Returns the two operations that remove the item and the hold.
+    fn removal(&self) -> Transaction<'_> {
+        let path = self.path.as_str();
+        let remove_item = match &self.remainder {
+            Some(remainder) => {
+                Transaction::new().set_data(path, remainder.as_slice(), self.version)
+            }
+            None => Transaction::new().delete(path, self.version),
+        };
+        remove_item.delete(&*self.hold.path, self.hold_version)
+    }
+
+    /// Checks the item after a removal got `error` instead of a reply, and the hold is gone. If the
+    /// item is still there, the removal was not applied, and somebody else has deleted the hold.
+    fn check_item_removed(&self, error: &Error, call: &Call<'_>) -> Result<()> {
+        let stat = match call.exists(&self.hold.session, &self.path)? {
+            Existence::Absent => return Ok(()),
+            Existence::Hidden => return Err(error.clone()),
+            Existence::Present(stat) => stat,
+        };
+        // A node that is newer than the hold is another item with the same name.
+        let is_same_node = stat.czxid < self.hold.czxid;
+        let has_only_remainder = self.remainder.is_some() && stat.version != self.version;
+        if is_same_node && !has_only_remainder {
             call.resolved();
             return Err(call.error(RecipeError::NotHeld));
         }
-        self.hold.disarm();
-        Ok(Vec::new())
+        Ok(())
     }
 
     /// Moves the item to the end of the queue, or of the items with its priority or time, under a
@@ -249,8 +267,8 @@ impl HeldItem {
         self.move_to(&prefix).map(drop)
     }
 
-    /// As [`requeue`](Self::requeue), but an item of a delay queue is due from now on: with its old
-    /// time it would be the first again.
+    /// Like [`requeue`](Self::requeue), but an item of a delay queue gets the current time as its due
+    /// time. With its old time it would be the first item again.
     pub(crate) fn move_to_end(self) -> Result<Option<String>> {
         let prefix = match self.kind {
             QueueKind::Delay => due_prefix(clock::now_ms()),
@@ -278,8 +296,9 @@ impl HeldItem {
     /// * [`Error::Timeout`]: no server confirmed it in time. The release continues in the
     ///   background.
     pub fn release(mut self) -> Result<()> {
-        let (target, session) = (self.target.clone(), self.hold.session.clone());
-        // If this fails, the drop of the hold goes on in the background.
+        let target = self.target.clone();
+        let session = self.hold.session.clone();
+        // After an error, dropping the hold continues the release in the background.
         let released = target.run(target.deadline(), "release", |call| {
             unless_silent(&session, call, |call| self.delete_hold(call))
         });
@@ -288,18 +307,18 @@ impl HeldItem {
 
     fn delete_hold(&mut self, call: &Call<'_>) -> Result<()> {
         loop {
-            let own = Transaction::new().check(self.path.as_str(), self.version);
-            let own = own.delete(&*self.hold.path, self.hold_version);
-            // If this ends early, the drop of the hold goes on.
-            match call.auxiliary().write(&self.hold.session, own, Repeat::IfNotApplied) {
+            let check_item = Transaction::new().check(self.path.as_str(), self.version);
+            let release = check_item.delete(&*self.hold.path, self.hold_version);
+            // The write is auxiliary, because the background completes it if the call ends early.
+            match call.auxiliary().write(&self.hold.session, release, Repeat::IfNotApplied) {
                 Ok(_) => break,
-                Err(error) if is_of_another(&error) => {
+                Err(error) if is_hold_lost(&error) => {
                     return Err(call.error(RecipeError::NotHeld));
                 }
-                // If it was applied, the next hold may have the same versions.
+                // If the release was applied, a repetition could delete the next consumer's hold.
                 Err(error) if error.is_transient() => {
                     let is_unsure = error.applied() == Applied::Unknown;
-                    if !self.has_node(call).map_err(|error| error.with_unsure(is_unsure))? {
+                    if !self.hold_exists(call).map_err(|error| error.with_unsure(is_unsure))? {
                         break;
                     }
                 }
@@ -310,8 +329,8 @@ impl HeldItem {
         Ok(())
     }
 
-    /// Whether the node of this very hold exists, after all earlier requests.
-    fn has_node(&self, call: &Call<'_>) -> Result<bool> {
+    /// Whether our hold's node still exists, after all earlier requests of this session.
+    fn hold_exists(&self, call: &Call<'_>) -> Result<bool> {
         let NamedNode { session, path, czxid, .. } = &self.hold;
         let found = call.up_to_date(session, || call.exists(session, path))?;
         Ok(found.may_be(*czxid))
@@ -319,6 +338,6 @@ impl HeldItem {
 }
 
 /// Whether a transaction was refused because the hold no longer exists.
-fn is_of_another(error: &Error) -> bool {
+fn is_hold_lost(error: &Error) -> bool {
     matches!(error, Error::Transaction { index: 0 | 1, code: Code::NoNode | Code::BadVersion, .. })
 }

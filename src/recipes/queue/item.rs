@@ -92,8 +92,9 @@ impl<T: Into<Item>> IntoItem<Item> for T {
     }
 }
 
-/// These cannot implement `From`, because the standard library may one day convert them to a
-/// `Vec<u8>`. Nor can all of `AsRef<[u8]>` be here: then `Via` would be ambiguous for a `&str`.
+/// Implements `IntoItem` for borrowed and shared bytes. `Item` cannot implement `From` for these
+/// types, because the standard library may one day convert them to a `Vec<u8>`. A blanket
+/// implementation for `AsRef<[u8]>` would make `Via` ambiguous for a `&str`.
 macro_rules! copied_into_item {
     ($($bytes:ty),*) => {$(
         impl IntoItem<Vec<u8>> for $bytes {

@@ -10,8 +10,8 @@
 //!                  └ sequence, by the server
 //! ```
 //!
-//! Kazoo and Curator order them as text; that is the same as by number, until the server has
-//! counted 2^31 of them.
+//! Kazoo and Curator sort the names as text. That equals the order of the numbers until the server
+//! has assigned 2^31 numbers.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -70,8 +70,8 @@ pub enum QueueKind {
 }
 
 impl QueueKind {
-    /// The name of the item's node, up to the number that the server appends; or why it cannot be
-    /// put into a queue of this kind.
+    /// Returns the name of the item's node, without the number that the server appends. Fails with
+    /// the reason if the item does not fit this kind of queue.
     pub(crate) fn prefix(self, item: &Item) -> Result<String, &'static str> {
         let Item { priority, due, id, .. } = item;
         if priority.is_some() && !self.has_priorities() {
@@ -100,7 +100,7 @@ impl QueueKind {
             }
             Self::Id => match id.as_deref() {
                 None => Err("each item of this queue needs an id"),
-                Some(id) => Ok(format!("queue-|{}|", Self::id_in_name(id)?)),
+                Some(id) => Ok(format!("queue-|{}|", Self::escape_id(id)?)),
             },
             Self::Simple => Ok("qn-".to_owned()),
         }
@@ -115,16 +115,16 @@ impl QueueKind {
         self.has_priorities() || self == Self::Delay
     }
 
-    /// The id as it stands in names; or why it cannot be one.
-    pub(crate) fn id_in_name(id: &str) -> Result<String, &'static str> {
+    /// Returns the id as it appears in the names of nodes. Fails with the reason if the id is invalid.
+    pub(crate) fn escape_id(id: &str) -> Result<String, &'static str> {
         if id.is_empty() {
             return Err("an id must not be empty");
         }
         Ok(id.replace(['/', '|'], "_"))
     }
 
-    /// What was put, from the item's node and its content.
-    pub(crate) fn item(self, entry: &Entry, data: Vec<u8>) -> Item {
+    /// Rebuilds an item from the name of its node and its content.
+    pub(crate) fn item(self, entry: &QueueEntry, data: Vec<u8>) -> Item {
         let mut item = Item { name: entry.name.clone(), ..Item::new(data) };
         match self {
             Self::Priority | Self::CuratorPriority if entry.rank != NO_PRIORITY => {
@@ -142,21 +142,21 @@ impl QueueKind {
         matches!(self, Self::CuratorPriority | Self::Delay | Self::Id)
     }
 
-    /// What the node of one item holds.
+    /// Returns the data of a node that holds this one item.
     pub(crate) fn pack(self, item: &[u8]) -> Cow<'_, [u8]> {
         if self.is_packed() { curator_format::pack(&[item]).into() } else { item.into() }
     }
 
-    /// The items in a node; `None` if it cannot be read.
+    /// Returns the items in a node's data, or `None` if the data has another format.
     pub(crate) fn unpack(self, data: &[u8]) -> Option<Vec<&[u8]>> {
         if self.is_packed() { curator_format::unpack(data) } else { Some(vec![data]) }
     }
 
-    /// `None` for a child that is no item.
-    pub(crate) fn parse(self, name: &str) -> Option<Entry> {
+    /// Parses the name of a child. Returns `None` if the child is not an item of this kind.
+    pub(crate) fn parse(self, name: &str) -> Option<QueueEntry> {
         let (rank, sequence) = match self {
             Self::CuratorPriority => {
-                cut(name, |prefix| curator_rank(prefix.strip_prefix("queue-")?))
+                split_name(name, |prefix| curator_rank(prefix.strip_prefix("queue-")?))
             }
             Self::Delay => match name.strip_prefix("queue-|") {
                 Some(rest) => {
@@ -165,47 +165,47 @@ impl QueueKind {
                         return None;
                     }
                     let due = i64::from_str_radix(hex, 16).ok()?;
-                    cut(sequence, |prefix| prefix.is_empty().then_some(due))
+                    split_after_prefix(sequence, "", due)
                 }
-                // What a consumer of Curator's failed with, and put back without its time.
-                None => cut(name, |prefix| (prefix == "queue-").then_some(0)),
+                // A Curator consumer requeues a failed item without its due time.
+                None => split_after_prefix(name, "queue-", 0),
             },
             Self::Id => {
                 let (_, sequence) = name.strip_prefix("queue-|")?.split_once('|')?;
-                cut(sequence, |prefix| prefix.is_empty().then_some(0))
+                split_after_prefix(sequence, "", 0)
             }
-            Self::Priority => cut(name, |prefix| kazoo_rank(prefix.strip_prefix("entry-")?)),
-            Self::Simple => cut(name, |prefix| (prefix == "qn-").then_some(0)),
+            Self::Priority => split_name(name, |prefix| kazoo_rank(prefix.strip_prefix("entry-")?)),
+            Self::Simple => split_after_prefix(name, "qn-", 0),
         }?;
-        Some(Entry { rank, sequence: path::creation_order(sequence), name: name.to_owned() })
+        Some(QueueEntry { rank, sequence: path::creation_order(sequence), name: name.to_owned() })
     }
 
-    /// The items among the children, first to be served first.
-    pub(crate) fn ordered(self, names: &ChildNames) -> Vec<Entry> {
+    /// Returns the children that are items, in the order in which they are served.
+    pub(crate) fn ordered(self, names: &ChildNames) -> Vec<QueueEntry> {
         let mut entries: Vec<_> = names.iter().filter_map(|name| self.parse(name)).collect();
         entries.sort_unstable();
         entries
     }
 }
 
-/// The name of an item, in the order in which items are served.
+/// The parsed name of an item's node. Entries sort in the order in which items are served.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Entry {
-    /// The priority, or when it is due.
+pub(crate) struct QueueEntry {
+    /// The item's priority, or its due time in milliseconds since 1970.
     pub(crate) rank: i64,
     pub(crate) sequence: u32,
     pub(crate) name: String,
 }
 
-impl Entry {
-    /// Its name, up to the number.
+impl QueueEntry {
+    /// Returns the name without its sequence number.
     pub(crate) fn prefix(&self) -> &str {
         path::sequence_cuts(&self.name)
             .find(|(_, sequence)| path::creation_order(*sequence) == self.sequence)
             .map_or(&self.name, |(prefix, _)| prefix)
     }
 
-    /// The id of an item in a queue with ids.
+    /// Returns the item's id, which is empty in a queue without ids.
     pub(crate) fn id(&self) -> &str {
         let parts = self.name.strip_prefix("queue-|").and_then(|rest| rest.split_once('|'));
         parts.map_or("", |(id, _)| id)
@@ -216,9 +216,15 @@ pub(super) fn due_prefix(ms: i64) -> String {
     format!("queue-|{ms:08X}|")
 }
 
-/// Tries both ways to cut a name into a prefix, which tells the rank, and a number.
-fn cut(name: &str, rank: impl Fn(&str) -> Option<i64>) -> Option<(i64, i32)> {
+/// Returns the rank and the sequence number in a name. A dash may end the prefix or be the sign of
+/// the number, so `rank` is tried with both prefixes.
+fn split_name(name: &str, rank: impl Fn(&str) -> Option<i64>) -> Option<(i64, i32)> {
     path::sequence_cuts(name).find_map(|(prefix, sequence)| Some((rank(prefix)?, sequence)))
+}
+
+/// Like [`split_name`], for names that have exactly one `prefix` and one `rank`.
+fn split_after_prefix(name: &str, prefix: &str, rank: i64) -> Option<(i64, i32)> {
+    split_name(name, |found| if found == prefix { Some(rank) } else { None })
 }
 
 fn kazoo_rank(prefix: &str) -> Option<i64> {
@@ -229,7 +235,7 @@ fn kazoo_rank(prefix: &str) -> Option<i64> {
     digits.parse().ok()
 }
 
-/// Who has no priority is served first, as in Curator's order of the names.
+/// An item without a priority is served first, as in Curator's order of the names.
 fn curator_rank(prefix: &str) -> Option<i64> {
     if prefix.is_empty() {
         return Some(NO_PRIORITY);
@@ -239,10 +245,11 @@ fn curator_rank(prefix: &str) -> Option<i64> {
         return None;
     }
     let priority = u32::from_str_radix(hex, 16).ok()? as i32;
-    (sign == if priority >= 0 { "1" } else { "0" }).then_some(priority.into())
+    let expected_sign = if priority >= 0 { "1" } else { "0" };
+    if sign == expected_sign { Some(priority.into()) } else { None }
 }
 
-/// That of Kazoo's items for which none was given.
+/// The priority that Kazoo gives an item by default.
 const DEFAULT_PRIORITY: i32 = 100;
 
 /// The rank of an item without a priority: before all others.
@@ -308,14 +315,15 @@ mod tests {
         assert!(ordered.iter().map(read).eq(priorities.map(Some)));
     }
 
-    /// What a kind does not have is refused, and what it has comes back as it was put.
+    /// A kind refuses the properties that it does not support, and preserves the others.
     #[test]
     fn items_come_back_as_they_were_put_and_have_only_what_their_kind_has() {
         use QueueKind::{CuratorPriority, Delay, Id, Priority, Simple};
         let plain = Item::new("x");
         let due = std::time::UNIX_EPOCH + Duration::from_secs(9);
-        let (urgent, late, named) =
-            (plain.clone().priority(5), plain.clone().due(due), plain.clone().id("a"));
+        let urgent = plain.clone().priority(5);
+        let late = plain.clone().due(due);
+        let named = plain.clone().id("a");
         for (kind, kept) in [
             (CuratorPriority, &[&plain, &urgent][..]),
             (Delay, &[&late]),
@@ -365,7 +373,7 @@ mod tests {
                     kind == QueueKind::Delay && own == QueueKind::CuratorPriority && rank < -100;
                 let rank = if is_put_back { 0 } else { rank };
                 let known = kind == own || is_put_back;
-                assert_eq!(parsed, known.then_some(rank), "{name} in {kind:?}");
+                assert_eq!(parsed, if known { Some(rank) } else { None }, "{name} in {kind:?}");
             }
         }
         let entry = QueueKind::Id.parse("queue-|order 17|0000000001").unwrap();

@@ -17,11 +17,10 @@ use crate::error::Result;
 use crate::proto::acl::Acl;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::consumer::ConsumerBuilder;
-use crate::recipes::queue::free_items::FreeItems;
 use crate::recipes::queue::held_item::HeldItem;
 use crate::recipes::queue::item::{IntoItem, Item};
-use crate::recipes::queue::items::Items;
 use crate::recipes::queue::kind::QueueKind;
+use crate::recipes::queue::locking_store::LockingStore;
 
 /// A queue whose items stay in it until a consumer has finished them. If the consumer dies first,
 /// another consumer gets the item.
@@ -65,7 +64,7 @@ use crate::recipes::queue::kind::QueueKind;
 /// list of items, so its later gets cost two. The first `get` from a new queue costs one more.
 #[derive(Clone)]
 pub struct LockingQueue {
-    pub(crate) holds: FreeItems,
+    pub(crate) store: LockingStore,
 }
 
 impl LockingQueue {
@@ -76,9 +75,7 @@ impl LockingQueue {
     /// [`Error::Invalid`](crate::Error::Invalid) if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str) -> Result<Self> {
         let target = Target::new(client, "locking_queue", path)?;
-        let entries = Items::new(target.at(target.below("entries")), QueueKind::default());
-        let taken = target.at(target.below("taken"));
-        Ok(Self { holds: FreeItems { target, entries, taken } })
+        Ok(Self { store: LockingStore::kazoo(target) })
     }
 
     /// Creates a handle for a queue of any [kind](QueueKind) at `path`, in the layout of Curator's
@@ -114,26 +111,26 @@ impl LockingQueue {
         kind: QueueKind,
     ) -> Result<Self> {
         let target = Target::new(client, "locking_queue", path)?;
-        Ok(Self { holds: FreeItems::new(target, kind, lock_path)? })
+        Ok(Self { store: LockingStore::curator(target, kind, lock_path)? })
     }
 
     /// Limits the number of items, including those that are held; see [bounded
     /// queues](super#bounded-queues). No limit by default.
     pub fn max_items(mut self, max: usize) -> Self {
-        self.holds.entries.max_items = Some(max);
+        self.store.items.max_items = Some(max);
         self
     }
 
     /// Sets the ACL of the nodes that this handle creates, parents and items included. Defaults to
     /// all permissions for everybody.
     pub fn acl(mut self, acl: impl IntoIterator<Item = Acl>) -> Self {
-        self.holds.set_acl(acl);
+        self.store.set_acl(acl);
         self
     }
 
     /// Returns the queue's path.
     pub fn path(&self) -> &str {
-        &self.holds.target.path
+        &self.store.target.path
     }
 
     /// Puts an item into the queue: see [`Queue::put`](super::Queue::put).
@@ -141,7 +138,7 @@ impl LockingQueue {
     /// # Errors
     /// See [`Queue::put`](super::Queue::put).
     pub fn put<Via>(&self, item: impl IntoItem<Via>) -> Result<String> {
-        self.holds.entries.put_one(item.into_item(), self.holds.target.deadline())
+        self.store.items.put_one(item.into_item(), self.store.target.deadline())
     }
 
     /// Like [`put`](Self::put), but waits for room up to `timeout`.
@@ -149,7 +146,7 @@ impl LockingQueue {
     /// # Errors
     /// See [`put`](Self::put).
     pub fn put_timeout<Via>(&self, item: impl IntoItem<Via>, timeout: Duration) -> Result<String> {
-        self.holds.entries.put_one(item.into_item(), Deadline::after(timeout))
+        self.store.items.put_one(item.into_item(), Deadline::after(timeout))
     }
 
     /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now.
@@ -157,11 +154,8 @@ impl LockingQueue {
     /// # Errors
     /// See [`put`](Self::put).
     pub fn try_put<Via>(&self, item: impl IntoItem<Via>) -> Result<Option<String>> {
-        Ok(self
-            .holds
-            .entries
-            .try_put([item.into_item()])?
-            .and_then(|names| names.into_iter().next()))
+        let names = self.store.items.try_put([item.into_item()])?;
+        Ok(names.and_then(|names| names.into_iter().next()))
     }
 
     /// Puts several items, all or none: see [`Queue::put_many`](super::Queue::put_many).
@@ -173,7 +167,7 @@ impl LockingQueue {
         &self,
         items: impl IntoIterator<Item = I>,
     ) -> Result<Vec<String>> {
-        self.holds.entries.put(items.into_iter().map(Into::into), self.holds.target.deadline())
+        self.store.items.put(items.into_iter().map(Into::into), self.store.target.deadline())
     }
 
     /// Like [`put_many`](Self::put_many), but returns `None` if a bounded queue has no room for all
@@ -185,7 +179,7 @@ impl LockingQueue {
         &self,
         items: impl IntoIterator<Item = I>,
     ) -> Result<Option<Vec<String>>> {
-        self.holds.entries.try_put(items.into_iter().map(Into::into))
+        self.store.items.try_put(items.into_iter().map(Into::into))
     }
 
     /// Gets the first item that nobody holds, and holds it. Waits for one up to the client's call
@@ -200,7 +194,7 @@ impl LockingQueue {
     ///   [`Queue::take`](super::Queue::take).
     /// * [`Error::TooLarge`](crate::Error::TooLarge) if the queue is too long to be listed.
     pub fn get(&self) -> Result<HeldItem> {
-        self.holds.get_one(self.holds.target.deadline())
+        self.store.get_one(self.store.target.deadline())
     }
 
     /// Like [`get`](Self::get), but waits up to `timeout`.
@@ -208,7 +202,7 @@ impl LockingQueue {
     /// # Errors
     /// See [`get`](Self::get).
     pub fn get_timeout(&self, timeout: Duration) -> Result<HeldItem> {
-        self.holds.get_one(Deadline::after(timeout))
+        self.store.get_one(Deadline::after(timeout))
     }
 
     /// Like [`get`](Self::get), but returns `None` if every item is held or there is none. Just
@@ -218,7 +212,7 @@ impl LockingQueue {
     /// # Errors
     /// See [`get`](Self::get).
     pub fn try_get(&self) -> Result<Option<HeldItem>> {
-        Ok(self.holds.try_get("try_get", 1)?.into_iter().next())
+        Ok(self.store.try_get("try_get", 1)?.into_iter().next())
     }
 
     /// Gets up to `max` items that nobody holds, at most 1,000, and holds each of them separately.
@@ -227,7 +221,7 @@ impl LockingQueue {
     /// # Errors
     /// See [`get`](Self::get).
     pub fn get_many(&self, max: usize) -> Result<Vec<HeldItem>> {
-        self.holds.get_until("get_many", max, self.holds.target.deadline())
+        self.store.get_until("get_many", max, self.store.target.deadline())
     }
 
     /// Like [`get_many`](Self::get_many), but does not wait: returns no items if there are none.
@@ -235,7 +229,7 @@ impl LockingQueue {
     /// # Errors
     /// See [`get`](Self::get).
     pub fn try_get_many(&self, max: usize) -> Result<Vec<HeldItem>> {
-        self.holds.try_get("try_get_many", max)
+        self.store.try_get("try_get_many", max)
     }
 
     /// Calls `handler` with each item, in a background thread, while the item is held; see
@@ -245,9 +239,9 @@ impl LockingQueue {
         &self,
         handler: impl FnMut(&HeldItem) -> Result<(), E> + Send + 'static,
     ) -> ConsumerBuilder<HeldItem> {
-        let mut holds = self.holds.clone();
-        holds.target = holds.target.with_own_cancel();
-        ConsumerBuilder::new(holds, handler)
+        let mut store = self.store.clone();
+        store.target = store.target.with_own_cancel();
+        ConsumerBuilder::new(store, handler)
     }
 
     /// Returns the number of items, held ones included. (Several that a Curator client put together
@@ -257,7 +251,7 @@ impl LockingQueue {
     /// Only the errors that every call can return; see [`Error`](crate::Error).
     #[doc(alias = "len")]
     pub fn count(&self) -> Result<usize> {
-        self.holds.entries.count()
+        self.store.items.count()
     }
 
     /// Like [`Queue::first_due`](super::Queue::first_due), including held items.
@@ -265,7 +259,7 @@ impl LockingQueue {
     /// # Errors
     /// Only the errors that every call can return; see [`Error`](crate::Error).
     pub fn first_due(&self) -> Result<Option<SystemTime>> {
-        self.holds.entries.first_due()
+        self.store.items.first_due()
     }
 
     /// Like [`Queue::contains`](super::Queue::contains), including held items.
@@ -273,7 +267,7 @@ impl LockingQueue {
     /// # Errors
     /// See [`Queue::contains`](super::Queue::contains).
     pub fn contains(&self, id: &str) -> Result<bool> {
-        self.holds.entries.contains(id)
+        self.store.items.contains(id)
     }
 
     /// Removes the items with this id that nobody holds, and returns how many there were. For
@@ -282,14 +276,14 @@ impl LockingQueue {
     /// # Errors
     /// See [`Queue::remove`](super::Queue::remove).
     pub fn remove(&self, id: &str) -> Result<usize> {
-        self.holds.entries.remove(id, Some(&self.holds.taken))
+        self.store.items.remove(id, Some(&self.store.holds))
     }
 
     /// Ends the waits of all threads on this handle and its clones, with
     /// [`RecipeError::Cancelled`](crate::RecipeError::Cancelled). Items that are held are not
     /// affected.
     pub fn cancel(&self) {
-        self.holds.target.cancel();
+        self.store.target.cancel();
     }
 }
 

@@ -168,29 +168,41 @@
 //! | between two calls, other clients put and take more items than a sixteenth of the queue | the same |
 //! | the [numbers have run out](#when-the-numbers-run-out) | every call |
 //! | the queue's node has children that are not items | `count`, and a put into a full queue |
-//!
-//!
 
-pub(crate) mod acquire;
+// | question | file |
+// |---|---|
+// | what is public? | `plain`, `locking`, `held_item`, `consumer`, `consumer_error`, `item` |
+// | what does a handle consist of? | `store`, `locking_store` |
+// | how are items named and packed? | `kind`, `curator_format` |
+// | how is an item put, taken, held or counted? | `put`; `take` and `removal`; `acquire`; `queries` |
+// | how does a call find the first items? | `reader`, which lists its four parts |
+// | what does a handle remember between calls? | `name_cache`, `contention` |
+// | what if the queue's node is replaced, or its numbers run out? | `directory`, `renewal` |
+
+mod acquire;
 pub(crate) mod consumer;
 pub(crate) mod consumer_error;
-pub(crate) mod contention;
-pub(crate) mod curator_format;
-pub(crate) mod directory;
-pub(crate) mod free_items;
-pub(crate) mod front;
+mod contention;
+mod curator_format;
+mod directory;
+mod fetch;
 pub(crate) mod held_item;
 pub(crate) mod item;
-pub(crate) mod items;
 pub(crate) mod kind;
 pub(crate) mod locking;
+mod locking_store;
+mod name_cache;
 pub(crate) mod plain;
-pub(crate) mod put;
-pub(crate) mod refresh;
-pub(crate) mod renewal;
-pub(crate) mod take;
-pub(crate) mod view;
-pub(crate) mod wait;
+mod put;
+mod queries;
+mod reader;
+mod refresh;
+mod removal;
+mod renewal;
+mod search;
+mod store;
+mod take;
+mod wait;
 
 pub use consumer::{Consumer, ConsumerBuilder};
 pub use consumer_error::{ConsumerError, ErrorMode};

@@ -1,4 +1,4 @@
-//! A queue whose items are taken out before they are worked on.
+//! A queue whose items are removed before they are processed.
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -11,8 +11,8 @@ use crate::proto::acl::Acl;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::consumer::{ConsumerBuilder, FromItem};
 use crate::recipes::queue::item::{IntoItem, Item};
-use crate::recipes::queue::items::Items;
 use crate::recipes::queue::kind::QueueKind;
+use crate::recipes::queue::store::ItemStore;
 
 /// A first-in, first-out queue, whose items are removed when a consumer takes them.
 ///
@@ -58,7 +58,7 @@ use crate::recipes::queue::kind::QueueKind;
 #[derive(Clone)]
 #[doc(alias = "DistributedQueue")]
 pub struct Queue {
-    pub(crate) items: Items,
+    pub(crate) items: ItemStore,
 }
 
 impl Queue {
@@ -69,7 +69,7 @@ impl Queue {
     /// [`Error::Invalid`](crate::Error::Invalid) if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str) -> Result<Self> {
         let target = Target::new(client, "queue", path)?;
-        Ok(Self { items: Items::new(target, QueueKind::default()) })
+        Ok(Self { items: ItemStore::new(target, QueueKind::default()) })
     }
 
     /// Sets the kind of queue: what the items can have, and which library's layout to use. Defaults

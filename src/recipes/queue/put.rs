@@ -1,16 +1,16 @@
-//! Putting items into a queue, and waiting for room in one that is bounded.
+//! Puts items into a queue, and waits for room in a bounded queue.
 //!
 //! ```text
-//! read the queue's node: its version, how many are in it ─▶ room? ─yes─▶ one transaction:
-//!   ▲                                                         │ no        write the node, if it has
-//!   │                                                         ▼           that version still;
-//!   ├────────── watch fires ◀── wait ◀── count the items, with a watch          the items
-//!   └──────────────────────────── another put meanwhile ◀─────────────────────────┘
+//! read the stat of the queue's node ─▶ room? ─yes─▶ one transaction: write the queue's node if its
+//!   ▲                                    │ no       version is unchanged, and create the items
+//!   │                                    ▼                               │
+//!   ├── a watch fires ◀── wait ◀── count the items                       │
+//!   └────────────────────────────── another bounded put was faster ◀─────┘
 //! ```
 //!
-//! If another bounded put came between the read and the transaction, the version differs and the
-//! transaction fails; items that are taken only make room. The count and the version come in one
-//! answer, however long the list is.
+//! If another bounded put comes between the read and the transaction, the version differs and the
+//! transaction fails. A take in between does no harm, because it only makes room. The stat has both
+//! the version and the number of children, so a queue with room is not listed.
 
 use crate::client::call::Call;
 use crate::client::op::{self, CreateMode};
@@ -20,159 +20,186 @@ use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::path;
 use crate::proto::code::Code;
-use crate::recipes::queue::front::Front;
+use crate::proto::stat::Stat;
 use crate::recipes::queue::item::Item;
-use crate::recipes::queue::items::Items;
+use crate::recipes::queue::reader::{Consistency, QueueReader};
+use crate::recipes::queue::store::ItemStore;
+use crate::recipes::queue::wait::RoomCheck;
 
-/// How long a put waits for room.
+/// What a put does if a bounded queue is full.
 #[derive(Clone, Copy, Debug)]
-enum Room {
-    /// Not at all.
-    Now,
-    Until(Deadline),
+enum WhenNoRoom {
+    Return,
+    WaitUntil(Deadline),
 }
 
-/// The names of the nodes; `None` if there was no room.
-pub(crate) type Put = Result<Option<Vec<String>>>;
-
-impl Items {
-    /// Puts items, all or none, in this order; waits for room. Returns the names of their nodes.
+impl ItemStore {
+    /// Puts all `items` or none, in this order. Waits for room. Returns the names of their nodes.
     pub(crate) fn put(
         &self,
         items: impl IntoIterator<Item = Item>,
         deadline: Deadline,
     ) -> Result<Vec<String>> {
-        Ok(self.put_into(items, Room::Until(deadline))?.unwrap_or_default())
+        Ok(self.put_items(items, WhenNoRoom::WaitUntil(deadline))?.unwrap_or_default())
     }
 
-    /// As [`put`](Self::put), of one item.
+    /// Like [`put`](Self::put), for one item.
     pub(crate) fn put_one(&self, item: Item, deadline: Deadline) -> Result<String> {
         Ok(self.put([item], deadline)?.into_iter().next().unwrap_or_default())
     }
 
-    /// As [`put`](Self::put), but returns `None` if there is no room now.
-    pub(crate) fn try_put(&self, items: impl IntoIterator<Item = Item>) -> Put {
-        self.put_into(items, Room::Now)
+    /// Like [`put`](Self::put), but returns `None` if there is no room now.
+    pub(crate) fn try_put(
+        &self,
+        items: impl IntoIterator<Item = Item>,
+    ) -> Result<Option<Vec<String>>> {
+        self.put_items(items, WhenNoRoom::Return)
     }
 
-    fn put_into(&self, items: impl IntoIterator<Item = Item>, room: Room) -> Put {
-        let target = &self.target;
-        let invalid = |why: &str| Error::invalid("put", &target.path, why);
-        let deadline = match room {
-            Room::Now => target.deadline(),
-            Room::Until(deadline) => deadline,
+    fn put_items(
+        &self,
+        items: impl IntoIterator<Item = Item>,
+        when_no_room: WhenNoRoom,
+    ) -> Result<Option<Vec<String>>> {
+        let deadline = match when_no_room {
+            WhenNoRoom::Return => self.target.deadline(),
+            WhenNoRoom::WaitUntil(deadline) => deadline,
         };
         let items: Vec<_> = items.into_iter().collect();
-        let pack = |item| Ok((target.below(&self.kind.prefix(item)?), self.kind.pack(&item.data)));
-        let items = items.iter().map(pack).collect::<Result<Vec<_>, _>>().map_err(invalid)?;
-        let create = |(path, data)| {
-            let create = op::Create::new(path).mode(CreateMode::PersistentSequential).data(data);
-            create.acl(target.acl.iter().cloned())
-        };
-        let items: Vec<_> =
-            items.iter().map(|(path, data)| create((path.as_str(), &**data))).collect();
         if items.is_empty() {
             return Ok(Some(Vec::new()));
         }
-        target.run(deadline, ("put", "room in the queue"), |call| match self.max_items {
-            None => self.put_anyway(&items, call).map(Some),
-            Some(most) => self.front(call, |front| self.put_within(most, &items, room, front)),
+        // The operations borrow the paths and the data, so that a repeated put copies neither.
+        let mut nodes = Vec::with_capacity(items.len());
+        for item in &items {
+            let prefix = self
+                .kind
+                .prefix(item)
+                .map_err(|why| Error::invalid("put", &self.target.path, why))?;
+            nodes.push((self.target.below(&prefix), self.kind.pack(&item.data)));
+        }
+        let creates: Vec<_> = nodes.iter().map(|(path, data)| self.create_op(path, data)).collect();
+
+        self.target.run(deadline, ("put", "room in the queue"), |call| {
+            let Some(max_items) = self.max_items else {
+                return self.put_unchecked(&creates, call).map(Some);
+            };
+            let mut reader = QueueReader::for_query(self, Consistency::MayLag, call);
+            let names = self.put_bounded(max_items, &creates, when_no_room, &mut reader)?;
+            reader.finish();
+            Ok(names)
         })
     }
 
-    /// Puts the items whatever the length of the queue.
-    fn put_anyway(&self, items: &[op::Create<'_>], call: &Call<'_>) -> Result<Vec<String>> {
-        let target = &self.target;
+    fn create_op<'n>(&self, path: &'n str, data: &'n [u8]) -> op::Create<'n> {
+        let create = op::Create::new(path).mode(CreateMode::PersistentSequential).data(data);
+        create.acl(self.target.acl.iter().cloned())
+    }
+
+    /// Puts the items, whatever the length of the queue.
+    fn put_unchecked(&self, creates: &[op::Create<'_>], call: &Call<'_>) -> Result<Vec<String>> {
         loop {
-            let made = match items {
-                [item] => call
-                    .write(&target.client, item.clone(), Repeat::IfNotApplied)
-                    .map(|created| vec![path::name(&created.path).to_owned()]),
-                items => {
-                    let all = items.iter().cloned().fold(Transaction::new(), Transaction::op);
-                    let put = call.write(&target.client, all, Repeat::IfNotApplied);
-                    put.map(|results| names(&results)).map_err(|error| error.moved_to(call.at()))
-                }
-            };
-            match made {
-                Err(error) if error.is_no_node() => self.ensure(call)?,
-                made => return made.map_err(|error| explain(error, call)),
+            match self.create_nodes(creates, call) {
+                Err(error) if error.is_no_node() => self.ensure_node(call)?,
+                names => return names.map_err(|error| explain_exhaustion(error, call)),
             }
         }
     }
 
-    /// Puts the items once the queue has at most `most` with them.
-    fn put_within(
+    /// Sends one create, or a transaction if there are several.
+    fn create_nodes(&self, creates: &[op::Create<'_>], call: &Call<'_>) -> Result<Vec<String>> {
+        let client = &self.target.client;
+        if let [create] = creates {
+            let created = call.write(client, create.clone(), Repeat::IfNotApplied)?;
+            return Ok(vec![path::name(&created.path).to_owned()]);
+        }
+        let transaction = creates.iter().cloned().fold(Transaction::new(), Transaction::op);
+        match call.write(client, transaction, Repeat::IfNotApplied) {
+            Ok(results) => Ok(created_names(&results)),
+            Err(error) => Err(error.moved_to(call.at())),
+        }
+    }
+
+    /// Puts the items so that the queue has at most `max_items` afterwards. Returns `None` if there
+    /// is no room, and the call does not wait.
+    fn put_bounded(
         &self,
-        most: usize,
-        items: &[op::Create<'_>],
-        room: Room,
-        front: &mut Front<'_>,
-    ) -> Put {
-        let (target, call) = (&self.target, front.call);
-        let Some(before) = most.checked_sub(items.len()) else {
-            let why = format!("{} items are more than it may hold", items.len());
-            return Err(Error::invalid("put", &target.path, why));
+        max_items: usize,
+        creates: &[op::Create<'_>],
+        when_no_room: WhenNoRoom,
+        reader: &mut QueueReader<'_>,
+    ) -> Result<Option<Vec<String>>> {
+        let call = reader.call;
+        let Some(max_count) = max_items.checked_sub(creates.len()) else {
+            let why = format!("{} items are more than it may hold", creates.len());
+            return Err(Error::invalid("put", &self.target.path, why));
         };
-        let read = || call.read(&target.client, op::GetData::new(&*target.path));
-        // The version does not show the puts that had ample room, or no limit. So a server that
-        // lags could show room in a queue that was full before this call.
-        let mut first = Some(call.up_to_date(&target.client, read));
-        front.set_syncs(false);
+        // Unchecked puts do not change the version. So without a `sync`, a server that lags could
+        // show room in a queue that was full before this call.
+        let mut consistency = Consistency::Synced;
         loop {
-            let read = first.take().unwrap_or_else(read);
-            let (data, stat) = match read {
-                Err(error) if error.is_no_node() => {
-                    self.ensure(call)?;
-                    continue;
-                }
-                read => read?,
-            };
+            let (data, stat) = self.read_node(consistency, call)?;
+            consistency = Consistency::MayLag;
             let mut count = usize::try_from(stat.num_children).unwrap_or(0);
-            if count > before {
-                // Some children may not be items.
-                let counted = match room {
-                    Room::Now => Some(front.count_at(&stat)?),
-                    Room::Until(_) => front.count_or_wait(&stat, before)?,
+            if count > max_count {
+                // Some of the children may not be items.
+                count = match when_no_room {
+                    WhenNoRoom::Return => reader.count_at(&stat)?,
+                    WhenNoRoom::WaitUntil(_) => match reader.count_or_wait(&stat, max_count)? {
+                        RoomCheck::HasRoom { count } => count,
+                        RoomCheck::ReadAgain => continue,
+                    },
                 };
-                let Some(counted) = counted else { continue };
-                count = counted;
             }
-            if count > before {
-                return Ok(None);
+            let Some(spare_room) = max_count.checked_sub(count) else { return Ok(None) };
+            if spare_room >= MIN_UNCHECKED_ROOM {
+                return self.put_unchecked(creates, call).map(Some);
             }
-            if before - count >= AMPLE {
-                return self.put_anyway(items, call).map(Some);
-            }
-            let own = Transaction::new().set_data(&*target.path, data.as_slice(), stat.version);
-            let own = items.iter().cloned().fold(own, Transaction::op);
-            match call.write(&target.client, own, Repeat::IfNotApplied) {
-                // Another put meanwhile, or somebody removed the queue: look again.
+
+            let rewrite =
+                Transaction::new().set_data(&*self.target.path, data.as_slice(), stat.version);
+            let transaction = creates.iter().cloned().fold(rewrite, Transaction::op);
+            match call.write(&self.target.client, transaction, Repeat::IfNotApplied) {
+                Ok(results) => return Ok(Some(created_names(&results))),
+                // Another bounded put was faster, or somebody has deleted the queue.
                 Err(Error::Transaction {
                     index: 0, code: Code::BadVersion | Code::NoNode, ..
                 }) => {}
-                made => {
-                    let made = made.map(|results| Some(names(&results)));
-                    return made.map_err(|error| explain(error, call).moved_to(call.at()));
-                }
+                Err(error) => return Err(explain_exhaustion(error, call).moved_to(call.at())),
             }
         }
     }
+
+    /// Reads the queue's node. Creates the node if it is missing.
+    fn read_node(&self, consistency: Consistency, call: &Call<'_>) -> Result<(Vec<u8>, Stat)> {
+        let client = &self.target.client;
+        let read = || call.read(client, op::GetData::new(&*self.target.path));
+        let mut node = match consistency {
+            Consistency::Synced => call.up_to_date(client, read),
+            Consistency::MayLag => read(),
+        };
+        while node.as_ref().is_err_and(Error::is_no_node) {
+            self.ensure_node(call)?;
+            node = read();
+        }
+        node
+    }
 }
 
-/// Only a node without free numbers refuses a sequential name: see [`renewal`](super::renewal).
-fn explain(error: Error, call: &Call<'_>) -> Error {
+/// Converts `NodeExists` to `SequenceExhausted`. A sequential name is in use only if the numbers
+/// have run out: see [`renewal`](super::renewal).
+fn explain_exhaustion(error: Error, call: &Call<'_>) -> Error {
     match error.code() {
         Some(Code::NodeExists) => call.error(RecipeError::SequenceExhausted),
         _ => error,
     }
 }
 
-fn names(results: &[OpResult]) -> Vec<String> {
+fn created_names(results: &[OpResult]) -> Vec<String> {
     let created = results.iter().filter_map(OpResult::created);
     created.map(|created| path::name(&created.path).to_owned()).collect()
 }
 
-/// With at least this much room a put does not check whether others put at the same time: there are
-/// not that many at once, and each would make all the others start over.
-const AMPLE: usize = 1_000;
+/// With room for this many more items, a bounded put does not check for concurrent puts. So many
+/// puts at once are unlikely, and each checked put makes all concurrent puts start over.
+const MIN_UNCHECKED_ROOM: usize = 1_000;

@@ -1,8 +1,9 @@
-//! Waits for an item of a queue, and counts the items to wait for room.
+//! Waits for an item of a queue, or for room in a bounded queue.
 //!
-//! A one-shot watch on the children comes only with their list. So a call waits on the persistent
-//! watch of its [view](super::view) if the queue is long: if it is full, or all its items are held
-//! or not yet due.
+//! A call in a short queue waits on a one-shot watch of the children. Setting such a watch lists
+//! the queue. So a call in a long queue waits on the persistent watch of its
+//! [name cache](super::name_cache) instead. That happens if the queue is full, or if all its items
+//! are held or not due yet.
 
 use std::time::{Duration, Instant};
 
@@ -13,159 +14,172 @@ use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::proto::stat::Stat;
 use crate::recipes::common::clock;
-use crate::recipes::queue::front::{Front, State, Wanted};
+use crate::recipes::queue::reader::{CacheState, ItemFilter, QueueReader};
 
-impl Front<'_> {
-    /// Takes one step towards an item, after [`read`](Self::read) has found none: sets the watches,
-    /// or waits until one has an event or an item is due.
+/// The outcome of [`QueueReader::count_or_wait`].
+pub(super) enum RoomCheck {
+    /// The queue has room, and this many items.
+    HasRoom { count: usize },
+    /// The queue may have changed, so the caller must read its node again.
+    ReadAgain,
+}
+
+impl QueueReader<'_> {
+    /// Takes one step towards an item, after a search has found none. The first step sets the
+    /// watches. The next step sleeps until a watch fires or an item is due. The caller searches
+    /// again after each step.
     ///
-    /// Watches are set only now, because removing one costs a request. One that was waited for need
-    /// not be removed: taking the item fires it.
-    pub(crate) fn wait_for_item(&mut self) -> Result<()> {
-        self.view.contention.end_pauses();
-        let has_watch = self.on_items.is_some() || self.view.watch().is_some();
-        if has_watch && self.holds.is_some() == self.on_holds.is_some() {
-            let due = self.wanted(Wanted::Any).next().map(|first| first.rank);
-            self.sleep(due)?;
-            self.state = State::Old;
-            let is_short = !self.view.is_long();
-            if is_short && self.wanted(Wanted::Ready).next().is_some() {
-                self.state = State::Listed;
-                return Ok(());
-            }
-            if self.holds.is_some() || !is_short {
-                (self.on_items, self.on_holds) = (None, None);
-                return Ok(());
+    /// The watches are set this late because removing an unused watch costs a request.
+    pub(super) fn wait_for_item(&mut self) -> Result<()> {
+        self.cache.contention.reset_backoff();
+        if !self.has_watches() {
+            return self.set_watches();
+        }
+        let first_due_ms = self.matching(ItemFilter::Any).next().map(|first| first.rank);
+        self.sleep(first_due_ms)?;
+        self.cache_state = CacheState::Unverified;
+
+        let is_short = !self.cache.is_worth_keeping();
+        if is_short && self.matching(ItemFilter::Ready).next().is_some() {
+            // An item of the last listing is due now, so the search needs no new listing.
+            self.cache_state = CacheState::JustListed;
+        } else if is_short && self.holds.is_none() {
+            // The search needs a listing anyway, and the same request can set the next watch.
+            self.set_watches()?;
+        } else {
+            self.items_watch = None;
+            self.holds_watch = None;
+        }
+        Ok(())
+    }
+
+    /// Returns the number of items at the time of `stat`, or later. `stat` is the stat of the
+    /// queue's node, whose number of children may include nodes that are not items.
+    pub(super) fn count_at(&mut self, stat: &Stat) -> Result<usize> {
+        if self.is_cache_usable() && self.try_complete_cache(stat)? {
+            self.cache.note_verified(*stat);
+            if let Some(count) = self.cache.count(stat) {
+                return Ok(count);
             }
         }
+        self.list()?;
+        Ok(self.cache.entries.len())
+    }
+
+    /// Counts the items, and waits for a change if there are more than `max_count`.
+    pub(super) fn count_or_wait(&mut self, stat: &Stat, max_count: usize) -> Result<RoomCheck> {
+        // One of these events may report an item that was taken after `stat`.
+        if self.apply_events() {
+            return Ok(RoomCheck::ReadAgain);
+        }
+        let count = self.count_and_watch(stat)?;
+        if count <= max_count {
+            return Ok(RoomCheck::HasRoom { count });
+        }
+        self.sleep(None)?;
+        Ok(RoomCheck::ReadAgain)
+    }
+
+    /// Counts the items, and makes sure that a watch reports any later change.
+    fn count_and_watch(&mut self, stat: &Stat) -> Result<usize> {
+        self.items_watch = None;
+        if !self.is_cache_usable() || !self.cache.is_same_node(stat) {
+            self.list_with_watch()?;
+            return Ok(self.cache.entries.len());
+        }
+        if let (Some(count), Some(_)) = (self.cache.count(stat), self.cache.watch()) {
+            return Ok(count);
+        }
+        if !self.cache.is_complete(stat) {
+            self.cache.note_incomplete(stat);
+        }
+        if self.ensure_persistent_watch()? {
+            self.list()?;
+        } else {
+            self.list_with_watch()?;
+        }
+        Ok(self.cache.entries.len())
+    }
+
+    /// Whether watches report both new items and released holds.
+    fn has_watches(&self) -> bool {
+        let watches_items = self.items_watch.is_some() || self.cache.watch().is_some();
+        watches_items && (self.holds.is_none() || self.holds_watch.is_some())
+    }
+
+    fn set_watches(&mut self) -> Result<()> {
         self.watch_holds()?;
-        self.state = State::Old;
-        if self.is_view_usable() && self.watch_names()? {
-            self.on_items = None;
+        self.cache_state = CacheState::Unverified;
+        if self.is_cache_usable() && self.ensure_persistent_watch()? {
+            self.items_watch = None;
             return Ok(());
         }
         self.list_with_watch()
     }
 
-    /// Returns the number of items.
-    pub(crate) fn count(&mut self) -> Result<usize> {
-        if self.is_view_usable() && !self.view.is_likely_incomplete() {
-            let read = self.call.read(self.client, op::GetData::new(&*self.items.target.path));
-            match read {
-                Ok((_, stat)) => return self.count_at(&stat),
-                Err(error) if error.is_no_node() => return Ok(0),
-                Err(error) => return Err(error),
-            }
-        }
-        self.list()?;
-        Ok(self.view.entries.len())
-    }
-
-    /// Returns the number of items at the time of `stat`, which is that of the queue's node, or
-    /// later.
-    pub(crate) fn count_at(&mut self, stat: &Stat) -> Result<usize> {
-        if self.is_view_usable() && self.complete(stat)? {
-            self.view.note_reused(*stat);
-            if let Some(count) = self.view.count(stat) {
-                return Ok(count);
-            }
-        }
-        self.list()?;
-        Ok(self.view.entries.len())
-    }
-
-    /// Like [`count_at`](Self::count_at), but waits for a change if there are more than `most`
-    /// items, and then returns `None`.
-    pub(crate) fn count_or_wait(&mut self, stat: &Stat, most: usize) -> Result<Option<usize>> {
-        // One of these events may be that of an item that was taken after `stat`.
-        if self.apply_events() {
-            return Ok(None);
-        }
-        let is_known = self.is_view_usable() && self.view.is_of(stat);
-        let known = self.view.count(stat).filter(|_| is_known && self.view.watch().is_some());
-        self.on_items = None;
-        let count = match known {
-            Some(count) => count,
-            None => {
-                if is_known && !self.view.is_complete(stat) {
-                    self.view.note_incomplete(stat);
-                }
-                if is_known && self.watch_names()? {
-                    self.list()?;
-                } else {
-                    self.list_with_watch()?;
-                }
-                self.view.entries.len()
-            }
+    /// Sleeps until a watch has an event or may have missed one, or until the wall clock shows
+    /// `due_ms`.
+    fn sleep(&mut self, due_ms: Option<i64>) -> Result<()> {
+        self.cache.note_watch_used();
+        let (items_watch, interval) = match (&self.items_watch, self.cache.watch()) {
+            (Some(one_shot), _) => (one_shot, REREAD_INTERVAL),
+            // A persistent watch does not report an item that this client may not read.
+            (None, Some(persistent)) => (persistent, UNREADABLE_POLL_INTERVAL),
+            (None, None) => return Ok(()),
         };
-        if count <= most {
-            return Ok(Some(count));
-        }
-        self.sleep(None).map(|()| None)
-    }
-
-    /// Waits until the time `due`, or until the caller has to look again: a watch has an event, or
-    /// may have missed one.
-    fn sleep(&mut self, due: Option<i64>) -> Result<()> {
-        self.view.note_watch_needed();
-        let on_items = self.on_items.as_ref().or_else(|| self.view.watch());
-        let Some(on_items) = on_items else { return Ok(()) };
-        let watches: Vec<_> = [on_items].into_iter().chain(&self.on_holds).collect();
-        // The persistent watch does not report an item that this client may not read.
-        let again = Instant::now()
-            + if self.on_items.is_some() { REREAD_INTERVAL } else { UNREADABLE_POLL_INTERVAL };
+        let watches: Vec<_> = [items_watch].into_iter().chain(&self.holds_watch).collect();
+        let reread_at = Instant::now() + interval;
         loop {
-            let left = due.map(|due| due.saturating_sub(clock::now_ms()));
-            let until = match left.map(u64::try_from) {
-                None => again,
-                Some(Ok(left)) if left > 0 => {
-                    // The clock may be set in the meantime.
-                    let step = Duration::from_millis(left).min(READ_CLOCK_EVERY);
-                    again.min(Instant::now() + step)
+            let mut until = reread_at;
+            if let Some(due_ms) = due_ms {
+                let left_ms = due_ms.saturating_sub(clock::now_ms());
+                if left_ms <= 0 {
+                    return Ok(());
                 }
-                Some(_) => return Ok(()),
-            };
-            let woken = self.call.wait_for_until(&watches, Deadline(Some(until)))?;
-            if woken != WakeReason::Time || until == again {
+                let left = Duration::from_millis(left_ms.unsigned_abs());
+                until = until.min(Instant::now() + left.min(CLOCK_POLL_INTERVAL));
+            }
+            let reason = self.call.wait_for_until(&watches, Deadline(Some(until)))?;
+            if reason != WakeReason::Time || until == reread_at {
                 return Ok(());
             }
         }
     }
 
-    /// Lists the items and leaves a watch on the queue's node, which is created if it is missing.
+    /// Lists the items with a one-shot watch. Creates the queue's node if it is missing.
     fn list_with_watch(&mut self) -> Result<()> {
-        let path = &*self.items.target.path;
+        let path = &*self.store.target.path;
         let list = |watcher| op::GetChildrenWithStat::new(path).watcher(watcher);
         loop {
             let connection = self.connection();
             match self.call.watch(self.client, list) {
-                Err(error) if error.is_no_node() => self.items.ensure(self.call)?,
-                listed => {
-                    let (listed, watch) = listed?;
-                    self.fill(listed, connection);
-                    self.on_items = Some(watch);
+                Ok(((names, stat), watch)) => {
+                    self.fill_cache(&names, stat, connection);
+                    self.items_watch = Some(watch);
                     return Ok(());
                 }
+                Err(error) if error.is_no_node() => self.store.ensure_node(self.call)?,
+                Err(error) => return Err(error),
             }
         }
     }
 
-    /// Lists the holds and leaves a watch on their parent, which is created if it is missing.
+    /// Lists the holds with a one-shot watch. Creates their parent if it is missing.
     fn watch_holds(&mut self) -> Result<()> {
         let Some(holds) = self.holds else { return Ok(()) };
         let list = |watcher| op::GetChildren::new(&*holds.path).watcher(watcher);
         loop {
             match self.call.watch(self.client, list) {
-                Err(error) if error.is_no_node() => holds.ensure(self.call, &holds.path)?,
-                listed => {
-                    let (held, watch) = listed?;
-                    self.on_holds = Some(watch);
-                    return self.note_held(Some(held), true);
+                Ok((held, watch)) => {
+                    self.holds_watch = Some(watch);
+                    return self.replace_held(Some(held));
                 }
+                Err(error) if error.is_no_node() => holds.ensure(self.call, &holds.path)?,
+                Err(error) => return Err(error),
             }
         }
     }
 }
 
-/// How soon a wait for an item's time notices that the clock was set.
-const READ_CLOCK_EVERY: Duration = Duration::from_secs(1);
+/// How often a wait for an item's due time reads the wall clock, which may be set at any time.
+const CLOCK_POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,0 +1,193 @@
+//! Reads a *window* in one round trip: the nodes of the first few cached names.
+
+use crate::client::op;
+use crate::client::session::Session;
+use crate::client::transaction::Transaction;
+use crate::error::{Error, Result};
+use crate::proto::stat::Stat;
+use crate::recipes::queue::kind::QueueEntry;
+use crate::recipes::queue::reader::{CacheState, ItemFilter, QueueReader};
+use crate::recipes::queue::refresh::none_if_missing;
+
+/// Item nodes that were read together, and what a transaction needs to remove or hold them.
+pub(super) struct ItemBatch {
+    /// The session that has read the nodes, and that must send the transaction. By the time of the
+    /// next session, the queue may have been deleted and filled with other items of the same names.
+    pub(super) session: Session,
+    /// The operation that makes the transaction fail if the queue's node was replaced; see
+    /// [`directory`](super::directory).
+    pub(super) directory_check: Transaction<'static>,
+    /// The nodes, in the order in which they are served.
+    pub(super) nodes: Vec<ItemNode>,
+}
+
+/// A node that existed when it was read.
+pub(super) struct ItemNode {
+    pub(super) entry: QueueEntry,
+    /// The node's data and stat, or the reason why this client cannot read them.
+    pub(super) content: Result<(Vec<u8>, Stat)>,
+}
+
+/// The outcome of [`QueueReader::fetch`].
+pub(super) enum Fetch {
+    Items(ItemBatch),
+    /// The connection was lost, or the server has refused a request temporarily.
+    Interrupted,
+}
+
+/// The outcome of [`QueueReader::fetch_with_stat`].
+pub(super) enum FetchWithStat {
+    /// `stat` is the stat of the queue's node, and is at least as new as the items.
+    Items { batch: ItemBatch, stat: Stat },
+    /// The queue's node is missing, unreadable or replaced, or its numbers have run out.
+    CacheInvalid,
+    /// The connection was lost, or the server has refused a request temporarily.
+    Interrupted,
+}
+
+impl QueueReader<'_> {
+    /// Reads a window of ready items, whose names come from a new listing.
+    ///
+    /// The listing stays valid even if the client has reconnected since. Otherwise frequent
+    /// reconnects could keep the call from ever ending.
+    pub(super) fn fetch(&mut self, window: Vec<QueueEntry>) -> Result<Fetch> {
+        self.read_window(window).or_else(|error| {
+            self.check_retryable(error)?;
+            Ok(Fetch::Interrupted)
+        })
+    }
+
+    /// Reads a window whose names were cached earlier. The same round trip lists the holds, and
+    /// reads the stat that shows whether the cache lacks any items.
+    pub(super) fn fetch_with_stat(
+        &mut self,
+        filter: ItemFilter<'_>,
+        window: Vec<QueueEntry>,
+    ) -> Result<FetchWithStat> {
+        self.read_window_and_stat(filter, window).or_else(|error| {
+            self.check_retryable(error)?;
+            Ok(FetchWithStat::Interrupted)
+        })
+    }
+
+    fn read_window(&mut self, window: Vec<QueueEntry>) -> Result<Fetch> {
+        let session = self.call.session(self.client)?;
+        let directory_check = self.directory_check(ItemFilter::Ready, &window, &session)?;
+        let paths = window.iter().map(|entry| self.store.target.below(&entry.name));
+        let reads = self.call.submit_all(&session, paths.map(op::GetData::new))?;
+        let replies = self.call.wait_all(reads)?;
+        check_replies(&replies)?;
+        let nodes = self.drop_missing(window, replies);
+        Ok(Fetch::Items(ItemBatch { session, directory_check, nodes }))
+    }
+
+    fn read_window_and_stat(
+        &mut self,
+        filter: ItemFilter<'_>,
+        window: Vec<QueueEntry>,
+    ) -> Result<FetchWithStat> {
+        let Self { store, holds, client, call, .. } = *self;
+        let session = call.session(client)?;
+        let directory_check = self.directory_check(filter, &window, &session)?;
+        let (held, mut replies) = self.synced(&session, || {
+            let pending_held = match holds {
+                Some(holds) => Some(call.submit(&session, op::GetChildren::new(&*holds.path))?),
+                None => None,
+            };
+            let item_paths = window.iter().map(|entry| store.target.below(&entry.name));
+            let paths = item_paths.chain([store.target.path.to_string()]);
+            let reads = call.submit_all(&session, paths.map(op::GetData::new))?;
+            let held = match pending_held {
+                Some(pending) => none_if_missing(call.wait(pending))?,
+                None => None,
+            };
+            Ok((held, call.wait_all(reads)?))
+        })?;
+        check_replies(&replies)?;
+        let queue_node = replies.pop();
+        let nodes = self.drop_missing(window, replies);
+        if self.cache_state == CacheState::Unverified {
+            self.replace_held(held)?;
+        } else {
+            // The call keeps skipping items that it has seen held, because they have probably been
+            // consumed. While it read those, other consumers would get the next items.
+            self.add_held(held)?;
+        }
+
+        if !self.cache.was_listed_on(self.connection()) {
+            return Ok(FetchWithStat::Interrupted);
+        }
+        match queue_node {
+            Some(Ok((_, stat))) if self.cache.is_same_node(&stat) => {
+                let batch = ItemBatch { session, directory_check, nodes };
+                Ok(FetchWithStat::Items { batch, stat })
+            }
+            _ => Ok(FetchWithStat::CacheInvalid),
+        }
+    }
+
+    /// Returns the check for a transaction on the items of `window`. Only ready items are taken, so
+    /// the check is empty for other filters.
+    fn directory_check(
+        &mut self,
+        filter: ItemFilter<'_>,
+        window: &[QueueEntry],
+        session: &Session,
+    ) -> Result<Transaction<'static>> {
+        if filter != ItemFilter::Ready || window.is_empty() {
+            return Ok(Transaction::new());
+        }
+        let store = self.store;
+        store.directory.check(window, &mut self.cache.stat, &store.target, session, self.call)
+    }
+
+    /// Pairs each entry with its reply, and removes the missing nodes from the cache.
+    fn drop_missing(
+        &mut self,
+        window: Vec<QueueEntry>,
+        replies: Vec<Result<(Vec<u8>, Stat)>>,
+    ) -> Vec<ItemNode> {
+        if window.is_empty() {
+            return Vec::new();
+        }
+        let mut nodes = Vec::with_capacity(window.len());
+        for (entry, content) in window.into_iter().zip(replies) {
+            if content.as_ref().is_err_and(Error::is_no_node) {
+                self.cache.entries.remove(&entry);
+            } else {
+                nodes.push(ItemNode { entry, content });
+            }
+        }
+        match nodes.iter().map(ItemNode::data_len).max() {
+            Some(largest) => self.cache.contention.note_items_found(largest),
+            None => self.cache.contention.note_all_missing(),
+        }
+        nodes
+    }
+
+    /// Succeeds if the call can read again after `error`.
+    fn check_retryable(&self, error: Error) -> Result<()> {
+        if self.client.scope().is_retryable(&error) {
+            return self.call.check();
+        }
+        // No item has been taken, even if a write to the queue's node has an unknown outcome.
+        Err(error.with_unsure(false))
+    }
+}
+
+impl ItemNode {
+    fn data_len(&self) -> usize {
+        self.content.as_ref().map_or(0, |(data, _)| data.len())
+    }
+}
+
+/// Fails if a read has failed for a reason other than its own node, such as a lost connection.
+fn check_replies<T>(replies: &[Result<T>]) -> Result<()> {
+    for error in replies.iter().filter_map(|reply| reply.as_ref().err()) {
+        let concerns_node = matches!(error, Error::Refused { .. } | Error::TooLarge { .. });
+        if !concerns_node || error.is_transient() {
+            return Err(error.clone());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,151 @@
+//! The items of a locking queue and their holds: gets items that nobody holds.
+
+use std::sync::Arc;
+
+use crate::client::call::Call;
+use crate::deadline::Deadline;
+use crate::error::{Error, Result};
+use crate::proto::acl::Acl;
+use crate::recipes::common::stop::StopRequest;
+use crate::recipes::common::target::Target;
+use crate::recipes::queue::acquire::HoldAcquirer;
+use crate::recipes::queue::consumer::{HandlerOutcome, ItemSource};
+use crate::recipes::queue::consumer_error::ErrorMode;
+use crate::recipes::queue::held_item::HeldItem;
+use crate::recipes::queue::kind::QueueKind;
+use crate::recipes::queue::reader::QueueReader;
+use crate::recipes::queue::store::ItemStore;
+use crate::recipes::queue::take::WhenEmpty;
+
+/// Where the items and the holds of a locking queue are stored.
+#[derive(Clone, Debug)]
+pub(crate) struct LockingStore {
+    /// The path of the locking queue.
+    pub(crate) target: Target,
+    pub(crate) items: ItemStore,
+    /// The parent of the holds. Each hold has the name of its item.
+    pub(crate) holds: Target,
+}
+
+impl LockingStore {
+    /// Uses Kazoo's layout: the items and the holds are below the queue's path.
+    pub(crate) fn kazoo(target: Target) -> Self {
+        let items = ItemStore::new(target.at(target.below("entries")), QueueKind::default());
+        let holds = target.at(target.below("taken"));
+        Self { target, items, holds }
+    }
+
+    /// Uses Curator's layout, with the holds below `lock_path`. That path must differ from the
+    /// queue's path; otherwise each item would look as if it were held.
+    pub(crate) fn curator(target: Target, kind: QueueKind, lock_path: &str) -> Result<Self> {
+        Target::new(&target.client, "lock_path", lock_path)?;
+        if *target.path == *lock_path {
+            return Err(Error::invalid("lock_path", lock_path, "the path of the queue itself"));
+        }
+        let holds = target.at(lock_path.to_owned());
+        Ok(Self { items: ItemStore::new(target.clone(), kind), holds, target })
+    }
+
+    pub(crate) fn set_acl(&mut self, acl: impl IntoIterator<Item = Acl>) {
+        self.target.set_acl(acl);
+        self.items.target.set_acl(self.target.acl.iter().cloned());
+        self.holds.set_acl(self.target.acl.iter().cloned());
+    }
+
+    /// Waits for a free item, and holds it.
+    pub(crate) fn get_one(&self, deadline: Deadline) -> Result<HeldItem> {
+        loop {
+            if let Some(held) = self.get_until("get", 1, deadline)?.into_iter().next() {
+                return Ok(held);
+            }
+        }
+    }
+
+    /// Waits for a free item, and holds up to `max` items.
+    pub(crate) fn get_until(
+        &self,
+        op: &'static str,
+        max: usize,
+        deadline: Deadline,
+    ) -> Result<Vec<HeldItem>> {
+        self.target
+            .run(deadline, (op, "an item"), |call| self.get_in_call(max, WhenEmpty::Wait, call))
+    }
+
+    /// Holds up to `max` items that are free now.
+    pub(crate) fn try_get(&self, op: &'static str, max: usize) -> Result<Vec<HeldItem>> {
+        self.target
+            .run(self.target.deadline(), op, |call| self.get_in_call(max, WhenEmpty::Return, call))
+    }
+
+    fn get_in_call(
+        &self,
+        max: usize,
+        when_empty: WhenEmpty,
+        call: &Call<'_>,
+    ) -> Result<Vec<HeldItem>> {
+        if max == 0 {
+            return Ok(Vec::new());
+        }
+        let Self { target, items, holds } = self;
+        call.in_a_session(&target.client, |session| {
+            let acquirer = HoldAcquirer { target, items, holds, session, call };
+            let mut reader = QueueReader::for_consumer(items, Some(holds), session, call);
+            loop {
+                let held = acquirer.acquire(&mut reader, max)?;
+                if !held.is_empty() || when_empty == WhenEmpty::Return {
+                    reader.finish();
+                    return Ok(held);
+                }
+                reader.wait_for_item()?;
+            }
+        })
+    }
+}
+
+impl ItemSource<HeldItem> for LockingStore {
+    fn target(&self) -> &Target {
+        &self.target
+    }
+
+    fn make_non_owning(&mut self) {
+        self.target = self.target.non_owning();
+        self.items.target = self.items.target.non_owning();
+        self.holds = self.holds.non_owning();
+    }
+
+    fn next_batch(
+        &self,
+        max: usize,
+        stop: &Arc<StopRequest>,
+        call: &Call<'_>,
+    ) -> Result<Vec<HeldItem>> {
+        let mut held = self.get_in_call(max, WhenEmpty::Wait, call)?;
+        for item in &mut held {
+            item.stop_at(stop);
+        }
+        Ok(held)
+    }
+
+    fn path_of(&self, item: &HeldItem) -> String {
+        item.path().to_owned()
+    }
+
+    fn holds_items(&self) -> bool {
+        true
+    }
+
+    fn is_lost(&self, item: &HeldItem) -> bool {
+        !item.is_held()
+    }
+
+    fn settle(&self, item: HeldItem, outcome: HandlerOutcome) -> Result<Option<String>> {
+        match outcome {
+            HandlerOutcome::Succeeded | HandlerOutcome::Failed(ErrorMode::Delete) => {
+                item.consume()?;
+                Ok(None)
+            }
+            HandlerOutcome::Failed(ErrorMode::Requeue) => item.move_to_end(),
+        }
+    }
+}

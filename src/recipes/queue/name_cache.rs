@@ -1,0 +1,342 @@
+//! The names of a queue's items, cached from one call to the next. This file sends no requests.
+//!
+//! A cache may have *stale* names, whose items are gone; a read finds that out. What matters is
+//! whether the cache lacks any names. The stat of the queue's node shows that, because the server
+//! counts all children that were ever created there, and numbers them by that count. So a cache is
+//! *complete* if it knows each number below the count.
+//!
+//! The names of new items come from [`refresh`](super::refresh). Correctness never depends on the
+//! persistent watch. If the watch misses an item, for example because this client may not read it,
+//! the cache is not complete, and the queue is listed.
+
+use std::collections::{BTreeSet, HashSet};
+use std::fmt;
+
+use parking_lot::Mutex;
+
+use crate::client::watch::{Watch, WatchWait};
+use crate::path;
+use crate::proto::child_names::ChildNames;
+use crate::proto::event::EventKind;
+use crate::proto::stat::Stat;
+use crate::recipes::queue::contention::Contention;
+use crate::recipes::queue::kind::{QueueEntry, QueueKind};
+use crate::session::event::WatchedEvent;
+
+/// The idle caches of a handle and its clones. Each running call has a cache to itself.
+#[derive(Default)]
+pub(crate) struct NameCachePool {
+    idle: Mutex<Vec<NameCache>>,
+}
+
+impl NameCachePool {
+    /// Returns the cache that was used last, or an empty cache.
+    pub(super) fn take(&self) -> NameCache {
+        self.idle.lock().pop().unwrap_or_default()
+    }
+
+    pub(super) fn put_back(&self, mut cache: NameCache) {
+        if !cache.is_worth_keeping() {
+            cache.clear();
+        }
+        let mut idle = self.idle.lock();
+        idle.push(cache);
+        if idle.len() > MAX_IDLE_CACHES {
+            let oldest = idle.remove(0);
+            // Freeing the names takes time, so the lock is released first.
+            drop(idle);
+            drop(oldest);
+        }
+    }
+}
+
+impl fmt::Debug for NameCachePool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NameCachePool").finish_non_exhaustive()
+    }
+}
+
+/// What one caller knows about a queue's items.
+#[derive(Default)]
+pub(super) struct NameCache {
+    pub(super) entries: BTreeSet<QueueEntry>,
+    /// The names of the items that had a hold when the holds were listed.
+    pub(super) held: HashSet<String>,
+    /// The last stat of the queue's node.
+    pub(super) stat: Stat,
+    pub(super) contention: Contention,
+    /// The connection on which the queue was listed. After a reconnect, the names are not trusted,
+    /// because the servers may have been restored from a backup.
+    listed_on: Option<u64>,
+    /// The lowest sequence number that the cache does not know.
+    next_number: u32,
+    /// The item in the middle of the listing. New items probably have the same priority. There is no
+    /// such item if names contain a due time or an id.
+    typical_entry: Option<QueueEntry>,
+    /// An upper bound for the number of known children that are not items.
+    foreign_children: usize,
+    /// How many names were stale when the first name was last found to exist.
+    stale_behind_front: usize,
+    /// A persistent recursive watch on the queue's node.
+    watch: Option<Watch>,
+    /// How many events have arrived since the watch was last needed.
+    unneeded_events: usize,
+    /// Whether the events since the last call would have cost less than the listing that they need.
+    wants_watch: bool,
+    was_reused: bool,
+    is_steady: bool,
+}
+
+impl NameCache {
+    /// Replaces the names with a listing that was requested on `connection`.
+    pub(super) fn fill(
+        &mut self,
+        kind: QueueKind,
+        names: &ChildNames,
+        stat: Stat,
+        connection: u64,
+    ) {
+        let is_same_node = self.is_same_node(&stat);
+        let has_grown = self.is_worth_keeping() && is_same_node && !self.is_complete(&stat);
+        self.is_steady = has_grown && !self.was_reused;
+        self.was_reused = false;
+        self.wants_watch = has_grown && self.would_events_be_cheap(&stat);
+        // The watch's unread events may be about other items with the same names.
+        if !is_same_node || !self.was_listed_on(connection) {
+            self.watch = None;
+        }
+
+        // The old names are freed first, to lower the peak of memory.
+        self.entries.clear();
+        let entries = kind.ordered(names);
+        self.typical_entry = match kind {
+            QueueKind::Delay | QueueKind::Id => None,
+            _ => entries.get(entries.len() / 2).cloned(),
+        };
+        self.entries = entries.into_iter().collect();
+        self.foreign_children = names.len() - self.entries.len();
+        self.stale_behind_front = 0;
+        self.stat = stat;
+        self.next_number = children_ever_created(&stat);
+        self.listed_on = Some(connection);
+        if !self.is_worth_keeping() {
+            self.watch = None;
+        }
+    }
+
+    /// Forgets the names, so that the queue has to be listed.
+    fn clear(&mut self) {
+        *self = Self { contention: self.contention, ..Self::default() };
+    }
+
+    /// Whether verifying the names is possible, and cheaper than listing them again.
+    pub(super) fn is_worth_keeping(&self) -> bool {
+        // Each verification reads the data of the queue's node.
+        let data_len = usize::try_from(self.stat.data_length).unwrap_or(0);
+        let listing_len = self.entries.len() * self.entries.first().map_or(0, |it| it.name.len());
+        self.entries.len() >= MIN_CACHED_NAMES
+            && data_len <= listing_len
+            && self.next_number < LAST_NUMBER
+    }
+
+    pub(super) fn was_listed_on(&self, connection: u64) -> bool {
+        self.listed_on == Some(connection)
+    }
+
+    pub(super) fn is_likely_incomplete(&self) -> bool {
+        self.is_steady && self.watch.is_none()
+    }
+
+    /// Whether `stat` is a later stat of the node that was listed, and its numbers have not run out.
+    pub(super) fn is_same_node(&self, stat: &Stat) -> bool {
+        let valid_counts = children_ever_created(&self.stat)..LAST_NUMBER;
+        stat.czxid == self.stat.czxid && valid_counts.contains(&children_ever_created(stat))
+    }
+
+    /// Whether the cache knows all items that existed at the time of `stat`.
+    pub(super) fn is_complete(&self, stat: &Stat) -> bool {
+        children_ever_created(stat) <= self.next_number
+    }
+
+    /// Returns the entries that the unknown children would have, if all were items of the typical
+    /// priority. Returns `None` if there are more than `max`, or the names cannot be predicted.
+    pub(super) fn predict_entries(&self, stat: &Stat, max: usize) -> Option<Vec<QueueEntry>> {
+        let typical = self.typical_entry.as_ref()?;
+        let numbers = self.next_number..children_ever_created(stat);
+        if numbers.len() > max {
+            return None;
+        }
+        let prefix = typical.prefix();
+        let entry = |sequence| QueueEntry {
+            rank: typical.rank,
+            sequence,
+            name: format!("{prefix}{sequence:010}"),
+        };
+        Some(numbers.map(entry).collect())
+    }
+
+    /// Adds the [predicted entries](Self::predict_entries), after all of them were found to exist.
+    pub(super) fn add_predicted(&mut self, entries: Vec<QueueEntry>) {
+        if let Some(last) = entries.last() {
+            self.next_number = last.sequence + 1;
+        }
+        self.entries.extend(entries);
+    }
+
+    /// Returns the number of items at the time of `stat`, if all children are known to be items.
+    pub(super) fn count(&self, stat: &Stat) -> Option<usize> {
+        if !self.is_complete(stat) || self.foreign_children > 0 {
+            return None;
+        }
+        usize::try_from(stat.num_children).ok()
+    }
+
+    /// Records that the cache had the names that a call needed at the time of `stat`.
+    pub(super) fn note_verified(&mut self, stat: Stat) {
+        self.stat = stat;
+        self.wants_watch = false;
+        self.was_reused = true;
+        self.is_steady = false;
+    }
+
+    /// Records that the cache lacks items, although all events up to `stat` were applied. So a watch,
+    /// if there is one, has missed an item.
+    pub(super) fn note_incomplete(&mut self, stat: &Stat) {
+        self.wants_watch = self.would_events_be_cheap(stat);
+        self.watch = None;
+    }
+
+    /// Estimates how many names at the front are stale, because other consumers have taken their
+    /// items.
+    pub(super) fn stale_at_front(&self) -> usize {
+        // The events of a watch remove stale names.
+        if self.watch.is_some() {
+            return 0;
+        }
+        self.stale_names().saturating_sub(self.stale_behind_front)
+    }
+
+    /// Records that the first name's item exists. So all stale names are further back.
+    pub(super) fn note_first_exists(&mut self) {
+        self.stale_behind_front = self.stale_names();
+    }
+
+    /// Estimates how many names are stale, from the number of children in the last stat.
+    fn stale_names(&self) -> usize {
+        let unknown = children_ever_created(&self.stat).saturating_sub(self.next_number) as usize;
+        let children = usize::try_from(self.stat.num_children).unwrap_or(0);
+        (self.entries.len() + self.foreign_children + unknown).saturating_sub(children)
+    }
+}
+
+/// The persistent watch.
+impl NameCache {
+    pub(super) fn watch(&self) -> Option<&Watch> {
+        self.watch.as_ref()
+    }
+
+    /// Whether the next listing should set the watch.
+    pub(super) fn wants_watch(&self) -> bool {
+        self.wants_watch
+    }
+
+    pub(super) fn set_watch(&mut self, watch: Watch) {
+        watch.end_after_unread(self.max_unneeded_events());
+        self.watch = Some(watch);
+        self.unneeded_events = 0;
+    }
+
+    pub(super) fn remove_watch(&mut self) {
+        self.watch = None;
+    }
+
+    /// Records that a call waits for an event, so that the watch is needed.
+    pub(super) fn note_watch_used(&mut self) {
+        self.unneeded_events = 0;
+    }
+
+    /// Applies the events that have arrived for the queue at `queue_path`. Returns whether there
+    /// were any.
+    pub(super) fn apply_events(&mut self, kind: QueueKind, queue_path: &str) -> bool {
+        let mut had_events = false;
+        while let Some(watch) = &self.watch {
+            match watch.try_recv() {
+                Ok(event) => self.apply_event(&event, kind, queue_path),
+                Err(WatchWait::Empty) => break,
+                Err(WatchWait::Over) => self.watch = None,
+            }
+            had_events = true;
+        }
+        // A queue needs no watch if it is only drained, or if its new names can be predicted.
+        if self.unneeded_events > self.max_unneeded_events() {
+            self.watch = None;
+        }
+        had_events
+    }
+
+    fn apply_event(&mut self, event: &WatchedEvent, kind: QueueKind, queue_path: &str) {
+        self.unneeded_events += 1;
+        let name = path::name(&event.path);
+        let is_child = path::parent(&event.path) == Some(queue_path);
+        match event.kind {
+            EventKind::Created if is_child => self.add_child(name, kind),
+            EventKind::Deleted if is_child => {
+                if let Some(entry) = kind.parse(name) {
+                    self.entries.remove(&entry);
+                }
+            }
+            EventKind::Created | EventKind::Deleted if *event.path == *queue_path => self.clear(),
+            EventKind::Resync | EventKind::Ended => self.watch = None,
+            _ => {}
+        }
+    }
+
+    /// Adds a child that the watch has reported.
+    fn add_child(&mut self, name: &str, kind: QueueKind) {
+        let Some(entry) = kind.parse(name) else {
+            self.note_watch_used();
+            self.foreign_children += 1;
+            if path::sequence(name).map(path::creation_order) == Some(self.next_number) {
+                self.next_number += 1;
+            }
+            return;
+        };
+        let is_predictable = self.typical_entry.as_ref().is_some_and(|it| it.rank == entry.rank);
+        if !is_predictable {
+            self.note_watch_used();
+        }
+        let is_next = entry.sequence == self.next_number;
+        // The event may be older than the listing, which then has the name already.
+        if self.entries.insert(entry) && is_next {
+            self.next_number += 1;
+        }
+    }
+
+    /// Whether the events for all changes between the last stat and `stat` cost less than a listing.
+    fn would_events_be_cheap(&self, stat: &Stat) -> bool {
+        let changes = stat.cversion.wrapping_sub(self.stat.cversion).unsigned_abs() as usize;
+        changes <= self.entries.len() / NAMES_PER_EVENT
+    }
+
+    /// Returns after how many unneeded events the watch is removed. These events cost about as much
+    /// as one listing.
+    fn max_unneeded_events(&self) -> usize {
+        MIN_CACHED_NAMES + self.entries.len() / NAMES_PER_EVENT
+    }
+}
+
+/// Returns how many children of the node were ever created. A create adds 1 to both `cversion` and
+/// `num_children`. A delete adds 1 to `cversion`, and subtracts 1 from `num_children`.
+fn children_ever_created(stat: &Stat) -> u32 {
+    stat.cversion.wrapping_add(stat.num_children) as u32 / 2
+}
+
+const MIN_CACHED_NAMES: usize = 100;
+
+const NAMES_PER_EVENT: usize = 16;
+
+/// The last sequence number. From here on, the server no longer counts the children.
+const LAST_NUMBER: u32 = i32::MAX as u32;
+
+/// Bounds the memory of a handle that many threads have used at the same time.
+const MAX_IDLE_CACHES: usize = 16;

@@ -1,0 +1,123 @@
+//! The operations that need only the names of the items: counting, finding, and removing by id.
+
+use std::time::SystemTime;
+
+use crate::client::call::Call;
+use crate::client::op::{self, Version};
+use crate::error::{Error, Result};
+use crate::recipes::common::clock;
+use crate::recipes::common::target::Target;
+use crate::recipes::queue::directory::check_for_last_numbers;
+use crate::recipes::queue::kind::{QueueEntry, QueueKind};
+use crate::recipes::queue::reader::{Consistency, ItemFilter, QueueReader};
+use crate::recipes::queue::removal::{NodeRemoval, OPS_WITH_HOLD, RemovalOutcome};
+use crate::recipes::queue::store::ItemStore;
+
+impl ItemStore {
+    pub(crate) fn count(&self) -> Result<usize> {
+        self.query("count", Consistency::MayLag, count)
+    }
+
+    pub(crate) fn first_due(&self) -> Result<Option<SystemTime>> {
+        let first = self.query("first_due", Consistency::MayLag, |reader| {
+            reader.first_entry(ItemFilter::Any)
+        })?;
+        if self.kind != QueueKind::Delay {
+            return Ok(None);
+        }
+        Ok(first.map(|first| clock::time_of(first.rank)))
+    }
+
+    pub(crate) fn contains(&self, id: &str) -> Result<bool> {
+        let id = self.escape_id("contains", id)?;
+        let filter = ItemFilter::Id(&id);
+        let first =
+            self.query("contains", Consistency::Synced, |reader| reader.first_entry(filter))?;
+        Ok(first.is_some())
+    }
+
+    /// Deletes the items with this id, except items that have a hold below `holds`. Returns how many
+    /// it has deleted.
+    pub(crate) fn remove(&self, id: &str, holds: Option<&Target>) -> Result<usize> {
+        let id = self.escape_id("remove", id)?;
+        self.target.run(self.target.deadline(), "remove", |call| {
+            let mut reader = QueueReader::for_query(self, Consistency::Synced, call);
+            let entries = reader.all_entries(ItemFilter::Id(&id))?;
+            reader.finish();
+
+            let chunk_len = (self.max_batch_len(&entries, holds) / OPS_WITH_HOLD).max(1);
+            let mut removed = 0;
+            for chunk in entries.chunks(chunk_len) {
+                removed += self.remove_entries(chunk, holds, call)?;
+            }
+            Ok(removed)
+        })
+    }
+
+    /// Deletes these items in one transaction. Skips items that others take or hold meanwhile.
+    /// Returns how many it has deleted.
+    fn remove_entries(
+        &self,
+        entries: &[QueueEntry],
+        holds: Option<&Target>,
+        call: &Call<'_>,
+    ) -> Result<usize> {
+        let client = &self.target.client;
+        let removal = |entry: &QueueEntry| NodeRemoval {
+            path: self.target.below(&entry.name),
+            max_czxid: client.last_zxid(),
+            version: Version::Any,
+            remainder: None,
+            hold_path: holds.map(|holds| holds.below(&entry.name)),
+        };
+        let mut removals: Vec<_> = entries.iter().map(removal).collect();
+        while !removals.is_empty() {
+            let check = check_for_last_numbers(entries, &self.target, client, call)?;
+            match self.remove_nodes(&removals, holds, check.unwrap_or_default(), client, call)? {
+                RemovalOutcome::Removed => break,
+                RemovalOutcome::Missing { index } | RemovalOutcome::Changed { index } => {
+                    removals.remove(index);
+                }
+                RemovalOutcome::NotApplied => {}
+            }
+        }
+        Ok(removals.len())
+    }
+
+    /// Returns the id as it appears in the names of nodes. Fails if this queue has no ids.
+    fn escape_id(&self, op: &'static str, id: &str) -> Result<String> {
+        let invalid = |why: &str| Error::invalid(op, &self.target.path, why);
+        if self.kind != QueueKind::Id {
+            return Err(invalid("the items of this queue have no ids (see QueueKind)"));
+        }
+        QueueKind::escape_id(id).map_err(invalid)
+    }
+
+    /// Runs `read` as the call `op`.
+    fn query<T>(
+        &self,
+        op: &'static str,
+        consistency: Consistency,
+        read: impl FnOnce(&mut QueueReader<'_>) -> Result<T>,
+    ) -> Result<T> {
+        self.target.run(self.target.deadline(), op, |call| {
+            let mut reader = QueueReader::for_query(self, consistency, call);
+            let answer = read(&mut reader)?;
+            reader.finish();
+            Ok(answer)
+        })
+    }
+}
+
+/// Counts the items by the stat of the queue's node if the names are cached, or else by a listing.
+fn count(reader: &mut QueueReader<'_>) -> Result<usize> {
+    if !reader.is_cache_usable() || reader.cache.is_likely_incomplete() {
+        reader.list()?;
+        return Ok(reader.cache.entries.len());
+    }
+    match reader.call.read(reader.client, op::GetData::new(&*reader.store.target.path)) {
+        Ok((_, stat)) => reader.count_at(&stat),
+        Err(error) if error.is_no_node() => Ok(0),
+        Err(error) => Err(error),
+    }
+}

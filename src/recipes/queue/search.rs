@@ -1,0 +1,242 @@
+//! Finds and reads the first items of a queue.
+//!
+//! ```text
+//! without cached names:   sync, list the queue ──────────────▶ read the first items
+//!                                  ▲ no
+//! with cached names:      sync, read the first items, stat ──▶ is the cache complete?
+//! ```
+//!
+//! Each group of requests is one round trip. In a locking queue, the first group also lists the
+//! holds.
+
+use std::mem;
+use std::time::Instant;
+
+use crate::error::Result;
+use crate::proto::stat::Stat;
+use crate::recipes::queue::fetch::{Fetch, FetchWithStat, ItemBatch};
+use crate::recipes::queue::kind::QueueEntry;
+use crate::recipes::queue::reader::{CacheState, ItemFilter, QueueReader};
+use crate::recipes::queue::store::MAX_BATCH_LEN;
+
+/// The outcome of a search for the first items.
+pub(super) enum SearchOutcome {
+    /// The first matching items, without gaps. The batch has at least one node, and may have more
+    /// nodes than the caller has asked for.
+    Found(ItemBatch),
+    /// No item matches.
+    Empty,
+    /// The cached names cannot answer. The caller must [list](QueueReader::list) the queue.
+    NeedsListing,
+}
+
+/// The outcome of one round of a search.
+enum RoundOutcome {
+    /// The batch has all matching items, which may be none.
+    All(ItemBatch),
+    /// The batch has the first matching items, which may be none. The cache has further names.
+    Prefix(ItemBatch),
+    /// The round was interrupted, or the cache has changed.
+    Repeat,
+    NeedsListing,
+}
+
+impl QueueReader<'_> {
+    /// Reads the first `max` items that are ready.
+    pub(super) fn read_ready(&mut self, max: usize) -> Result<SearchOutcome> {
+        if self.cache_state != CacheState::JustListed {
+            return self.search(ItemFilter::Ready, max);
+        }
+        // A new listing needs no verification.
+        self.cache_state = CacheState::Verified;
+        let window = self.window(ItemFilter::Ready, max);
+        if window.is_empty() {
+            return Ok(SearchOutcome::Empty);
+        }
+        let started = Instant::now();
+        if let Fetch::Items(mut batch) = self.fetch(window)? {
+            self.keep_prefix(ItemFilter::Ready, &mut batch);
+            if !batch.nodes.is_empty() {
+                return Ok(SearchOutcome::Found(batch));
+            }
+            self.note_conflict(started.elapsed())?;
+        }
+        self.search(ItemFilter::Ready, max)
+    }
+
+    /// Returns the entry of the first matching item.
+    pub(super) fn first_entry(&mut self, filter: ItemFilter<'_>) -> Result<Option<QueueEntry>> {
+        match self.search(filter, 1)? {
+            SearchOutcome::Found(batch) => {
+                Ok(batch.nodes.into_iter().next().map(|node| node.entry))
+            }
+            SearchOutcome::Empty => Ok(None),
+            SearchOutcome::NeedsListing => {
+                self.list()?;
+                Ok(self.matching(filter).next().cloned())
+            }
+        }
+    }
+
+    /// Returns the entries of all matching items.
+    pub(super) fn all_entries(&mut self, filter: ItemFilter<'_>) -> Result<Vec<QueueEntry>> {
+        // A search also reads the items' data, which the caller does not need.
+        if self.cache.contention.are_extra_reads_cheap(self.matching(filter).count()) {
+            match self.search(filter, usize::MAX)? {
+                SearchOutcome::Found(batch) => {
+                    return Ok(batch.nodes.into_iter().map(|node| node.entry).collect());
+                }
+                SearchOutcome::Empty => return Ok(Vec::new()),
+                SearchOutcome::NeedsListing => {}
+            }
+        }
+        self.list()?;
+        Ok(self.matching(filter).cloned().collect())
+    }
+
+    /// Reads the first `max` matching items, by their cached names.
+    fn search(&mut self, filter: ItemFilter<'_>, max: usize) -> Result<SearchOutcome> {
+        // The number of names at the front of the cache whose items are probably gone.
+        let mut stale = 0;
+        if self.cache_state == CacheState::Unverified {
+            //STEADY
+            let needs_new_names = self.store.kind.is_ranked() || filter != ItemFilter::Ready;
+            if needs_new_names && self.cache.is_likely_incomplete() {
+                return Ok(SearchOutcome::NeedsListing);
+            }
+            stale = self.forget_old_holds();
+        }
+        // Whether an earlier round has found fewer than `max` items.
+        let mut has_missed = false;
+        loop {
+            let started = Instant::now();
+            let batch = match self.search_round(filter, max, stale)? {
+                RoundOutcome::All(batch) if batch.nodes.is_empty() => {
+                    return Ok(SearchOutcome::Empty);
+                }
+                RoundOutcome::All(batch) => return Ok(SearchOutcome::Found(batch)),
+                RoundOutcome::Prefix(batch) => batch,
+                RoundOutcome::Repeat => continue,
+                RoundOutcome::NeedsListing => return Ok(SearchOutcome::NeedsListing),
+            };
+            // A consumer that misses twice competes with others, and may never get a full batch.
+            let is_contended = has_missed && filter == ItemFilter::Ready;
+            let min_len = if is_contended { 1 } else { max };
+            if batch.nodes.len() >= min_len {
+                return Ok(SearchOutcome::Found(batch));
+            }
+            has_missed = true;
+
+            stale = match filter {
+                ItemFilter::Ready | ItemFilter::Any => self.cache.stale_at_front(),
+                ItemFilter::Id(_) => 0,
+            };
+            if stale > self.max_single_reads() {
+                return Ok(SearchOutcome::NeedsListing);
+            }
+            // More stale names than one round can read explain the miss without any conflict.
+            if is_contended && stale < MAX_BATCH_LEN {
+                self.note_conflict(started.elapsed())?;
+            }
+            stale = stale.min(MAX_BATCH_LEN);
+        }
+    }
+
+    /// Forgets the holds that earlier calls have seen, and returns their number. Their items have
+    /// probably been consumed, but may have been released. Reading those items in the first round
+    /// saves a round trip, unless they are many or large.
+    fn forget_old_holds(&mut self) -> usize {
+        let count = self.cache.held.len();
+        if !self.cache.contention.are_extra_reads_cheap(count) {
+            return 0;
+        }
+        self.cache.held.clear();
+        count
+    }
+
+    /// Reads the nodes of the first `max + stale` matching names, and verifies the result.
+    fn search_round(
+        &mut self,
+        filter: ItemFilter<'_>,
+        max: usize,
+        stale: usize,
+    ) -> Result<RoundOutcome> {
+        self.apply_events();
+        if !self.is_cache_usable() {
+            return Ok(RoundOutcome::NeedsListing);
+        }
+        let window = self.window(filter, max.saturating_add(stale));
+        // The first consumer of a queue writes the queue's node, which needs a listing's new stat.
+        let will_take = filter == ItemFilter::Ready && !window.is_empty();
+        if will_take && self.store.directory.needs_write(&self.cache.stat) {
+            return Ok(RoundOutcome::NeedsListing);
+        }
+        match self.fetch_with_stat(filter, window)? {
+            FetchWithStat::Items { batch, stat } => self.verify(filter, max, batch, stat),
+            FetchWithStat::CacheInvalid => Ok(RoundOutcome::NeedsListing),
+            FetchWithStat::Interrupted => Ok(RoundOutcome::Repeat),
+        }
+    }
+
+    /// Uses the `stat` of the queue's node to make sure that no unknown item comes before `batch`.
+    fn verify(
+        &mut self,
+        filter: ItemFilter<'_>,
+        max: usize,
+        mut batch: ItemBatch,
+        stat: Stat,
+    ) -> Result<RoundOutcome> {
+        // With priorities or due times, a new item can come first. Only the first round looks for
+        // such items, so that items that are put during the call cannot delay it for ever.
+        let is_first_round = self.cache_state == CacheState::Unverified;
+        if is_first_round && self.store.kind.is_ranked() && !self.try_complete_cache(&stat)? {
+            return Ok(RoundOutcome::NeedsListing);
+        }
+        self.cache_state = CacheState::Verified;
+
+        let has_more_names = self.keep_prefix(filter, &mut batch);
+        let found = batch.nodes.len();
+        if !has_more_names && found < max && !self.cache.is_complete(&stat) {
+            // The cached names are used up, but the queue has newer items.
+            let is_complete = self.try_complete_cache(&stat)?;
+            return Ok(if is_complete { RoundOutcome::Repeat } else { RoundOutcome::NeedsListing });
+        }
+
+        self.cache.note_verified(stat);
+        if found > 0 && !matches!(filter, ItemFilter::Id(_)) {
+            self.cache.note_first_exists();
+        }
+        if has_more_names {
+            return Ok(RoundOutcome::Prefix(batch));
+        }
+        if found == 0 && !is_first_round && self.holds.is_some() {
+            // The call has skipped every item that it has seen held, but one may have been released.
+            self.cache_state = CacheState::Unverified;
+            return Ok(RoundOutcome::Repeat);
+        }
+        Ok(RoundOutcome::All(batch))
+    }
+
+    /// Returns the names to read for the first `max` matching items, and for the read-ahead.
+    fn window(&self, filter: ItemFilter<'_>, max: usize) -> Vec<QueueEntry> {
+        let len = max.saturating_add(self.cache.contention.read_ahead());
+        self.matching(filter).take(len).cloned().collect()
+    }
+
+    /// Keeps the nodes of `batch` that are the first matching items, up to the first gap. Since the
+    /// window was chosen, the cache may have learnt of a hold, or of a new item that comes earlier.
+    ///
+    /// Returns whether the cache has further matching names.
+    fn keep_prefix(&self, filter: ItemFilter<'_>, batch: &mut ItemBatch) -> bool {
+        let mut nodes = mem::take(&mut batch.nodes).into_iter().peekable();
+        for entry in self.matching(filter) {
+            // Nodes before this entry no longer match.
+            while nodes.next_if(|node| node.entry < *entry).is_some() {}
+            match nodes.next_if(|node| node.entry == *entry) {
+                Some(node) => batch.nodes.push(node),
+                None => return true,
+            }
+        }
+        false
+    }
+}

@@ -1,0 +1,63 @@
+//! Where the items of a queue are stored, and the state that a handle shares with its clones.
+
+use std::sync::Arc;
+
+use crate::client::call::Call;
+use crate::client::call::ensure_path::EnsurePath;
+use crate::client::op::CreateMode;
+use crate::error::Result;
+use crate::recipes::common::target::Target;
+use crate::recipes::queue::directory::QueueDirectory;
+use crate::recipes::queue::kind::{QueueEntry, QueueKind};
+use crate::recipes::queue::name_cache::NameCachePool;
+
+/// The items of a queue. Its operations are in [`put`](super::put), [`take`](super::take) and
+/// [`queries`](super::queries).
+#[derive(Clone, Debug)]
+pub(crate) struct ItemStore {
+    /// The queue's node, whose children are the items.
+    pub(crate) target: Target,
+    pub(crate) kind: QueueKind,
+    /// The limit of a bounded queue.
+    pub(crate) max_items: Option<usize>,
+    pub(crate) directory: Arc<QueueDirectory>,
+    pub(crate) caches: Arc<NameCachePool>,
+}
+
+impl ItemStore {
+    pub(crate) fn new(target: Target, kind: QueueKind) -> Self {
+        Self { target, kind, max_items: None, directory: Arc::default(), caches: Arc::default() }
+    }
+
+    /// Changes the kind. The kind decides which children are items, so the cached names are dropped.
+    pub(crate) fn set_kind(&mut self, kind: QueueKind) {
+        self.kind = kind;
+        self.caches = Arc::default();
+    }
+
+    /// Creates the queue's node and its parents, where they are missing. The queue's node is never a
+    /// container: see [`directory`](super::directory).
+    pub(crate) fn ensure_node(&self, call: &Call<'_>) -> Result<()> {
+        let Target { client, path, acl, .. } = &self.target;
+        let nodes = EnsurePath { mode: Some(CreateMode::Persistent), ..EnsurePath::parents(acl) };
+        nodes.create(&call.auxiliary(), client, path)
+    }
+
+    /// Returns how many operations on these items, or on their `holds`, fit into one transaction.
+    pub(crate) fn max_batch_len<'e>(
+        &self,
+        entries: impl IntoIterator<Item = &'e QueueEntry>,
+        holds: Option<&Target>,
+    ) -> usize {
+        let longest_name = entries.into_iter().map(|entry| entry.name.len()).max().unwrap_or(0);
+        let mut max_len = self.target.max_batch_len(longest_name);
+        if let Some(holds) = holds {
+            max_len = max_len.min(holds.max_batch_len(longest_name));
+        }
+        max_len.clamp(1, MAX_BATCH_LEN)
+    }
+}
+
+/// The most nodes that one call takes. This bounds a transaction to about 100 KiB, with paths of
+/// 100 bytes.
+pub(crate) const MAX_BATCH_LEN: usize = 1_000;
