@@ -80,7 +80,7 @@ impl MultiLock {
     ///
     /// # Errors
     /// After any of these, none of the locks is held.
-    /// * Those of [`Lock::acquire`].
+    /// * The errors of [`Lock::acquire`].
     /// * [`Error::Invalid`] if there are no locks, or if two have the same path, because they would
     ///   wait for each other.
     pub fn acquire(&self) -> Result<MultiLockGuard> {
@@ -195,8 +195,8 @@ impl MultiLockGuard {
     /// Releases all locks, the last one first, and waits for the servers to confirm it.
     ///
     /// # Errors
-    /// Those of [`LockGuard::release`](crate::recipes::lock::LockGuard::release). Returns the first
-    /// one, and releases the other locks nevertheless.
+    /// The errors of [`LockGuard::release`](crate::recipes::lock::LockGuard::release). Returns the
+    /// first one, and releases the other locks nevertheless.
     pub fn release(self) -> Result<()> {
         Hold::release_all(self.holds.into_iter().rev())
     }

@@ -260,8 +260,8 @@ impl LockQueue {
         }
     }
 
-    /// Waits until `predecessor` hands the lock over, or may be gone. A `try_` call leaves the queue
-    /// instead.
+    /// Waits until `predecessor` hands the lock over, or may be gone. A `try_` call leaves the
+    /// queue instead.
     fn wait_for_predecessor(
         &self,
         hold: &mut Hold,

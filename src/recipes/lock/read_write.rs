@@ -1,9 +1,9 @@
 //! A lock that readers share.
 //!
-//! Readers and writers wait in one queue. A reader waits for the last writer before it, and a writer
-//! waits for the last contender before it. Nobody overtakes, so neither side starves. A reader's
-//! release wakes at most the writer behind it. A writer's release wakes the writer or the readers
-//! behind it.
+//! Readers and writers wait in one queue. A reader waits for the last writer before it, and a
+//! writer waits for the last contender before it. Nobody overtakes, so neither side starves. A
+//! reader's release wakes at most the writer behind it. A writer's release wakes the writer or the
+//! readers behind it.
 
 use std::time::Duration;
 
@@ -259,8 +259,8 @@ impl WriteLock {
         if is_at_path && name.kind == ContenderKind::Exclusive { Some(name.sequence) } else { None }
     }
 
-    /// Deletes the writer's node and creates the reader's node, in one transaction. Returns the czxid
-    /// of the reader's node.
+    /// Deletes the writer's node and creates the reader's node, in one transaction. Returns the
+    /// czxid of the reader's node.
     fn swap(&self, writer: &ProtectedNode, reader: &Hold, call: &Call<'_>) -> Result<i64> {
         let session = &writer.session;
         let create = op::Create::new(reader.path())

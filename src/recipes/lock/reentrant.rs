@@ -54,8 +54,8 @@ impl ReentrantLock {
     /// the client's call timeout, 30 s by default.
     ///
     /// # Errors
-    /// Those of [`Lock::acquire`], and [`RecipeError::NotHeld`] if this thread held the lock and
-    /// lost it.
+    /// The errors of [`Lock::acquire`], and [`RecipeError::NotHeld`] if this thread held the lock
+    /// and lost it.
     pub fn acquire(&self) -> Result<ReentrantGuard> {
         match self.reenter("acquire")? {
             Some(guard) => Ok(guard),
@@ -140,7 +140,7 @@ impl ReentrantGuard {
     /// to confirm it.
     ///
     /// # Errors
-    /// Those of [`LockGuard::release`], if it is the last one.
+    /// The errors of [`LockGuard::release`], if it is the last one.
     pub fn release(self) -> Result<()> {
         match Arc::try_unwrap(self.guard) {
             Ok(last) => last.release(),

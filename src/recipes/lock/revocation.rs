@@ -176,7 +176,8 @@ impl RevokeSignal {
         };
         self.background.watch(read, move |read| match read {
             Ok((data, _)) if data == REVOKE => report(&replies.is_requested),
-            // A read with a watch is sent only once. This request is repeated until a server serves.
+            // A read with a watch is sent only once. This request is repeated until a server
+            // serves.
             Err(error) if error.is_transient() => {
                 background.exists(path, move |_, _| report(&replies.is_unread));
             }

@@ -116,8 +116,8 @@ impl HoldAcquirer<'_> {
         Ok(held)
     }
 
-    /// Tries to hold the first `wanted` items of `batch`, and adds them to `held`. If other consumers
-    /// get all of these items, tries the next items of the batch.
+    /// Tries to hold the first `wanted` items of `batch`, and adds them to `held`. If other
+    /// consumers get all of these items, tries the next items of the batch.
     fn hold_batch(
         &self,
         batch: ItemBatch,
@@ -300,8 +300,8 @@ fn hold_version(entry: &QueueEntry, item: &Stat) -> i32 {
 /// How many items are read and held in one round. This bounds the memory for their data.
 const MAX_PENDING_HOLDS: usize = 100;
 
-/// Items with a lower sequence number get a varying [`hold_version`]. A queue that was created again
-/// soon reuses these numbers.
+/// Items with a lower sequence number get a varying [`hold_version`]. A queue that was created
+/// again soon reuses these numbers.
 const PROTECTED_NUMBERS: u32 = 1_000;
 
 /// A hold does not rewrite a larger item. This bounds the size of its transaction.

@@ -158,9 +158,9 @@ impl<I: 'static> ConsumerBuilder<I> {
     ///
     /// A larger batch costs fewer round trips, but no other consumer can get these items in the
     /// meantime. If the process dies, the unfinished items of a
-    /// [`LockingQueue`](super::LockingQueue) return to the queue, and those of a
-    /// [`Queue`](super::Queue) are lost. (When you close the consumer, it finishes those of a
-    /// [`Queue`](super::Queue) first.)
+    /// [`LockingQueue`](super::LockingQueue) return to the queue, and the unfinished items of a
+    /// [`Queue`](super::Queue) are lost. (When you close the consumer of a [`Queue`](super::Queue),
+    /// it finishes its batch first.)
     pub fn batch(mut self, most: usize) -> Self {
         self.batch = most.max(1);
         self
@@ -390,8 +390,9 @@ impl<I> ConsumerThread<'_, I> {
         result
     }
 
-    /// Calls the handler and settles the item. Fails if the consumer must back off, because it would
-    /// get the same item again: the handler has failed repeatedly, or the item cannot be removed.
+    /// Calls the handler and settles the item. Fails if the consumer must back off, because it
+    /// would get the same item again: the handler has failed repeatedly, or the item cannot be
+    /// removed.
     fn consume(&mut self, item: I) -> Result<()> {
         let node = self.builder.queue.path_of(&item);
         let outcome = self.call_handler(&item, &node);

@@ -15,7 +15,8 @@ pub enum ErrorMode {
     /// [`HeldItem::requeue`](super::HeldItem::requeue). This is the default, as in Curator.
     ///
     /// In a [delay queue](super::QueueKind::Delay), it goes behind the items that are due: its new
-    /// time is that of the failure. An item that always fails holds up those of later priorities.
+    /// due time is the time of the failure. An item that always fails holds up the items of later
+    /// priorities.
     #[default]
     Requeue,
 }

@@ -23,8 +23,8 @@ pub(crate) fn pack<I: AsRef<[u8]>>(items: &[I]) -> Vec<u8> {
     packed
 }
 
-/// Returns the packed items, or `None` if the bytes are not in this format. Bytes after the end are ignored,
-/// as in Curator.
+/// Returns the packed items, or `None` if the bytes are not in this format. Bytes after the end are
+/// ignored, as in Curator.
 pub(crate) fn unpack(packed: &[u8]) -> Option<Vec<&[u8]>> {
     let (version, mut rest) = packed.split_first_chunk()?;
     if u32::from_be_bytes(*version) != FORMAT_VERSION {

@@ -38,8 +38,8 @@ impl QueueDirectory {
         stat.version == 0 && *self.unwritable_czxid.lock() != Some(stat.czxid)
     }
 
-    /// Returns the operation that protects a transaction on `entries`, or an empty transaction if no
-    /// protection is possible. The caller must read the entries after this call.
+    /// Returns the operation that protects a transaction on `entries`, or an empty transaction if
+    /// no protection is possible. The caller must read the entries after this call.
     ///
     /// `stat` is the directory's stat. If this writes the directory, it updates the version there.
     pub(crate) fn check(

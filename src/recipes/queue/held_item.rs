@@ -159,8 +159,8 @@ impl HeldItem {
     /// the result of the work. The indexes of the operations in `more` start at 2.
     ///
     /// # Errors
-    /// Those of [`consume`](Self::consume), and [`Error::Transaction`] if an operation in `more`
-    /// was refused. Then nothing was applied, and the item returns to the queue.
+    /// The errors of [`consume`](Self::consume), and [`Error::Transaction`] if an operation in
+    /// `more` was refused. Then nothing was applied, and the item returns to the queue.
     pub fn consume_with(self, more: Transaction<'_>) -> Result<()> {
         self.finish("consume", more).map(drop)
     }
@@ -267,8 +267,8 @@ impl HeldItem {
         self.move_to(&prefix).map(drop)
     }
 
-    /// Like [`requeue`](Self::requeue), but an item of a delay queue gets the current time as its due
-    /// time. With its old time it would be the first item again.
+    /// Like [`requeue`](Self::requeue), but an item of a delay queue gets the current time as its
+    /// due time. With its old time it would be the first item again.
     pub(crate) fn move_to_end(self) -> Result<Option<String>> {
         let prefix = match self.kind {
             QueueKind::Delay => due_prefix(clock::now_ms()),

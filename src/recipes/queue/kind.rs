@@ -51,11 +51,11 @@ pub enum QueueKind {
     CuratorPriority,
     /// Items cannot be taken before their time.
     ///
-    /// The time is that of the clock of the process that puts the item, and the process that takes
-    /// it compares it with its own clock. So an item comes too early or too late by the difference
-    /// between the two clocks. If a clock is set during a wait, the wait notices that within a
-    /// second. Items arrive shortly after they are due, not exactly then, and all consumers that
-    /// wait for the same item wake up.
+    /// The producer computes the time from its own clock, and the consumer compares it with the
+    /// consumer's clock. So an item comes too early or too late by the difference between the two
+    /// clocks. If a clock is set during a wait, the wait notices that within a second. Items arrive
+    /// shortly after they are due, not exactly then, and all consumers that wait for the same item
+    /// wake up.
     ///
     /// If a Curator consumer fails with an item, it puts it back without its time, so the item is
     /// due at once.
@@ -115,7 +115,8 @@ impl QueueKind {
         self.has_priorities() || self == Self::Delay
     }
 
-    /// Returns the id as it appears in the names of nodes. Fails with the reason if the id is invalid.
+    /// Returns the id as it appears in the names of nodes. Fails with the reason if the id is
+    /// invalid.
     pub(crate) fn escape_id(id: &str) -> Result<String, &'static str> {
         if id.is_empty() {
             return Err("an id must not be empty");

@@ -70,8 +70,8 @@ pub(super) struct NameCache {
     listed_on: Option<u64>,
     /// The lowest sequence number that the cache does not know.
     next_number: u32,
-    /// The item in the middle of the listing. New items probably have the same priority. There is no
-    /// such item if names contain a due time or an id.
+    /// The item in the middle of the listing. New items probably have the same priority. There is
+    /// no such item if names contain a due time or an id.
     typical_entry: Option<QueueEntry>,
     /// An upper bound for the number of known children that are not items.
     foreign_children: usize,
@@ -147,7 +147,8 @@ impl NameCache {
         self.is_steady && self.watch.is_none()
     }
 
-    /// Whether `stat` is a later stat of the node that was listed, and its numbers have not run out.
+    /// Whether `stat` is a later stat of the node that was listed, and its numbers have not run
+    /// out.
     pub(super) fn is_same_node(&self, stat: &Stat) -> bool {
         let valid_counts = children_ever_created(&self.stat)..LAST_NUMBER;
         stat.czxid == self.stat.czxid && valid_counts.contains(&children_ever_created(stat))
@@ -199,8 +200,8 @@ impl NameCache {
         self.is_steady = false;
     }
 
-    /// Records that the cache lacks items, although all events up to `stat` were applied. So a watch,
-    /// if there is one, has missed an item.
+    /// Records that the cache lacks items, although all events up to `stat` were applied. So a
+    /// watch, if there is one, has missed an item.
     pub(super) fn note_incomplete(&mut self, stat: &Stat) {
         self.wants_watch = self.would_events_be_cheap(stat);
         self.watch = None;
@@ -312,7 +313,8 @@ impl NameCache {
         }
     }
 
-    /// Whether the events for all changes between the last stat and `stat` cost less than a listing.
+    /// Whether the events for all changes between the last stat and `stat` cost less than a
+    /// listing.
     fn would_events_be_cheap(&self, stat: &Stat) -> bool {
         let changes = stat.cversion.wrapping_sub(self.stat.cversion).unsigned_abs() as usize;
         changes <= self.entries.len() / NAMES_PER_EVENT

@@ -36,8 +36,8 @@ impl ItemStore {
         Ok(first.is_some())
     }
 
-    /// Deletes the items with this id, except items that have a hold below `holds`. Returns how many
-    /// it has deleted.
+    /// Deletes the items with this id, except items that have a hold below `holds`. Returns how
+    /// many it has deleted.
     pub(crate) fn remove(&self, id: &str, holds: Option<&Target>) -> Result<usize> {
         let id = self.escape_id("remove", id)?;
         self.target.run(self.target.deadline(), "remove", |call| {

@@ -116,7 +116,8 @@ impl QueueReader<'_> {
             return Ok(false);
         };
         let Self { store, client, call, .. } = *self;
-        // The client merges `getChildren` requests, unlike `exists`, and their replies have no data.
+        // The client merges `getChildren` requests, unlike `exists`, and their replies have no
+        // data.
         let reads =
             predicted.iter().map(|entry| op::GetChildren::new(store.target.below(&entry.name)));
         let replies = match call.submit_all(client, reads).and_then(|all| call.wait_all(all)) {

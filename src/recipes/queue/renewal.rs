@@ -2,8 +2,8 @@
 //!
 //! The sequence numbers of a node's children end at 2147483647, and all later children get that
 //! number too. Then each priority of a queue has room for one item only. So a consumer that has
-//! removed an item with one of the [last numbers](RENEWAL_THRESHOLD) replaces the queue's node if it is
-//! empty: below a new node, the numbers start at 0.
+//! removed an item with one of the [last numbers](RENEWAL_THRESHOLD) replaces the queue's node if
+//! it is empty: below a new node, the numbers start at 0.
 
 use crate::client::Client;
 use crate::client::op;
@@ -24,7 +24,8 @@ pub(crate) fn renew_if_due(client: &Client, removed: &str) {
         let Some(node) = found.ok().filter(|(_, stat)| stat.num_children == 0) else { return };
         background.read(op::GetAcl::new(queue.clone()), move |background, read| {
             if let Some(copy) = read.ok().and_then(|(acl, _)| NodeCopy::new(queue, node, acl)) {
-                // The transaction fails if an item was put meanwhile. Then that item's consumer tries.
+                // The transaction fails if an item was put meanwhile. Then that item's consumer
+                // tries.
                 background.commit(copy.replace(None), |_, _| {});
             }
         });

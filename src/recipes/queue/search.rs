@@ -210,7 +210,8 @@ impl QueueReader<'_> {
             return Ok(RoundOutcome::Prefix(batch));
         }
         if found == 0 && !is_first_round && self.holds.is_some() {
-            // The call has skipped every item that it has seen held, but one may have been released.
+            // The call has skipped every item that it has seen held, but one may have been
+            // released.
             self.cache_state = CacheState::Unverified;
             return Ok(RoundOutcome::Repeat);
         }

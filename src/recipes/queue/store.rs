@@ -29,14 +29,15 @@ impl ItemStore {
         Self { target, kind, max_items: None, directory: Arc::default(), caches: Arc::default() }
     }
 
-    /// Changes the kind. The kind decides which children are items, so the cached names are dropped.
+    /// Changes the kind. The kind decides which children are items, so the cached names are
+    /// dropped.
     pub(crate) fn set_kind(&mut self, kind: QueueKind) {
         self.kind = kind;
         self.caches = Arc::default();
     }
 
-    /// Creates the queue's node and its parents, where they are missing. The queue's node is never a
-    /// container: see [`directory`](super::directory).
+    /// Creates the queue's node and its parents, where they are missing. The queue's node is never
+    /// a container: see [`directory`](super::directory).
     pub(crate) fn ensure_node(&self, call: &Call<'_>) -> Result<()> {
         let Target { client, path, acl, .. } = &self.target;
         let nodes = EnsurePath { mode: Some(CreateMode::Persistent), ..EnsurePath::parents(acl) };

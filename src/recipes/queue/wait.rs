@@ -87,8 +87,10 @@ impl QueueReader<'_> {
             self.list_with_watch()?;
             return Ok(self.cache.entries.len());
         }
-        if let (Some(count), Some(_)) = (self.cache.count(stat), self.cache.watch()) {
-            return Ok(count);
+        if self.cache.watch().is_some() {
+            if let Some(count) = self.cache.count(stat) {
+                return Ok(count);
+            }
         }
         if !self.cache.is_complete(stat) {
             self.cache.note_incomplete(stat);

@@ -283,7 +283,8 @@ impl AtomicValue {
             conflicts = conflicts.saturating_add(1);
             match &self.promotion {
                 Some(Promotion { lock, tries }) if conflicts >= *tries && lock_guard.is_none() => {
-                    // The lock is acquired in the same call, so an earlier cancel ends this wait too.
+                    // The lock is acquired in the same call, so an earlier cancel ends this wait
+                    // too.
                     lock_guard = Some(lock.clone().queue().acquire_by(call)?);
                 }
                 _ => back_off(conflicts, started.elapsed(), call)?,
@@ -407,7 +408,8 @@ impl AtomicValue {
                 }
                 match self.create(seed, &call.auxiliary()) {
                     Err(error) if error.is_node_exists() => {}
-                    // The next read shows whether the node exists. It does not matter who created it.
+                    // The next read shows whether the node exists. It does not matter who created
+                    // it.
                     Err(error) if self.target.client.scope().is_retryable(&error) => {}
                     created => created?,
                 }

@@ -44,7 +44,8 @@ use crate::recipes::value::atomic::{AtomicValue, Change};
 /// * To be fast across processes: processes that add at the same time slow each other down.
 /// * To count as part of a transaction. To count each item of a
 ///   [`LockingQueue`](crate::recipes::LockingQueue) exactly once, read the node, and pass a
-///   `set_data` with its version to [`consume_with`](crate::recipes::queue::HeldItem::consume_with).
+///   `set_data` with its version to
+///   [`consume_with`](crate::recipes::queue::HeldItem::consume_with).
 /// * To notice that the node was deleted and created again between the addition's read and its
 ///   write: if the new node has the same version, the addition overwrites it.
 /// * That a watch sees each number, or that the node's version counts the additions.
@@ -188,7 +189,7 @@ impl<N: Number> Counter<N> {
     /// client's call timeout, 30 s by default.
     ///
     /// # Errors
-    /// * Those of [`AtomicValue::update`]. If [`applied`](Error::applied) returns
+    /// * The errors of [`AtomicValue::update`]. If [`applied`](Error::applied) returns
     ///   [`Unknown`](crate::Applied::Unknown), the addition was made at most once.
     /// * [`RecipeError::Unreadable`] if the node does not hold such a number; it stays as it is.
     /// * [`RecipeError::Overflow`] if the sum does not fit the type; nothing was written.

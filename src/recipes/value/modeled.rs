@@ -156,8 +156,8 @@ impl<T> Modeled<T> {
     /// One round trip if the node exists, and two if only the node is missing.
     ///
     /// # Errors
-    /// * [`RecipeError::NotHeld`] or [`Error::SessionExpired`] if the guard is lost, also while this
-    ///   waits for a server. Then [`Error::is_lost`] returns true.
+    /// * [`RecipeError::NotHeld`] or [`Error::SessionExpired`] if the guard is lost, also while
+    ///   this waits for a server. Then [`Error::is_lost`] returns true.
     /// * [`Error::ConnectionLoss`], [`Error::Timeout`]: see [`Error::applied`].
     /// * [`Error::Invalid`] if the codec cannot write the value, or `hold` is of another client.
     ///

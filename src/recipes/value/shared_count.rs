@@ -118,7 +118,7 @@ impl SharedCount {
     /// create the node.
     ///
     /// # Errors
-    /// Those of [`DataWatch::recv`], and [`RecipeError::Unreadable`].
+    /// The errors of [`DataWatch::recv`], and [`RecipeError::Unreadable`].
     pub fn recv(&self) -> Result<i32> {
         self.parse_or_seed("recv", self.watch.recv()?)
     }

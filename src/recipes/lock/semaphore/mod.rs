@@ -169,7 +169,7 @@ impl Semaphore {
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
     /// * [`RecipeError::LimitMismatch`](crate::RecipeError::LimitMismatch) if the stored maximum
     ///   differs from the handle's own.
-    /// * Those of [`Lock::acquire`](crate::recipes::Lock::acquire).
+    /// * The errors of [`Lock::acquire`](crate::recipes::Lock::acquire).
     pub fn acquire(&self) -> Result<SemaphoreGuard> {
         self.acquire_until(1, self.target.deadline(), "acquire")
             .and_then(|leases| self.single_lease(leases))
@@ -199,8 +199,8 @@ impl Semaphore {
     /// default. Clients that come later wait behind this one, even if they want fewer leases.
     ///
     /// # Errors
-    /// Those of [`acquire`](Self::acquire), and [`Error::Invalid`] if `count` is 0 or above the
-    /// maximum. A handle that follows a stored maximum waits for that to be raised instead.
+    /// The errors of [`acquire`](Self::acquire), and [`Error::Invalid`] if `count` is 0 or above
+    /// the maximum. A handle that follows a stored maximum waits for that to be raised instead.
     pub fn acquire_many(&self, count: u32) -> Result<Vec<SemaphoreGuard>> {
         self.acquire_until(count, self.target.deadline(), "acquire_many")
     }
@@ -330,8 +330,8 @@ impl Semaphore {
         Ok(leases)
     }
 
-    /// Creates the semaphore's node with the handle's maximum, if it is missing. In Curator's layout
-    /// the node would otherwise be created without data, as a parent of the lock.
+    /// Creates the semaphore's node with the handle's maximum, if it is missing. In Curator's
+    /// layout the node would otherwise be created without data, as a parent of the lock.
     fn ensure_node_with_max(&self, call: &Call<'_>) -> Result<()> {
         let Target { client, path, acl, .. } = &self.target;
         if call.exists(client, path)?.exists() {
@@ -341,8 +341,8 @@ impl Semaphore {
         EnsurePath { data, ..EnsurePath::parents(acl) }.create(&call.auxiliary(), client, path)
     }
 
-    /// Ends a `try_` call if too few leases are free, before the call takes the lock and delays other
-    /// clients.
+    /// Ends a `try_` call if too few leases are free, before the call takes the lock and delays
+    /// other clients.
     fn check_free(&self, count: u32, call: &Call<'_>) -> Result<()> {
         let usage = call.in_a_session(&self.target.client, |session| {
             let read = || self.read_usage(session, UsageRead::List, call);

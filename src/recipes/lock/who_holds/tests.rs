@@ -11,7 +11,7 @@ fn children(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).into()).collect()
 }
 
-/// The names as the functions take them.
+/// Converts the names to the form that the functions take.
 fn each(children: &[String]) -> impl Iterator<Item = &str> + Clone {
     children.iter().map(String::as_str)
 }
@@ -44,7 +44,7 @@ fn lock(guid: impl std::fmt::Display, sequence: i32) -> String {
     format!("{guid}__lock__{sequence:010}")
 }
 
-/// All names that hold, each asked for itself with the rivals of its kind.
+/// Returns the contenders that would claim the lock. Each decides with the rivals of its kind.
 fn holders(children: &[String], leases: usize) -> Vec<ContenderName<'_>> {
     let all = parse_all(children, EXCLUSIVE_AND_SHARED);
     all.filter(|contender| {
@@ -79,10 +79,10 @@ fn first_holds_and_each_other_waits_for_the_one_before() {
 }
 
 #[test]
-fn used_up_parent_waits_for_sound_contenders_and_gives_up_for_strangers() {
-    let sound = [lock("a", 7), lock("b", i32::MAX - 1), lock("c", i32::MAX), lock("d", -5)];
-    assert_eq!(obstacle(&sound), Obstacle::ValidContender(&sound[1]));
-    assert_eq!(obstacle(&sound[2..]), Obstacle::None);
+fn used_up_parent_waits_for_valid_contenders_and_gives_up_for_strangers() {
+    let valid = [lock("a", 7), lock("b", i32::MAX - 1), lock("c", i32::MAX), lock("d", -5)];
+    assert_eq!(obstacle(&valid), Obstacle::ValidContender(&valid[1]));
+    assert_eq!(obstacle(&valid[2..]), Obstacle::None);
     assert_eq!(obstacle(&[]), Obstacle::None);
     let reader = children(&["r__rlock__0000000007", "c__lock__2147483647"]);
     assert_eq!(obstacle(&reader), Obstacle::ValidContender("r__rlock__0000000007"));
@@ -109,8 +109,8 @@ fn names_of_all_clients_are_read() {
     assert_eq!((lease.kind, lease.sequence), (ContenderKind::Lease, 32));
 }
 
-// Every way to take the wrong part of the name for the order: a session id or GUID that sorts
-// the other way, a longer prefix, digits before the pattern.
+// These names sort wrongly by any part other than the sequence: by a GUID, by a longer prefix, or
+// by digits before the pattern.
 #[test]
 fn order_is_by_sequence_whatever_stands_before_it() {
     let names = children(&[
@@ -193,7 +193,7 @@ fn readers_share_and_wait_for_the_last_writer_before() {
         writer("c__lock__0000000003"),
         Decision::Wait { predecessor: "b__rlock__0000000002" }
     );
-    // A plain lock of Kazoo passes the readers by.
+    // Kazoo's plain lock ignores the readers.
     assert_eq!(decide(&names, "c__lock__0000000003", EXCLUSIVE, 1), Decision::Held);
     assert_eq!(
         reader("_c_e-__READ__0000000005"),
@@ -238,7 +238,7 @@ fn as_many_hold_as_there_are_leases() {
 
 #[test]
 fn exhausted_number_never_claims() {
-    // As a 3.8.0 server gives them out at its end: the same number to all, or the wrap.
+    // An exhausted 3.8.0 server assigns the last number to all nodes, or numbers that have wrapped.
     for sequence in [i32::MAX, i32::MIN, i32::MIN + 1, -1_000_000_000, -999_999_999, -1] {
         for style in [
             "a__lock__",
@@ -280,40 +280,42 @@ fn minus_sign_is_distinguished_from_the_dash_of_the_pattern() {
 }
 
 #[test]
-fn sound_contender_does_not_wait_for_exhausted_ones() {
-    let sound = lock("z", i32::MAX - 1);
-    let worn: Vec<_> = [i32::MAX, i32::MAX, i32::MIN, -1]
+fn valid_contender_does_not_wait_for_exhausted_ones() {
+    let valid = lock("z", i32::MAX - 1);
+    let exhausted: Vec<_> = [i32::MAX, i32::MAX, i32::MIN, -1]
         .iter()
         .enumerate()
         .map(|(n, sequence)| lock(n, *sequence))
         .collect();
-    let mut names = worn.clone();
-    names.push(sound.clone());
+    let mut names = exhausted.clone();
+    names.push(valid.clone());
     let holding: Vec<_> = holders(&names, 1).iter().map(|holder| holder.name).collect();
-    assert_eq!(holding, [sound.as_str()]);
-    // Once it is gone, nobody.
-    assert!(holders(&worn, 1).is_empty());
+    assert_eq!(holding, [valid.as_str()]);
+    // Once the valid contender is gone, nobody holds the lock.
+    assert!(holders(&exhausted, 1).is_empty());
     // All are listed, in the order in which the server made them.
-    let mut expected = vec![sound];
-    expected.extend(worn);
+    let mut expected = vec![valid];
+    expected.extend(exhausted);
     assert_eq!(ordered(&names, EXCLUSIVE), expected);
 }
 
 #[test]
-fn order_agrees_with_the_circle_over_any_half_of_it_that_starts_sound() {
+fn order_agrees_with_the_circle_over_any_half_of_it_that_starts_valid() {
     let step = 1 << 27;
     for start in (0..i32::MAX - step).step_by(1 << 27) {
         for ahead in [1, 2, step, i32::MAX] {
-            let (a, b) = (start, start.wrapping_add(ahead));
+            let a = start;
+            let b = start.wrapping_add(ahead);
             assert!(a.wrapping_sub(b) < 0);
-            let (a, b) = (lock("z", a), lock("a", b));
+            let a = lock("z", a);
+            let b = lock("a", b);
             let names = [b.clone(), a.clone()];
             assert_eq!(ordered(&names, EXCLUSIVE), [a, b]);
         }
     }
 }
 
-/// Names of all styles around a common start, with equal numbers, in no order.
+/// Generates unordered names of all styles. Their numbers are close together, and some are equal.
 fn group() -> impl Strategy<Value = Vec<String>> {
     let style =
         select(vec!["__lock__", "__rlock__", "-lock-", "-__WRIT__", "-__READ__", "-latch-"]);
@@ -348,9 +350,9 @@ proptest! {
             prop_assert_eq!(holding.len(), 1, "{:?}", holding);
         }
         prop_assert!(!holding.iter().any(ContenderName::is_exhausted));
-        // And no one waits for nothing: if anyone is sound, someone holds.
-        let sound = parse_all(&names, EXCLUSIVE_AND_SHARED).any(|c| !c.is_exhausted());
-        prop_assert_eq!(sound, !holding.is_empty());
+        // If there is a valid contender, the lock has a holder.
+        let valid = parse_all(&names, EXCLUSIVE_AND_SHARED).any(|c| !c.is_exhausted());
+        prop_assert_eq!(valid, !holding.is_empty());
     }
 
     #[test]
@@ -358,8 +360,8 @@ proptest! {
         let held = |own: &&String| {
             decide(&names, own, EXCLUSIVE_AND_SHARED, leases) == Decision::Held
         };
-        let sound = parse_all(&names, EXCLUSIVE_AND_SHARED).filter(|c| !c.is_exhausted());
-        prop_assert_eq!(names.iter().filter(held).count(), leases.min(sound.count()));
+        let valid = parse_all(&names, EXCLUSIVE_AND_SHARED).filter(|c| !c.is_exhausted());
+        prop_assert_eq!(names.iter().filter(held).count(), leases.min(valid.count()));
     }
 
     #[test]
@@ -371,7 +373,8 @@ proptest! {
                 let sequence = |name| {
                     ContenderName::parse(name, EXCLUSIVE_AND_SHARED).unwrap().sequence
                 };
-                let (mine, theirs) = (sequence(own), sequence(predecessor));
+                let mine = sequence(own);
+let theirs = sequence(predecessor);
                 prop_assert!(theirs <= mine && predecessor != own);
                 prop_assert!(theirs.wrapping_sub(mine) <= 0);
             }
