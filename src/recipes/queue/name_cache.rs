@@ -81,10 +81,21 @@ pub(super) struct NameCache {
     watch: Option<Watch>,
     /// How many events have arrived since the watch was last needed.
     unneeded_events: usize,
-    /// Whether the events since the last call would have cost less than the listing that they need.
+    /// Whether a watch would have been cheaper than the listing that the new items have caused.
     wants_watch: bool,
-    was_reused: bool,
-    is_steady: bool,
+    listing_reuse: ListingReuse,
+}
+
+/// Whether recent listings have served more than one call.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum ListingReuse {
+    /// No later call has used the last listing yet.
+    #[default]
+    Unknown,
+    /// A later call has used the last listing.
+    Reused,
+    /// The listing before the last one was incomplete before any later call could use it.
+    Outdated,
 }
 
 impl NameCache {
@@ -98,8 +109,9 @@ impl NameCache {
     ) {
         let is_same_node = self.is_same_node(&stat);
         let has_grown = self.is_worth_keeping() && is_same_node && !self.is_complete(&stat);
-        self.is_steady = has_grown && !self.was_reused;
-        self.was_reused = false;
+        let was_outdated = has_grown && self.listing_reuse != ListingReuse::Reused;
+        self.listing_reuse =
+            if was_outdated { ListingReuse::Outdated } else { ListingReuse::Unknown };
         self.wants_watch = has_grown && self.would_events_be_cheap(&stat);
         // The watch's unread events may be about other items with the same names.
         if !is_same_node || !self.was_listed_on(connection) {
@@ -143,8 +155,10 @@ impl NameCache {
         self.listed_on == Some(connection)
     }
 
+    /// Whether items keep arriving that only a listing can find. Then a call lists the queue at
+    /// once, which saves the round trip of a verification that would fail.
     pub(super) fn is_likely_incomplete(&self) -> bool {
-        self.is_steady && self.watch.is_none()
+        self.listing_reuse == ListingReuse::Outdated && self.watch.is_none()
     }
 
     /// Whether `stat` is a later stat of the node that was listed, and its numbers have not run
@@ -196,8 +210,7 @@ impl NameCache {
     pub(super) fn note_verified(&mut self, stat: Stat) {
         self.stat = stat;
         self.wants_watch = false;
-        self.was_reused = true;
-        self.is_steady = false;
+        self.listing_reuse = ListingReuse::Reused;
     }
 
     /// Records that the cache lacks items, although all events up to `stat` were applied. So a
@@ -333,8 +346,13 @@ fn children_ever_created(stat: &Stat) -> u32 {
     stat.cversion.wrapping_add(stat.num_children) as u32 / 2
 }
 
+/// The names of a queue are cached from this many items on. That saves one round trip of three, and
+/// keeps the replies from growing with the queue. A shorter listing costs the server about as much
+/// as the reads that verify a cache.
 const MIN_CACHED_NAMES: usize = 100;
 
+/// One event costs about as much as this many names in a listing. So a consumer of a busy queue
+/// sets no watch, which would send it every change of every other consumer.
 const NAMES_PER_EVENT: usize = 16;
 
 /// The last sequence number. From here on, the server no longer counts the children.

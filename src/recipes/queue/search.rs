@@ -99,7 +99,7 @@ impl QueueReader<'_> {
         // The number of names at the front of the cache whose items are probably gone.
         let mut stale = 0;
         if self.cache_state == CacheState::Unverified {
-            //STEADY
+            // Without priorities or due times, new items come last, so a take does not need them.
             let needs_new_names = self.store.kind.is_ranked() || filter != ItemFilter::Ready;
             if needs_new_names && self.cache.is_likely_incomplete() {
                 return Ok(SearchOutcome::NeedsListing);
