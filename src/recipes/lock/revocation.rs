@@ -41,7 +41,7 @@ pub struct Revocation {
     path: String,
     deletion: Arc<Deletion>,
     watch: Watch,
-    requested: bool,
+    is_requested: bool,
     /// When to read the node again without an event.
     reread: Reread,
 }
@@ -49,20 +49,19 @@ pub struct Revocation {
 impl Revocation {
     /// Reads the node and sets a watch.
     pub(crate) fn new(held: &HeldNode, path: &str) -> Result<Self> {
-        let (session, deletion) = (&held.session, held.deletion().clone());
-        let (watch, requested) = session
-            .new_call("revocation", path)
-            .retry_until_deadline()
-            .run(|call| read(session, path, &deletion, call))?;
-        held.stop_at(Arc::new(RevokeSignal::new(session, path, requested)));
-        let reread = session.scope().schedule_reread(Coverage::Changes);
+        let session = &held.session;
+        let deletion = held.deletion().clone();
+        let call = session.new_call("revocation", path).retry_until_deadline();
+        let (watch, is_requested) =
+            call.run(|call| read_request(session, path, &deletion, call))?;
+        held.stop_at(Arc::new(RevokeSignal::new(session, path, is_requested)));
         Ok(Self {
             session: session.clone(),
             path: path.to_owned(),
             deletion,
             watch,
-            requested,
-            reread,
+            is_requested,
+            reread: session.scope().schedule_reread(Coverage::Changes),
         })
     }
 
@@ -84,42 +83,53 @@ impl Revocation {
     }
 
     fn wait(&mut self, op: &'static str, timeout: Duration) -> Result<bool> {
-        let Self { session, path, deletion, watch, requested, reread } = self;
-        // Fails if the session has ended, even if there is no time to wait.
+        let session = self.session.clone();
+        let path = self.path.clone();
+        // This fails if the session has ended, even if there is no time to wait.
         session.session()?;
         let until = Deadline::after(timeout);
-        session.new_call(op, path).retry_until_deadline().until(Deadline::NEVER).run(|call| {
-            while !*requested {
-                let while_sure = call.interrupted_by(session);
-                let waited = while_sure.wait_for_reread(&[&*watch], *reread, until);
-                let has_event = watch.has_news();
-                let is_due = session.scope().reread_reason(reread, has_event).is_some();
-                // After an event, the read has the time of a call, however little is left of the
-                // wait.
-                let limit =
-                    if has_event { session.call_deadline() } else { Deadline::after(CHECK_TIME) };
-                let found = waited.and_then(|_| {
-                    is_due
-                        .then(|| read(session, path, deletion, &while_sure.until(limit)))
-                        .transpose()
-                });
-                match found {
-                    // The caller learns of the loss here, even if no server replies.
-                    _ if session.loss().is_some() => return Err(call.error(RecipeError::NotHeld)),
-                    Ok(None) => return Ok(false),
-                    Ok(Some(found)) => (*watch, *requested) = found,
-                    Err(Error::Timeout { .. }) if !has_event => {}
-                    Err(error) => return Err(error),
+        session.new_call(op, &path).retry_until_deadline().until(Deadline::NEVER).run(|call| {
+            while !self.is_requested {
+                let has_read = self.wait_and_read(until, &call.interrupted_by(&session));
+                // The caller learns of a loss here, even if no server flags.
+                if session.loss().is_some() {
+                    return Err(call.error(RecipeError::NotHeld));
                 }
-                *reread = session.scope().schedule_reread(Coverage::Changes);
+                if !has_read? {
+                    break;
+                }
             }
-            Ok(true)
+            Ok(self.is_requested)
         })
+    }
+
+    /// Waits until a read of the node is due, and reads it. Returns false if no read was due before
+    /// the time `until`.
+    fn wait_and_read(&mut self, until: Deadline, call: &Call<'_>) -> Result<bool> {
+        call.wait_for_reread(&[&self.watch], self.reread, until)?;
+        let scope = self.session.scope();
+        let has_event = self.watch.has_news();
+        if scope.reread_reason(&self.reread, has_event).is_none() {
+            return Ok(false);
+        }
+        // After an event, the read gets a whole call timeout, even if the wait is almost over.
+        let deadline =
+            if has_event { self.session.call_deadline() } else { Deadline::after(REREAD_TIMEOUT) };
+        match read_request(&self.session, &self.path, &self.deletion, &call.until(deadline)) {
+            Ok((watch, is_requested)) => {
+                self.watch = watch;
+                self.is_requested = is_requested;
+            }
+            Err(Error::Timeout { .. }) if !has_event => {}
+            Err(error) => return Err(error),
+        }
+        self.reread = scope.schedule_reread(Coverage::Changes);
+        Ok(true)
     }
 }
 
-/// Reads and watches the holder's node. Also returns whether it is asked to release the lock.
-fn read(
+/// Reads and watches the holder's node. Also returns whether the node contains the request.
+fn read_request(
     session: &Session,
     path: &str,
     deletion: &Deletion,
@@ -134,22 +144,22 @@ fn read(
     }
 }
 
-/// The request as the stop signal of a guard. It reads the node in the background, and only while
-/// somebody asks.
+/// Reports the request to a guard's `should_stop`. The signal reads the node in the background, and
+/// only while the holder polls or waits.
 struct RevokeSignal {
     background: Background,
     path: String,
     events: WatchQueue,
     /// The watch, and when to read the node again without an event.
     armed: Mutex<(Option<ArmedWatch>, Reread)>,
-    replies: Arc<Replies>,
+    flags: Arc<RevokeFlags>,
 }
 
-/// What the IO thread has found.
-struct Replies {
+/// The results of the background reads, which the IO thread sets.
+struct RevokeFlags {
     is_requested: AtomicBool,
-    /// Whether there is no read yet, or the last one has to be repeated.
-    is_unread: AtomicBool,
+    /// Whether the node has not been read yet, or the last read has failed.
+    needs_read: AtomicBool,
 }
 
 impl RevokeSignal {
@@ -159,27 +169,29 @@ impl RevokeSignal {
             path: path.to_owned(),
             events: WatchQueue::new(),
             armed: Mutex::new((None, session.scope().schedule_reread(Coverage::Changes))),
-            replies: Arc::new(Replies {
+            flags: Arc::new(RevokeFlags {
                 is_requested: is_requested.into(),
-                is_unread: true.into(),
+                needs_read: true.into(),
             }),
         }
     }
 
     fn read(&self) -> Option<ArmedWatch> {
-        let (replies, events) = (self.replies.clone(), self.events.events().clone());
-        let (background, path) = (self.background.clone(), self.path.clone());
+        let flags = self.flags.clone();
+        let events = self.events.events().clone();
+        let background = self.background.clone();
+        let path = self.path.clone();
         let read = op::GetData::new(self.path.clone()).watcher(self.events.watcher());
         let report = move |flag: &AtomicBool| {
             flag.store(true, Ordering::SeqCst);
             events.waiters().wake_all();
         };
         self.background.watch(read, move |read| match read {
-            Ok((data, _)) if data == REVOKE => report(&replies.is_requested),
-            // A read with a watch is sent only once. This request is repeated until a server
-            // serves.
+            Ok((data, _)) if data == REVOKE => report(&flags.is_requested),
+            // A read with a watch is not repeated, but `exists` is. Its reply shows that a server
+            // is available for the next read.
             Err(error) if error.is_transient() => {
-                background.exists(path, move |_, _| report(&replies.is_unread));
+                background.exists(path, move |_, _| report(&flags.needs_read));
             }
             _ => {}
         })
@@ -188,7 +200,7 @@ impl RevokeSignal {
 
 impl Signal for RevokeSignal {
     fn is_set(&self) -> bool {
-        self.replies.is_requested.load(Ordering::SeqCst)
+        self.flags.is_requested.load(Ordering::SeqCst)
     }
 
     fn refresh(&self) -> Deadline {
@@ -198,8 +210,8 @@ impl Signal for RevokeSignal {
         let scope = self.background.scope();
         let (watch, reread) = &mut *self.armed.lock();
         let has_event = std::iter::from_fn(|| self.events.try_recv()).count() > 0;
-        let is_unread = self.replies.is_unread.swap(false, Ordering::SeqCst);
-        if is_unread || scope.reread_reason(reread, has_event).is_some() {
+        let needs_read = self.flags.needs_read.swap(false, Ordering::SeqCst);
+        if needs_read || scope.reread_reason(reread, has_event).is_some() {
             *reread = scope.schedule_reread(Coverage::Changes);
             *watch = self.read();
         }
@@ -212,7 +224,7 @@ impl Signal for RevokeSignal {
 }
 
 /// How long a read without an event may delay the caller.
-const CHECK_TIME: Duration = Duration::from_secs(1);
+const REREAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl fmt::Debug for Revocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -5,11 +5,11 @@
 //! [name cache](super::name_cache) instead. That happens if the queue is full, or if all its items
 //! are held or not due yet.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::call::wait::WakeReason;
 use crate::client::op;
-use crate::client::rules::reread::{REREAD_INTERVAL, UNREADABLE_POLL_INTERVAL};
+use crate::client::rules::reread::Coverage;
 use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::proto::stat::Stat;
@@ -123,26 +123,25 @@ impl QueueReader<'_> {
     /// `due_ms`.
     fn sleep(&mut self, due_ms: Option<i64>) -> Result<()> {
         self.cache.note_watch_used();
-        let (items_watch, interval) = match (&self.items_watch, self.cache.watch()) {
-            (Some(one_shot), _) => (one_shot, REREAD_INTERVAL),
-            // A persistent watch does not report an item that this client may not read.
-            (None, Some(persistent)) => (persistent, UNREADABLE_POLL_INTERVAL),
+        let (items_watch, coverage) = match (&self.items_watch, self.cache.watch()) {
+            (Some(one_shot), _) => (one_shot, Coverage::Changes),
+            // A persistent watch reports reconnects, but nothing about an unreadable item.
+            (None, Some(persistent)) => (persistent, Coverage::Nothing),
             (None, None) => return Ok(()),
         };
         let watches: Vec<_> = [items_watch].into_iter().chain(&self.holds_watch).collect();
-        let reread_at = Instant::now() + interval;
+        let reread = self.client.scope().schedule_reread(coverage);
         loop {
-            let mut until = reread_at;
+            let mut until = Deadline::NEVER;
             if let Some(due_ms) = due_ms {
                 let left_ms = due_ms.saturating_sub(clock::now_ms());
                 if left_ms <= 0 {
                     return Ok(());
                 }
                 let left = Duration::from_millis(left_ms.unsigned_abs());
-                until = until.min(Instant::now() + left.min(CLOCK_POLL_INTERVAL));
+                until = Deadline::after(left.min(CLOCK_POLL_INTERVAL));
             }
-            let reason = self.call.wait_for_until(&watches, Deadline(Some(until)))?;
-            if reason != WakeReason::Time || until == reread_at {
+            if self.call.wait_for_reread(&watches, reread, until)? != WakeReason::Time {
                 return Ok(());
             }
         }
