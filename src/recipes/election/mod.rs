@@ -68,7 +68,7 @@ use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::stop::StopRequest;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::queue::{Contender, LockQueue};
-use crate::recipes::lock::role::Role;
+use crate::recipes::lock::role::ContenderRole;
 
 pub use latch::{CloseMode, Latch};
 pub use observer::Observer;
@@ -134,7 +134,7 @@ impl Election {
     /// # Errors
     /// [`Error::Invalid`](crate::Error::Invalid) if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str) -> Result<Self> {
-        let queue = LockQueue::new(client, path, Role::Candidate, "election")?;
+        let queue = LockQueue::new(client, path, ContenderRole::Candidate, "election")?;
         Ok(Self { queue, stop: Arc::default() })
     }
 
@@ -251,7 +251,7 @@ impl Election {
         self.queue.target.run(Deadline::NEVER, "run_again", |call| {
             let stop = self.stop.lock().clone();
             loop {
-                let leadership = Leadership(self.queue.acquire_by(call)?);
+                let leadership = Leadership(self.queue.acquire_in_call(call)?);
                 leadership.held().stop_at(stop.clone());
                 let result = lead(&leadership);
                 let _ = leadership.resign();

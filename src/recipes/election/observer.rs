@@ -179,7 +179,7 @@ fn watch_leader(
 }
 
 pub(super) fn leader_among<'c>(queue: &LockQueue, children: &'c ChildNames) -> Option<&'c str> {
-    let first = who_holds::ordered(children, queue.role.company()).first().copied()?;
+    let first = who_holds::ordered(children, queue.role.listed_patterns()).first().copied()?;
     // A candidate whose number is exhausted never leads.
     let decision = who_holds::decide(children, first, queue.role.rivals(), 1);
     if decision == Decision::Held { Some(first) } else { None }

@@ -61,7 +61,7 @@ use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::lock::queue::LockQueue;
-use crate::recipes::lock::role::Role;
+use crate::recipes::lock::role::ContenderRole;
 use record::{LeaseRecord, RecordError};
 use take::acquire_first;
 
@@ -162,7 +162,7 @@ impl Lease {
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/", or if `duration` is less than a
     /// second or more than a hundred years.
     pub fn new(client: &Client, path: &str, duration: Duration) -> Result<Self> {
-        let queue = LockQueue::new(client, path, Role::Lock, "lease")?;
+        let queue = LockQueue::new(client, path, ContenderRole::Lock, "lease")?;
         let queue = LockQueue { record: Some(RECORD_NODE), ..queue };
         if duration < Duration::from_secs(1) || duration > MAX_DURATION {
             return Err(Error::invalid("lease", path, "less than 1 s, or more than 100 years"));

@@ -152,7 +152,7 @@ impl DelayedLock {
     /// # Errors
     /// See [`Lock::try_acquire`].
     pub fn try_acquire(&self) -> Result<Option<DelayedGuard>> {
-        self.queue.target.try_run("try_acquire", |call| self.acquire_by(call))
+        self.queue.target.try_run("try_acquire", |call| self.acquire_in_call(call))
     }
 
     /// Ends all current waits on this handle and its clones, with [`RecipeError::Cancelled`].
@@ -161,10 +161,10 @@ impl DelayedLock {
     }
 
     fn acquire_until(&self, deadline: Deadline, op: &'static str) -> Result<DelayedGuard> {
-        self.queue.target.run(deadline, (op, "the lock"), |call| self.acquire_by(call))
+        self.queue.target.run(deadline, (op, "the lock"), |call| self.acquire_in_call(call))
     }
 
-    fn acquire_by(&self, call: &Call<'_>) -> Result<DelayedGuard> {
+    fn acquire_in_call(&self, call: &Call<'_>) -> Result<DelayedGuard> {
         self.queue.while_held(call, |hold| {
             let mut guard = DelayedGuard::new(hold, self);
             guard.marker_owner = MarkerOwner::Unknown;

@@ -42,7 +42,7 @@ use crate::proto::code::Code;
 use crate::recipes::common::protected_node::ProtectedNode;
 use crate::recipes::common::target::Target;
 use crate::recipes::common::waitable::Waitable;
-use crate::recipes::lock::role::Role;
+use crate::recipes::lock::role::ContenderRole;
 use crate::recipes::lock::who_holds::{ContenderName, EXCLUSIVE};
 
 /// A contender whose node is being created, so that it has no sequence number yet.
@@ -80,7 +80,7 @@ struct LocalContenders {
 #[derive(Clone)]
 struct Siblings {
     contenders: Arc<Registered<LocalContenders>>,
-    role: Role,
+    role: ContenderRole,
     connection: u64,
 }
 
@@ -88,7 +88,7 @@ struct Siblings {
 struct Sibling {
     /// The name of the contender's node.
     name: Arc<str>,
-    role: Role,
+    role: ContenderRole,
     connection: u64,
     state: Waitable<SiblingState>,
 }
@@ -116,8 +116,8 @@ enum SiblingStage {
 impl PendingSibling {
     /// Announces a new contender. Returns `None` for a reader, because readers share the lock and
     /// have nothing to hand over.
-    pub(crate) fn announce(target: &Target, role: Role) -> Option<Self> {
-        if role == Role::Reader {
+    pub(crate) fn announce(target: &Target, role: ContenderRole) -> Option<Self> {
+        if role == ContenderRole::Reader {
             return None;
         }
         let contenders = target.shared_state::<LocalContenders>();

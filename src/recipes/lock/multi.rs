@@ -102,7 +102,7 @@ impl MultiLock {
     /// See [`acquire`](Self::acquire).
     pub fn try_acquire(&self) -> Result<Option<MultiLockGuard>> {
         let call = self.client()?.new_call("try_acquire", self.path());
-        call.run_cancellable(&self.cancel, |call| call.try_to(|call| self.acquire_by(call)))
+        call.run_cancellable(&self.cancel, |call| call.try_to(|call| self.acquire_in_call(call)))
     }
 
     /// Ends all current waits on this handle and its clones. Other waits for the same locks are not
@@ -113,12 +113,12 @@ impl MultiLock {
 
     fn acquire_until(&self, deadline: Deadline, op: &'static str) -> Result<MultiLockGuard> {
         let call = self.client()?.new_call((op, "all of the locks"), self.path()).until(deadline);
-        call.run_cancellable(&self.cancel, |call| self.acquire_by(call))
+        call.run_cancellable(&self.cancel, |call| self.acquire_in_call(call))
     }
 
-    fn acquire_by(&self, call: &Call<'_>) -> Result<MultiLockGuard> {
+    fn acquire_in_call(&self, call: &Call<'_>) -> Result<MultiLockGuard> {
         loop {
-            let holds = self.queues.iter().map(|queue| queue.acquire_by(call));
+            let holds = self.queues.iter().map(|queue| queue.acquire_in_call(call));
             let guard = MultiLockGuard { holds: holds.collect::<Result<_>>()? };
             // An earlier lock may have been lost during the wait for a later lock.
             if guard.is_held() {

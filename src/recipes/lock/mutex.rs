@@ -8,7 +8,7 @@ use crate::proto::acl::Acl;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::lock::guard::LockGuard;
 use crate::recipes::lock::queue::{Contender, LockQueue};
-use crate::recipes::lock::role::Role;
+use crate::recipes::lock::role::ContenderRole;
 
 /// A fair lock: one holder at a time, first come, first served.
 ///
@@ -65,7 +65,7 @@ impl Lock {
     /// # Errors
     /// [`Error::Invalid`](crate::Error::Invalid) if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str) -> Result<Self> {
-        LockQueue::new(client, path, Role::Lock, "lock").map(Self)
+        LockQueue::new(client, path, ContenderRole::Lock, "lock").map(Self)
     }
 
     /// Sets the identifier, such as a host name, by which other clients can recognise this one in

@@ -30,7 +30,7 @@ use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::hand_over::{PendingSibling, SiblingWait};
 use crate::recipes::lock::renewal::ExhaustedParent;
 use crate::recipes::lock::revocation::REVOKE;
-use crate::recipes::lock::role::Role;
+use crate::recipes::lock::role::ContenderRole;
 use crate::recipes::lock::who_holds::{self, Decision};
 
 /// A client that holds or waits for a lock, a semaphore's lease or the leadership of an election.
@@ -69,7 +69,7 @@ pub(crate) struct LockQueue {
     pub(crate) target: Target,
     pub(crate) identifier: Arc<[u8]>,
     pub(crate) style: NameStyle,
-    pub(crate) role: Role,
+    pub(crate) role: ContenderRole,
     /// The name of a persistent child that belongs to the recipe. A new parent gets a copy of it.
     pub(crate) record: Option<&'static str>,
 }
@@ -93,7 +93,7 @@ impl LockQueue {
     pub(crate) fn new(
         client: &Client,
         path: &str,
-        role: Role,
+        role: ContenderRole,
         recipe: &'static str,
     ) -> Result<Self> {
         let target = Target::new(client, recipe, path)?;
@@ -122,23 +122,23 @@ impl LockQueue {
     /// Acquires the lock. Waits up to `timeout`, or up to the call timeout if that is `None`.
     pub(crate) fn acquire(&self, timeout: Option<Duration>, op: &'static str) -> Result<Hold> {
         let deadline = timeout.map_or_else(|| self.target.deadline(), Deadline::after);
-        let awaited = if self.role == Role::Candidate { "leadership" } else { "the lock" };
-        self.target.run(deadline, (op, awaited), |call| self.acquire_by(call))
+        let awaited = if self.role == ContenderRole::Candidate { "leadership" } else { "the lock" };
+        self.target.run(deadline, (op, awaited), |call| self.acquire_in_call(call))
     }
 
     /// Acquires the lock if no rival holds it or waits for it.
     pub(crate) fn try_acquire(&self, op: &'static str) -> Result<Option<Hold>> {
-        self.target.try_run(op, |call| self.acquire_by(call))
+        self.target.try_run(op, |call| self.acquire_in_call(call))
     }
 
     /// Acquires the lock within a running call. If the session expires, the contender queues again
     /// in the next session.
-    pub(crate) fn acquire_by(&self, call: &Call<'_>) -> Result<Hold> {
-        call.in_a_session(&self.target.client, |session| self.acquire_in(session, call))
+    pub(crate) fn acquire_in_call(&self, call: &Call<'_>) -> Result<Hold> {
+        call.in_a_session(&self.target.client, |session| self.acquire_in_session(session, call))
     }
 
     /// Acquires the lock in this session.
-    pub(crate) fn acquire_in(&self, session: &Session, call: &Call<'_>) -> Result<Hold> {
+    pub(crate) fn acquire_in_session(&self, session: &Session, call: &Call<'_>) -> Result<Hold> {
         loop {
             if call.only_tries() {
                 self.check_free(session, call)?;
@@ -164,7 +164,7 @@ impl LockQueue {
         mut work: impl FnMut(Hold) -> Result<Option<T>>,
     ) -> Result<T> {
         loop {
-            match work(self.acquire_by(call)?) {
+            match work(self.acquire_in_call(call)?) {
                 Ok(Some(done)) => return Ok(done),
                 Ok(None) | Err(Error::SessionExpired { .. }) => call.check()?,
                 Err(error) => return Err(error),
@@ -304,7 +304,7 @@ impl LockQueue {
     pub(crate) fn contenders(&self) -> Result<Vec<Contender>> {
         self.target.run(self.target.deadline(), "contenders", |call| {
             let children = children::read_chosen(&self.target, call, |names| {
-                who_holds::ordered(names, self.role.company())
+                who_holds::ordered(names, self.role.listed_patterns())
             })?;
             Ok(children.into_iter().map(Contender::of).collect())
         })

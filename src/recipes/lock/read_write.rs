@@ -22,7 +22,7 @@ use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::protected_node::ProtectedNode;
 use crate::recipes::lock::guard::{Hold, LockGuard};
 use crate::recipes::lock::queue::{Contender, LockQueue};
-use crate::recipes::lock::role::Role;
+use crate::recipes::lock::role::ContenderRole;
 use crate::recipes::lock::who_holds::{ContenderKind, ContenderName};
 
 /// The shared side of a read-write lock: any number of readers can hold it while no writer does.
@@ -70,7 +70,7 @@ impl ReadLock {
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str) -> Result<Self> {
-        LockQueue::new(client, path, Role::Reader, "read_lock").map(Self)
+        LockQueue::new(client, path, ContenderRole::Reader, "read_lock").map(Self)
     }
 
     /// See [`Lock::identifier`](crate::recipes::Lock::identifier).
@@ -173,7 +173,7 @@ impl WriteLock {
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str) -> Result<Self> {
-        LockQueue::new(client, path, Role::Writer, "write_lock").map(Self)
+        LockQueue::new(client, path, ContenderRole::Writer, "write_lock").map(Self)
     }
 
     /// See [`Lock::identifier`](crate::recipes::Lock::identifier).
@@ -236,14 +236,18 @@ impl WriteLock {
             let why = "not a write lock of this path";
             return Err(Error::invalid("downgrade", &own_node.path, why));
         };
-        let unique = self.0.style.unique(Role::Reader.mark(self.0.style));
+        let unique = self.0.style.unique(ContenderRole::Reader.mark(self.0.style));
         let path = path::join(self.path(), &format!("{unique}{number:010}"));
         let reader = Hold::new(ProtectedNode { path, ..own_node.clone() });
         // If the call fails, both holds are dropped, which deletes whichever node exists.
         let call = writer.session().new_call("downgrade", &own_node.path).retry_until_deadline();
         let (czxid, mut report) = call.run(|call| {
-            let report =
-                WaitReport::begin(writer.session(), Role::Reader.recipe(), self.path(), call);
+            let report = WaitReport::begin(
+                writer.session(),
+                ContenderRole::Reader.recipe(),
+                self.path(),
+                call,
+            );
             Ok((self.swap(own_node, &reader, call)?, report))
         })?;
         writer.forget();
@@ -254,7 +258,7 @@ impl WriteLock {
 
     /// Returns the sequence number of `node`, if it is the node of a writer at this path.
     fn writer_number(&self, node: &ProtectedNode) -> Option<i32> {
-        let name = ContenderName::parse(node.name(), Role::Writer.rivals())?;
+        let name = ContenderName::parse(node.name(), ContenderRole::Writer.rivals())?;
         let is_at_path = path::parent(&node.path) == Some(self.path());
         if is_at_path && name.kind == ContenderKind::Exclusive { Some(name.sequence) } else { None }
     }

@@ -4,7 +4,7 @@ use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::lock::who_holds::{EXCLUSIVE, EXCLUSIVE_AND_SHARED, NamePattern};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum ContenderRole {
     /// A candidate in an election.
     Candidate,
     Lock,
@@ -12,7 +12,7 @@ pub(crate) enum Role {
     Writer,
 }
 
-impl Role {
+impl ContenderRole {
     /// Returns the part of the node's name between the unique prefix and the number.
     pub(crate) fn mark(self, style: NameStyle) -> &'static str {
         match (style, self) {
@@ -44,7 +44,7 @@ impl Role {
     }
 
     /// Returns the patterns of the contenders that `contenders` lists for this role.
-    pub(crate) fn company(self) -> &'static [NamePattern<'static>] {
+    pub(crate) fn listed_patterns(self) -> &'static [NamePattern<'static>] {
         match self {
             Self::Candidate | Self::Lock => EXCLUSIVE,
             Self::Reader | Self::Writer => EXCLUSIVE_AND_SHARED,
@@ -60,14 +60,14 @@ mod tests {
     #[test]
     fn own_names_are_read_as_what_they_are() {
         for (role, kind) in [
-            (Role::Candidate, ContenderKind::Exclusive),
-            (Role::Lock, ContenderKind::Exclusive),
-            (Role::Reader, ContenderKind::Shared),
-            (Role::Writer, ContenderKind::Exclusive),
+            (ContenderRole::Candidate, ContenderKind::Exclusive),
+            (ContenderRole::Lock, ContenderKind::Exclusive),
+            (ContenderRole::Reader, ContenderKind::Shared),
+            (ContenderRole::Writer, ContenderKind::Exclusive),
         ] {
             for style in [NameStyle::Kazoo, NameStyle::Curator] {
                 let name = format!("{}0000000007", style.unique(role.mark(style)));
-                let read = ContenderName::parse(&name, role.company());
+                let read = ContenderName::parse(&name, role.listed_patterns());
                 assert_eq!(read.map(|read| (read.kind, read.sequence)), Some((kind, 7)), "{name}");
             }
         }

@@ -26,7 +26,7 @@ use crate::proto::child_names::ChildNames;
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::queue::LockQueue;
-use crate::recipes::lock::role::Role;
+use crate::recipes::lock::role::ContenderRole;
 use crate::recipes::membership::partition::Partition;
 use crate::recipes::membership::party::{Membership, ShallowParty, identifier_in};
 use crate::recipes::membership::party_watch::PartyWatch;
@@ -217,7 +217,7 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
     /// Returns the lock of an item.
     fn queue(&self, item: &T) -> Result<LockQueue> {
         let path = lock_path(&self.target, item);
-        let queue = LockQueue::new(&self.target.client, &path, Role::Lock, "partitioner")?;
+        let queue = LockQueue::new(&self.target.client, &path, ContenderRole::Lock, "partitioner")?;
         Ok(queue.acl(self.target.acl.iter().cloned()))
     }
 
@@ -300,7 +300,8 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         let mut held = Vec::with_capacity(share.len());
         for item in share {
             let queue = self.partitioner.queue(item)?;
-            match call.interrupted_by(&watch).try_to(|call| queue.acquire_in(session, call)) {
+            match call.interrupted_by(&watch).try_to(|call| queue.acquire_in_session(session, call))
+            {
                 Ok(Some(hold)) => held.push((item.clone(), hold)),
                 Ok(None) => return Ok(None),
                 // The watch ends with the session, which is not a change of the party.
@@ -398,7 +399,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         let until_change = call.interrupted_by(watch);
         let mut held = Vec::with_capacity(share.len());
         for item in share {
-            match self.partitioner.queue(item)?.acquire_in(session, &until_change) {
+            match self.partitioner.queue(item)?.acquire_in_session(session, &until_change) {
                 Ok(hold) => held.push((item.clone(), hold)),
                 Err(error) => {
                     call.check()?;

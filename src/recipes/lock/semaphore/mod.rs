@@ -29,7 +29,7 @@ use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode};
 use crate::recipes::common::target::{Target, check_path};
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::queue::{Contender, LockQueue};
-use crate::recipes::lock::role::Role;
+use crate::recipes::lock::role::ContenderRole;
 use crate::recipes::lock::who_holds::{ContenderName, LEASES};
 use limit::{LeaseLimit, LimitStorage};
 
@@ -191,7 +191,7 @@ impl Semaphore {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn try_acquire(&self) -> Result<Option<SemaphoreGuard>> {
-        let leases = self.target.try_run("try_acquire", |call| self.acquire_by(1, call))?;
+        let leases = self.target.try_run("try_acquire", |call| self.acquire_in_call(1, call))?;
         leases.map(|leases| self.single_lease(leases)).transpose()
     }
 
@@ -223,7 +223,7 @@ impl Semaphore {
     /// See [`acquire_many`](Self::acquire_many).
     pub fn try_acquire_many(&self, count: u32) -> Result<Option<Vec<SemaphoreGuard>>> {
         self.check_count(count, "try_acquire_many")?;
-        self.target.try_run("try_acquire_many", |call| self.acquire_by(count, call))
+        self.target.try_run("try_acquire_many", |call| self.acquire_in_call(count, call))
     }
 
     /// Ends all current waits on this handle and its clones, with
@@ -304,10 +304,10 @@ impl Semaphore {
         op: &'static str,
     ) -> Result<Vec<SemaphoreGuard>> {
         self.check_count(count, op)?;
-        self.target.run(deadline, (op, "a lease"), |call| self.acquire_by(count, call))
+        self.target.run(deadline, (op, "a lease"), |call| self.acquire_in_call(count, call))
     }
 
-    fn acquire_by(&self, count: u32, call: &Call<'_>) -> Result<Vec<SemaphoreGuard>> {
+    fn acquire_in_call(&self, count: u32, call: &Call<'_>) -> Result<Vec<SemaphoreGuard>> {
         let mut report = WaitReport::begin(&self.target.client, "semaphore", self.path(), call);
         if self.style == NameStyle::Curator
             && matches!(self.limit.storage, LimitStorage::OnNodeFollowed)
@@ -483,7 +483,7 @@ impl Semaphore {
         };
         let target = self.target.at(path);
         let identifier = self.identifier.clone();
-        LockQueue { target, identifier, style: self.style, role: Role::Lock, record: None }
+        LockQueue { target, identifier, style: self.style, role: ContenderRole::Lock, record: None }
     }
 
     /// Returns the path of the leases' parent.
