@@ -42,7 +42,7 @@ impl Contention {
 
     /// Whether reading `count` items that may not be needed is cheaper than another round trip.
     pub(super) fn are_extra_reads_cheap(&self, count: usize) -> bool {
-        !self.has_large_items && count <= MAX_READ_AHEAD
+        !self.has_large_items && count <= MAX_EXTRA_READS
     }
 
     /// Records a read that has found items. The largest had `largest_len` bytes.
@@ -53,11 +53,7 @@ impl Contention {
 
     /// Records a read whose items were all gone.
     pub(super) fn note_all_missing(&mut self) {
-        // A read of a missing node is cheap, however large the item was.
-        if self.read_ahead >= MAX_READ_AHEAD {
-            self.has_large_items = false;
-        }
-        self.read_ahead = (self.read_ahead * 2).clamp(MIN_READ_AHEAD, MAX_READ_AHEAD);
+        self.read_ahead = READ_AHEAD;
     }
 
     /// Records that the consumer has got an item.
@@ -70,7 +66,7 @@ impl Contention {
     /// Records that another consumer was faster, in an attempt that lasted `attempt_time`. Returns
     /// the backoff, or `None` if the next attempt may follow at once.
     pub(super) fn note_conflict(&mut self, attempt_time: Duration) -> Option<Duration> {
-        self.read_ahead = self.read_ahead.max(MIN_READ_AHEAD);
+        self.read_ahead = READ_AHEAD;
         if !self.has_conflicted {
             self.has_conflicted = true;
             return None;
@@ -94,11 +90,10 @@ const BACKOFF_DECAY: u32 = 16;
 
 /// The read-ahead after a conflict. It saves the round trip of a new read if other consumers have
 /// taken up to this many items. With 1, 16 simulated consumers need 24 % more time.
-const MIN_READ_AHEAD: usize = 4;
+const READ_AHEAD: usize = 4;
 
-/// Bounds the read-ahead, and other reads that may be in vain. The client merges about this many
-/// reads into one request.
-const MAX_READ_AHEAD: usize = 24;
+/// Bounds the reads that may be in vain. The client merges about this many reads into one request.
+const MAX_EXTRA_READS: usize = 24;
 
 /// Larger items are not read ahead. This bounds the data that one read may transfer in vain.
 const MAX_READ_AHEAD_BYTES: usize = 16 * 1024;

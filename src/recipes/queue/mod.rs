@@ -146,14 +146,13 @@
 //! | `count`, `first_due`, `contains` | 1 or 2 | 1 |
 //!
 //! * **Order.** It stays strict, because each call also asks the server whether anything was put
-//!   since the listing. Each consumer checks every new item, and every item that others have taken,
-//!   in batched reads.
-//! * **New items.** Items with the queue's usual priority cost one more round trip. Other items
-//!   cost one listing, after which a persistent watch reports the names. A call that waits for a
-//!   due time or for room also uses that watch.
+//!   since the listing. Without the watch, a consumer finds the items that others have taken by
+//!   batched reads.
+//! * **New items.** The first new item costs one listing, after which a persistent watch reports
+//!   the names. A call that waits for a due time or for room also uses that watch.
 //! * **The watch.** It gets two events for each item, or three in a `LockingQueue`. It ends with
-//!   the handle, when a call fails, or after too many unused events in a row: 100, plus one for
-//!   every 16 items.
+//!   the handle, when a call fails, or after too many events that were not read, or that report
+//!   no new item: 100, plus one for every 16 items.
 //! * **Memory.** A name takes about 80 bytes; the items' data is not cached. Each thread that uses
 //!   the handle concurrently has its own copy of the names, and the handle keeps up to 16 copies.
 //!   `contains` and `remove` search all names.
@@ -163,7 +162,7 @@
 //! | case | what lists the queue |
 //! |---|---|
 //! | the client has reconnected, or more than an eighth of the cached names are gone | the next call |
-//! | the servers have no persistent watches (before ZooKeeper 3.6) | possibly each wait, and each item with an unusual priority, a due time or an id |
+//! | the servers have no persistent watches (before ZooKeeper 3.6) | possibly each wait, and each call after a put |
 //! | this client may not read an item, so the servers do not report it | the same; if the client may read the other items, a wait notices that item within 2 s |
 //! | between two calls, other clients put and take more items than a sixteenth of the queue | the same |
 //! | the [numbers have run out](#when-the-numbers-run-out) | every call |

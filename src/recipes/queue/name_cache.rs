@@ -70,9 +70,6 @@ pub(super) struct NameCache {
     listed_on: Option<u64>,
     /// The lowest sequence number that the cache does not know.
     next_number: u32,
-    /// The item in the middle of the listing. New items probably have the same priority. There is
-    /// no such item if names contain a due time or an id.
-    typical_entry: Option<QueueEntry>,
     /// An upper bound for the number of known children that are not items.
     foreign_children: usize,
     /// How many names were stale when the first name was last found to exist.
@@ -83,19 +80,6 @@ pub(super) struct NameCache {
     unneeded_events: usize,
     /// Whether a watch would have been cheaper than the listing that the new items have caused.
     wants_watch: bool,
-    listing_reuse: ListingReuse,
-}
-
-/// Whether recent listings have served more than one call.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum ListingReuse {
-    /// No later call has used the last listing yet.
-    #[default]
-    Unknown,
-    /// A later call has used the last listing.
-    Reused,
-    /// The listing before the last one was incomplete before any later call could use it.
-    Outdated,
 }
 
 impl NameCache {
@@ -109,9 +93,6 @@ impl NameCache {
     ) {
         let is_same_node = self.is_same_node(&stat);
         let has_grown = self.is_worth_keeping() && is_same_node && !self.is_complete(&stat);
-        let was_outdated = has_grown && self.listing_reuse != ListingReuse::Reused;
-        self.listing_reuse =
-            if was_outdated { ListingReuse::Outdated } else { ListingReuse::Unknown };
         self.wants_watch = has_grown && self.would_events_be_cheap(&stat);
         // The watch's unread events may be about other items with the same names.
         if !is_same_node || !self.was_listed_on(connection) {
@@ -120,12 +101,7 @@ impl NameCache {
 
         // The old names are freed first, to lower the peak of memory.
         self.entries.clear();
-        let entries = kind.ordered(names);
-        self.typical_entry = match kind {
-            QueueKind::Delay | QueueKind::Id => None,
-            _ => entries.get(entries.len() / 2).cloned(),
-        };
-        self.entries = entries.into_iter().collect();
+        self.entries = kind.ordered(names).into_iter().collect();
         self.foreign_children = names.len() - self.entries.len();
         self.stale_behind_front = 0;
         self.stat = stat;
@@ -155,12 +131,6 @@ impl NameCache {
         self.listed_on == Some(connection)
     }
 
-    /// Whether items keep arriving that only a listing can find. Then a call lists the queue at
-    /// once, which saves the round trip of a verification that would fail.
-    pub(super) fn is_likely_incomplete(&self) -> bool {
-        self.listing_reuse == ListingReuse::Outdated && self.watch.is_none()
-    }
-
     /// Whether `stat` is a later stat of the node that was listed, and its numbers have not run
     /// out.
     pub(super) fn is_same_node(&self, stat: &Stat) -> bool {
@@ -171,31 +141,6 @@ impl NameCache {
     /// Whether the cache knows all items that existed at the time of `stat`.
     pub(super) fn is_complete(&self, stat: &Stat) -> bool {
         children_ever_created(stat) <= self.next_number
-    }
-
-    /// Returns the entries that the unknown children would have, if all were items of the typical
-    /// priority. Returns `None` if there are more than `max`, or the names cannot be predicted.
-    pub(super) fn predict_entries(&self, stat: &Stat, max: usize) -> Option<Vec<QueueEntry>> {
-        let typical = self.typical_entry.as_ref()?;
-        let numbers = self.next_number..children_ever_created(stat);
-        if numbers.len() > max {
-            return None;
-        }
-        let prefix = typical.prefix();
-        let entry = |sequence| QueueEntry {
-            rank: typical.rank,
-            sequence,
-            name: format!("{prefix}{sequence:010}"),
-        };
-        Some(numbers.map(entry).collect())
-    }
-
-    /// Adds the [predicted entries](Self::predict_entries), after all of them were found to exist.
-    pub(super) fn add_predicted(&mut self, entries: Vec<QueueEntry>) {
-        if let Some(last) = entries.last() {
-            self.next_number = last.sequence + 1;
-        }
-        self.entries.extend(entries);
     }
 
     /// Returns the number of items at the time of `stat`, if all children are known to be items.
@@ -210,7 +155,6 @@ impl NameCache {
     pub(super) fn note_verified(&mut self, stat: Stat) {
         self.stat = stat;
         self.wants_watch = false;
-        self.listing_reuse = ListingReuse::Reused;
     }
 
     /// Records that the cache lacks items, although all events up to `stat` were applied. So a
@@ -264,7 +208,7 @@ impl NameCache {
         self.watch = None;
     }
 
-    /// Records that a call waits for an event, so that the watch is needed.
+    /// Records that the watch was needed: it has reported a new child, or a call waits for it.
     pub(super) fn note_watch_used(&mut self) {
         self.unneeded_events = 0;
     }
@@ -281,7 +225,7 @@ impl NameCache {
             }
             had_events = true;
         }
-        // A queue needs no watch if it is only drained, or if its new names can be predicted.
+        // A queue needs no watch if it is only drained.
         if self.unneeded_events > self.max_unneeded_events() {
             self.watch = None;
         }
@@ -307,18 +251,14 @@ impl NameCache {
 
     /// Adds a child that the watch has reported.
     fn add_child(&mut self, name: &str, kind: QueueKind) {
+        self.note_watch_used();
         let Some(entry) = kind.parse(name) else {
-            self.note_watch_used();
             self.foreign_children += 1;
             if path::sequence(name).map(path::creation_order) == Some(self.next_number) {
                 self.next_number += 1;
             }
             return;
         };
-        let is_predictable = self.typical_entry.as_ref().is_some_and(|it| it.rank == entry.rank);
-        if !is_predictable {
-            self.note_watch_used();
-        }
         let is_next = entry.sequence == self.next_number;
         // The event may be older than the listing, which then has the name already.
         if self.entries.insert(entry) && is_next {

@@ -111,7 +111,7 @@ impl ItemStore {
 
 /// Counts the items by the stat of the queue's node if the names are cached, or else by a listing.
 fn count(reader: &mut QueueReader<'_>) -> Result<usize> {
-    if !reader.is_cache_usable() || reader.cache.is_likely_incomplete() {
+    if !reader.is_cache_usable() {
         reader.list()?;
         return Ok(reader.cache.entries.len());
     }

@@ -3,8 +3,8 @@
 //! | items that were put since the last call | where their names come from |
 //! |---|---|
 //! | none | no request is needed; the stat of the queue's node shows that nothing is new |
-//! | all with the queue's usual priority | the names are predicted, and one read of each confirms them |
-//! | others | a listing, and from then on a persistent watch |
+//! | a few, compared with the length of the queue | a listing, and from then on a persistent watch |
+//! | many | a listing |
 
 use crate::client::call::read::Existence;
 use crate::client::op::{self, WatchMode};
@@ -97,49 +97,15 @@ impl QueueReader<'_> {
         Ok(sample != Existence::Hidden)
     }
 
-    /// Tries to add the items that were put up to the time of `stat`, without a listing. Returns
-    /// whether the cache is complete now.
-    pub(super) fn try_complete_cache(&mut self, stat: &Stat) -> Result<bool> {
+    /// Applies the watch's events. Returns whether the cache then has all items that were put up to
+    /// the time of `stat`.
+    pub(super) fn try_complete_cache(&mut self, stat: &Stat) -> bool {
         self.apply_events();
-        let is_complete = self.cache.is_same_node(stat)
-            && (self.cache.is_complete(stat) || self.try_add_predicted(stat)?);
+        let is_complete = self.cache.is_same_node(stat) && self.cache.is_complete(stat);
         if !is_complete {
             self.cache.note_incomplete(stat);
         }
-        Ok(is_complete)
-    }
-
-    /// Predicts the names of the new items, and adds them if all of them exist. Returns whether it
-    /// has added them. One round trip.
-    fn try_add_predicted(&mut self, stat: &Stat) -> Result<bool> {
-        let Some(predicted) = self.cache.predict_entries(stat, self.max_single_reads()) else {
-            return Ok(false);
-        };
-        let Self { store, client, call, .. } = *self;
-        // The client merges `getChildren` requests, unlike `exists`, and their replies have no
-        // data.
-        let reads =
-            predicted.iter().map(|entry| op::GetChildren::new(store.target.below(&entry.name)));
-        let replies = match call.submit_all(client, reads).and_then(|all| call.wait_all(all)) {
-            Err(error) if client.scope().is_retryable(&error) => return Ok(false),
-            replies => replies?,
-        };
-        let all_exist = replies.iter().all(|reply| match reply {
-            Ok(_) => true,
-            Err(error) => error.code() == Some(Code::NoAuth),
-        });
-        if !all_exist || !self.cache.was_listed_on(self.connection()) {
-            return Ok(false);
-        }
-        self.cache.add_predicted(predicted);
-        Ok(true)
-    }
-
-    /// Returns how many nodes can be read one by one before a listing is cheaper. The reads must
-    /// also fit into one round trip.
-    pub(super) fn max_single_reads(&self) -> usize {
-        let max_in_flight = self.client.shared().in_flight_limit.limit();
-        (self.cache.entries.len() / NAMES_PER_READ).min(max_in_flight)
+        is_complete
     }
 
     /// Applies the events of the persistent watch to the cache. Returns whether there were any.
@@ -155,8 +121,3 @@ pub(super) fn none_if_missing<T>(reply: Result<T>) -> Result<Option<T>> {
         reply => reply.map(Some),
     }
 }
-
-/// One read costs about as much as this many names in a listing. So a consumer that is far behind
-/// lists the queue, instead of reading thousands of nodes one by one. With 1, 16 simulated
-/// consumers need 6 % more time and almost twice the reads.
-const NAMES_PER_READ: usize = 8;

@@ -97,15 +97,8 @@ impl QueueReader<'_> {
     /// Reads the first `max` matching items, by their cached names.
     fn search(&mut self, filter: ItemFilter<'_>, max: usize) -> Result<SearchOutcome> {
         // The number of names at the front of the cache whose items are probably gone.
-        let mut stale = 0;
-        if self.cache_state == CacheState::Unverified {
-            // Without priorities or due times, new items come last, so a take does not need them.
-            let needs_new_names = self.store.kind.is_ranked() || filter != ItemFilter::Ready;
-            if needs_new_names && self.cache.is_likely_incomplete() {
-                return Ok(SearchOutcome::NeedsListing);
-            }
-            stale = self.forget_old_holds();
-        }
+        let mut stale =
+            if self.cache_state == CacheState::Unverified { self.forget_old_holds() } else { 0 };
         // Whether an earlier round has found fewer than `max` items.
         let mut has_missed = false;
         loop {
@@ -172,7 +165,7 @@ impl QueueReader<'_> {
             return Ok(RoundOutcome::NeedsListing);
         }
         match self.fetch_with_stat(filter, window)? {
-            FetchWithStat::Items { batch, stat } => self.verify(filter, max, batch, stat),
+            FetchWithStat::Items { batch, stat } => Ok(self.verify(filter, max, batch, stat)),
             FetchWithStat::CacheInvalid => Ok(RoundOutcome::NeedsListing),
             FetchWithStat::Interrupted => Ok(RoundOutcome::Repeat),
         }
@@ -185,12 +178,12 @@ impl QueueReader<'_> {
         max: usize,
         mut batch: ItemBatch,
         stat: Stat,
-    ) -> Result<RoundOutcome> {
+    ) -> RoundOutcome {
         // With priorities or due times, a new item can come first. Only the first round looks for
         // such items, so that items that are put during the call cannot delay it for ever.
         let is_first_round = self.cache_state == CacheState::Unverified;
-        if is_first_round && self.store.kind.is_ranked() && !self.try_complete_cache(&stat)? {
-            return Ok(RoundOutcome::NeedsListing);
+        if is_first_round && self.store.kind.is_ranked() && !self.try_complete_cache(&stat) {
+            return RoundOutcome::NeedsListing;
         }
         self.cache_state = CacheState::Verified;
 
@@ -198,8 +191,8 @@ impl QueueReader<'_> {
         let found = batch.nodes.len();
         if !has_more_names && found < max && !self.cache.is_complete(&stat) {
             // The cached names are used up, but the queue has newer items.
-            let is_complete = self.try_complete_cache(&stat)?;
-            return Ok(if is_complete { RoundOutcome::Repeat } else { RoundOutcome::NeedsListing });
+            let is_complete = self.try_complete_cache(&stat);
+            return if is_complete { RoundOutcome::Repeat } else { RoundOutcome::NeedsListing };
         }
 
         self.cache.note_verified(stat);
@@ -207,15 +200,22 @@ impl QueueReader<'_> {
             self.cache.note_first_exists();
         }
         if has_more_names {
-            return Ok(RoundOutcome::Prefix(batch));
+            return RoundOutcome::Prefix(batch);
         }
         if found == 0 && !is_first_round && self.holds.is_some() {
             // The call has skipped every item that it has seen held, but one may have been
             // released.
             self.cache_state = CacheState::Unverified;
-            return Ok(RoundOutcome::Repeat);
+            return RoundOutcome::Repeat;
         }
-        Ok(RoundOutcome::All(batch))
+        RoundOutcome::All(batch)
+    }
+
+    /// Returns how many nodes can be read one by one before a listing is cheaper. The reads must
+    /// also fit into one round trip.
+    fn max_single_reads(&self) -> usize {
+        let max_in_flight = self.client.shared().in_flight_limit.limit();
+        (self.cache.entries.len() / NAMES_PER_READ).min(max_in_flight)
     }
 
     /// Returns the names to read for the first `max` matching items, and for the read-ahead.
@@ -241,3 +241,8 @@ impl QueueReader<'_> {
         false
     }
 }
+
+/// One read costs about as much as this many names in a listing. So a consumer that is far behind
+/// lists the queue, instead of reading thousands of nodes one by one. With 1, 16 simulated
+/// consumers need 6 % more time and almost twice the reads.
+const NAMES_PER_READ: usize = 8;

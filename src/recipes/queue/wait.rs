@@ -56,7 +56,7 @@ impl QueueReader<'_> {
     /// Returns the number of items at the time of `stat`, or later. `stat` is the stat of the
     /// queue's node, whose number of children may include nodes that are not items.
     pub(super) fn count_at(&mut self, stat: &Stat) -> Result<usize> {
-        if self.is_cache_usable() && self.try_complete_cache(stat)? {
+        if self.is_cache_usable() && self.try_complete_cache(stat) {
             self.cache.note_verified(*stat);
             if let Some(count) = self.cache.count(stat) {
                 return Ok(count);

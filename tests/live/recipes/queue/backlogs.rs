@@ -145,17 +145,17 @@ fn urgent_item_comes_first_and_the_queue_is_not_listed_for_it() {
 }
 
 #[test]
-fn items_of_the_usual_priority_cost_neither_a_list_nor_events() {
+fn steady_puts_cost_one_more_list_and_then_events() {
     for is_locking in [false, true] {
         let env = TestEnv::new();
         let ((proxy, client), producer) = (counted(&env), queue(&env.client()));
         fill(&producer, 120);
         let take = taker(&client, is_locking);
-        for round in 0..13 {
-            assert_next(&take, 10 * round..10 * round + 10);
-            producer.put_many((120..130).map(|n| format!("{:04}", 10 * round + n))).expect("put");
+        for number in 0..130 {
+            assert_next(&take, [number]);
+            producer.put(format!("{:04}", number + 120)).expect("put");
         }
-        assert_eq!((lists(&proxy), proxy.counts().to_client.notifications), (1, 0));
+        assert_eq!((lists(&proxy), client.watch_count()), (2, 1));
     }
 }
 

@@ -91,7 +91,7 @@ enum Takers {
 const TAKES: u64 = 60;
 
 /// Checks the requests of [`TAKES`] takes, and the bytes that each receives. The first take of a
-/// handle lists the queue, and is not counted.
+/// handle lists the queue, and so does its first take after a put. These are not counted.
 #[track_caller]
 fn assert_takes(
     open: fn(&Client) -> Jobs,
@@ -107,6 +107,10 @@ fn assert_takes(
         let clients = sessions(zk, if matches!(takers, TwoSessionsInTurn) { 2 } else { 1 });
         let queues = Vec::from_iter(clients.iter().map(open));
         queues.iter().for_each(Jobs::take);
+        if matches!(takers, OneSessionWithRefills) {
+            producer.put(1);
+            queues.iter().for_each(Jobs::take);
+        }
         let traffic = Traffic::during(&clients, || {
             for (queue, _) in queues.iter().cycle().zip(0..TAKES) {
                 if matches!(takers, OneSessionWithRefills) {
@@ -133,7 +137,7 @@ fn take_from_a_short_queue_needs_four_requests_or_six_with_a_hold() {
 fn take_from_a_long_queue_costs_the_same_with_any_backlog() {
     for backlog in [200, 1_000] {
         assert_takes(Jobs::plain, OneSession, backlog, 4 * TAKES, 300);
-        assert_takes(Jobs::plain, OneSessionWithRefills, backlog, 5 * TAKES, 330);
+        assert_takes(Jobs::plain, OneSessionWithRefills, backlog, 4 * TAKES, 430);
         assert_takes(Jobs::plain, TwoSessionsInTurn, backlog, 426, 520);
     }
 }
@@ -142,7 +146,7 @@ fn take_from_a_long_queue_costs_the_same_with_any_backlog() {
 fn hold_in_a_long_queue_costs_the_same_with_any_backlog() {
     for backlog in [200, 1_000] {
         assert_takes(Jobs::locking, OneSession, backlog, 7 * TAKES, 1_100);
-        assert_takes(Jobs::locking, OneSessionWithRefills, backlog, 8 * TAKES, 1_100);
+        assert_takes(Jobs::locking, OneSessionWithRefills, backlog, 7 * TAKES, 1_300);
         assert_takes(Jobs::locking, TwoSessionsInTurn, backlog, 622, 1_300);
     }
 }
