@@ -74,7 +74,7 @@ enum ItemOp {
     CheckVersion,
 }
 
-/// Whether a consumer can continue after a batch.
+/// Whether a consumer can go on to the items behind a batch.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum BatchEnd {
     Continue,
@@ -84,7 +84,7 @@ enum BatchEnd {
 
 impl HoldAcquirer<'_> {
     /// Holds up to `max` of the first free items. Returns no items if none is ready. Stops at an
-    /// item that cannot be read; that is an error only if no earlier item is held.
+    /// item that cannot be read, and then fails unless it holds an earlier item.
     pub(super) fn acquire(
         &self,
         reader: &mut QueueReader<'_>,
@@ -175,7 +175,7 @@ impl HoldAcquirer<'_> {
             let Some(item) = self.wait_for_hold(pending, directory_check)? else { continue };
             // The hold may have been lost during the wait for the reply.
             if item.is_held() {
-                reader.cache.held.insert(item.entry.name.clone());
+                reader.cache.held_names.insert(item.entry.name.clone());
                 reader.cache.contention.note_success();
                 held.push(item);
             }

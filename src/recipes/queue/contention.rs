@@ -14,7 +14,7 @@ use crate::backoff::Backoff;
 pub(super) struct Contention {
     /// The last backoff. It shrinks with each item that the consumer gets.
     backoff: Duration,
-    /// Whether the last attempt had a conflict, and no backoff has followed.
+    /// Whether the last attempt had a conflict that caused no backoff.
     has_conflicted: bool,
     last_success: Option<Instant>,
     /// How many items to read beyond those that the caller wants.
@@ -51,7 +51,7 @@ impl Contention {
         self.read_ahead = self.read_ahead.saturating_sub(1);
     }
 
-    /// Records a read whose items were all gone.
+    /// Records that a read has found none of its items.
     pub(super) fn note_all_missing(&mut self) {
         self.read_ahead = READ_AHEAD;
     }

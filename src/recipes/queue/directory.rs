@@ -32,8 +32,8 @@ pub(crate) struct QueueDirectory {
 }
 
 impl QueueDirectory {
-    /// Whether [`check`](Self::check) would write the directory. In that case `check` needs a
-    /// current `stat`.
+    /// Whether [`prepare_check`](Self::prepare_check) would write the directory. That write needs
+    /// a current `stat`.
     pub(crate) fn needs_write(&self, stat: &Stat) -> bool {
         stat.version == 0 && *self.unwritable_czxid.lock() != Some(stat.czxid)
     }
@@ -41,8 +41,9 @@ impl QueueDirectory {
     /// Returns the operation that protects a transaction on `entries`, or an empty transaction if
     /// no protection is possible. The caller must read the entries after this call.
     ///
-    /// `stat` is the directory's stat. If this writes the directory, it updates the version there.
-    pub(crate) fn check(
+    /// `stat` is the directory's stat. If no consumer has written the directory yet, this function
+    /// writes it, and updates `stat.version`.
+    pub(crate) fn prepare_check(
         &self,
         entries: &[QueueEntry],
         stat: &mut Stat,

@@ -77,7 +77,7 @@ impl QueueReader<'_> {
         let reads = self.call.submit_all(&session, paths.map(op::GetData::new))?;
         let replies = self.call.wait_all(reads)?;
         check_replies(&replies)?;
-        let nodes = self.drop_missing(window, replies);
+        let nodes = self.keep_existing(window, replies);
         Ok(Fetch::Items(ItemBatch { session, directory_check, nodes }))
     }
 
@@ -89,7 +89,7 @@ impl QueueReader<'_> {
         let Self { store, holds, client, call, .. } = *self;
         let session = call.session(client)?;
         let directory_check = self.directory_check(filter, &window, &session)?;
-        let (held, mut replies) = self.synced(&session, || {
+        let (held, mut replies) = self.read_after_sync(&session, || {
             let pending_held = match holds {
                 Some(holds) => Some(call.submit(&session, op::GetChildren::new(&*holds.path))?),
                 None => None,
@@ -105,12 +105,12 @@ impl QueueReader<'_> {
         })?;
         check_replies(&replies)?;
         let queue_node = replies.pop();
-        let nodes = self.drop_missing(window, replies);
+        let nodes = self.keep_existing(window, replies);
         if self.cache_state == CacheState::Unverified {
             self.replace_held(held)?;
         } else {
             // The call keeps skipping items that it has seen held, because they have probably been
-            // consumed. While it read those, other consumers would get the next items.
+            // consumed. Reading them again would let other consumers get the next items first.
             self.add_held(held)?;
         }
 
@@ -138,11 +138,17 @@ impl QueueReader<'_> {
             return Ok(Transaction::new());
         }
         let store = self.store;
-        store.directory.check(window, &mut self.cache.stat, &store.target, session, self.call)
+        store.directory.prepare_check(
+            window,
+            &mut self.cache.stat,
+            &store.target,
+            session,
+            self.call,
+        )
     }
 
     /// Pairs each entry with its reply, and removes the missing nodes from the cache.
-    fn drop_missing(
+    fn keep_existing(
         &mut self,
         window: Vec<QueueEntry>,
         replies: Vec<Result<(Vec<u8>, Stat)>>,

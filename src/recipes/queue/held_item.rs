@@ -45,7 +45,7 @@ pub struct HeldItem {
     /// Tracks the loss of the hold.
     pub(crate) held: HeldNode,
     pub(crate) path: String,
-    /// The version that the item's node has during this hold.
+    /// The version of the item's node during this hold.
     pub(crate) version: i32,
     pub(crate) entry: QueueEntry,
     pub(crate) kind: QueueKind,

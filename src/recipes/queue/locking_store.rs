@@ -97,7 +97,7 @@ impl LockingStore {
                     reader.finish();
                     return Ok(held);
                 }
-                reader.wait_for_item()?;
+                reader.watch_or_wait()?;
             }
         })
     }

@@ -61,24 +61,24 @@ impl fmt::Debug for NameCachePool {
 pub(super) struct NameCache {
     pub(super) entries: BTreeSet<QueueEntry>,
     /// The names of the items that had a hold when the holds were listed.
-    pub(super) held: HashSet<String>,
+    pub(super) held_names: HashSet<String>,
     /// The last stat of the queue's node.
     pub(super) stat: Stat,
     pub(super) contention: Contention,
     /// The connection on which the queue was listed. After a reconnect, the names are not trusted,
     /// because the servers may have been restored from a backup.
-    listed_on: Option<u64>,
+    listing_connection: Option<u64>,
     /// The lowest sequence number that the cache does not know.
     next_number: u32,
     /// An upper bound for the number of known children that are not items.
-    foreign_children: usize,
-    /// How many names were stale when the first name was last found to exist.
+    foreign_child_count: usize,
+    /// The number of stale names at the last time when the first name's item existed.
     stale_behind_front: usize,
     /// A persistent recursive watch on the queue's node.
     watch: Option<Watch>,
     /// How many events have arrived since the watch was last needed.
-    unneeded_events: usize,
-    /// Whether a watch would have been cheaper than the listing that the new items have caused.
+    unneeded_event_count: usize,
+    /// Whether new items have caused a listing, and a watch would have been cheaper.
     wants_watch: bool,
 }
 
@@ -102,11 +102,11 @@ impl NameCache {
         // The old names are freed first, to lower the peak of memory.
         self.entries.clear();
         self.entries = kind.ordered(names).into_iter().collect();
-        self.foreign_children = names.len() - self.entries.len();
+        self.foreign_child_count = names.len() - self.entries.len();
         self.stale_behind_front = 0;
         self.stat = stat;
         self.next_number = children_ever_created(&stat);
-        self.listed_on = Some(connection);
+        self.listing_connection = Some(connection);
         if !self.is_worth_keeping() {
             self.watch = None;
         }
@@ -128,11 +128,11 @@ impl NameCache {
     }
 
     pub(super) fn was_listed_on(&self, connection: u64) -> bool {
-        self.listed_on == Some(connection)
+        self.listing_connection == Some(connection)
     }
 
-    /// Whether `stat` is a later stat of the node that was listed, and its numbers have not run
-    /// out.
+    /// Whether `stat` belongs to the listed node, is not older than the cache, and shows that the
+    /// node still has sequence numbers.
     pub(super) fn is_same_node(&self, stat: &Stat) -> bool {
         let valid_counts = children_ever_created(&self.stat)..LAST_NUMBER;
         stat.czxid == self.stat.czxid && valid_counts.contains(&children_ever_created(stat))
@@ -145,20 +145,20 @@ impl NameCache {
 
     /// Returns the number of items at the time of `stat`, if all children are known to be items.
     pub(super) fn count(&self, stat: &Stat) -> Option<usize> {
-        if !self.is_complete(stat) || self.foreign_children > 0 {
+        if !self.is_complete(stat) || self.foreign_child_count > 0 {
             return None;
         }
         usize::try_from(stat.num_children).ok()
     }
 
-    /// Records that the cache had the names that a call needed at the time of `stat`.
+    /// Records that, as of `stat`, the cache had every name that the call needed.
     pub(super) fn note_verified(&mut self, stat: Stat) {
         self.stat = stat;
         self.wants_watch = false;
     }
 
-    /// Records that the cache lacks items, although all events up to `stat` were applied. So a
-    /// watch, if there is one, has missed an item.
+    /// Records that the cache lacks items, although all events up to `stat` were applied. If the
+    /// cache has a watch, the watch has missed an item, and is removed.
     pub(super) fn note_incomplete(&mut self, stat: &Stat) {
         self.wants_watch = self.would_events_be_cheap(stat);
         self.watch = None;
@@ -183,7 +183,7 @@ impl NameCache {
     fn stale_names(&self) -> usize {
         let unknown = children_ever_created(&self.stat).saturating_sub(self.next_number) as usize;
         let children = usize::try_from(self.stat.num_children).unwrap_or(0);
-        (self.entries.len() + self.foreign_children + unknown).saturating_sub(children)
+        (self.entries.len() + self.foreign_child_count + unknown).saturating_sub(children)
     }
 }
 
@@ -201,7 +201,7 @@ impl NameCache {
     pub(super) fn set_watch(&mut self, watch: Watch) {
         watch.end_after_unread(self.max_unneeded_events());
         self.watch = Some(watch);
-        self.unneeded_events = 0;
+        self.unneeded_event_count = 0;
     }
 
     pub(super) fn remove_watch(&mut self) {
@@ -210,7 +210,7 @@ impl NameCache {
 
     /// Records that the watch was needed: it has reported a new child, or a call waits for it.
     pub(super) fn note_watch_used(&mut self) {
-        self.unneeded_events = 0;
+        self.unneeded_event_count = 0;
     }
 
     /// Applies the events that have arrived for the queue at `queue_path`. Returns whether there
@@ -226,14 +226,14 @@ impl NameCache {
             had_events = true;
         }
         // A queue needs no watch if it is only drained.
-        if self.unneeded_events > self.max_unneeded_events() {
+        if self.unneeded_event_count > self.max_unneeded_events() {
             self.watch = None;
         }
         had_events
     }
 
     fn apply_event(&mut self, event: &WatchedEvent, kind: QueueKind, queue_path: &str) {
-        self.unneeded_events += 1;
+        self.unneeded_event_count += 1;
         let name = path::name(&event.path);
         let is_child = path::parent(&event.path) == Some(queue_path);
         match event.kind {
@@ -253,7 +253,7 @@ impl NameCache {
     fn add_child(&mut self, name: &str, kind: QueueKind) {
         self.note_watch_used();
         let Some(entry) = kind.parse(name) else {
-            self.foreign_children += 1;
+            self.foreign_child_count += 1;
             if path::sequence(name).map(path::creation_order) == Some(self.next_number) {
                 self.next_number += 1;
             }
@@ -273,8 +273,8 @@ impl NameCache {
         changes <= self.entries.len() / NAMES_PER_EVENT
     }
 
-    /// Returns after how many unneeded events the watch is removed. These events cost about as much
-    /// as one listing.
+    /// Returns the number of unneeded events after which the watch is removed. So many events cost
+    /// about as much as one listing.
     fn max_unneeded_events(&self) -> usize {
         MIN_CACHED_NAMES + self.entries.len() / NAMES_PER_EVENT
     }

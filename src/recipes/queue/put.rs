@@ -200,6 +200,7 @@ fn created_names(results: &[OpResult]) -> Vec<String> {
     created.map(|created| path::name(&created.path).to_owned()).collect()
 }
 
-/// With room for this many more items, a bounded put does not check for concurrent puts. So many
-/// puts at once are unlikely, and each checked put makes all concurrent puts start over.
+/// With room for this many more items, a bounded put does not check for concurrent puts. It is
+/// unlikely that so many items arrive during one put. A check is costly: each checked put makes all
+/// concurrent puts start over.
 const MIN_UNCHECKED_ROOM: usize = 1_000;

@@ -38,17 +38,24 @@ pub(crate) struct QueueReader<'a> {
     /// A one-shot watch on the children of `holds`.
     pub(super) holds_watch: Option<Watch>,
     pub(super) consistency: Consistency,
-    /// The connection on which this call's `sync` has succeeded.
-    synced_on: Option<u64>,
+    /// The number of the connection on which this call's `sync` has succeeded.
+    synced_connection: Option<u64>,
     has_succeeded: bool,
 }
 
 /// How current the cached names are.
+///
+/// | step | new state |
+/// |---|---|
+/// | the call begins, a wait ends, or a `sync` is required | `Unverified` |
+/// | the queue is listed | `JustListed` |
+/// | a search uses the listing, or checks the cache against a stat | `Verified` |
+/// | a search finds no item, but has skipped holds that may have been released | `Unverified` |
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CacheState {
     /// The names are older than the call, or than its last wait.
     Unverified,
-    /// Since then, the server has confirmed that the cache has the first items.
+    /// A stat or a listing of this call has shown that the cache has the first items.
     Verified,
     /// The names come from a listing that no read has used yet.
     JustListed,
@@ -91,8 +98,8 @@ impl<'a> QueueReader<'a> {
         client: &'a Client,
         call: &'a Call<'a>,
     ) -> Self {
-        // A server that lags lacks the newest items, and with priorities or due times one of those
-        // may be the first. The server may also show an item as held that has been released.
+        // A server that lags lacks the newest items. With priorities or due times, such an item may
+        // be the first. The server may also show a hold that has been released.
         let needs_sync = holds.is_some() || store.kind.is_ranked();
         Self {
             store,
@@ -104,7 +111,7 @@ impl<'a> QueueReader<'a> {
             items_watch: None,
             holds_watch: None,
             consistency: if needs_sync { Consistency::Synced } else { Consistency::MayLag },
-            synced_on: None,
+            synced_connection: None,
             has_succeeded: false,
         }
     }
@@ -133,13 +140,17 @@ impl<'a> QueueReader<'a> {
     }
 
     /// Calls `read`, and sends a `sync` before it if the call still needs one.
-    pub(super) fn synced<T>(&mut self, client: &Client, read: impl Fn() -> Result<T>) -> Result<T> {
+    pub(super) fn read_after_sync<T>(
+        &mut self,
+        client: &Client,
+        read: impl Fn() -> Result<T>,
+    ) -> Result<T> {
         let connection = Some(self.connection());
-        if self.consistency == Consistency::MayLag || self.synced_on == connection {
+        if self.consistency == Consistency::MayLag || self.synced_connection == connection {
             return read();
         }
         let found = self.call.up_to_date(client, read)?;
-        self.synced_on = connection;
+        self.synced_connection = connection;
         Ok(found)
     }
 
@@ -154,7 +165,7 @@ impl<'a> QueueReader<'a> {
         entries.filter(move |entry| match filter {
             ItemFilter::Id(id) => entry.id() == id,
             ItemFilter::Ready | ItemFilter::Any => {
-                self.holds.is_none() || !self.cache.held.contains(&entry.name)
+                self.holds.is_none() || !self.cache.held_names.contains(&entry.name)
             }
         })
     }

@@ -26,7 +26,7 @@ impl QueueReader<'_> {
         let Self { store, holds, client, call, .. } = *self;
         let list_items = || op::GetChildrenWithStat::new(&*store.target.path);
         let connection = self.connection();
-        let (held, items) = self.synced(client, || match holds {
+        let (held, items) = self.read_after_sync(client, || match holds {
             None => Ok((None, none_if_missing(call.read(client, list_items()))?)),
             Some(holds) => call.repeat(client, Repeat::Read, |client| {
                 // The holds come first, so that an item that is consumed in between does not look
@@ -50,7 +50,7 @@ impl QueueReader<'_> {
     /// Like [`add_held`](Self::add_held), but forgets the holds that were seen earlier.
     pub(super) fn replace_held(&mut self, held: Option<ChildNames>) -> Result<()> {
         if self.holds.is_some() {
-            self.cache.held.clear();
+            self.cache.held_names.clear();
         }
         self.add_held(held)
     }
@@ -59,7 +59,7 @@ impl QueueReader<'_> {
     pub(super) fn add_held(&mut self, held: Option<ChildNames>) -> Result<()> {
         let Some(holds) = self.holds else { return Ok(()) };
         if let Some(held) = held {
-            self.cache.held.extend(held.iter().map(str::to_owned));
+            self.cache.held_names.extend(held.iter().map(str::to_owned));
         } else if self.matching(ItemFilter::Ready).nth(1).is_some() {
             // Without the parent, each hold of a batch would fail and be repeated on its own.
             holds.ensure(self.call, &holds.path)?;

@@ -96,14 +96,14 @@ impl QueueReader<'_> {
 
     /// Reads the first `max` matching items, by their cached names.
     fn search(&mut self, filter: ItemFilter<'_>, max: usize) -> Result<SearchOutcome> {
-        // The number of names at the front of the cache whose items are probably gone.
-        let mut stale =
-            if self.cache_state == CacheState::Unverified { self.forget_old_holds() } else { 0 };
-        // Whether an earlier round has found fewer than `max` items.
-        let mut has_missed = false;
+        // Each round reads `max` names, and also the names before them whose items are probably
+        // gone. A round that finds too few items improves that estimate.
+        let mut stale_count =
+            if self.cache_state == CacheState::Unverified { self.clear_old_holds() } else { 0 };
+        let mut had_short_round = false;
         loop {
             let started = Instant::now();
-            let batch = match self.search_round(filter, max, stale)? {
+            let batch = match self.search_round(filter, max, stale_count)? {
                 RoundOutcome::All(batch) if batch.nodes.is_empty() => {
                     return Ok(SearchOutcome::Empty);
                 }
@@ -112,54 +112,56 @@ impl QueueReader<'_> {
                 RoundOutcome::Repeat => continue,
                 RoundOutcome::NeedsListing => return Ok(SearchOutcome::NeedsListing),
             };
-            // A consumer that misses twice competes with others, and may never get a full batch.
-            let is_contended = has_missed && filter == ItemFilter::Ready;
+            // A second short round shows that other consumers take items at the same time. Then a
+            // full batch may never come, so one item is enough.
+            let is_contended = had_short_round && filter == ItemFilter::Ready;
             let min_len = if is_contended { 1 } else { max };
             if batch.nodes.len() >= min_len {
                 return Ok(SearchOutcome::Found(batch));
             }
-            has_missed = true;
+            had_short_round = true;
 
-            stale = match filter {
+            stale_count = match filter {
                 ItemFilter::Ready | ItemFilter::Any => self.cache.stale_at_front(),
                 ItemFilter::Id(_) => 0,
             };
-            if stale > self.max_single_reads() {
+            if stale_count > self.max_single_reads() {
                 return Ok(SearchOutcome::NeedsListing);
             }
-            // More stale names than one round can read explain the miss without any conflict.
-            if is_contended && stale < MAX_BATCH_LEN {
+            // If one round cannot read all stale names, a short round is no sign of a conflict.
+            if is_contended && stale_count < MAX_BATCH_LEN {
                 self.note_conflict(started.elapsed())?;
             }
-            stale = stale.min(MAX_BATCH_LEN);
+            stale_count = stale_count.min(MAX_BATCH_LEN);
         }
     }
 
-    /// Forgets the holds that earlier calls have seen, and returns their number. Their items have
+    /// Clears the holds that earlier calls have seen, and returns their number. Their items have
     /// probably been consumed, but may have been released. Reading those items in the first round
     /// saves a round trip, unless they are many or large.
-    fn forget_old_holds(&mut self) -> usize {
-        let count = self.cache.held.len();
+    fn clear_old_holds(&mut self) -> usize {
+        let count = self.cache.held_names.len();
         if !self.cache.contention.are_extra_reads_cheap(count) {
             return 0;
         }
-        self.cache.held.clear();
+        self.cache.held_names.clear();
         count
     }
 
-    /// Reads the nodes of the first `max + stale` matching names, and verifies the result.
+    /// Reads the nodes of the first `max + stale_count` matching names, and verifies the result.
     fn search_round(
         &mut self,
         filter: ItemFilter<'_>,
         max: usize,
-        stale: usize,
+        stale_count: usize,
     ) -> Result<RoundOutcome> {
         self.apply_events();
         if !self.is_cache_usable() {
             return Ok(RoundOutcome::NeedsListing);
         }
-        let window = self.window(filter, max.saturating_add(stale));
-        // The first consumer of a queue writes the queue's node, which needs a listing's new stat.
+        let window = self.window(filter, max.saturating_add(stale_count));
+        // The first consumer of a queue writes the queue's node. That write needs a current stat,
+        // which only a listing returns before the items are read.
         let will_take = filter == ItemFilter::Ready && !window.is_empty();
         if will_take && self.store.directory.needs_write(&self.cache.stat) {
             return Ok(RoundOutcome::NeedsListing);
@@ -179,10 +181,10 @@ impl QueueReader<'_> {
         mut batch: ItemBatch,
         stat: Stat,
     ) -> RoundOutcome {
-        // With priorities or due times, a new item can come first. Only the first round looks for
-        // such items, so that items that are put during the call cannot delay it for ever.
-        let is_first_round = self.cache_state == CacheState::Unverified;
-        if is_first_round && self.store.kind.is_ranked() && !self.try_complete_cache(&stat) {
+        // With priorities or due times, a new item can come first. Only the round that verifies the
+        // cache looks for such items. Otherwise steady puts could delay the call for ever.
+        let was_unverified = self.cache_state == CacheState::Unverified;
+        if was_unverified && self.store.kind.is_ranked() && !self.try_complete_cache(&stat) {
             return RoundOutcome::NeedsListing;
         }
         self.cache_state = CacheState::Verified;
@@ -202,7 +204,7 @@ impl QueueReader<'_> {
         if has_more_names {
             return RoundOutcome::Prefix(batch);
         }
-        if found == 0 && !is_first_round && self.holds.is_some() {
+        if found == 0 && !was_unverified && self.holds.is_some() {
             // The call has skipped every item that it has seen held, but one may have been
             // released.
             self.cache_state = CacheState::Unverified;

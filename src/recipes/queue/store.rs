@@ -59,6 +59,6 @@ impl ItemStore {
     }
 }
 
-/// The most nodes that one call takes. This bounds a transaction to about 100 KiB, with paths of
-/// 100 bytes.
+/// The maximum number of nodes that one call takes. This bounds a transaction to about 100 KiB,
+/// with paths of 100 bytes.
 pub(crate) const MAX_BATCH_LEN: usize = 1_000;

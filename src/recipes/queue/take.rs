@@ -29,7 +29,7 @@ pub(crate) enum WhenEmpty {
     Return,
 }
 
-/// Items that were read, and the changes of their nodes that take them out of the queue.
+/// The items to return, and the deletes or rewrites that remove these items from the queue.
 #[derive(Default)]
 struct TakePlan {
     items: Vec<Item>,
@@ -40,6 +40,7 @@ impl ItemStore {
     /// Waits for an item, and takes it.
     pub(crate) fn take_one(&self, deadline: Deadline) -> Result<Item> {
         self.target.run(deadline, ("take", "an item"), |call| {
+            // A call that waits returns at least one item, so the loop only avoids an `unwrap`.
             loop {
                 if let Some(item) = self.take_in_call(1, WhenEmpty::Wait, call)?.pop() {
                     return Ok(item);
@@ -82,11 +83,11 @@ impl ItemStore {
             match reader.read_ready(max.min(MAX_BATCH_LEN))? {
                 SearchOutcome::Found(batch) => match self.take_batch(batch, max, &mut reader) {
                     Ok(taken) => items = taken,
-                    Err(error) if self.continues_in_next_session(&error) => {}
+                    Err(error) if self.continues_in_next_session(&error) => continue,
                     Err(error) => return Err(error),
                 },
                 SearchOutcome::NeedsListing => reader.list()?,
-                SearchOutcome::Empty if when_empty == WhenEmpty::Wait => reader.wait_for_item()?,
+                SearchOutcome::Empty if when_empty == WhenEmpty::Wait => reader.watch_or_wait()?,
                 // A server that lags may not have the only item yet.
                 SearchOutcome::Empty if reader.consistency == Consistency::MayLag => {
                     reader.require_sync();
@@ -127,8 +128,10 @@ impl ItemStore {
                     let missing = nodes.remove(index);
                     reader.cache.entries.remove(&missing.entry);
                     let next = reader.note_conflict(started.elapsed())?;
-                    // If one of several nodes is missing, others are probably missing too.
-                    if next == AfterConflict::ReadAgain || removals.len() > 1 || nodes.len() < max {
+                    // If one of several nodes is missing, other nodes are probably missing too.
+                    let may_miss_more = removals.len() > 1;
+                    let has_too_few_nodes = nodes.len() < max;
+                    if next == AfterConflict::ReadAgain || may_miss_more || has_too_few_nodes {
                         return Ok(Vec::new());
                     }
                 }
@@ -139,8 +142,8 @@ impl ItemStore {
         }
     }
 
-    /// Unpacks the first `max` items from `nodes`. Stops at a node that cannot be read; that is an
-    /// error only if it is the first node.
+    /// Unpacks the first `max` items from `nodes`. Stops at a node that cannot be read. Fails only
+    /// if the first node cannot be read.
     fn plan_take(&self, nodes: &[ItemNode], max: usize) -> Result<TakePlan> {
         let mut plan = TakePlan::default();
         for node in nodes {

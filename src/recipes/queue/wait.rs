@@ -25,12 +25,12 @@ pub(super) enum RoomCheck {
 }
 
 impl QueueReader<'_> {
-    /// Takes one step towards an item, after a search has found none. The first step sets the
-    /// watches. The next step sleeps until a watch fires or an item is due. The caller searches
-    /// again after each step.
+    /// Continues after a search has found no item. If the call has no watches yet, sets them.
+    /// Otherwise sleeps until a watch fires or an item is due. In both cases the caller must search
+    /// again.
     ///
     /// The watches are set this late because removing an unused watch costs a request.
-    pub(super) fn wait_for_item(&mut self) -> Result<()> {
+    pub(super) fn watch_or_wait(&mut self) -> Result<()> {
         self.cache.contention.reset_backoff();
         if !self.has_watches() {
             return self.set_watches();
@@ -39,6 +39,7 @@ impl QueueReader<'_> {
         self.sleep(first_due_ms)?;
         self.cache_state = CacheState::Unverified;
 
+        // Chooses where the next search gets its names.
         let is_short = !self.cache.is_worth_keeping();
         if is_short && self.matching(ItemFilter::Ready).next().is_some() {
             // An item of the last listing is due now, so the search needs no new listing.
@@ -53,8 +54,8 @@ impl QueueReader<'_> {
         Ok(())
     }
 
-    /// Returns the number of items at the time of `stat`, or later. `stat` is the stat of the
-    /// queue's node, whose number of children may include nodes that are not items.
+    /// Returns the number of items, at the time of `stat` or later. `stat` belongs to the queue's
+    /// node, and also counts children that are not items.
     pub(super) fn count_at(&mut self, stat: &Stat) -> Result<usize> {
         if self.is_cache_usable() && self.try_complete_cache(stat) {
             self.cache.note_verified(*stat);

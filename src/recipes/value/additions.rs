@@ -47,8 +47,9 @@ struct Addition {
     deadline: Deadline,
     /// The stage changes to and from `Waiting` only while the [`AdditionQueue`] is locked.
     stage: Waitable<AdditionStage>,
-    /// How many writes have failed during this call because another process wrote first.
-    conflicts: AtomicU32,
+    /// How many writes during this call were not applied: another process wrote first, or the write
+    /// was lost with its connection.
+    conflict_count: AtomicU32,
 }
 
 /// Computes the node's new data from its old data. It runs on the writer's thread, so it must not
@@ -93,7 +94,7 @@ struct DataChange {
 struct AdditionBatch {
     /// The node's data after all additions.
     data: Vec<u8>,
-    /// The additions of other callers than the writer.
+    /// The additions of all callers except the writer.
     others: Vec<(Arc<Addition>, DataChange)>,
 }
 
@@ -161,6 +162,7 @@ impl Additions {
         let mut queue = self.queue.lock();
         let mut stage = own.stage.lock().clone();
         if let AdditionStage::Sent(sent_at) = stage {
+            // The writer needs the queue's lock to finish the batch.
             drop(queue);
             own.wait_for_reply(sent_at, client, call);
             queue = self.queue.lock();
@@ -180,6 +182,7 @@ impl Additions {
             AdditionStage::Waiting if is_timed_out && own.conflicts() == 0 => {
                 Err(Error::Timeout { sent: false, at: call.at() })
             }
+            // `Abandoned` cannot occur here: only this function sets it, after copying the stage.
             AdditionStage::Waiting | AdditionStage::Abandoned => Err(error),
         }
     }
@@ -202,6 +205,8 @@ impl Additions {
             }
             let write_call = if batch.others.is_empty() { *call } else { call.urgent() };
 
+            // A retry inside `compare_and_set` could wait, and the batch must not. So a refused
+            // batch goes back to the queue, and this loop retries.
             match value.compare_and_set(stat.as_ref(), &batch.data, Repeat::Never, &write_call) {
                 Ok(CasOutcome::Applied) => {
                     batch.notify_applied();
@@ -212,6 +217,8 @@ impl Additions {
                     back_off(own.conflicts(), started.elapsed(), call)?;
                 }
                 Err(error) if error.applied() == Applied::Unknown => {
+                    // `compare_and_set` has already tried to resolve the write, within the writer's
+                    // call. Each other caller tries again, within its own call.
                     batch.notify_unknown(&error, stat);
                     return Err(error);
                 }
@@ -253,8 +260,7 @@ impl AdditionQueue {
     fn fill_batch(&mut self, batch: &mut AdditionBatch, writer_deadline: Deadline) {
         let now = Instant::now();
         for addition in mem::take(&mut self.waiting) {
-            let has_later_deadline = addition.deadline.min(writer_deadline) != addition.deadline;
-            if has_later_deadline {
+            if end_of(addition.deadline) > end_of(writer_deadline) {
                 self.waiting.push(addition);
                 continue;
             }
@@ -268,7 +274,7 @@ impl AdditionQueue {
         }
     }
 
-    /// Returns the additions of a write that was not applied to the front of the queue.
+    /// Puts the additions of a failed write back at the front of the queue.
     fn put_back(&mut self, batch: AdditionBatch) {
         let mut additions = Vec::new();
         for (addition, _) in batch.others {
@@ -283,10 +289,7 @@ impl AdditionQueue {
 
     /// Makes the caller with the latest deadline the writer, because it can batch all the others.
     fn appoint_writer(&mut self) {
-        let latest = self.waiting.iter().max_by_key(|addition| {
-            let Deadline(end) = addition.deadline;
-            (end.is_none(), end)
-        });
+        let latest = self.waiting.iter().max_by_key(|addition| end_of(addition.deadline));
         let Some(writer) = latest.cloned() else {
             self.has_writer = false;
             return;
@@ -319,15 +322,15 @@ impl AdditionBatch {
 impl Addition {
     fn new(add_to: Box<AddFn>, deadline: Deadline) -> Self {
         let stage = Waitable::new(AdditionStage::Waiting);
-        Self { add_to, deadline, stage, conflicts: AtomicU32::new(0) }
+        Self { add_to, deadline, stage, conflict_count: AtomicU32::new(0) }
     }
 
     fn notify(&self, action: NextAction) {
         self.stage.change(|stage| *stage = AdditionStage::Ready(action));
     }
 
-    /// Waits for the reply to the batch that contains this addition, as long as an ended call waits
-    /// for a write of its own.
+    /// Waits for the reply to the batch that contains this addition, although the call has ended.
+    /// [`Call::wait_for_write`] limits the wait.
     fn wait_for_reply(&self, sent_at: Instant, client: &Client, call: &Call<'_>) {
         let reply = || match *self.stage.lock() {
             AdditionStage::Sent(_) => None,
@@ -337,10 +340,15 @@ impl Addition {
     }
 
     fn conflicts(&self) -> u32 {
-        self.conflicts.load(Ordering::SeqCst)
+        self.conflict_count.load(Ordering::SeqCst)
     }
 
     fn count_conflict(&self) {
-        self.conflicts.fetch_add(1, Ordering::SeqCst);
+        self.conflict_count.fetch_add(1, Ordering::SeqCst);
     }
+}
+
+/// Returns a key that orders deadlines by time. A deadline that never ends comes last.
+fn end_of(Deadline(end): Deadline) -> (bool, Option<Instant>) {
+    (end.is_none(), end)
 }

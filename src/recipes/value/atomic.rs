@@ -381,7 +381,7 @@ impl AtomicValue {
         Ok(())
     }
 
-    /// Writes `value` if the node is still as `expected` shows it. Returns whether it was written.
+    /// Writes `value` if the node still has the stat `expected`. Returns whether it was written.
     pub(crate) fn try_set(&self, expected: &Stat, value: &[u8]) -> Result<bool> {
         self.target.run(self.target.deadline(), "try_set", |call| {
             loop {
@@ -417,7 +417,8 @@ impl AtomicValue {
         })
     }
 
-    /// Whether the node is still as `expected` shows it, after all earlier writes of this session.
+    /// Whether the node still has the stat `expected`. Earlier writes of this session are applied
+    /// before the check.
     fn is_unchanged(&self, expected: Option<&Stat>, call: &Call<'_>) -> Result<bool> {
         let exists = || call.exists(&self.target.client, &self.target.path);
         let current = call.up_to_date(&self.target.client, exists)?;
@@ -479,10 +480,10 @@ pub(super) fn back_off(conflicts: u32, attempt_time: Duration, call: &Call<'_>) 
     call.back_off(max_backoff.mul_f64(fastrand::f64()))
 }
 
-/// The least that each conflict adds to the backoff.
+/// The minimum time that each conflict adds to the backoff.
 const MIN_BACKOFF_STEP: Duration = Duration::from_micros(500);
 
-/// The most that each conflict adds to the backoff.
+/// The maximum time that each conflict adds to the backoff.
 const MAX_BACKOFF_STEP: Duration = Duration::from_millis(25);
 
 impl fmt::Debug for AtomicValue {
