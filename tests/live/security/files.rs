@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use zookeeper_blocking::{Client, StateEvents, Tls};
 
@@ -28,12 +29,13 @@ impl Renewing {
     fn start(place: impl Fn(&Path, &Identity)) -> Self {
         let home = temporary_directory();
         place(&home, &certificates().client);
-        let server = Server::with(&Options::new().mtls());
+        // With such a session, no heartbeat adds to the bytes that the proxy counts.
+        let server = Server::with(&Options::new().mtls().config("maxSessionTimeout=3600000"));
         let proxy = Proxy::start(server.address());
         let tls = Tls::new().ca_file(&certificates().ca);
         let tls = tls.identity_files(home.join("client.crt"), home.join("client.key"));
-        let client =
-            at_port(proxy.address().port()).tls(tls).connect().expect("a good certificate");
+        let builder = at_port(proxy.address().port()).session_timeout(Duration::from_secs(3600));
+        let client = builder.tls(tls).connect().expect("a good certificate");
         let states = client.subscribe().expect("open");
         let new = Self { home, server, proxy, client, states };
         assert_eq!(identities(&new.client), ["x509:CN=client"]);
@@ -103,9 +105,8 @@ fn files_are_replaced_together_by_a_link() {
 fn old_identity_does_not_live_on_in_resumed_sessions() {
     let renewing = Renewing::start(copy);
     let bytes = || renewing.proxy.counts().to_client.bytes;
+    let full = bytes();
     renewing.proxy.reset_counts();
-    let fresh = Renewing::start(copy);
-    let full = fresh.proxy.counts().to_client.bytes;
     assert_eq!(renewing.identity_after_cut(), "x509:CN=client");
     // Without the server's certificate, which has more than 500 bytes. Servers of 3.9 resume none.
     let is_resumed = bytes() + 500 < full;

@@ -7,7 +7,7 @@ use zookeeper_blocking::{Client, ClientBuilder, SessionState, Tls};
 use crate::fixtures::clients::patience;
 use crate::support::certificates::certificates;
 use crate::support::server::{Ensemble, Options, Server};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::eventually;
 
 fn builder(at: &str) -> ClientBuilder {
     let all = certificates();
@@ -18,10 +18,11 @@ fn builder(at: &str) -> ClientBuilder {
 
 #[test]
 fn many_clients_come_back_within_their_session() {
-    const COUNT: usize = 100;
-    // On a busy machine, a new JVM needs seconds for this many handshakes.
-    let server = Server::with(&Options::new().mtls().config("maxSessionTimeout=90000"));
-    let timeout = scaled(Duration::from_secs(90));
+    // On a busy machine, a new JVM completes only a few handshakes a second. The unit tests of
+    // `session::search` cover a server that is too slow for all its clients.
+    const COUNT: usize = 10;
+    let server = Server::with(&Options::new().mtls().config("maxSessionTimeout=3600000"));
+    let timeout = Duration::from_secs(3600);
     let clients: Vec<Client> = (0..COUNT)
         .map(|_| {
             let builder = builder(&server.connect_string()).session_timeout(timeout);
